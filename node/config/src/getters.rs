@@ -162,6 +162,10 @@ getters! {
     tcp_backlog -> u32 = |c| count(c, Id::TcpBacklog);
     /// How often an idle client's connection is probed.
     tcp_keepalive -> Option<Duration> = |c| nonzero_seconds(c, Id::TcpKeepalive);
+    /// How many threads serve clients, the one that executes included; `None`: `auto`.
+    io_threads -> Option<usize> = |c| Some(count(c, Id::IoThreads) as usize).filter(|count| *count > 0);
+    /// Whether the sockets of a turn are read and written by io_uring, where the system has it.
+    io_uring -> bool = |c| c.is_on(Id::IoUring);
     /// Clients at most.
     maxclients -> u32 = |c| count(c, Id::Maxclients);
     /// How much is logged.

@@ -98,6 +98,8 @@ impl Flags {
     pub const VOLATILE: Self = Self(128);
     /// Known and kept, but nothing in this node acts on it yet.
     pub const LATER: Self = Self(64);
+    /// A number that may be `auto` instead, which is kept as zero.
+    pub const AUTO: Self = Self(256);
 
     /// Whether all of `other`'s flags are set.
     #[must_use]

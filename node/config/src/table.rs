@@ -13,6 +13,7 @@ const SENSITIVE: u16 = Flags::SENSITIVE.0;
 const MULTI: u16 = Flags::MULTI.0;
 const DENY_LOADING: u16 = Flags::DENY_LOADING.0;
 const VOLATILE: u16 = Flags::VOLATILE.0;
+const AUTO: u16 = Flags::AUTO.0;
 const LATER: u16 = Flags::LATER.0;
 
 const INT_MIN: i128 = i32::MIN as i128;
@@ -194,8 +195,9 @@ options! {
     (HotkeyWindowSeconds, "hotkey-window-seconds", "", Int(1, 86400), "10", MUTABLE),
     (Hz, "hz", "", Int(0, INT_MAX), "10", MUTABLE),
     (IgnoreWarnings, "ignore-warnings", "", Text(Check::Any), "", LATER),
-    (IoThreads, "io-threads", "", Int(1, 128), "1", 0),
+    (IoThreads, "io-threads", "", Int(1, 128), "1", AUTO),
     (IoThreadsDoReads, "io-threads-do-reads", "", Bool, "no", IMMUTABLE | LATER),
+    (IoUring, "io-uring", "", Bool, "yes", IMMUTABLE),
     (JemallocBgThread, "jemalloc-bg-thread", "", Bool, "yes", MUTABLE),
     (KeyLoadDelay, "key-load-delay", "", Int(INT_MIN, INT_MAX), "0", HIDDEN),
     (LatencyMonitorThreshold, "latency-monitor-threshold", "", Int(0, LONG_MAX), "0", MUTABLE),

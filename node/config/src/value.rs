@@ -61,6 +61,9 @@ pub(crate) fn parse(
         Kind::ReplicaOf => special::replica_of(words),
         Kind::Percentiles => special::percentiles(words),
         kind => match words {
+            [word] if spec.flags.contains(Flags::AUTO) && word.eq_ignore_ascii_case(b"auto") => {
+                Ok(Value::Number(0))
+            }
             [word] => parse_word(kind, word),
             _ => Err("wrong number of arguments".into()),
         },
@@ -174,6 +177,7 @@ pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
 pub(crate) fn show(spec: &OptionSpec, value: &Value) -> Vec<u8> {
     match (value, spec.kind) {
         (Value::Bool(yes), _) => if *yes { "yes" } else { "no" }.into(),
+        (Value::Number(0), _) if spec.flags.contains(Flags::AUTO) => "auto".into(),
         (Value::Number(number), Kind::Octal(_)) => format!("{number:o}").into_bytes(),
         (Value::Number(number), Kind::MemoryOrPercent(_)) if *number < 0 => {
             format!("{}%", -number).into_bytes()

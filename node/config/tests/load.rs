@@ -292,7 +292,7 @@ fn empty_values_are_accepted() {
 fn what_was_rewritten_reads_back() {
     let text = "port 1\nbind 1.2.3.4 -::1\nrequirepass \"\\xff b\"\nsave 5 6\nunixsocketperm 700\nmaxmemory-clients 5%\n\
                 client-output-buffer-limit pubsub 1mb 2kb 3\nnotify-keyspace-events KEA\noom-score-adj yes\n\
-                shutdown-on-sigterm now force\nreplicaof h 5\nlatency-tracking-info-percentiles ''\nio-threads 3";
+                shutdown-on-sigterm now force\nreplicaof h 5\nlatency-tracking-info-percentiles ''\nio-threads auto";
     let (config, _) = load(text).unwrap();
     for old in [
         "",
