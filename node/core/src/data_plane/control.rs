@@ -113,7 +113,7 @@ impl DataPlane {
         if self.scripts.awaits(ticket).is_some() {
             return self.answer_script(reply);
         }
-        if let Some(client) = self.clients.waits_for(ticket) {
+        if let Some(client) = self.clients.waiting().holder(ticket) {
             self.clients.unblock(client, self.outbox.now.instant);
             self.reply_late(client, |writer| writer.raw(reply));
         }

@@ -44,7 +44,7 @@ macro_rules! timers {
 
 timers! { |plane|
     plane.pause.deadline() => plane.end_pauses(),
-    plane.clients.next_deadline() => plane.time_out_blocked(),
+    plane.clients.waiting().next_deadline() => plane.time_out_blocked(),
     plane.migrations.due() => plane.migrations_timeout(),
     plane.replication_due() => plane.replication_timers(),
     plane.scripts.due() => plane.advance_script(),
@@ -74,7 +74,7 @@ impl DataPlane {
     }
 
     fn time_out_blocked(&mut self) {
-        while let Some(client) = self.clients.timed_out(self.outbox.now.instant) {
+        while let Some(client) = self.clients.waiting().expired(self.outbox.now.instant) {
             self.end_wait(client, None);
         }
     }

@@ -85,6 +85,7 @@ mod waits;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_acl::{Policy, User};
@@ -161,7 +162,7 @@ enum Visit {
 ///   timeout is to be asked for again.
 /// - **Facts** about the process are shown, or measured with: [`set_process_facts`](Self::set_process_facts),
 ///   [`set_memory_facts`](Self::set_memory_facts), [`timeout_took`](Self::timeout_took),
-///   [`lend_stopwatch`](Self::lend_stopwatch).
+///   [`lend_stopwatch`](Self::lend_stopwatch), [`set_io_threads`](Self::set_io_threads).
 /// - **Getters** change nothing: [`config`](Self::config), [`rewritten_config`](Self::rewritten_config),
 ///   [`acl_path`](Self::acl_path), [`keyspace`](Self::keyspace), [`view`](Self::view),
 ///   [`replication_status`](Self::replication_status), [`clients`](Self::clients), [`has_output`](Self::has_output),
@@ -217,6 +218,7 @@ pub struct DataPlane {
     /// The append-only log.
     aof: aof::Aof,
     process: ProcessFacts,
+    io_threads: usize,
     /// Changed options that wait for the shell.
     unsettled_options: shell_options::Unsettled,
     rng: Pcg64Mcg,
@@ -329,6 +331,7 @@ impl DataPlane {
             outbox: Outbox::new(now),
             aof: log,
             process: ProcessFacts::default(),
+            io_threads: 1,
             unsettled_options: shell_options::Unsettled::new(),
             rng,
             run_id,
@@ -533,10 +536,31 @@ impl DataPlane {
     }
 
     /// What is to be written to this client. May be a part only: write, say `output_written`, ask again.
-    pub fn output(&mut self, client: ClientId) -> &[u8] {
+    pub fn output(&self, client: ClientId) -> &[u8] {
         // A replica's stream comes straight out of the backlog, after its own replies.
         let output = self.clients.output(client);
         output.unwrap_or_else(|| self.primary.output(key_of(client)))
+    }
+
+    /// [`Self::output`] and [`Self::output_written`] in one, for a shell that writes on another thread: the next bytes for a client,
+    /// `max` at most. Messages to subscribers and large replies are not copied.
+    pub fn take_output(&mut self, client: ClientId, max: usize) -> Option<Bytes> {
+        let len = self.output(client).len().min(max);
+        if len == 0 {
+            return None;
+        }
+        let bytes = match self.clients.share_output(client) {
+            Some(shared) => shared.slice(..len),
+            None => Bytes::copy_from_slice(self.output(client).get(..len)?),
+        };
+        self.output_written(client, len);
+        Some(bytes)
+    }
+
+    /// After [`DataEvent::Close`]: whether the client loses what it has not read yet, so that a shell must not wait for it.
+    #[must_use]
+    pub fn is_cut_off(&self, client: ClientId) -> bool {
+        self.clients.flags_of(client).contains(Flags::CUT_OFF)
     }
 
     /// The first `n` bytes of `output` were written.
@@ -639,6 +663,11 @@ impl DataPlane {
     pub fn set_process_facts(&mut self, facts: ProcessFacts) {
         self.aof.set_pid(facts.pid);
         self.process = facts;
+    }
+
+    /// How many threads the shell has made of `io-threads`, for `INFO`.
+    pub const fn set_io_threads(&mut self, count: usize) {
+        self.io_threads = count;
     }
 
     /// A signal asked for the end: as `SHUTDOWN`, but no client is answered. Nothing happens while `DEBUG PAUSE-CRON` is

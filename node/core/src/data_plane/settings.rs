@@ -10,7 +10,7 @@ use super::hot_keys;
 use super::pubsub::Notifications;
 use super::timing::Thresholds;
 use super::unapplied::OnError;
-use shoal_config::{Allowed, BufferLimit, Config, OptionId};
+use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, OptionId};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
 use shoal_rdb::Family;
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
@@ -45,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) maxmemory: u64,
     /// `maxmemory-clients`, in bytes.
     pub(crate) clients_memory_max: Option<u64>,
+    /// `appendfsync always`.
+    pub(crate) syncs_always: bool,
     pub(crate) eviction_tenacity: u32,
     /// How long a script runs before others are told; zero: as long as it likes.
     pub(crate) busy_reply_threshold: Duration,
@@ -112,6 +114,7 @@ impl Settings {
             expire_effort: config.active_expire_effort(),
             tracking_keys_max: config.size(OptionId::TrackingTableMaxKeys) as usize,
             maxmemory: config.maxmemory(),
+            syncs_always: config.append_only().fsync == AppendFsync::Always,
             clients_memory_max: memory::limit(
                 config.number(OptionId::MaxmemoryClients),
                 config.maxmemory(),

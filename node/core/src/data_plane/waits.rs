@@ -170,7 +170,7 @@ impl DataPlane {
 
     /// Somebody has more than before: whoever waited for it goes on.
     pub(crate) fn look_at_waiting(&mut self) {
-        for client in self.clients.wait_for_acks() {
+        for client in self.clients.waiting().for_acks.clone() {
             let session = self.clients.get(client);
             let Some(Blocked::Wait(wait)) = session.and_then(|session| session.blocked) else {
                 continue;

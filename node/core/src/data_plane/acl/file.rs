@@ -129,7 +129,10 @@ impl AclFile {
         if let Err(why) = access.load(text, &self.path) {
             return self.answer(Err(&format!("ERR {why}")), outbox);
         }
-        let issuer = clients.waits_for(self.ticket).unwrap_or(ClientId::NOBODY);
+        let issuer = clients
+            .waiting()
+            .holder(self.ticket)
+            .unwrap_or(ClientId::NOBODY);
         // The subscribers of `default` stay: the reference server forgets to look at them.
         let changed = Changed {
             before: None,

@@ -125,7 +125,7 @@ impl Session {
     /// What is to be counted of it.
     #[inline]
     pub(super) fn count(&self) -> Counted {
-        let ordinary = self.output.capacity() <= LENT_MAX
+        let ordinary = self.output_memory() <= LENT_MAX
             && self.pending.is_none()
             && self.waiter.is_none()
             && self.transaction.is_none()

@@ -15,11 +15,13 @@ pub(crate) mod memory;
 mod pending_push;
 pub(crate) mod session;
 mod sessions;
+mod shared_output;
 
 use core::time::Duration;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use shoal_acl::User;
 use shoal_config::BufferLimit;
 use shoal_keyspace::command::CommandSpec;
@@ -30,11 +32,10 @@ use super::blocking::Waiter;
 use super::call::printable;
 use super::event::{DataEvent, LogLevel, PeerInfo};
 use super::outbox::Outbox;
-use super::pubsub::Subscriptions;
+use super::pubsub::{Message, Subscriptions};
 use super::settings::Settings;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
-use crate::messages::Ticket;
 use blocked::{Blocked, Waiting};
 use buffers::Buffers;
 use echo::Echo;
@@ -44,6 +45,7 @@ use memory::ClientMemory;
 use pending_push::PendingPushes;
 use session::{Flags, Pending, Session};
 use sessions::Sessions;
+use shared_output::{LARGE_PIECE, SharedOutput};
 
 pub use sessions::ClientId;
 
@@ -74,6 +76,8 @@ pub(crate) struct Clients {
     output_limits: [BufferLimit; 3],
     /// `maxmemory-clients`, in bytes.
     memory_max: Option<u64>,
+    /// Output may have to wait for the disk. That is noted by positions in the own buffer of a session, so nothing is shared then.
+    may_hold: bool,
     last_number: u64,
     /// Where the next cron turn goes on with looking at them.
     next_place: usize,
@@ -122,6 +126,7 @@ impl Clients {
     pub(crate) const fn follow(&mut self, settings: &Settings) {
         self.output_limits = settings.output_limits;
         self.memory_max = settings.clients_memory_max;
+        self.may_hold = settings.syncs_always;
     }
 
     /// A client connected.
@@ -352,6 +357,39 @@ impl Clients {
         Some(len)
     }
 
+    /// As `push`, for a message that other clients get, too. A subscriber that keeps up gets a reference and needs no buffer.
+    pub(crate) fn push_message(
+        &mut self,
+        client: ClientId,
+        outbox: &mut Outbox,
+        message: &mut Message<'_>,
+    ) -> Option<usize> {
+        let session = self
+            .sessions
+            .get_mut(client)
+            .filter(|it| !it.is_closing())?;
+        let waits = self.pushes.must_wait(session);
+        let bytes = message.encoded(waits.unwrap_or(session.version));
+        if waits.is_some() || self.may_hold {
+            return self.push(client, outbox, |push| push.raw(bytes));
+        }
+        if !session.output.is_empty() {
+            session.output.extend_from_slice(bytes);
+        } else if session.shared.is_empty() || bytes.len() >= LARGE_PIECE {
+            session.shared.push(bytes.clone());
+        } else {
+            // Short messages go out with one write.
+            let before = session.shared.pop_short().unwrap_or_default();
+            let mut push = self.reply(client);
+            push.raw(&before);
+            push.raw(bytes);
+        }
+        if !self.enforce_output_limit(client, outbox) {
+            self.announce_released(client, outbox);
+        }
+        Some(bytes.len())
+    }
+
     /// A command of this client is about to be executed: pushes to it wait meanwhile.
     pub(crate) fn begin_command(&mut self, client: ClientId) {
         self.pushes.begin_command(self.sessions.get(client));
@@ -405,11 +443,26 @@ impl Clients {
         if session.unsent() == 0 && session.is_replica() {
             return None;
         }
+        if let Some(piece) = session.shared.front() {
+            return Some(piece);
+        }
         let end = match &session.held {
             Some(held) => held.limit().min(session.output.len()),
             None => session.output.len(),
         };
         Some(session.output.get(session.sent..end).unwrap_or_default())
+    }
+
+    /// [`Self::output`] as a piece that can be shared, if it is one or is large enough to become one.
+    pub(crate) fn share_output(&mut self, client: ClientId) -> Option<&Bytes> {
+        let session = self.sessions.get_mut(client)?;
+        if session.shared.is_empty() && session.unsent() > LARGE_PIECE && session.held.is_none() {
+            let output = Bytes::from(core::mem::take(&mut session.output));
+            session
+                .shared
+                .push(output.slice(core::mem::take(&mut session.sent)..));
+        }
+        session.shared.front()
     }
 
     /// The first `n` bytes of [`Self::output`], or of the stream, were written. None if the client is gone.
@@ -426,7 +479,10 @@ impl Clients {
             return Some(Written::Stream);
         }
         self.memory.outputs.note(now, session.unsent());
-        session.sent = (session.sent + n).min(session.output.len());
+        match session.shared.is_empty() {
+            true => session.sent = (session.sent + n).min(session.output.len()),
+            false => session.shared.advance(n),
+        }
         if session.unsent() == 0 {
             session.sent = 0;
             if let Some(held) = &mut session.held {
@@ -474,29 +530,9 @@ impl Clients {
         Some(blocked)
     }
 
-    /// The client that waits for this answer.
-    pub(crate) fn waits_for(&self, ticket: Ticket) -> Option<ClientId> {
-        self.waiting.holder(ticket)
-    }
-
-    /// Clients in `WAIT` or `WAITAOF`, looked at whenever a replica or the log has more than before.
-    pub(crate) fn wait_for_acks(&self) -> Vec<ClientId> {
-        self.waiting.for_acks.clone()
-    }
-
-    /// When the first wait is over.
-    pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.waiting.next_deadline()
-    }
-
-    /// A client whose wait is over.
-    pub(crate) fn timed_out(&self, now: Instant) -> Option<ClientId> {
-        self.waiting.expired(now)
-    }
-
-    /// How many waits have a deadline.
-    pub(crate) fn deadlines(&self) -> usize {
-        self.waiting.deadlines()
+    /// Which clients wait for what, and until when.
+    pub(crate) const fn waiting(&self) -> &Waiting {
+        &self.waiting
     }
 
     /// Has the pending input of a client looked at before the call ends.
@@ -574,7 +610,7 @@ impl Clients {
             let count = session.count();
             if count != session.counted {
                 let grown = self.memory.change(&mut session.counted, count);
-                let output = session.output.capacity() as u64;
+                let output = session.output_memory() as u64;
                 let read = self.echo.follow(client, grown, output);
                 if read > 0 {
                     self.echo.keep(read, self.buffers.memory());
@@ -722,6 +758,8 @@ impl Clients {
         if let Some(session) = self.sessions.get_mut(client) {
             session.sent = 0;
             session.held = None;
+            session.shared = SharedOutput::default();
+            session.flags.insert(Flags::CUT_OFF);
             self.buffers.give_back(core::mem::take(&mut session.output));
         }
         self.pushes.take(client);

@@ -16,6 +16,7 @@ use shoal_slots::{Instant, Now, ReplOffset};
 use super::blocked::Blocked;
 use super::memory::Counted;
 use super::sessions::ClientId;
+use super::shared_output::SharedOutput;
 use crate::data_plane::aof::HeldOutput;
 use crate::data_plane::blocking::Waiter;
 use crate::data_plane::event::PeerInfo;
@@ -69,6 +70,8 @@ bitflags! {
         const KNOWS_DATABASES = 1 << 19;
         /// `CLIENT CAPA redirect` came: it finds the primary when a replica names it.
         const FOLLOWS = 1 << 20;
+        /// It is closed without the output that it has not read yet.
+        const CUT_OFF = 1 << 21;
     }
 }
 
@@ -207,6 +210,8 @@ pub(crate) struct Session {
     /// Replies not yet written to the socket, from `sent` on.
     pub(crate) output: Vec<u8>,
     pub(crate) sent: usize,
+    /// What is written before `output`.
+    pub(super) shared: SharedOutput,
     pub(crate) last_command: Option<&'static CommandSpec>,
     /// The stream's offset after its last write: what `WAIT` waits for.
     pub(crate) write_offset: ReplOffset,
@@ -262,6 +267,7 @@ impl Session {
             user: Arc::clone(user),
             output: Vec::new(),
             sent: 0,
+            shared: SharedOutput::default(),
             last_command: None,
             write_offset: ReplOffset::default(),
             write_position: 0,
@@ -289,7 +295,12 @@ impl Session {
 
     /// Replies that wait to be written.
     pub(crate) fn unsent(&self) -> usize {
-        self.output.len() - self.sent.min(self.output.len())
+        self.shared.len() + self.output.len() - self.sent.min(self.output.len())
+    }
+
+    /// The memory of its output. A message counts for each subscriber that keeps it alive.
+    pub(super) const fn output_memory(&self) -> usize {
+        self.output.capacity() + self.shared.len()
     }
 
     /// Bytes of input that wait to be executed.
@@ -333,7 +344,7 @@ impl Session {
                 .tracking
                 .as_ref()
                 .map_or(0, |tracking| tracking.memory())
-            + self.output.capacity()
+            + self.output_memory()
             + pending
             + waiter
             + self.transaction_memory()

@@ -4,6 +4,7 @@
 //! that fits. In a cluster it also goes over the bus, to all nodes, or with `SPUBLISH` to those of the shard.
 
 mod commands;
+mod message;
 mod notifications;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use super::session::{Flags, Session};
 
 pub(crate) use commands::{psubscribe, publish, pubsub, punsubscribe, spublish, ssubscribe};
 pub(crate) use commands::{subscribe, sunsubscribe, unsubscribe};
+pub(crate) use message::Message;
 pub(crate) use notifications::Notifications;
 
 /// What can be subscribed to.
@@ -163,9 +165,10 @@ impl PubSub {
             b"message"
         };
         let listeners = self.listeners(topic).get(channel);
+        let parts = [word, channel, message];
+        let mut shared = Message::new(&parts);
         for &client in listeners.into_iter().flat_map(BTreeMap::values) {
-            let parts = [word, channel, message];
-            if let Some(len) = clients.push(client, outbox, |it| write_message(it, &parts)) {
+            if let Some(len) = clients.push_message(client, outbox, &mut shared) {
                 delivered.receivers += 1;
                 delivered.bytes += len as u64;
             }
@@ -175,9 +178,10 @@ impl PubSub {
                 if !glob_matches(pattern, channel) {
                     continue;
                 }
+                let parts = [b"pmessage", &pattern[..], channel, message];
+                let mut shared = Message::new(&parts);
                 for &client in listeners.values() {
-                    let parts = [b"pmessage", &pattern[..], channel, message];
-                    let sent = clients.push(client, outbox, |it| write_message(it, &parts));
+                    let sent = clients.push_message(client, outbox, &mut shared);
                     delivered.receivers += i64::from(sent.is_some());
                 }
             }
@@ -210,13 +214,6 @@ impl PubSub {
                 write_confirmation(it, what, Some(&channel), left);
             });
         }
-    }
-}
-
-fn write_message(push: &mut ReplyWriter<'_>, parts: &[&[u8]]) {
-    push.push(parts.len());
-    for part in parts {
-        push.bulk(part);
     }
 }
 

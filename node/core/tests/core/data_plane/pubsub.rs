@@ -246,3 +246,45 @@ fn memory_of_the_bus_is_what_waits_for_it() {
     while rig.plane.poll_to_control().is_some() {}
     assert_eq!(buffers(&rig.ask(client, "INFO memory")), Some(500));
 }
+
+#[test]
+fn all_subscribers_share_one_copy_of_a_message() {
+    let mut rig = Rig::standalone("");
+    let publisher = rig.client();
+    let subscribers = [(); 50].map(|()| rig.client());
+    for subscriber in subscribers {
+        rig.ask(subscriber, "SUBSCRIBE news");
+    }
+    rig.ask(publisher, "PUBLISH news hello");
+    let taken = subscribers.map(|client| rig.plane.take_output(client, usize::MAX).unwrap());
+    assert_eq!(taken[0], message(&["message", "news", "hello"]));
+    assert!(taken.iter().all(|it| it.as_ptr() == taken[0].as_ptr()));
+}
+
+#[test]
+fn shared_messages_and_replies_keep_their_order_however_they_are_taken() {
+    let large = "x".repeat(20_000);
+    // Every sequence of five steps: a short message, a large one, a reply, a partial write.
+    for steps in 0..1 << 10 {
+        let mut rig = Rig::standalone("");
+        let (subscriber, publisher) = (rig.client(), rig.client());
+        rig.ask(subscriber, "SUBSCRIBE c");
+        let (mut wanted, mut got) = (String::new(), Vec::new());
+        for nth in 0..5 {
+            match steps >> (2 * nth) & 3 {
+                0 => got.extend(rig.plane.take_output(subscriber, 7).unwrap_or_default()),
+                1 => {
+                    rig.plane.handle_input(rig.now, subscriber, &encode("PING"));
+                    wanted += &message(&["pong", ""]);
+                }
+                kind => {
+                    let text = format!("{nth}{}", if kind == 2 { "" } else { &large });
+                    rig.ask(publisher, &format!("PUBLISH c {text}"));
+                    wanted += &message(&["message", "c", &text]);
+                }
+            }
+        }
+        got.extend(rig.read_bytes(subscriber));
+        assert!(got == wanted.as_bytes(), "steps {steps:010b}");
+    }
+}

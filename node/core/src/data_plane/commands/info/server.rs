@@ -2,8 +2,6 @@
 
 use std::fmt::Write as _;
 
-use shoal_config::OptionId;
-
 use super::{lines, put};
 use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
@@ -40,7 +38,7 @@ pub(super) fn server(plane: &DataPlane, text: &mut String) {
             "lru_clock": (plane.outbox.now.unix_micros / 1_000_000) & 0x00ff_ffff,
             "executable": facts.executable,
             "config_file": facts.config_file,
-            "io_threads_active": u8::from(plane.config.size(OptionId::IoThreads) > 1),
+            "io_threads_active": u8::from(plane.config.io_threads().unwrap_or(plane.io_threads) > 1),
         },
     );
     if let Some(due) = plane.shutdown.due() {
@@ -74,7 +72,7 @@ pub(super) fn clients(plane: &DataPlane, text: &mut String) {
         "client_recent_max_output_buffer": plane.clients.memory.outputs.get().max(largest_output),
         "blocked_clients": plane.clients.iter().filter(blocked).count(),
         "tracking_clients": plane.tracking.clients(),
-        "clients_in_timeout_table": plane.clients.deadlines(),
+        "clients_in_timeout_table": plane.clients.waiting().deadlines(),
         "total_blocking_keys": plane.blocked_clients.keys(),
         "total_blocking_keys_on_nokey": plane.blocked_clients.keys_even_if_deleted(),
     };

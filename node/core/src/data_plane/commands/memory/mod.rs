@@ -61,7 +61,7 @@ impl DataPlane {
     }
 
     fn version_of(&self, ticket: Ticket) -> shoal_resp::Version {
-        let client = self.clients.waits_for(ticket);
+        let client = self.clients.waiting().holder(ticket);
         let session = client.and_then(|client| self.clients.get(client));
         let version = session.map(|session| session.version);
         let version = version.or_else(|| self.scripts.awaits(ticket));
