@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use shoal_config::{Config, LINE_LEN_MAX, OptionId};
+use shoal_config::{Config, LINE_LEN_MAX};
 use shoal_core::{
-    AllocatorRequest, ClientId, DataEventHandler, DataLinkId, DataPlane, DiskAnswer, DiskRequest,
-    Graveyard, LogLevel, ProcessFacts, ShellOption, ShutdownRequest, Ticket, ToData,
+    AllocatorRequest, ClientId, ClientInput, DataEventHandler, DataLinkId, DataPlane, DiskAnswer,
+    DiskRequest, Graveyard, LogLevel, ProcessFacts, ShellOption, ShutdownRequest, Ticket, ToData,
 };
 use shoal_slots::Instant;
 use tokio::sync::{Notify, mpsc};
@@ -18,23 +18,20 @@ use tokio::task::spawn_local;
 
 use crate::again::Start;
 use crate::allocator::Probe;
-use crate::clients::Mailbox;
+use crate::clients::{self, Batch, Close, Connections};
 use crate::control::ToControlThread;
 use crate::disk::Lanes;
 use crate::driver::{Driver, Plane};
 use crate::fairness::others_first;
-use crate::io_threads::{Host, IoThreads, RemoteClient, Visitor};
+use crate::io_threads::{self, Host, IoThreads, Visitor};
 use crate::lazyfree::Lazyfree;
 use crate::links::{Links, Remote};
 use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::shutdown::Shutdown;
 use crate::tls::Tls;
-use crate::turn::Turn;
 use crate::{allocator, disk, facts, log, metrics, process};
 
-/// How much one read takes at most. Big enough for a deep pipeline, small enough to stay in the cache.
-pub(crate) const READ_LEN: usize = 64 * 1024;
 /// How long the process waits at its end for clients to take their replies.
 const LAST_WORDS_MAX: Duration = Duration::from_millis(100);
 /// How many messages of the control plane are handled before clients get a turn.
@@ -45,11 +42,11 @@ pub(crate) type Data = Driver<DataPlane>;
 
 /// What the shell keeps beside the data plane.
 pub(crate) struct DataShell {
-    /// What clients said and nobody has executed yet.
-    pub(crate) turn: Turn,
-    /// By [`ClientId::index`].
-    connections: RefCell<Vec<Option<ClientConnection>>>,
-    pub(crate) io_threads: IoThreads,
+    /// The clients that this thread reads and writes for, and what they said in the turn at hand.
+    pub(crate) connections: RefCell<Connections>,
+    pub(crate) batch: RefCell<Batch>,
+    /// The other clients.
+    pub(crate) io_threads: RefCell<IoThreads>,
     pub(crate) metrics: Metrics,
     /// What threads tell this one that visit the plane.
     host: Arc<Host>,
@@ -68,22 +65,6 @@ pub(crate) struct DataShell {
     start: Start,
 }
 
-/// Where the connection of a client is.
-enum ClientConnection {
-    Here(Rc<Mailbox>),
-    /// It belongs to an I/O thread.
-    Elsewhere(RemoteClient),
-}
-
-impl ClientConnection {
-    fn client(&self) -> ClientId {
-        match self {
-            Self::Here(mailbox) => mailbox.client,
-            Self::Elsewhere(remote) => remote.client,
-        }
-    }
-}
-
 /// What the data thread is given.
 pub(crate) struct DataParts {
     pub(crate) to_control: Option<ToControlThread>,
@@ -100,9 +81,9 @@ impl DataShell {
     pub(crate) fn new(config: &Config, parts: DataParts) -> Self {
         let host = parts.visitor.host.clone();
         Self {
-            turn: Turn::default(),
-            connections: RefCell::default(),
-            io_threads: IoThreads::new(parts.tls.clone(), parts.visitor),
+            connections: RefCell::new(Connections::new(config.io_uring())),
+            batch: RefCell::default(),
+            io_threads: RefCell::new(IoThreads::new(parts.tls.clone(), parts.visitor)),
             metrics: Metrics::default(),
             host,
             links: Links::default(),
@@ -116,66 +97,6 @@ impl DataShell {
             changed_options: parts.changed_options,
             start: parts.start,
         }
-    }
-
-    /// Starts the threads that `io-threads` asks for.
-    ///
-    /// # Errors
-    /// Why the system has none.
-    pub(crate) fn use_io_threads(&self, config: &Config) -> Result<(), String> {
-        let count = usize::try_from(config.size(OptionId::IoThreads)).unwrap_or(1);
-        self.io_threads.set_count(count).map_err(|error| {
-            let reason = log::system_text(&error);
-            format!("Cannot start the threads of io-threads: {reason}")
-        })
-    }
-
-    /// Makes the mailbox of a new client.
-    pub(crate) fn add_mailbox(&self, client: ClientId) -> Rc<Mailbox> {
-        let mailbox = Rc::new(Mailbox::new(client));
-        self.add_connection(ClientConnection::Here(mailbox.clone()));
-        mailbox
-    }
-
-    /// Remembers a client whose connection belongs to an I/O thread.
-    pub(crate) fn add_remote(&self, remote: RemoteClient) {
-        self.add_connection(ClientConnection::Elsewhere(remote));
-    }
-
-    fn add_connection(&self, connection: ClientConnection) {
-        let index = connection.client().index();
-        let mut connections = self.connections.borrow_mut();
-        if connections.len() <= index {
-            connections.resize_with(index + 1, || None);
-        }
-        if let Some(place) = connections.get_mut(index) {
-            *place = Some(connection);
-        }
-    }
-
-    /// Forgets the connection of a client that is gone.
-    pub(crate) fn remove_connection(&self, client: ClientId) {
-        if let Some(place) = self.connections.borrow_mut().get_mut(client.index()) {
-            *place = None;
-        }
-    }
-
-    fn with_connection(&self, client: ClientId, act: impl FnOnce(&ClientConnection)) {
-        let connections = self.connections.borrow();
-        let connection = connections.get(client.index()).and_then(Option::as_ref);
-        // The place may belong to a newer client by now.
-        if let Some(connection) = connection.filter(|connection| connection.client() == client) {
-            act(connection);
-        }
-    }
-
-    /// Does something with a client whose connection belongs to an I/O thread, if it is still there.
-    pub(crate) fn with_remote(&self, client: ClientId, act: impl FnOnce(&RemoteClient)) {
-        self.with_connection(client, |connection| {
-            if let ClientConnection::Elsewhere(remote) = connection {
-                act(remote);
-            }
-        });
     }
 }
 
@@ -213,7 +134,7 @@ impl Plane for DataPlane {
 
     /// Clients that were heard meanwhile are answered before.
     fn end_turn(data: &Rc<Data>) {
-        data.end_turn();
+        clients::take_turns(data);
     }
 }
 
@@ -221,7 +142,7 @@ impl Data {
     /// Gives the last replies a moment to be written. A client that does not read is not waited for.
     pub(crate) async fn finish_output(&self) {
         let written = async {
-            while self.plane.lock().has_output() {
+            while self.plane.lock().has_output() || self.shell.io_threads.borrow().has_output() {
                 others_first().await;
             }
         };
@@ -229,11 +150,48 @@ impl Data {
         let _ = tokio::time::timeout(LAST_WORDS_MAX, written).await;
     }
 
-    /// After writing to clients: whatever waited for that goes on.
-    pub(crate) fn after_output(&self, plane: &mut DataPlane) {
+    /// Executes what clients said.
+    pub(crate) fn execute(self: &Rc<Self>, buffer: &[u8], inputs: &[ClientInput]) {
+        if !inputs.is_empty() {
+            let now = self.clock.now();
+            self.call(|plane| plane.handle_inputs(now, buffer, inputs));
+        }
+    }
+
+    /// Takes output of clients from the plane. Whatever waited for that goes on.
+    pub(crate) fn take_output<R>(&self, take: impl FnOnce(&mut DataPlane) -> R) -> R {
+        let mut plane = self.plane.lock();
+        let result = take(&mut plane);
         if plane.has_become_due() {
             self.set_timer_anew();
         }
+        result
+    }
+
+    /// The connection of a client has ended.
+    pub(crate) fn closed(self: &Rc<Self>, client: ClientId) {
+        let now = self.clock.now();
+        self.call(|plane| plane.handle_closed(now, client));
+    }
+
+    /// Starts the threads that `io-threads` asks for.
+    ///
+    /// # Errors
+    /// Why the system has none.
+    pub(crate) fn use_io_threads(&self, config: &Config) -> Result<(), String> {
+        let count = config.io_threads().unwrap_or_else(|| {
+            let processors = std::thread::available_parallelism();
+            io_threads::count_for(processors.map_or(1, usize::from))
+        });
+        let mut threads = self.shell.io_threads.borrow_mut();
+        threads
+            .set_count(count, config.io_uring())
+            .map_err(|error| {
+                let reason = log::system_text(&error);
+                format!("Cannot start the threads of io-threads: {reason}")
+            })?;
+        self.plane.lock().set_io_threads(count);
+        Ok(())
     }
 
     /// Does what threads have left that visited the plane, for as long as the node runs.
@@ -257,9 +215,8 @@ impl Data {
         self.plane
             .lock()
             .set_memory_facts(facts::memory(&Probe::new()));
-        spawn_local(self.clone().end_turns());
-        spawn_local(self.clone().hear_io_threads());
-        spawn_local(self.clone().answer_io_threads());
+        spawn_local(clients::serve(self.clone()));
+        spawn_local(io_threads::serve(self.clone()));
         spawn_local(metrics::hear(self.clone()));
         spawn_local(self.clone().follow_visitors());
         spawn_local(self.clone().keep_time());
@@ -282,26 +239,24 @@ struct Handler<'a> {
 impl DataEventHandler for Handler<'_> {
     fn output(&mut self, client: ClientId) {
         let shell = &self.data.shell;
-        shell.with_connection(client, |connection| match connection {
-            ClientConnection::Here(mailbox) => mailbox.bell.ring(),
-            ClientConnection::Elsewhere(remote) => shell.io_threads.announce(remote),
-        });
+        shell.connections.borrow_mut().announce(client);
+        shell.io_threads.borrow_mut().announce(client);
     }
 
     fn close(&mut self, client: ClientId) {
+        let close = match self.plane.is_cut_off(client) {
+            true => Close::Now,
+            false => Close::AfterOutput,
+        };
         let shell = &self.data.shell;
-        shell.with_connection(client, |connection| match connection {
-            ClientConnection::Here(mailbox) => mailbox.close(),
-            ClientConnection::Elsewhere(remote) => shell.io_threads.close(remote),
-        });
+        shell.connections.borrow_mut().close(client, close);
+        shell.io_threads.borrow_mut().close(client, close);
     }
 
     fn merge_writes(&mut self, client: ClientId) {
         let shell = &self.data.shell;
-        shell.with_connection(client, |connection| match connection {
-            ClientConnection::Here(mailbox) => mailbox.merge_writes(),
-            ClientConnection::Elsewhere(remote) => shell.io_threads.merge_writes(remote),
-        });
+        shell.connections.borrow().merge_writes(client);
+        shell.io_threads.borrow().merge_writes(client);
     }
 
     fn connect_primary(&mut self, host: String, port: u16) {

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::task::{AbortHandle, spawn_local};
 
 use crate::connection::{Protocol, carry};
-use crate::data::{Data, READ_LEN};
+use crate::data::Data;
 use crate::outbox::Outbox;
 use crate::tls::Purpose;
 use crate::{clients, log, socket};
@@ -169,7 +169,7 @@ impl Session {
 }
 
 impl Protocol for Session {
-    const READ_LEN: usize = READ_LEN;
+    const READ_LEN: usize = 64 * 1024;
 
     fn is_open(&self) -> bool {
         self.data.shell.links.has(&self.link)

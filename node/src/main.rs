@@ -53,7 +53,6 @@ mod terminal;
 mod timer;
 mod tls;
 mod top;
-mod turn;
 
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;

@@ -97,7 +97,7 @@ async fn apply(
         }
         Concern::Tls => configure_tls(data, config)?,
         Concern::MetricsPort => data.shell.metrics.serve(config)?,
-        Concern::IoThreads => data.shell.use_io_threads(config)?,
+        Concern::IoThreads => data.use_io_threads(config)?,
         // It is shown after every change.
         Concern::ProcessTitle => {}
     }

@@ -131,7 +131,7 @@ async fn serve(node: Node) -> Result<Served, String> {
     process::pin(config.server_cpulist().as_deref());
     spawn_local(hear_signals(data.clone()));
     let options = data.plane.lock().config().clone();
-    data.shell.use_io_threads(&options)?;
+    data.use_io_threads(&options)?;
     data.shell.metrics.serve(&options)?;
     data.start(from_control, from_disk, fixed);
     let request = tokio::select! {

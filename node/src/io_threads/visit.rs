@@ -9,11 +9,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use shoal_core::DataPlane;
 use tokio::sync::Notify;
 
-use super::{Batch, Part, Replies, WINDOW};
+use super::WINDOW;
+use super::backlog::Backlogs;
+use crate::clients::{Batch, Outputs};
 use crate::clock::Clock;
 use crate::driver::Shared;
 
-/// How often a visitor looks whether the plane is free. Most calls take less time than to wake somebody.
+/// How often a visitor looks whether the plane is free. Most calls take less time than to wake a thread.
 const KNOCKS: u32 = 100;
 
 /// What visitors tell the data thread.
@@ -60,15 +62,15 @@ pub(crate) struct Visitor {
 }
 
 impl Visitor {
-    /// Executes what clients said, and takes their replies. `on_their_way` counts replies that the data thread has taken from the
+    /// Executes what clients said, and takes their replies. `unanswered` counts answers that the data thread has taken from the
     /// plane for clients of this thread: they come before these.
     ///
     /// Returns false if nothing was done.
     pub(super) fn execute(
         &self,
         batch: &Batch,
-        replies: &mut Replies,
-        on_their_way: &AtomicUsize,
+        backlogs: &mut Backlogs,
+        unanswered: &AtomicUsize,
     ) -> bool {
         let knock = |_| {
             let plane = self.plane.try_lock();
@@ -80,14 +82,21 @@ impl Visitor {
         let Some(mut plane) = (0..KNOCKS).find_map(knock) else {
             return false;
         };
-        if on_their_way.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
+        if unanswered.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
             return false;
         }
         let now = self.clock.now();
-        let mut is_left = plane.handle_inputs_as_visitor(now, &batch.buffer, &batch.inputs);
-        for input in &batch.inputs {
-            is_left |= take_output(&mut plane, input.client, replies);
+        let mut is_left = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
+        for client in batch.inputs().iter().map(|input| input.client) {
+            // What a slow client does not take, the data thread sends as its window allows.
+            if backlogs.output(client).is_empty()
+                && let Some(bytes) = plane.take_output(client, WINDOW)
+            {
+                backlogs.push(client, bytes);
+            }
+            is_left |= plane.announce_output(client);
         }
+        is_left |= plane.has_become_due();
         drop(plane);
         self.host.stir();
         if is_left {
@@ -95,33 +104,4 @@ impl Visitor {
         }
         true
     }
-}
-
-/// Takes replies, but no more than a window of them. Returns whether there are more: the data thread sends them.
-fn take_output(plane: &mut DataPlane, client: shoal_core::ClientId, replies: &mut Replies) -> bool {
-    let start = replies.buffer.len();
-    let mut room = WINDOW;
-    loop {
-        let output = plane.output(client);
-        let len = output.len().min(room);
-        if len == 0 {
-            break;
-        }
-        replies
-            .buffer
-            .extend_from_slice(output.get(..len).unwrap_or_default());
-        plane.output_written(client, len);
-        room -= len;
-    }
-    let range = start..replies.buffer.len();
-    if !range.is_empty() {
-        replies.parts.push(Part {
-            client,
-            range,
-            is_last: false,
-            merge: false,
-            is_known: false,
-        });
-    }
-    room == 0 && plane.announce_output(client)
 }

@@ -1,4 +1,4 @@
-//! `io-threads`: clients notice nothing of who reads and writes for them.
+//! `io-threads`: clients do not notice which thread reads and writes for them.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
@@ -99,7 +99,7 @@ fn clients_hear_what_others_cause() {
 fn their_number_changes_while_the_node_runs() {
     let server = Server::start(&["--save", ""]);
     let mut old = server.client();
-    for count in ["3", "1", "2"] {
+    for count in ["3", "1", "auto", "2"] {
         assert_eq!(old.text(&["CONFIG", "SET", "io-threads", count]), "OK");
         let mut new = server.client();
         assert_eq!(
@@ -107,4 +107,32 @@ fn their_number_changes_while_the_node_runs() {
             old.text(&["GET", "counter"])
         );
     }
+}
+
+/// The replies to one client are taken by its worker and by the data thread in turn.
+#[test]
+fn replies_of_visits_never_overtake_those_of_the_data_thread() {
+    let server = Server::start(THREADS);
+    std::thread::scope(|scope| {
+        for number in 0..6 {
+            let (mut client, key) = (server.client(), number.to_string());
+            scope.spawn(move || {
+                let plain = request(&[b"INCR", key.as_bytes()]);
+                let script = request(&[
+                    b"EVAL",
+                    b"return redis.call('INCR', KEYS[1])",
+                    b"1",
+                    key.as_bytes(),
+                ]);
+                for round in 0..300 {
+                    for request in [&script, &plain, &plain] {
+                        client.send(request);
+                    }
+                    for count in 1..=3 {
+                        assert_eq!(client.receive().as_integer(), Some(round * 3 + count));
+                    }
+                }
+            });
+        }
+    });
 }

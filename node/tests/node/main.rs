@@ -16,6 +16,7 @@ mod cluster_netns;
 mod cluster_reshard;
 mod cluster_secret;
 mod config;
+mod connections;
 mod create;
 mod dashboard;
 mod dashboard_page;

@@ -1,0 +1,19 @@
+//! Only Linux has io_uring: elsewhere a [`Ring`] cannot be made.
+
+use std::io;
+
+pub(super) enum Ring {}
+
+impl Ring {
+    pub(super) fn new() -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(super) fn read(&mut self, _: impl Iterator, _: &mut [usize]) {
+        match *self {}
+    }
+
+    pub(super) fn write(&mut self, _: impl Iterator, _: &mut [usize]) {
+        match *self {}
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads or writes of many sockets in one system call, by io_uring.
+//!
+//! The ring only saves entries into the kernel. Every operation has `MSG_DONTWAIT`, so it is complete when the call returns, and no
+//! buffer stays lent; readiness remains the runtime's affair. An operation that fails counts as zero bytes: the caller repeats it
+//! the ordinary way, which finds the reason.
+
+use std::io;
+use std::os::fd::{AsRawFd, BorrowedFd};
+
+use io_uring::{IoUring, opcode, squeue, types};
+
+use super::batch::INPUTS_MAX;
+
+/// The ring of one thread.
+pub(super) struct Ring(IoUring);
+
+impl Ring {
+    /// A ring for the calling thread.
+    ///
+    /// # Errors
+    /// Linux is older than 6.1, or forbids io_uring, as it does in most containers.
+    pub(super) fn new() -> io::Result<Self> {
+        let mut builder = IoUring::builder();
+        builder.setup_single_issuer().setup_defer_taskrun();
+        builder.setup_submit_all();
+        let ring = builder.build(INPUTS_MAX as u32)?;
+        // A filter of system calls may allow the one that makes a ring, and not the one that uses it.
+        ring.submit()?;
+        Ok(Self(ring))
+    }
+
+    /// Reads from each socket into its buffer. `lens` gets how much came from each.
+    pub(super) fn read<'a>(
+        &mut self,
+        reads: impl Iterator<Item = (BorrowedFd<'a>, &'a mut [u8])>,
+        lens: &mut Vec<usize>,
+    ) {
+        let entries = reads.map(|(socket, buffer)| {
+            let socket = types::Fd(socket.as_raw_fd());
+            let read = opcode::Recv::new(socket, buffer.as_mut_ptr(), len_of(buffer));
+            read.flags(libc::MSG_DONTWAIT).build()
+        });
+        // SAFETY: sockets and buffers are borrowed for all of this call.
+        unsafe { self.run(entries, lens) }
+    }
+
+    /// Writes to each socket. `lens` gets how much each has taken.
+    pub(super) fn write<'a>(
+        &mut self,
+        writes: impl Iterator<Item = (BorrowedFd<'a>, &'a [u8])>,
+        lens: &mut Vec<usize>,
+    ) {
+        let entries = writes.map(|(socket, bytes)| {
+            let socket = types::Fd(socket.as_raw_fd());
+            let write = opcode::Send::new(socket, bytes.as_ptr(), len_of(bytes));
+            write.flags(libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).build()
+        });
+        // SAFETY: sockets and bytes are borrowed for all of this call.
+        unsafe { self.run(entries, lens) }
+    }
+
+    /// Returns when all operations are complete. Those that the ring has no room for count as failed.
+    ///
+    /// # Safety
+    /// What the entries point to is valid until this returns.
+    unsafe fn run(&mut self, entries: impl Iterator<Item = squeue::Entry>, lens: &mut Vec<usize>) {
+        lens.clear();
+        let mut queue = self.0.submission();
+        let mut open = 0;
+        for entry in entries {
+            // SAFETY: the caller's promise; the loop below waits for the operation.
+            let pushed = unsafe { queue.push(&entry.user_data(lens.len() as u64)) };
+            open += usize::from(pushed.is_ok());
+            lens.push(0);
+        }
+        drop(queue);
+        while open > 0 {
+            if let Err(error) = self.0.submit_and_wait(open)
+                && !matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN))
+            {
+                // The entries are still queued, and point to buffers that a return would free.
+                crate::log::warning(&format!(
+                    "io_uring failed: {error}. Start with `io-uring no`. Aborting."
+                ));
+                crate::process::abort();
+            }
+            for done in self.0.completion() {
+                lens[done.user_data() as usize] = usize::try_from(done.result()).unwrap_or(0);
+                open -= 1;
+            }
+        }
+    }
+}
+
+fn len_of(bytes: &[u8]) -> u32 {
+    i32::try_from(bytes.len())
+        .unwrap_or(i32::MAX)
+        .cast_unsigned()
+}

@@ -1,0 +1,316 @@
+//! The workers as the data thread sees them.
+
+use std::future::poll_fn;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::Poll;
+
+use shoal_core::{ClientId, DataPlane, PeerInfo};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::{Order, Part, Report, Visitor, WINDOW, worker};
+use crate::clients::{self, Batch, ClientTable, Close};
+use crate::data::Data;
+use crate::fairness::continue_after_others;
+use crate::outbox::Bell;
+use crate::tls::Tls;
+
+/// How many reports are taken before other tasks of the data thread get a turn.
+const REPORTS_PER_TURN: usize = 16;
+/// How much a connection gets for its last write: more than the system takes at once.
+const LAST_WRITE_MAX: usize = 8 * WINDOW;
+
+/// How many threads `io-threads auto` means on so many processors, the data thread included.
+///
+/// One processor is left to the kernel, the bus and the disk. A single worker would only move the work of the data thread.
+pub(crate) fn count_for(processors: usize) -> usize {
+    match processors {
+        0..4 => 1,
+        _ => (processors - 1).min(8),
+    }
+}
+
+/// The workers, and which client belongs to which.
+pub(crate) struct IoThreads {
+    threads: Vec<Thread>,
+    /// How many of them get new clients.
+    active: usize,
+    /// How many TLS handshakes were given out.
+    handshakes: usize,
+    clients: ClientTable<RemoteClient>,
+    /// Clients that may have output.
+    announced: Vec<ClientId>,
+    reporter: UnboundedSender<(usize, Report)>,
+    reports: UnboundedReceiver<(usize, Report)>,
+    /// Wakes [`serve`].
+    bell: Bell,
+    tls: Tls,
+    visitor: Visitor,
+}
+
+struct Thread {
+    orders: UnboundedSender<Order>,
+    clients: usize,
+    /// What its clients get with the next answer.
+    parts: Vec<(ClientId, Part)>,
+    /// How many answers with parts it has not taken yet.
+    unanswered: Arc<AtomicUsize>,
+}
+
+/// A client whose connection belongs to a worker.
+struct RemoteClient {
+    thread: usize,
+    /// Bytes of its output that it has not taken yet, as far as the data thread knows.
+    in_flight: usize,
+    is_announced: bool,
+    /// What its worker is yet to be told.
+    close: Option<Close>,
+}
+
+impl IoThreads {
+    pub(crate) fn new(tls: Tls, visitor: Visitor) -> Self {
+        let (reporter, reports) = unbounded_channel();
+        Self {
+            threads: Vec::new(),
+            active: 0,
+            handshakes: 0,
+            clients: ClientTable::default(),
+            announced: Vec::new(),
+            reporter,
+            reports,
+            bell: Bell::default(),
+            tls,
+            visitor,
+        }
+    }
+
+    /// From now on so many threads serve new clients, as `io-threads` counts them: with 1 it is the data thread, with more that
+    /// one only executes. Connections stay where they are.
+    ///
+    /// # Errors
+    /// What the system says.
+    pub(crate) fn set_count(&mut self, io_threads: usize, io_uring: bool) -> io::Result<()> {
+        let count = io_threads.saturating_sub(1);
+        while self.threads.len() < count {
+            let (orders, receiver) = unbounded_channel();
+            let unanswered = Arc::<AtomicUsize>::default();
+            let queues = worker::Queues {
+                number: self.threads.len(),
+                orders: receiver,
+                reports: self.reporter.clone(),
+                unanswered: unanswered.clone(),
+            };
+            worker::start(queues, self.tls.clone(), self.visitor.clone(), io_uring)?;
+            self.threads.push(Thread {
+                orders,
+                clients: 0,
+                parts: Vec::new(),
+                unanswered,
+            });
+        }
+        self.active = count;
+        Ok(())
+    }
+
+    /// Whether new clients are served by workers.
+    pub(crate) const fn are_on(&self) -> bool {
+        self.active > 0
+    }
+
+    /// Whether replies are on their way to a worker.
+    pub(crate) fn has_output(&self) -> bool {
+        let waits = |thread: &Thread| thread.unanswered.load(Ordering::Relaxed) > 0;
+        self.threads.iter().any(waits)
+    }
+
+    /// Gives a client that was admitted to the worker that has the fewest. They must [be on](Self::are_on).
+    pub(crate) fn serve(&mut self, client: ClientId, stream: std::net::TcpStream) {
+        let thread = (0..self.active).min_by_key(|thread| self.threads[*thread].clients);
+        self.add(client, thread.unwrap_or(0), Order::Serve(client, stream));
+    }
+
+    /// Gives a TLS connection to the next worker: in a burst of handshakes none of them has more clients yet.
+    pub(crate) fn secure(
+        &mut self,
+        stream: std::net::TcpStream,
+        peer: PeerInfo,
+        permit: OwnedSemaphorePermit,
+    ) {
+        self.handshakes = self.handshakes.wrapping_add(1);
+        self.threads[self.handshakes % self.active].order(Order::Handshake(stream, peer, permit));
+    }
+
+    fn add(&mut self, client: ClientId, thread: usize, order: Order) {
+        self.threads[thread].clients += 1;
+        self.threads[thread].order(order);
+        let remote = RemoteClient {
+            thread,
+            in_flight: 0,
+            is_announced: false,
+            close: None,
+        };
+        self.clients.insert(client, remote);
+    }
+
+    /// The client has output. As with the two methods that follow, clients of the data thread are ignored.
+    pub(crate) fn announce(&mut self, client: ClientId) {
+        if self.queue(client) && self.announced.len() == 1 {
+            self.bell.ring();
+        }
+    }
+
+    pub(crate) fn close(&mut self, client: ClientId, close: Close) {
+        if let Some(remote) = self.clients.get_mut(client) {
+            remote.close = remote.close.max(Some(close));
+            self.announce(client);
+        }
+    }
+
+    pub(crate) fn merge_writes(&self, client: ClientId) {
+        if let Some(remote) = self.clients.get(client) {
+            self.threads[remote.thread].order(Order::MergeWrites(client));
+        }
+    }
+
+    /// Returns whether the client was not in the queue yet.
+    fn queue(&mut self, client: ClientId) -> bool {
+        let remote = self.clients.get_mut(client);
+        let is_new = remote.is_some_and(|it| !std::mem::replace(&mut it.is_announced, true));
+        self.announced.extend(is_new.then_some(client));
+        is_new
+    }
+
+    fn open_window(&mut self, client: ClientId, taken: usize) {
+        if let Some(remote) = self.clients.get_mut(client) {
+            remote.in_flight -= taken;
+            self.queue(client);
+        }
+    }
+
+    /// Takes the output of announced clients from the plane, as far as their windows allow.
+    fn collect(&mut self, plane: &mut DataPlane) {
+        for client in self.announced.drain(..) {
+            let Some(remote) = self.clients.get_mut(client) else {
+                continue;
+            };
+            remote.is_announced = false;
+            let thread = &mut self.threads[remote.thread];
+            let is_last = remote.close == Some(Close::Now);
+            let window = if is_last { LAST_WRITE_MAX } else { WINDOW };
+            while let Some(bytes) =
+                plane.take_output(client, window.saturating_sub(remote.in_flight))
+            {
+                remote.in_flight += bytes.len();
+                thread.push(client, Part::Output(bytes));
+            }
+            if let Some(close) = remote
+                .close
+                .take_if(|_| is_last || plane.output(client).is_empty())
+            {
+                thread.push(client, Part::Close(close));
+            }
+        }
+    }
+
+    /// A client says nothing more: it gets what there is, and is forgotten. False if it was forgotten before.
+    fn end(&mut self, client: ClientId, plane: &mut DataPlane) -> bool {
+        self.close(client, Close::Now);
+        self.collect(plane);
+        let Some(remote) = self.clients.remove(client) else {
+            return false;
+        };
+        self.threads[remote.thread].clients -= 1;
+        true
+    }
+
+    /// Sends what was collected, and gives a worker its batch back.
+    fn answer(&mut self, mut executed: Option<(usize, Batch)>) {
+        for (number, thread) in self.threads.iter_mut().enumerate() {
+            let batch = executed.take_if(|(owner, _)| *owner == number);
+            if batch.is_some() || !thread.parts.is_empty() {
+                let parts = std::mem::take(&mut thread.parts);
+                thread.order(Order::Answer(parts, batch.map(|(_, batch)| batch)));
+            }
+        }
+    }
+}
+
+impl Thread {
+    fn order(&self, order: Order) {
+        // It ends with the process only.
+        let _ = self.orders.send(order);
+    }
+
+    /// Called while the plane is locked: so a visitor sees the count before it could take later output of the same client.
+    fn push(&mut self, client: ClientId, part: Part) {
+        if self.parts.is_empty() {
+            self.unanswered.fetch_add(1, Ordering::Relaxed);
+        }
+        self.parts.push((client, part));
+    }
+}
+
+/// Executes what workers hand over and sends them the output of their clients, for as long as the node runs.
+pub(crate) async fn serve(data: Rc<Data>) {
+    let pool = &data.shell.io_threads;
+    poll_fn(|cx| {
+        pool.borrow().bell.listen(cx.waker());
+        for _ in 0..REPORTS_PER_TURN {
+            let Poll::Ready(Some((thread, report))) = pool.borrow_mut().reports.poll_recv(cx)
+            else {
+                answer(&data, None);
+                return Poll::Pending;
+            };
+            match report {
+                Report::Batch(batch) => execute(&data, thread, batch),
+                Report::Taken(client, len) => pool.borrow_mut().open_window(client, len),
+                Report::Secured(stream, peer) => {
+                    if let Some((client, stream)) = clients::admit(&data, stream, peer) {
+                        let order = Order::ServeSecured(client, stream);
+                        pool.borrow_mut().add(client, thread, order);
+                    }
+                }
+            }
+        }
+        answer(&data, None);
+        continue_after_others(cx);
+        Poll::Pending
+    })
+    .await
+}
+
+fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
+    let pool = &data.shell.io_threads;
+    for (inputs, ended) in batch.runs() {
+        for input in inputs {
+            pool.borrow_mut().queue(input.client);
+        }
+        data.execute(batch.buffer(), inputs);
+        if let Some(client) = ended
+            && data.take_output(|plane| pool.borrow_mut().end(client, plane))
+        {
+            data.closed(client);
+        }
+    }
+    answer(data, Some((thread, batch)));
+}
+
+fn answer(data: &Data, executed: Option<(usize, Batch)>) {
+    let mut pool = data.shell.io_threads.borrow_mut();
+    if !pool.announced.is_empty() {
+        data.take_output(|plane| pool.collect(plane));
+    }
+    pool.answer(executed);
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn small_machines_get_no_workers_and_large_ones_a_few() {
+        let counts = [1, 2, 3, 4, 8, 64].map(super::count_for);
+        assert_eq!(counts, [1, 1, 1, 3, 7, 8]);
+    }
+}

@@ -1,0 +1,95 @@
+//! Many connections that are ready in the same turn, with every way of reading and writing them.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::net::{Shutdown, TcpStream};
+
+use crate::harness::{Client, Server, wait_for};
+
+fn servers() -> impl Iterator<Item = Server> {
+    let ways = [["yes", "1"], ["no", "1"], ["yes", "3"]].into_iter();
+    ways.map(|[ring, threads]| {
+        Server::start(&["--save", "", "--io-uring", ring, "--io-threads", threads])
+    })
+}
+
+fn request(words: &[&str]) -> Vec<u8> {
+    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+    let mut request = Vec::new();
+    shoal_resp::write_command(&mut request, &words);
+    request
+}
+
+#[test]
+fn requests_of_any_length_and_ends_of_connections_share_a_turn() {
+    for server in servers() {
+        let connect = |_| {
+            let socket = TcpStream::connect(("127.0.0.1", server.port)).unwrap();
+            let mut client = Client::over(socket.try_clone().unwrap());
+            assert_eq!(client.text(&["PING"]), "PONG");
+            (client, socket)
+        };
+        let mut clients: Vec<_> = (0..150).map(connect).collect();
+        // Every length around the room of a short read, and some that take several turns.
+        let text = |number: usize| match number % 25 {
+            0 => number.to_string().repeat(10_000),
+            _ => format!("{number:0width$}", width = 1000 + number),
+        };
+        server.signal("STOP");
+        for (number, (client, socket)) in clients.iter_mut().enumerate() {
+            client.send(&request(&["ECHO", &text(number)]));
+            if number % 7 == 0 {
+                socket.shutdown(Shutdown::Write).unwrap();
+            }
+        }
+        server.signal("CONT");
+        for (number, (client, _)) in clients.iter_mut().enumerate() {
+            assert_eq!(client.receive().as_bytes(), Some(text(number).as_bytes()));
+            match number % 7 {
+                0 => assert!(client.try_receive().is_none()),
+                _ => assert_eq!(client.text(&["PING"]), "PONG"),
+            }
+        }
+    }
+}
+
+#[test]
+fn clients_that_quit_get_all_replies_first() {
+    for server in servers() {
+        let value = "x".repeat(9 << 20);
+        server.client().ask(&["SET", "large", &value]);
+        let mut clients: Vec<Client> = (0..8).map(|_| server.client()).collect();
+        server.signal("STOP");
+        for client in &mut clients {
+            client.send(&[request(&["GET", "large"]), request(&["QUIT"])].concat());
+        }
+        server.signal("CONT");
+        for client in &mut clients {
+            assert!(client.receive().as_bytes() == Some(value.as_bytes()));
+            assert_eq!(client.receive().as_bytes(), Some(&b"OK"[..]));
+            assert!(client.try_receive().is_none());
+        }
+    }
+}
+
+#[test]
+fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
+    for server in servers() {
+        let (mut stuck, mut publisher) = (server.client(), server.client());
+        publisher.ask(&[
+            "CONFIG",
+            "SET",
+            "client-output-buffer-limit",
+            "pubsub 2mb 0 0",
+        ]);
+        stuck.ask(&["SUBSCRIBE", "news"]);
+        let message = "x".repeat(1 << 19);
+        while publisher.number(&["PUBLISH", "news", &message]) == 1 {}
+        publisher.wait_until(&["INFO", "clients"], |it| {
+            it.contains("connected_clients:1\r")
+        });
+        wait_for("its socket to be closed", || {
+            (!stuck.try_send(b"\r\n")).then_some(())
+        });
+    }
+}
