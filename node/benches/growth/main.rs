@@ -18,7 +18,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use parts::prober::Prober;
-use parts::server::{Program, Server};
+use parts::program::Program;
+use parts::server::Server;
 use parts::{cluster, median};
 use subjects::{SUBJECTS, Subject};
 
@@ -48,9 +49,8 @@ const SMOKE: Scale = Scale {
     at_once: 8,
 };
 const TIMES: u32 = 10;
-const PROGRAMS: [Program; 2] = [Program::Redis, Program::Shoal];
 const HEADER: &str = "                                        CPU ms            ratio   10 times / once     MiB at most       longest wait, ms
-subject                          size   redis     shoal             redis   shoal     redis   shoal     redis   shoal";
+subject                          size    peer     shoal            peer   shoal      peer   shoal      peer   shoal";
 
 fn main() -> ExitCode {
     parts::run(|is_measured| compare(if is_measured { FULL } else { SMOKE }))
@@ -94,7 +94,10 @@ fn measure(
 ) -> Result<[Cost; 2], Box<dyn Error>> {
     let mut costs = [const { Vec::new() }; 2];
     for _ in 0..runs {
-        for (program, costs) in PROGRAMS.into_iter().zip(&mut costs) {
+        for (program, costs) in [Program::peer(), Program::Shoal]
+            .into_iter()
+            .zip(&mut costs)
+        {
             match subject.run(program, size, scale.rest) {
                 Ok(cost) => costs.push(cost),
                 Err(error) if scale.part == 1 => {
@@ -142,23 +145,23 @@ impl Subject {
 }
 
 /// A line of the table. `once` is what the usual size has cost.
-fn line(name: &str, size: u32, [redis, shoal]: &[Cost; 2], once: Option<&[Cost; 2]>) -> String {
+fn line(name: &str, size: u32, [peer, shoal]: &[Cost; 2], once: Option<&[Cost; 2]>) -> String {
     let growth = match once {
-        Some([of_redis, of_shoal]) => format!(
+        Some([of_peer, of_shoal]) => format!(
             "{:>7.1} {:>7.1}",
-            redis.cpu_ms / of_redis.cpu_ms,
+            peer.cpu_ms / of_peer.cpu_ms,
             shoal.cpu_ms / of_shoal.cpu_ms
         ),
         None => " ".repeat(15),
     };
     format!(
         "{name:<27} {size:>9} {:>7.0} {:>9.0} {:>7.2} {growth}   {:>7.0} {:>7.0}   {:>7.0} {:>7.0}",
-        redis.cpu_ms,
+        peer.cpu_ms,
         shoal.cpu_ms,
-        shoal.cpu_ms / redis.cpu_ms,
-        redis.peak_mib,
+        shoal.cpu_ms / peer.cpu_ms,
+        peer.peak_mib,
         shoal.peak_mib,
-        redis.wait_ms,
+        peer.wait_ms,
         shoal.wait_ms,
     )
 }

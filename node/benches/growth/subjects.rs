@@ -7,7 +7,8 @@ use bytes::Bytes;
 use shoal_resp::Frame;
 
 use crate::parts::connection::{Connection, command};
-use crate::parts::server::{Program, Server};
+use crate::parts::program::Program;
+use crate::parts::server::Server;
 
 /// What is measured, when everything else is done.
 pub(crate) type Act<'a> = Box<dyn FnOnce() -> Result<(), Box<dyn Error>> + 'a>;

@@ -4,7 +4,8 @@ use std::error::Error;
 
 use shoal_resp::Frame;
 
-use super::server::{Program, Server};
+use super::program::Program;
+use super::server::Server;
 
 const SLOTS: usize = 16_384;
 

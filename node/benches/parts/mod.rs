@@ -5,6 +5,7 @@ pub(crate) mod cluster;
 pub(crate) mod connection;
 pub(crate) mod prober;
 pub(crate) mod process;
+pub(crate) mod program;
 pub(crate) mod server;
 
 use std::error::Error;
@@ -12,12 +13,12 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use server::Program;
+use program::Program;
 
 /// Runs a comparison. It is told whether this is a measurement; otherwise everything is tried once, with little.
 #[allow(clippy::print_stdout, clippy::print_stderr)]
 pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> ExitCode {
-    if !Program::Redis.is_installed() {
+    if Program::Redis.version().is_none() {
         if std::env::var_os("SHOAL_REQUIRE_REAL").is_some_and(|value| value == "1") {
             eprintln!("redis-server is not installed and SHOAL_REQUIRE_REAL=1");
             return ExitCode::FAILURE;
@@ -25,6 +26,11 @@ pub(crate) fn run(compare: impl FnOnce(bool) -> Result<(), Box<dyn Error>>) -> E
         println!("skipped: redis-server is not installed");
         return ExitCode::SUCCESS;
     }
+    let Some(peer) = Program::peer().version() else {
+        eprintln!("the server of SIDE_BY_SIDE_PEER is not installed");
+        return ExitCode::FAILURE;
+    };
+    println!("peer: {peer}\n");
     let is_measured = std::env::args().any(|argument| argument == "--bench");
     match compare(is_measured) {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,24 +1,32 @@
 //! What the kernel knows of a process.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 
 /// CPU time of all living threads since the start, in nanoseconds.
 pub(crate) fn cpu_nanos(pid: u32) -> io::Result<u64> {
-    let mut total = 0;
+    Ok(cpu_nanos_by_thread(pid)?.values().sum())
+}
+
+/// The same for each thread, by its id. That of the first thread is the id of the process.
+pub(crate) fn cpu_nanos_by_thread(pid: u32) -> io::Result<BTreeMap<u32, u64>> {
+    let mut threads = BTreeMap::new();
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
-        let text = match fs::read_to_string(task?.path().join("schedstat")) {
+        let task = task?;
+        let text = match fs::read_to_string(task.path().join("schedstat")) {
             // It ended just now.
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
             text => text?,
         };
-        total += text
-            .split_whitespace()
+        let id = task.file_name().to_string_lossy().parse::<u32>().ok();
+        let nanos = text
+            .split(' ')
             .next()
-            .and_then(|word| word.parse::<u64>().ok())
-            .unwrap_or(0);
+            .and_then(|word| word.parse::<u64>().ok());
+        threads.extend(id.zip(nanos));
     }
-    Ok(total)
+    Ok(threads)
 }
 
 /// CPU time of a process and of the children that it waited for, in seconds; the kernel counts it in ticks.

@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
@@ -13,38 +13,10 @@ use shoal_resp::Frame;
 
 use super::connection::Connection;
 use super::process;
+use super::program::Program;
 
 /// How long a server may take for anything.
 const PATIENCE: Duration = Duration::from_secs(120);
-
-/// What can be measured.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Program {
-    Redis,
-    Shoal,
-}
-
-impl Program {
-    fn command(self) -> Command {
-        match self {
-            Self::Redis => Command::new("redis-server"),
-            Self::Shoal => match std::env::var_os("SIDE_BY_SIDE_SHOAL") {
-                Some(other_build) => Command::new(other_build),
-                None => Command::new(env!("CARGO_BIN_EXE_shoal")),
-            },
-        }
-    }
-
-    /// Whether the program can be started here.
-    pub(crate) fn is_installed(self) -> bool {
-        self.command()
-            .arg("--version")
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .status()
-            .is_ok()
-    }
-}
 
 /// A running server; killed and cleaned up when dropped.
 pub(crate) struct Server {
@@ -57,8 +29,9 @@ pub(crate) struct Server {
 
 impl Server {
     /// Starts a cluster of one node without files, and waits until it serves all slots.
-    pub(crate) fn start(program: Program) -> Result<Self, Box<dyn Error>> {
-        let server = Self::start_alone(program, &["--cluster-enabled", "yes", "--save", ""])?;
+    pub(crate) fn start(program: Program, options: &[&str]) -> Result<Self, Box<dyn Error>> {
+        let options = [&["--cluster-enabled", "yes", "--save", ""], options].concat();
+        let server = Self::start_alone(program, &options)?;
         server.wait_until("PONG", |admin| answers(admin, &["PING"], "PONG"))?;
         server
             .connect()?
@@ -119,6 +92,10 @@ impl Server {
     /// The client port.
     pub(crate) const fn port(&self) -> u16 {
         self.port
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id()
     }
 
     /// A connection to it.

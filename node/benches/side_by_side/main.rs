@@ -1,6 +1,6 @@
 //! redis-server and shoal side by side, on loopback.
 //!
-//! First come histories (`histories/`): starts, synchronisations, snapshots and logged writes, on all cores. For the rest,
+//! First come histories (`histories/`): starts, synchronisations, snapshots and logged writes; then `threads.rs`; both on all cores. For the rest,
 //! servers and load generator are pinned to the same core and take turns: the load writes one batch to
 //! every connection, then reads every answer. The server therefore always finds all connections ready,
 //! at every pipeline depth, and what is measured is its own CPU (all threads, from the kernel's accounting),
@@ -8,7 +8,7 @@
 //!
 //! `cargo bench -p shoal-node --bench side_by_side` prints these tables, one of memory and one of CPU; `cargo test --benches` makes
 //! one short round. `SIDE_BY_SIDE=GET,zset` keeps to rows with such names;
-//! `SIDE_BY_SIDE_SHOAL=path` measures another build.
+//! `SIDE_BY_SIDE_SHOAL=path` measures another build; `SIDE_BY_SIDE_PEER=valkey`, `redis8` or a path takes the place of redis-server.
 
 #![allow(clippy::print_stdout)]
 
@@ -23,6 +23,7 @@ mod operations;
 mod parts;
 mod report;
 mod sessions;
+mod threads;
 
 use std::error::Error;
 use std::process::ExitCode;
@@ -33,8 +34,9 @@ use affinity::OneCore;
 use datasets::{DATASETS, Dataset};
 use load::Load;
 use operations::{OPERATIONS, Operation};
-use parts::server::{Program, Server};
-use parts::{connection, median, prober, server};
+use parts::program::Program;
+use parts::server::Server;
+use parts::{connection, median, prober, program, server};
 use report::Row;
 use sessions::{SESSIONS, Session};
 
@@ -92,6 +94,7 @@ fn main() -> ExitCode {
 
 fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     histories::compare(scale)?;
+    threads::compare(scale)?;
     compare_memory(scale)?;
     let _pinned = OneCore::pin()?;
     compare_speed(scale)
@@ -103,9 +106,9 @@ fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
     let mut datasets = DATASETS.to_vec();
     datasets.retain(|dataset| chosen(dataset.name));
     parts::for_each(&datasets, scale.at_once, |dataset| {
-        let redis = weigh(Program::Redis, dataset, scale)?;
+        let peer = weigh(Program::peer(), dataset, scale)?;
         let shoal = weigh(Program::Shoal, dataset, scale)?;
-        println!("{}", report::memory(dataset.name, redis, shoal));
+        println!("{}", report::memory(dataset.name, peer, shoal));
         Ok(())
     })?;
     println!();
@@ -114,7 +117,7 @@ fn compare_memory(scale: Scale) -> Result<(), Box<dyn Error>> {
 
 /// Bytes per thing of a dataset, when all is quiet again.
 fn weigh(program: Program, dataset: &Dataset, scale: Scale) -> Result<f64, Box<dyn Error>> {
-    let server = Server::start(program)?;
+    let server = Server::start(program, &[])?;
     let mut load = Load::connect(server.port(), 1, scale.keys)?;
     let empty = server.resident_bytes()?;
     let steps = dataset.steps.min(scale.keys);
@@ -129,15 +132,15 @@ fn weigh(program: Program, dataset: &Dataset, scale: Scale) -> Result<f64, Box<d
 
 /// All operations on the same two servers.
 fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
-    let mut redis = Side::start(Program::Redis, scale)?;
+    let mut peer = Side::start(Program::peer(), scale)?;
     let mut shoal = Side::start(Program::Shoal, scale)?;
     println!("{}", report::HEADER);
     let mut ratios = PIPELINES.map(|_| Vec::new());
     for operation in OPERATIONS.iter().filter(|operation| chosen(operation.name)) {
-        redis.load.prepare(operation)?;
+        peer.load.prepare(operation)?;
         shoal.load.prepare(operation)?;
         for (pipeline, ratios) in PIPELINES.into_iter().zip(&mut ratios) {
-            let row = compare_at(&mut redis, &mut shoal, operation, pipeline, scale)?;
+            let row = compare_at(&mut peer, &mut shoal, operation, pipeline, scale)?;
             ratios.push(row.ratio);
             println!("{row}");
         }
@@ -146,14 +149,14 @@ fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
         .iter()
         .filter(|session| chosen(session.operation.name))
     {
-        redis.begin(session, scale)?;
+        peer.begin(session, scale)?;
         shoal.begin(session, scale)?;
         let scale = Scale {
             commands: scale.commands / session.weight,
             ..scale
         };
         for pipeline in PIPELINES {
-            let row = compare_at(&mut redis, &mut shoal, &session.operation, pipeline, scale)?;
+            let row = compare_at(&mut peer, &mut shoal, &session.operation, pipeline, scale)?;
             println!("{row}");
         }
     }
@@ -164,7 +167,7 @@ fn compare_speed(scale: Scale) -> Result<(), Box<dyn Error>> {
 
 /// Interleaved runs of one operation at one depth.
 fn compare_at(
-    redis: &mut Side,
+    peer: &mut Side,
     shoal: &mut Side,
     operation: &Operation,
     pipeline: usize,
@@ -172,14 +175,14 @@ fn compare_at(
 ) -> Result<Row, Box<dyn Error>> {
     let mut pairs = Vec::new();
     for _ in 0..scale.runs {
-        let a = redis.cpu_per_command(operation, pipeline, scale.commands)?;
+        let a = peer.cpu_per_command(operation, pipeline, scale.commands)?;
         let b = shoal.cpu_per_command(operation, pipeline, scale.commands)?;
         pairs.push((a, b));
     }
     Ok(Row {
         name: operation.name,
         pipeline,
-        redis_us: median(pairs.iter().map(|pair| pair.0)),
+        peer_us: median(pairs.iter().map(|pair| pair.0)),
         shoal_us: median(pairs.iter().map(|pair| pair.1)),
         ratio: median(pairs.iter().map(|pair| pair.1 / pair.0)),
     })
@@ -200,7 +203,7 @@ struct Side {
 
 impl Side {
     fn start(program: Program, scale: Scale) -> Result<Self, Box<dyn Error>> {
-        let server = Server::start(program)?;
+        let server = Server::start(program, &[])?;
         let load = Load::connect(server.port(), scale.connections, scale.keys)?;
         Ok(Self { server, load })
     }

@@ -9,7 +9,8 @@ use shoal_slots::Slot;
 use super::{History, Measured};
 use crate::Scale;
 use crate::parts::{cluster, median};
-use crate::server::{Program, Server};
+use crate::program::Program;
+use crate::server::Server;
 
 const SHARDS: usize = 3;
 const MEASURES: &[&str] = &["s, median", "s, longest"];
@@ -28,8 +29,8 @@ pub(super) const BY_REFUSALS: History = History {
     measures: MEASURES,
     run: |program, scale| {
         let options: &[&str] = match program {
-            Program::Redis => &[],
-            Program::Shoal => &["--cluster-refused-timeout", "400"],
+            Program::Redis | Program::Redis8 | Program::Valkey => &[],
+            Program::Shoal | Program::Other => &["--cluster-refused-timeout", "400"],
         };
         failovers(program, scale, "2000", options)
     },

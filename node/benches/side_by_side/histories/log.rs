@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{History, Measured, filled, short_strings};
 use crate::Scale;
 use crate::clients::writes_per_second;
-use crate::server::Program;
+use crate::program::Program;
 
 const MEASURES: &[&str] = &["SET/s at 1", "SET/s at 16"];
 const PIPELINES: [usize; 2] = [1, 16];

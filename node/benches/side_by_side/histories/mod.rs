@@ -17,8 +17,9 @@ use std::error::Error;
 use crate::datasets::Dataset;
 use crate::load::Load;
 use crate::parts::{self, median};
+use crate::program::Program;
 use crate::report;
-use crate::server::{Program, Server};
+use crate::server::Server;
 use crate::{DATASETS, Scale, chosen};
 
 type Measured = Result<Vec<f64>, Box<dyn Error>>;
@@ -61,18 +62,18 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     parts::for_each(&histories, scale.at_once, |history| {
         let mut pairs = Vec::new();
         for _ in 0..scale.histories {
-            let redis = (history.run)(Program::Redis, scale)?;
-            pairs.push((redis, (history.run)(Program::Shoal, scale)?));
+            let peer = (history.run)(Program::peer(), scale)?;
+            pairs.push((peer, (history.run)(Program::Shoal, scale)?));
         }
         for (nth, measure) in history.measures.iter().enumerate() {
             let column: Vec<(f64, f64)> = pairs
                 .iter()
-                .filter_map(|(redis, shoal)| Some((*redis.get(nth)?, *shoal.get(nth)?)))
+                .filter_map(|(peer, shoal)| Some((*peer.get(nth)?, *shoal.get(nth)?)))
                 .collect();
-            let redis = median(column.iter().map(|pair| pair.0));
+            let peer = median(column.iter().map(|pair| pair.0));
             let shoal = median(column.iter().map(|pair| pair.1));
             let ratio = median(column.iter().map(|pair| pair.1 / pair.0));
-            let line = report::history(history.name, measure, redis, shoal, ratio);
+            let line = report::history(history.name, measure, peer, shoal, ratio);
             println!("{line}");
         }
         Ok(())

@@ -6,7 +6,7 @@ use crate::Scale;
 use crate::affinity::OneCore;
 use crate::load::Load;
 use crate::operations::{OPERATIONS, Operation};
-use crate::server::Program;
+use crate::program::Program;
 
 /// How many commands a connection sends at once.
 const PIPELINES: [usize; 3] = [1, 16, 64];

@@ -13,7 +13,8 @@ use crate::connection::command;
 use crate::load::Load;
 use crate::parts::cluster;
 use crate::prober::Prober;
-use crate::server::{Program, Server};
+use crate::program::Program;
+use crate::server::Server;
 
 const MEASURES: &[&str] = &["s", "p99.9 ms, source", "p99.9 ms, target"];
 /// Each has this many keys.
@@ -33,8 +34,8 @@ pub(super) const AT_ITS_BEST: History = History {
     name: "reshard at its best",
     measures: MEASURES,
     run: |program, scale| match program {
-        Program::Redis => moved(program, scale, reshard),
-        Program::Shoal => moved(program, scale, migrate_slots),
+        Program::Redis | Program::Redis8 | Program::Valkey => moved(program, scale, reshard),
+        Program::Shoal | Program::Other => moved(program, scale, migrate_slots),
     },
 };
 

@@ -9,7 +9,8 @@ use super::{History, Measured, filled, long_strings, overwrite};
 use crate::Scale;
 use crate::connection::Connection;
 use crate::prober::Prober;
-use crate::server::{Program, Server};
+use crate::program::Program;
+use crate::server::Server;
 
 /// Writes of one tick, beside the prober: 20,000 per second.
 const WRITES_PER_TICK: u32 = 20;

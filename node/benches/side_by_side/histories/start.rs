@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::{History, Measured, filled, short_strings};
 use crate::Scale;
-use crate::server::Program;
+use crate::program::Program;
 
 const MEASURES: &[&str] = &["seconds", "CPU seconds"];
 

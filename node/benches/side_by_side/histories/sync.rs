@@ -10,7 +10,8 @@ use crate::cut::Wire;
 use crate::load::Load;
 use crate::operations::set_string;
 use crate::prober::Prober;
-use crate::server::{Program, Server};
+use crate::program::Program;
+use crate::server::Server;
 
 /// No files, no waiting for further replicas, and room for what is written while the wire is cut.
 const OPTIONS: &[&str] = &[
