@@ -169,8 +169,11 @@ impl Roles {
         if taken.count > 0 {
             let (by, count) = (*claimant, taken.count);
             cx.out.notice(Notice::SlotsTaken { by, count });
-            cx.out.save_durably();
             cx.out.cluster_changed();
+        }
+        // To forget what moved between other shards is no worse than to hear of it later.
+        if taken.my_shards > 0 || taken.count > 0 && *claimant == taken.my_head {
+            cx.out.save_durably();
         }
         let emptied = taken.my_shards > 0 && !slots.has_slots(&taken.my_head);
         let may_move = cx.config.allow_replica_migration || taken.claimed == taken.my_shards;
