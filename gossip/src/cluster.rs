@@ -23,7 +23,7 @@ use crate::failure_detector::FailureDetector;
 use crate::health::Health;
 use crate::links::{LinkInfo, LinkTable};
 use crate::nodes::NodeTable;
-use crate::nodes_conf::{NodeLine, NodesConf, Vars, file_of};
+use crate::nodes_conf::{NodeLine, NodesConf};
 use crate::open_slots::SetSlot;
 use crate::own_address::OwnAddress;
 use crate::peer::{Address, Peer};
@@ -448,7 +448,9 @@ impl Cluster {
     #[must_use]
     pub fn nodes_conf(&self) -> NodesConf {
         NodesConf {
-            nodes: persist::lines(self).collect(),
+            nodes: persist::listed(self)
+                .map(|peer| self.node_line(peer))
+                .collect(),
             current_epoch: self.epochs.current(),
             last_vote_epoch: self.epochs.last_vote(),
             has_foreign_data: self.roles.has_foreign_data(),
@@ -458,12 +460,7 @@ impl Cluster {
     /// The same as the text of the file.
     #[must_use]
     pub fn nodes_conf_text(&self, dialect: Dialect) -> String {
-        let vars = Vars {
-            current_epoch: self.epochs.current(),
-            last_vote_epoch: self.epochs.last_vote(),
-            has_foreign_data: self.roles.has_foreign_data(),
-        };
-        file_of(persist::lines(self), vars, dialect)
+        persist::text(self, dialect)
     }
 
     /// A node as a line of nodes.conf or CLUSTER NODES.

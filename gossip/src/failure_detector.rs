@@ -142,6 +142,13 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     }
     let quorum = slots.quorum();
     let mine = usize::from(slots.has_slots(&nodes.me().id));
+    // Each report of hundreds comes here: they are counted only when they could be enough.
+    if nodes
+        .get(id)
+        .is_some_and(|peer| peer.reports.len() + mine < quorum)
+    {
+        return false;
+    }
     let votes = count_reports(nodes, slots, cx, id) + mine;
     // The majority is asked for last: that goes through all that are doubted, and every heartbeat may tell of hundreds.
     if votes < quorum || !reaches_majority(nodes, slots) {

@@ -1,8 +1,6 @@
 //! Is the cluster able to serve, and is our side of a partition the majority?
 
-use alloc::collections::BTreeSet;
-
-use shoal_slots::{ClusterState, Instant, NodeId};
+use shoal_slots::{ClusterState, Instant};
 
 use crate::context::Context;
 use crate::event::Event;
@@ -50,7 +48,7 @@ impl Health {
         }
         // Every slot has an owner that is not FAIL, or coverage is not asked for.
         let covered = !cx.config.require_full_coverage
-            || slots.is_covered() && voters_among(slots, nodes.failed()) == 0;
+            || slots.is_covered() && !nodes.failed().iter().any(|id| slots.has_slots(id));
         let state = match majority && covered && !self.withheld {
             true => ClusterState::Ok,
             false => ClusterState::Fail,
@@ -72,10 +70,11 @@ impl Health {
 
 /// The voters that are neither FAIL nor PFAIL, we included, make a quorum.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
-    let lost = [nodes.failed(), nodes.doubted()].map(|list| voters_among(slots, list));
-    slots.owner_count() - lost.iter().sum::<usize>() >= slots.quorum()
-}
-
-fn voters_among(slots: &SlotTable, nodes: &BTreeSet<NodeId>) -> usize {
-    nodes.iter().filter(|id| slots.has_slots(id)).count()
+    let (failed, doubted) = (nodes.failed(), nodes.doubted());
+    let can_spare = |lost: usize| slots.owner_count() >= slots.quorum() + lost;
+    let voters = failed
+        .iter()
+        .chain(doubted)
+        .filter(|id| slots.has_slots(id));
+    can_spare(failed.len() + doubted.len()) || can_spare(voters.count())
 }

@@ -9,26 +9,21 @@ use shoal_slots::NodeId;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
     ids: Vec<NodeId>,
-    /// The first eight characters of each, as a number.
-    heads: Vec<u64>,
+    /// Ids are random, so their first digits divide them evenly into buckets of about one. This is where each bucket ends.
+    ends: Vec<u32>,
 }
 
-fn head(id: &NodeId) -> u64 {
-    let head = id.as_bytes().first_chunk();
-    head.map_or(0, |head| u64::from_be_bytes(*head))
-}
-
-/// Where an id would be in a list of so many if its digits are hexadecimal ones that chance has made, as they are.
-fn likely_place(head: u64, count: usize) -> usize {
-    let digits = head.to_be_bytes().into_iter().take(4);
-    let value = digits.fold(0, |value, digit| {
-        let digit = match digit {
-            b'0'..=b'9' => digit - b'0',
-            _ => digit.saturating_sub(b'a' - 10).min(15),
-        };
-        value << 4 | usize::from(digit)
-    });
-    (value * count) >> 16
+/// The first four digits as a number, which never falls from one id to the next.
+fn prefix(id: &NodeId) -> usize {
+    let mut value = 0;
+    for (digit, shift) in id.as_bytes().iter().zip([12, 8, 4, 0]) {
+        if *digit > b'f' {
+            return value | ((16 << shift) - 1);
+        }
+        // Without a branch: the processor cannot guess between digits and letters.
+        value |= usize::from((digit & 15) + 9 * (digit >> 6)) << shift;
+    }
+    value
 }
 
 impl Ids {
@@ -40,55 +35,37 @@ impl Ids {
         &self.ids
     }
 
-    /// Its place, or where it belongs.
-    pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
-        let head = head(id);
-        let mut place = self.first_from(head);
-        // Two with the same head are rare.
-        while self.heads.get(place) == Some(&head) {
-            match self.ids.get(place) {
-                Some(other) if other == id => return Ok(place),
-                Some(other) if other < id => place += 1,
-                _ => break,
-            }
-        }
-        Err(place)
+    fn bucket(&self, id: &NodeId) -> usize {
+        (prefix(id) * self.ends.len()) >> 16
     }
 
-    /// The first place whose head is not smaller: looked for in steps that grow, from where it is likely to be.
-    fn first_from(&self, head: u64) -> usize {
-        let smaller = |place: usize| self.heads.get(place).is_some_and(|other| *other < head);
-        let count = self.heads.len();
-        let likely = likely_place(head, count);
-        let mut step = 8;
-        let (low, high) = if smaller(likely) {
-            let mut low = likely + 1;
-            while smaller(low + step) {
-                low += step + 1;
-                step *= 2;
-            }
-            (low, (low + step).min(count))
-        } else {
-            let mut high = likely;
-            while high >= step && !smaller(high - step) {
-                high -= step;
-                step *= 2;
-            }
-            (high.saturating_sub(step), high)
-        };
-        let between = self.heads.get(low..high).unwrap_or_default();
-        low + between.partition_point(|other| *other < head)
+    /// Its place, or where it belongs.
+    pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
+        let bucket = self.bucket(id);
+        let end_of = |bucket| self.ends.get(bucket).map_or(0, |end: &u32| *end as usize);
+        let start = bucket.checked_sub(1).map_or(0, end_of);
+        let found = self.ids[start..end_of(bucket)].binary_search(id);
+        found.map(|at| start + at).map_err(|at| start + at)
     }
 
     /// Adds an id where [`Self::find`] said.
     pub(crate) fn insert(&mut self, place: usize, id: NodeId) {
-        self.heads.insert(place, head(&id));
+        if self.ends.len() <= self.ids.len() {
+            self.ends.resize((2 * self.ids.len()).max(1), 0);
+            for bucket in 0..self.ends.len() {
+                let end = self.ids.partition_point(|id| self.bucket(id) <= bucket);
+                self.ends[bucket] = u32::try_from(end).unwrap_or(u32::MAX);
+            }
+        }
+        let bucket = self.bucket(&id);
+        self.ends[bucket..].iter_mut().for_each(|end| *end += 1);
         self.ids.insert(place, id);
     }
 
     pub(crate) fn remove(&mut self, place: usize) {
-        self.heads.remove(place);
-        self.ids.remove(place);
+        let id = self.ids.remove(place);
+        let bucket = self.bucket(&id);
+        self.ends[bucket..].iter_mut().for_each(|end| *end -= 1);
     }
 }
 
@@ -100,9 +77,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_is_found_whatever_the_ids_are_like() {
+    fn every_id_is_found_whatever_the_ids_are_like() {
         let mut rng = Pcg64Mcg::seed_from_u64(1);
-        for shape in 0..4 {
+        for shape in 0..5 {
             let mut ids = Ids::default();
             let mut all = Vec::new();
             for n in 0..300_u32 {
@@ -111,12 +88,18 @@ mod tests {
                     0 => alloc::format!("{random}"),
                     1 => alloc::format!("{n:040x}"),
                     2 => alloc::format!("z{:039}", n * 7919 % 300),
+                    3 => alloc::format!("{random}")
+                        .replace('3', "g")
+                        .replace('7', "z"),
                     _ => alloc::format!("{}{n:032}", n % 3 * 11_111_111 + 10_000_000),
                 };
                 let id = NodeId::parse(text.as_bytes()).unwrap();
                 let place = ids.find(&id).unwrap_err();
                 ids.insert(place, id);
                 all.push(id);
+            }
+            for id in all.split_off(200) {
+                ids.remove(ids.find(&id).unwrap());
             }
             assert!(ids.as_slice().is_sorted());
             for id in &all {

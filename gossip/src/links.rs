@@ -4,10 +4,12 @@
 //! packet makes us forget, nothing dangles.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use bytes::Bytes;
+use foldhash::fast::FixedState;
+use hashbrown::HashMap;
 use shoal_slots::{ClusterAuth, Instant, NodeId, Now, UnixMillis};
 
 use crate::auth::{Acquaintance, Belief};
@@ -122,8 +124,8 @@ impl Link {
 /// All connections, and the source of outbound ids.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkTable {
-    /// Boxed, since the places of a tree are half empty when ids only grow.
-    links: BTreeMap<LinkId, Box<Link>>,
+    /// Each packet looks its link up several times. What depends on an order goes through [`Self::ids`].
+    links: HashMap<LinkId, Box<Link>, FixedState>,
     last: u64,
     inbound: usize,
     /// What waits on all of them.
@@ -315,8 +317,14 @@ impl LinkTable {
     pub(crate) fn own_ip(&self) -> String {
         let known = |link: &Link| link.peer.is_some() && !link.local_ip.is_empty();
         // Those that others opened come last.
-        let latest = self.links.values().rev().find(|link| known(link));
-        latest.map(|link| link.local_ip.clone()).unwrap_or_default()
+        let latest = self
+            .links
+            .iter()
+            .filter(|(_, link)| known(link))
+            .max_by_key(|(id, _)| **id);
+        latest
+            .map(|(_, link)| link.local_ip.clone())
+            .unwrap_or_default()
     }
 
     /// A packet goes out. What is to be sent.
@@ -377,8 +385,8 @@ impl LinkTable {
         Header::speaker(packet).filter(|(sender, _)| *sender == me)?;
         let is_said =
             |link: &Link| matches!(&link.first_word, FirstWord::Said(word) if word == packet);
-        let mut links = self.links.iter().filter(|(_, link)| is_said(link));
-        links.next().map(|(id, _)| *id)
+        let links = self.links.iter().filter(|(_, link)| is_said(link));
+        links.map(|(id, _)| *id).min()
     }
 
     /// Another node uses our id: it has a copy of our nodes.conf, or forges packets.
@@ -423,14 +431,16 @@ impl LinkTable {
         self.waiting
     }
 
-    /// In bytes. The places of the tree are small beside what they lead to.
+    /// In bytes. The places of the table are small beside what they lead to.
     pub(crate) fn memory(&self) -> u64 {
         self.waiting + (self.links.len() * size_of::<Link>()) as u64
     }
 
     /// All ids, those of outbound links first.
     pub(crate) fn ids(&self) -> impl Iterator<Item = LinkId> {
-        self.links.keys().copied()
+        let mut ids: Vec<LinkId> = self.links.keys().copied().collect();
+        ids.sort_unstable();
+        ids.into_iter()
     }
 
     /// Links and nodes name each other.

@@ -82,7 +82,9 @@ impl NodeTable {
 
     /// The place of a node, in all columns.
     pub(crate) fn place(&self, id: &NodeId) -> Option<usize> {
-        match self.ids.as_slice().get(self.recent) == Some(id) {
+        // `cmp` is inlined, and ends at the first word that differs.
+        let recent = self.ids.as_slice().get(self.recent);
+        match recent.is_some_and(|recent| recent.cmp(id).is_eq()) {
             true => Some(self.recent),
             false => self.ids.find(id).ok(),
         }

@@ -12,9 +12,9 @@ use crate::config::Config;
 use crate::epochs::Epochs;
 use crate::error::RestoreError;
 use crate::handshake::role_of;
-use crate::nodes_conf::{AuxFields, NodeLine, NodesConf, SlotMark};
+use crate::nodes_conf::{AuxFields, LineForm, NodeLine, NodesConf, SlotMark, Vars, Writer};
 use crate::peer::{Liveness, Peer};
-use crate::wire::{IpText, Name, NodeFlags};
+use crate::wire::{Dialect, IpText, Name, NodeFlags};
 
 /// The cluster that a nodes.conf remembers.
 pub(crate) fn restore(
@@ -101,16 +101,38 @@ fn ensure_known(cluster: &mut Cluster, id: NodeId) {
     }
 }
 
-/// The lines of all nodes whose name is known, with this one first.
-pub(crate) fn lines(cluster: &Cluster) -> impl Iterator<Item = NodeLine> {
+/// All nodes whose name is known, with this one first.
+pub(crate) fn listed(cluster: &Cluster) -> impl Iterator<Item = &Peer> {
     let me = cluster.nodes.me();
     let others = cluster.nodes.iter();
     let others = others.filter(|peer| peer.id != me.id && !peer.handshake);
-    let all = core::iter::once(me).chain(others);
-    all.map(|peer| line(cluster, peer))
+    core::iter::once(me).chain(others)
+}
+
+/// The text of nodes.conf. Every vote waits for one, so no bitmap of slots is made for each node.
+pub(crate) fn text(cluster: &Cluster, dialect: Dialect) -> String {
+    let mut file = Writer::new(LineForm::File(dialect), cluster.nodes.len());
+    let mut line = NodeLine::new(cluster.my_id());
+    for peer in listed(cluster) {
+        describe(cluster, peer, &mut line);
+        file.line(&line, cluster.slots.runs_of(&peer.id).iter().copied());
+    }
+    file.finish(Vars {
+        current_epoch: cluster.epochs.current(),
+        last_vote_epoch: cluster.epochs.last_vote(),
+        has_foreign_data: cluster.roles.has_foreign_data(),
+    })
 }
 
 pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
+    let mut line = NodeLine::new(peer.id);
+    describe(cluster, peer, &mut line);
+    line.slots = cluster.slots.slots_of(&peer.id);
+    line
+}
+
+/// Sets all of a line but its slots.
+fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
     let Cluster {
         cx, nodes, slots, ..
     } = cluster;
@@ -120,7 +142,7 @@ pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
         let at = at.map_or(0, |at| cx.unix_millis(at));
         UnixMillis(i64::try_from(at).unwrap_or(i64::MAX))
     };
-    let mut line = NodeLine::new(peer.id);
+    line.id = peer.id;
     line.ip = IpText::new(&peer.address.ip).unwrap_or(IpText::EMPTY);
     line.port = peer.address.port;
     line.cport = peer.address.bus_port;
@@ -133,7 +155,7 @@ pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
     line.pong_received = millis(nodes.last_pong(peer, &cx.config));
     line.config_epoch = primary.unwrap_or(peer).config_epoch;
     line.connected = mine || peer.outbound.is_some();
-    line.slots = slots.slots_of(&peer.id);
+    line.marks.clear();
     if mine {
         let migrating = slots.open.migrating().iter();
         let migrating = migrating.map(|(&slot, &to)| SlotMark::Migrating { slot, to });
@@ -142,7 +164,6 @@ pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
         line.marks = migrating.chain(importing).collect();
         line.marks.sort_by_key(|mark| mark.slot());
     }
-    line
 }
 
 fn aux_fields(peer: &Peer, tls: bool) -> AuxFields {

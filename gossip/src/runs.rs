@@ -53,6 +53,10 @@ impl Runs {
         }
     }
 
+    pub(crate) fn as_slice(&self) -> &[(u16, u16)] {
+        &self.0
+    }
+
     pub(crate) fn to_set(&self) -> SlotSet {
         let mut set = SlotSet::new();
         for (first, last) in &self.0 {

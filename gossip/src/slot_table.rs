@@ -123,6 +123,11 @@ impl SlotTable {
         slots.unwrap_or_default()
     }
 
+    /// The same as the first and last slot of each run.
+    pub(crate) fn runs_of(&self, id: &NodeId) -> &[(u16, u16)] {
+        self.entry(id).map_or(&[], |owner| owner.slots.as_slice())
+    }
+
     pub(crate) fn count_of(&self, id: &NodeId) -> usize {
         self.entry(id).map_or(0, |owner| owner.count)
     }

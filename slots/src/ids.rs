@@ -19,14 +19,15 @@ macro_rules! forty_characters {
         pub struct $name([u8; 40]);
 
         impl Ord for $name {
+            #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                // By bytes. The first ones nearly always decide, and as a number they are compared at once.
-                let heads = self.head().cmp(&other.head());
-                heads.then_with(|| self.0.cmp(&other.0))
+                // By bytes, eight at a time.
+                self.words().cmp(other.words())
             }
         }
 
         impl PartialOrd for $name {
+            #[inline]
             fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
                 Some(self.cmp(other))
             }
@@ -40,7 +41,8 @@ macro_rules! forty_characters {
             /// [`ParseIdError`] if the length is not 40 or another character occurs.
             pub fn parse(text: &[u8]) -> Result<Self, ParseIdError> {
                 let bytes: [u8; 40] = text.try_into().map_err(|_| ParseIdError)?;
-                let valid = bytes.iter().all(|b| b.is_ascii_digit() || b.is_ascii_lowercase());
+                // Without branches, which random digits and letters would defeat.
+                let valid = bytes.iter().fold(true, |valid, b| valid & (b.is_ascii_digit() | b.is_ascii_lowercase()));
                 if valid { Ok(Self(bytes)) } else { Err(ParseIdError) }
             }
 
@@ -58,8 +60,9 @@ macro_rules! forty_characters {
                 Self(text)
             }
 
-            fn head(&self) -> u64 {
-                self.0.first_chunk().map_or(0, |head| u64::from_be_bytes(*head))
+            #[inline]
+            fn words(&self) -> impl Iterator<Item = u64> {
+                self.0.as_chunks().0.iter().map(|word| u64::from_be_bytes(*word))
             }
 
             /// The 40 characters.

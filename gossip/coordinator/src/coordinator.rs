@@ -310,12 +310,13 @@ impl Coordinator {
         if host.is_empty() || port == 0 {
             return;
         }
-        let wanted = Source {
-            primary: primary.id,
-            host: host.clone(),
-            port,
-        };
-        if self.replicated.as_ref() != Some(&wanted) {
+        let is_wanted = |it: &Source| (it.primary, &it.host, it.port) == (primary.id, host, port);
+        if !self.replicated.as_ref().is_some_and(is_wanted) {
+            let wanted = Source {
+                primary: primary.id,
+                host: host.clone(),
+                port,
+            };
             let Source {
                 primary,
                 host,

@@ -1,6 +1,6 @@
 //! All connections, found by their name at once: names are given in order and never again, so they are places in a list.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::conn::{Conn, ConnId, End};
 use crate::host::HostId;
@@ -10,7 +10,8 @@ use crate::host::HostId;
 pub(crate) struct ConnTable<P> {
     /// By name. A pointer stays of each that is gone.
     conns: Vec<Option<Box<Conn<P>>>>,
-    of_host: BTreeMap<HostId, BTreeSet<ConnId>>,
+    /// Those that are gone stay until their list is full.
+    of_host: BTreeMap<HostId, Vec<ConnId>>,
     count: usize,
 }
 
@@ -26,11 +27,19 @@ impl<P> ConnTable<P> {
     /// Adds a connection; its name.
     pub(crate) fn add(&mut self, conn: Conn<P>) -> ConnId {
         let id = ConnId(self.conns.len() as u64);
-        for end in [End::Dialler, End::Listener] {
-            let host = conn.side(end).host;
-            self.of_host.entry(host).or_default().insert(id);
-        }
+        let hosts = [End::Dialler, End::Listener].map(|end| conn.side(end).host);
         self.conns.push(Some(Box::new(conn)));
+        for host in hosts {
+            let list = self.of_host.entry(host).or_default();
+            if list.len() == list.capacity() {
+                list.retain(|id| place(*id).is_some_and(|place| self.conns[place].is_some()));
+                list.reserve(list.len());
+            }
+            // A host may dial itself.
+            if list.last() != Some(&id) {
+                list.push(id);
+            }
+        }
         self.count += 1;
         id
     }
@@ -45,21 +54,14 @@ impl<P> ConnTable<P> {
 
     pub(crate) fn remove(&mut self, id: ConnId) {
         let entry = place(id).and_then(|place| self.conns.get_mut(place));
-        let Some(conn) = entry.and_then(Option::take) else {
-            return;
-        };
-        self.count -= 1;
-        for end in [End::Dialler, End::Listener] {
-            if let Some(conns) = self.of_host.get_mut(&conn.side(end).host) {
-                conns.remove(&id);
-            }
-        }
+        self.count -= usize::from(entry.and_then(Option::take).is_some());
     }
 
     /// Those that begin or end at a host, the oldest first.
     pub(crate) fn of_host(&self, host: HostId) -> Vec<ConnId> {
         let conns = self.of_host.get(&host);
-        conns.into_iter().flatten().copied().collect()
+        let conns = conns.into_iter().flatten().copied();
+        conns.filter(|id| self.get(*id).is_some()).collect()
     }
 
     pub(crate) const fn len(&self) -> usize {

@@ -20,7 +20,7 @@ use crate::wire::{IpText, Name, NodeFlags};
 pub use error::{NodesConfError, NodesConfErrorKind};
 pub use parse::parse_nodes;
 pub use write::{LineForm, NodeLineText};
-pub(crate) use write::{Vars, file_of};
+pub(crate) use write::{Vars, Writer};
 
 /// The content of a nodes.conf.
 ///

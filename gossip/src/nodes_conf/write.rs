@@ -1,10 +1,10 @@
 //! The text forms: nodes.conf of each dialect, and the lines of CLUSTER NODES.
 
-use alloc::string::String;
-use core::borrow::Borrow;
-use core::fmt::{self, Display, Write};
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt::{self, Display};
 
-use shoal_slots::{Epoch, NodeId, ShardId, Slot};
+use shoal_slots::Epoch;
 
 use super::{AuxFields, NodeLine, NodesConf, SlotMark};
 use crate::wire::{Dialect, Name};
@@ -34,7 +34,11 @@ impl NodesConf {
             last_vote_epoch: self.last_vote_epoch,
             has_foreign_data: self.has_foreign_data,
         };
-        file_of(&self.nodes, vars, dialect)
+        let mut file = Writer::new(LineForm::File(dialect), self.nodes.len());
+        for node in &self.nodes {
+            file.line(node, runs_of(node));
+        }
+        file.finish(vars)
     }
 }
 
@@ -57,22 +61,6 @@ impl Display for Vars {
     }
 }
 
-/// The file with these nodes. Lines may be made one by one: all together they are large.
-pub(crate) fn file_of<L: Borrow<NodeLine>>(
-    nodes: impl IntoIterator<Item = L>,
-    vars: Vars,
-    dialect: Dialect,
-) -> String {
-    let nodes = nodes.into_iter();
-    let mut text = String::with_capacity(nodes.size_hint().0 * 200 + 64);
-    // Writing into a string does not fail.
-    for node in nodes {
-        let _ = writeln!(text, "{}", node.borrow().display(LineForm::File(dialect)));
-    }
-    let _ = writeln!(text, "{vars}");
-    text
-}
-
 impl Display for NodesConf {
     /// The file with every field that there is.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -90,107 +78,129 @@ impl NodeLine {
 
 impl Display for NodeLineText<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let node = self.node;
-        write!(f, "{} {}:{}@{}", node.id, node.ip, node.port, node.cport)?;
-        write_names(node, self.form, f)?;
-        f.write_char(' ')?;
-        write_flags(node, f)?;
-        match node.primary {
-            Some(primary) => write!(f, " {primary}")?,
-            None => f.write_str(" -")?,
+        let mut writer = Writer::new(self.form, 1);
+        writer.line(self.node, runs_of(self.node));
+        f.write_str(writer.into_text().trim_end_matches('\n'))
+    }
+}
+
+fn runs_of(node: &NodeLine) -> impl Iterator<Item = (u16, u16)> {
+    let ranges = node.slots.ranges();
+    ranges.map(|range| (range.start().get(), range.end().get()))
+}
+
+/// Writes lines. In a large cluster `core::fmt` would take longer for the file than the disk does.
+pub(crate) struct Writer {
+    form: LineForm,
+    text: Vec<u8>,
+}
+
+impl Writer {
+    /// For about so many lines.
+    pub(crate) fn new(form: LineForm, lines: usize) -> Self {
+        let text = Vec::with_capacity(lines * 200 + 64);
+        Self { form, text }
+    }
+
+    /// Adds a line, whose slots are these runs.
+    pub(crate) fn line(&mut self, node: &NodeLine, runs: impl Iterator<Item = (u16, u16)>) {
+        self.word("", node.id.as_bytes());
+        self.word(" ", node.ip.as_str());
+        self.number(":", node.port);
+        self.number("@", node.cport);
+        self.names(node);
+        let mut flags = node.flags.names();
+        self.word(" ", flags.next().unwrap_or("noflags"));
+        flags.for_each(|flag| self.word(",", flag));
+        match &node.primary {
+            Some(primary) => self.word(" ", primary.as_bytes()),
+            None => self.word(" ", "-"),
         }
-        let link = if node.connected {
-            "connected"
-        } else {
-            "disconnected"
-        };
-        write!(
-            f,
-            " {} {} {} {link}",
-            node.ping_sent.0, node.pong_received.0, node.config_epoch
-        )?;
-        for range in node.slots.ranges() {
-            match (range.start().get(), range.end().get()) {
-                (first, last) if first == last => write!(f, " {first}")?,
-                (first, last) => write!(f, " {first}-{last}")?,
+        self.number(" ", node.ping_sent.0);
+        self.number(" ", node.pong_received.0);
+        self.number(" ", node.config_epoch.0);
+        match node.connected {
+            true => self.word(" ", "connected"),
+            false => self.word(" ", "disconnected"),
+        }
+        for (first, last) in runs {
+            self.number(" ", first);
+            if last != first {
+                self.number("-", last);
             }
         }
         for mark in &node.marks {
+            self.number(" [", mark.slot().get());
             match mark {
-                SlotMark::Migrating { slot, to } => write_mark(f, *slot, "->-", to)?,
-                SlotMark::Importing { slot, from } => write_mark(f, *slot, "-<-", from)?,
+                SlotMark::Migrating { to, .. } => self.word("->-", to.as_bytes()),
+                SlotMark::Importing { from, .. } => self.word("-<-", from.as_bytes()),
+            }
+            self.text.push(b']');
+        }
+        self.text.push(b'\n');
+    }
+
+    /// The whole file.
+    pub(crate) fn finish(mut self, vars: Vars) -> String {
+        self.word(&vars.to_string(), "\n");
+        self.into_text()
+    }
+
+    fn into_text(self) -> String {
+        let text = String::from_utf8(self.text);
+        // Only text was written, so nothing is ever replaced.
+        text.unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
+    }
+
+    /// Host name and named fields. With named fields the host name has its place even if it is empty.
+    fn names(&mut self, node: &NodeLine) {
+        let start = self.text.len();
+        self.word(",", node.hostname.as_ref().map_or("", Name::as_str));
+        if let LineForm::File(dialect) = self.form
+            && dialect.writes_aux_fields()
+        {
+            self.fields(&node.aux, dialect);
+        }
+        if self.text.len() == start + 1 {
+            self.text.pop();
+        }
+    }
+
+    fn fields(&mut self, aux: &AuxFields, dialect: Dialect) {
+        for (field, name) in [
+            (",client-ipv6=", &aux.client_ipv6),
+            (",client-ipv4=", &aux.client_ipv4),
+        ] {
+            if let Some(name) = name.as_ref().filter(|_| dialect == Dialect::Valkey8) {
+                self.word(field, name.as_str());
             }
         }
-        Ok(())
-    }
-}
-
-/// A slot on the move. With thousands of them this is nearly all of the file, and each move writes the file.
-fn write_mark(f: &mut fmt::Formatter<'_>, slot: Slot, way: &str, id: &NodeId) -> fmt::Result {
-    f.write_str(" [")?;
-    slot.fmt(f)?;
-    f.write_str(way)?;
-    f.write_str(id.as_str())?;
-    f.write_char(']')
-}
-
-/// Host name and named fields. With named fields the host name has its place even if it is empty.
-fn write_names(node: &NodeLine, form: LineForm, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let hostname = node.hostname.as_ref().map_or("", Name::as_str);
-    let fields = match form {
-        LineForm::File(dialect) if dialect.writes_aux_fields() => fields_of(&node.aux, dialect),
-        _ => Default::default(),
-    };
-    if hostname.is_empty() && fields.iter().all(|(_, value)| value.is_none()) {
-        return Ok(());
-    }
-    write!(f, ",{hostname}")?;
-    for (name, value) in fields {
-        if let Some(value) = value {
-            write!(f, ",{name}={value}")?;
+        for (field, port) in [(",tls-port=", aux.tls_port), (",tcp-port=", aux.tcp_port)] {
+            if let Some(port) = port {
+                self.number(field, port);
+            }
+        }
+        // A name for humans that could not be read back is left out: its owner tells it again in the next heartbeat.
+        let nodename = aux.nodename.as_ref().map(Name::as_str);
+        if let Some(name) = nodename.filter(|name| !name.is_empty() && fits_the_file(name)) {
+            self.word(",nodename=", name);
+        }
+        if let Some(shard) = &aux.shard_id {
+            self.word(",shard-id=", shard.as_bytes());
         }
     }
-    Ok(())
-}
 
-/// What a named field holds.
-enum Field<'a> {
-    Text(&'a str),
-    Port(u16),
-    Shard(ShardId),
-}
-
-impl Display for Field<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Text(text) => f.write_str(text),
-            Self::Port(port) => port.fmt(f),
-            Self::Shard(shard) => shard.fmt(f),
-        }
+    // Inlined, most lengths are constants.
+    #[inline(always)]
+    fn word(&mut self, before: &str, word: impl AsRef<[u8]>) {
+        self.text.extend_from_slice(before.as_bytes());
+        self.text.extend_from_slice(word.as_ref());
     }
-}
 
-/// The named fields in the order of the file. A name for humans that could not be read back is left out:
-/// its owner tells it again in the next heartbeat.
-fn fields_of(aux: &AuxFields, dialect: Dialect) -> [(&'static str, Option<Field<'_>>); 6] {
-    let clients = dialect == Dialect::Valkey8;
-    let client = |name| Option::as_ref(name).filter(|_| clients).map(Name::as_str);
-    let nodename = aux.nodename.as_ref().map(Name::as_str);
-    let nodename = nodename.filter(|name| !name.is_empty() && fits_the_file(name));
-    [
-        ("client-ipv6", client(&aux.client_ipv6).map(Field::Text)),
-        ("client-ipv4", client(&aux.client_ipv4).map(Field::Text)),
-        ("tls-port", aux.tls_port.map(Field::Port)),
-        ("tcp-port", aux.tcp_port.map(Field::Port)),
-        ("nodename", nodename.map(Field::Text)),
-        ("shard-id", aux.shard_id.map(Field::Shard)),
-    ]
-}
-
-fn write_flags(node: &NodeLine, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let mut names = node.flags.names();
-    f.write_str(names.next().unwrap_or("noflags"))?;
-    names.try_for_each(|name| write!(f, ",{name}"))
+    #[inline(always)]
+    fn number(&mut self, before: &str, number: impl itoa::Integer) {
+        self.word(before, itoa::Buffer::new().format(number));
+    }
 }
 
 /// Whether a named field may have this value: nothing that separates fields or is reserved by the format.

@@ -1,10 +1,10 @@
 //! What a node's connections are: the bus, clients, the link to its primary.
 
-use std::collections::HashMap;
-
 use shoal_core::{ClientId, DataLinkId};
 use shoal_gossip::LinkId;
 use shoal_simnet::ConnId;
+
+type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::FixedState>;
 
 /// The other end of a connection, inside a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -179,7 +179,7 @@ impl ControlPlane {
         // What became ours by other ways stays; a replica has what its primary has.
         let foreign = slots.difference(&self.gossip().slots_of(&self.gossip().my_id()));
         if self.gossip().myself().is_primary() {
-            self.barrier.tell(ToData::DropSlots(Box::new(foreign)));
+            self.tell(ToData::DropSlots(Box::new(foreign)));
         }
         self.close_import(name, "failed", why);
     }

@@ -14,6 +14,7 @@ mod event;
 mod imports;
 mod names;
 mod options;
+mod views;
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -57,6 +58,7 @@ pub struct ControlPlane {
     /// How many replicas the data plane said to be online.
     replicas_online: u32,
     barrier: Barrier,
+    views: views::ViewPacer,
     chronicle: Chronicle,
     events: VecDeque<ControlEvent>,
     /// The time of the running call.
@@ -90,6 +92,7 @@ impl ControlPlane {
             config,
             replicas_online: 0,
             barrier: Barrier::default(),
+            views: views::ViewPacer::default(),
             chronicle: Chronicle::default(),
             events: VecDeque::new(),
             now,
@@ -185,7 +188,7 @@ impl ControlPlane {
             ToControl::ToldInVain { args } => self.tell_truth_about_slot(&args),
             ToControl::SaveMoves => {
                 self.barrier.ask(true);
-                self.barrier.tell(ToData::MovesSaved);
+                self.tell(ToData::MovesSaved);
             }
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
@@ -220,6 +223,9 @@ impl ControlPlane {
         self.tick_imports();
         self.report_buffers();
         self.settle();
+        if self.views.deadline().is_some_and(|due| due <= now.instant) {
+            self.tell_view();
+        }
     }
 
     /// A [`ControlEvent::Save`] was carried out (with its fsync, if it asked for one).
@@ -247,6 +253,7 @@ impl ControlPlane {
         let timeouts = [
             self.coordinator.poll_timeout(),
             self.imports.deadline(),
+            self.views.deadline(),
             self.barrier.next_request(),
         ];
         timeouts.into_iter().flatten().min()
@@ -395,31 +402,34 @@ impl ControlPlane {
                     self.barrier.ask(fsync);
                 }
                 Output::View => {
-                    self.chronicle.look(self.now, self.coordinator.gossip());
-                    let view = Arc::new(self.gossip().view());
-                    self.barrier.tell(ToData::View(view));
+                    if self
+                        .views
+                        .changed(self.now.instant, self.coordinator.gossip())
+                    {
+                        self.tell_view();
+                    }
                 }
                 Output::Replicate {
                     primary,
                     host,
                     port,
-                } => self.barrier.tell(ToData::BecomeReplicaOf {
+                } => self.tell(ToData::BecomeReplicaOf {
                     primary,
                     host,
                     port,
                 }),
-                Output::StopReplicating => self.barrier.tell(ToData::BecomePrimary),
-                Output::DropAll => self.barrier.tell(ToData::FlushAll),
-                Output::DropSlots(slots) => self.barrier.tell(ToData::DropSlots(slots)),
-                Output::NameSlots => self.barrier.tell(ToData::NameSlots),
-                Output::PauseWrites { until } => self.barrier.tell(ToData::PauseWrites { until }),
-                Output::ResumeWrites => self.barrier.tell(ToData::ResumeWrites),
-                Output::AwaitOffset(offset) => self.barrier.tell(ToData::AwaitOffset(offset)),
+                Output::StopReplicating => self.tell(ToData::BecomePrimary),
+                Output::DropAll => self.tell(ToData::FlushAll),
+                Output::DropSlots(slots) => self.tell(ToData::DropSlots(slots)),
+                Output::NameSlots => self.tell(ToData::NameSlots),
+                Output::PauseWrites { until } => self.tell(ToData::PauseWrites { until }),
+                Output::ResumeWrites => self.tell(ToData::ResumeWrites),
+                Output::AwaitOffset(offset) => self.tell(ToData::AwaitOffset(offset)),
                 Output::Deliver {
                     channel,
                     message,
                     shard,
-                } => self.barrier.tell(ToData::Published {
+                } => self.tell(ToData::Published {
                     channel,
                     message,
                     shard,
@@ -429,6 +439,21 @@ impl ControlPlane {
                     self.log(level(&notice), notice.to_string());
                 }
             }
+        }
+    }
+
+    /// Tells the data plane something, behind the view that goes with it.
+    fn tell(&mut self, message: ToData) {
+        self.tell_view();
+        self.barrier.tell(message);
+    }
+
+    /// Gives the data plane a new view, if the cluster has changed since the last one.
+    fn tell_view(&mut self) {
+        let gossip = self.coordinator.gossip();
+        if self.views.take(self.now.instant, gossip) {
+            self.chronicle.look(self.now, gossip);
+            self.barrier.tell(ToData::View(Arc::new(gossip.view())));
         }
     }
 

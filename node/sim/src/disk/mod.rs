@@ -3,6 +3,7 @@
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use rand_core::Rng;
 use shoal_core::{DiskAnswer, DiskOperation, DiskRequest, Generation, Lane, MemoryDisk};
@@ -30,7 +31,7 @@ pub enum Loss {
 struct Write {
     done: Instant,
     generation: Generation,
-    text: String,
+    text: Arc<String>,
     fsync: bool,
 }
 
@@ -38,9 +39,9 @@ struct Write {
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     /// On the platter.
-    durable: Option<String>,
+    durable: Option<Arc<String>>,
     /// In the cache: what a reader sees now.
-    visible: Option<String>,
+    visible: Option<Arc<String>>,
     /// On their way, in order.
     writes: VecDeque<Write>,
     /// All other files.
@@ -86,7 +87,7 @@ impl Disk {
         self.writes.push_back(Write {
             done,
             generation,
-            text,
+            text: text.into(),
             fsync,
         });
     }
@@ -191,7 +192,7 @@ impl Disk {
 
     /// What is certain to be there after a crash.
     pub(crate) fn durable(&self) -> Option<&str> {
-        self.durable.as_deref()
+        self.durable.as_deref().map(String::as_str)
     }
 
     /// The process ends, or the machine loses power: what is on the disk afterwards.
@@ -235,13 +236,13 @@ impl Disk {
 
     /// The file is there from the beginning.
     pub(crate) fn put(&mut self, nodes_conf: String) {
-        self.durable = Some(nodes_conf.clone());
-        self.visible = Some(nodes_conf);
+        self.durable = Some(nodes_conf.into());
+        self.visible.clone_from(&self.durable);
     }
 
     /// What a starting process reads.
     pub(crate) fn read(&self) -> Option<&str> {
-        self.visible.as_deref()
+        self.visible.as_deref().map(String::as_str)
     }
 }
 

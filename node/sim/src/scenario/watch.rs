@@ -46,7 +46,7 @@ struct Picture {
     suspected: BTreeSet<HostId>,
     /// Some running node has this as FAIL.
     failed: BTreeSet<HostId>,
-    /// Who says either of a node.
+    /// Which nodes say either of a node. Only a portrait shows that.
     doubters: BTreeMap<HostId, BTreeSet<HostId>>,
     /// Who has slots that nobody claims with a greater epoch.
     owners: BTreeSet<HostId>,
@@ -302,7 +302,9 @@ impl<'a> Watch<'a> {
         };
         if let Some(host) = self.names.get(&peer.id) {
             in_doubt.insert(*host);
-            picture.doubters.entry(*host).or_default().insert(by);
+            if self.portrait.is_some() {
+                picture.doubters.entry(*host).or_default().insert(by);
+            }
         }
     }
 }

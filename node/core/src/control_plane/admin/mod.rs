@@ -57,7 +57,7 @@ impl ControlPlane {
             return;
         }
         let ticket = call.ticket;
-        self.barrier.tell(ToData::AdminReply { ticket, reply });
+        self.tell(ToData::AdminReply { ticket, reply });
     }
 
     /// The same for a command that comes in the words of its client.
@@ -69,7 +69,7 @@ impl ControlPlane {
             Err(text) => {
                 let mut reply = Vec::new();
                 ReplyWriter::new(&mut reply, version).error(&text);
-                self.barrier.tell(ToData::AdminReply { ticket, reply });
+                self.tell(ToData::AdminReply { ticket, reply });
             }
         }
     }
@@ -211,13 +211,13 @@ impl ControlPlane {
                 return Err(refusal);
             }
             if leaves {
-                self.barrier.tell(ToData::MovesUnsaved);
+                self.tell(ToData::MovesUnsaved);
             }
             return Ok(Done::Now);
         }
         self.gossip().may_set_slot(slot, action)?;
         let args = args.to_vec();
-        self.barrier.tell(ToData::TellSlotChange { ticket, args });
+        self.tell(ToData::TellSlotChange { ticket, args });
         Ok(Done::Later)
     }
 
@@ -245,7 +245,7 @@ impl ControlPlane {
     pub(super) fn tell_open_slots(&mut self) {
         let open = open_slots(self.gossip());
         if !open.is_empty() {
-            self.barrier.tell(ToData::OpenSlots(open));
+            self.tell(ToData::OpenSlots(open));
         }
     }
 
@@ -255,7 +255,7 @@ impl ControlPlane {
         let mut truth = vec![vec![slot.clone(), Bytes::from_static(b"STABLE")]];
         let marks = open_slots(self.gossip()).into_iter();
         truth.extend(marks.filter(|words| words.first() == Some(slot)));
-        self.barrier.tell(ToData::OpenSlots(truth));
+        self.tell(ToData::OpenSlots(truth));
     }
 
     /// A name may stand for several nodes, and all are wanted.
@@ -291,7 +291,7 @@ impl ControlPlane {
             Err(reason) => writer.error(&format!("ERR {reason}")),
         }
         let ticket = meeting.ticket;
-        self.barrier.tell(ToData::AdminReply { ticket, reply });
+        self.tell(ToData::AdminReply { ticket, reply });
     }
 
     /// Whether a failed save was wanted by `CLUSTER SAVECONFIG` only; its client is told then.
