@@ -37,15 +37,19 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     if let Some(value) = small_integer(text) {
         return integer(value, out);
     }
-    if compress
-        && text.len() > COMPRESS_MIN
-        && let Some(packed) = lzf::compress(text, text.len() - SAVING_MIN + 1)
-    {
-        out.push(0xc3);
-        number(packed.len() as u64, out);
-        number(text.len() as u64, out);
-        out.extend_from_slice(&packed);
-        return;
+    // With room for the lengths and a checksum: a long string is not to be moved for the sake of a few bytes.
+    out.reserve(text.len() + 32);
+    if compress && text.len() > COMPRESS_MIN {
+        let start = out.len();
+        if lzf::compress_onto(text, text.len() - SAVING_MIN + 1, out) {
+            // The lengths are known only now, and stand in front.
+            let packed = out.len() - start;
+            out.push(0xc3);
+            number(packed as u64, out);
+            number(text.len() as u64, out);
+            return out[start..].rotate_left(packed);
+        }
+        out.truncate(start);
     }
     number(text.len() as u64, out);
     out.extend_from_slice(text);

@@ -111,17 +111,23 @@ fn copy_reference<'a>(
 /// input alone.
 #[must_use]
 pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
+    let mut output = Vec::with_capacity(len_max.min(input.len()));
+    compress_onto(input, len_max, &mut output).then_some(output)
+}
+
+/// As [`compress`], behind what `output` holds. If it cannot, the caller is to cut off what was appended.
+pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
+    let len_max = len_max.saturating_add(output.len());
     let bits = (usize::BITS - input.len().leading_zeros()).clamp(6, 14);
     // Positions plus one, zero meaning none; as large as the input needs, so that clearing it is never the
     // greater part of the work.
     let mut table = vec![0_u32; 1 << bits];
-    let mut output = Vec::with_capacity(len_max.min(input.len()));
     let (mut position, mut literals) = (0, 0);
     while position < input.len() {
         match find(input, position, &mut table, bits) {
             Some((distance, len)) => {
-                push_literals(&mut output, input, literals, position);
-                push_copy(&mut output, distance, len);
+                push_literals(output, input, literals, position);
+                push_copy(output, distance, len);
                 // What follows a copy is like what follows its end: the places before that are not worth remembering.
                 for inside in (position + 1).max(position + len - REMEMBERED)..position + len {
                     remember(input, inside, &mut table, bits);
@@ -132,15 +138,11 @@ pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
             None => position += 1,
         }
         if output.len() >= len_max {
-            return None;
+            return false;
         }
     }
-    push_literals(&mut output, input, literals, position);
-    if output.len() < len_max {
-        Some(output)
-    } else {
-        None
-    }
+    push_literals(output, input, literals, position);
+    output.len() < len_max
 }
 
 /// Where the three bytes at a position are looked up.
@@ -167,17 +169,25 @@ fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(
         return None;
     }
     let (old, new) = (input.get(earlier..)?, input.get(position..)?);
-    let len = old
-        .iter()
-        .zip(new)
-        .take(COPY_MAX)
-        .take_while(|(a, b)| a == b)
-        .count();
+    let len = common_len(old, new.get(..COPY_MAX).unwrap_or(new));
     if len >= COPY_MIN {
         Some((distance, len))
     } else {
         None
     }
+}
+
+/// How many bytes two texts begin with alike, compared eight at a time.
+fn common_len(one: &[u8], other: &[u8]) -> usize {
+    let mut len = 0;
+    for (one, other) in one.as_chunks().0.iter().zip(other.as_chunks().0) {
+        match u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other) {
+            0 => len += 8,
+            different => return len + different.trailing_zeros() as usize / 8,
+        }
+    }
+    let rest = one.iter().zip(other).skip(len);
+    len + rest.take_while(|(a, b)| a == b).count()
 }
 
 fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
