@@ -29,6 +29,7 @@ use crate::links::{Links, Remote};
 use crate::metrics::Metrics;
 use crate::options::Changed;
 use crate::shutdown::Shutdown;
+use crate::timer::Timer;
 use crate::tls::Tls;
 use crate::{allocator, disk, facts, log, metrics, process};
 
@@ -362,13 +363,16 @@ impl DataEventHandler for Handler<'_> {
 /// is. To ask the allocator takes longer than all else that an idle node does.
 async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
     const BUSY: Duration = Duration::from_millis(100);
-    const IDLE: Duration = Duration::from_millis(900);
+    const IDLE: Duration = Duration::from_secs(1);
     let probe = Probe::new();
     let mut refreshed = data.clock.now().instant;
+    let timer = Timer::new(data.clock);
+    let pass = |time| timer.wait(Some(data.clock.now().instant + time));
     loop {
-        // However that ends: it is time to look.
-        let _ = tokio::time::timeout(IDLE, data.shell.host.stirred()).await;
-        tokio::time::sleep(BUSY).await;
+        tokio::select! {
+            () = data.shell.host.stirred() => pass(BUSY).await,
+            () = pass(IDLE) => {}
+        }
         data.shell.host.calm_down();
         let memory = facts::memory(&probe);
         data.call_quietly(|plane| plane.set_memory_facts(memory));

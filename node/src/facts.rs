@@ -1,6 +1,7 @@
 //! What only the process can know of itself, for INFO.
 
-use std::fs::read_to_string;
+use std::fs::{File, read_to_string};
+use std::io::Read;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -44,9 +45,11 @@ pub(crate) fn refresh(facts: &mut ProcessFacts) {
 
 /// In user space, and in the kernel.
 fn cpu_time(stat: &str) -> Option<(Duration, Duration)> {
-    let stat = read_to_string(stat).ok()?;
+    // With room for all of it, or it is read in six pieces.
+    let mut text = String::with_capacity(1024);
+    File::open(stat).ok()?.read_to_string(&mut text).ok()?;
     // The name in parentheses may contain blanks; what follows it is regular.
-    let (_, after_name) = stat.rsplit_once(')')?;
+    let (_, after_name) = text.rsplit_once(')')?;
     let per_second = rustix::param::clock_ticks_per_second().max(1);
     let time = |index| {
         let ticks = nth_number(after_name, index)?;
