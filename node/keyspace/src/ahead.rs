@@ -57,7 +57,7 @@ pub struct KeyAhead {
 
 impl Keyspace {
     /// What there is to know of a key.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn know(&self, key: &[u8]) -> KnownKey {
         KnownKey {
@@ -88,7 +88,7 @@ impl Keyspace {
     }
 
     /// What a command will look at whose only key is known.
-    #[inline]
+    #[inline(always)]
     #[must_use]
     pub fn foresee(
         &self,

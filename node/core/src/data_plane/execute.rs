@@ -89,7 +89,7 @@ pub(crate) struct Foreseen {
 impl Foreseen {
     /// What a request is about, if it is a command on the keyspace. That depends on nothing but its bytes: requests that came
     /// together are looked at before the first of them runs (`prefetch.rs`).
-    #[inline]
+    #[inline(always)]
     pub(crate) fn of(args: Args<'_>, names: &Names, keyspace: &Keyspace) -> Option<Self> {
         if !names.are_usual() {
             // What names mean is found out when it is time.
@@ -111,7 +111,7 @@ impl Foreseen {
     }
 
     /// What it will look at, if it has a single key.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn ahead(&self, db: usize, args: Args<'_>, keyspace: &Keyspace) -> Option<KeyAhead> {
         Some(keyspace.foresee(db, self.key?, self.spec, args))
     }
@@ -498,7 +498,7 @@ impl DataPlane {
     }
 
     /// What a handler of the keyspace gets to work with.
-    #[inline]
+    #[inline(always)]
     fn context<'a>(
         &'a mut self,
         client: ClientId,
@@ -582,7 +582,7 @@ impl DataPlane {
     }
 
     /// A command was executed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn end_timing(
         &mut self,
         client: ClientId,
@@ -667,6 +667,9 @@ impl DataPlane {
         request: &RouteRequest,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
     ) -> Result<Option<Slot>, String> {
+        if let Some(slot) = plain_slot(&self.view, keys.clone()) {
+            return Ok(Some(slot));
+        }
         let decision = self.route_in(session.db, spec, request, keys.clone());
         match self.refusal_for(session, &decision) {
             Some(text) => Err(text),

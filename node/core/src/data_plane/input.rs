@@ -49,6 +49,9 @@ const LARGE_INPUT: usize = 1024 * 1024;
 /// few large ones fill the memory.
 const UNWATCHED_OUTPUT: usize = 64 * 1024;
 
+/// Replies behind so much output go into a new buffer: to let this one grow would copy it again and again.
+const SEALED_OUTPUT: usize = 512 * 1024;
+
 impl DataPlane {
     /// Executes what is complete in this client's input with `bytes` at its end.
     pub(crate) fn take_input(&mut self, client: ClientId, bytes: &[u8]) {
@@ -215,7 +218,7 @@ impl DataPlane {
             let Some(session) = self.clients.get(client) else {
                 return Step::End(input.len());
             };
-            let output = session.output.len();
+            let mut output = session.output.len();
             let otherwise = session.adjust(parser, &self.settings.limits);
             if output > looked_at {
                 self.note_reply(client, request.args, output - start);
@@ -223,6 +226,9 @@ impl DataPlane {
                 self.settle_clients();
                 if closed {
                     return Step::End(input.len());
+                }
+                if output >= SEALED_OUTPUT && self.clients.seal_output(client) {
+                    output = 0;
                 }
                 looked_at = output + unwatched;
             }

@@ -4,8 +4,9 @@
 //! What is found out here depends only on the bytes of the requests. Whether a client may do what it asks for is
 //! decided when the request's turn comes, because the requests before it may change that.
 
+use shoal_keyspace::command::{Group, lookup};
 use shoal_keyspace::{KeyAhead, Keyspace};
-use shoal_resp::{RequestBatch, RequestParser, WholeRequest};
+use shoal_resp::{Args, RequestBatch, RequestParser, WholeRequest};
 
 use super::execute::Foreseen;
 use super::names::Names;
@@ -69,8 +70,9 @@ impl Batch {
         // A single request waits for the same memory either way.
         if self.foreseen.len() > 1 {
             let requests = self.requests.iter(input).zip(&self.foreseen);
-            let keys = requests
-                .filter_map(|(request, found)| found.as_ref()?.ahead(db, request.args, keyspace));
+            let keys = requests.filter_map(|(request, found)| {
+                key_ahead(found.as_ref(), db, request.args, keyspace)
+            });
             self.keys.clear();
             self.keys.extend(keys);
             keyspace.prefetch(&self.keys);
@@ -102,10 +104,29 @@ impl Batch {
             parser.parse_ahead(bytes, &mut self.requests);
             let first = self.requests.iter(bytes).next();
             self.keys.extend(first.and_then(|first| {
-                let foreseen = Foreseen::of(first.args, names, keyspace)?;
-                foreseen.ahead(session.db, first.args, keyspace)
+                let foreseen = Foreseen::of(first.args, names, keyspace);
+                key_ahead(foreseen.as_ref(), session.db, first.args, keyspace)
             }));
         }
         keyspace.prefetch(&self.keys);
+    }
+}
+
+/// What a request will look at: the only key of a command on the keyspace, or the first key of a script.
+#[inline(always)]
+fn key_ahead(
+    foreseen: Option<&Foreseen>,
+    db: usize,
+    args: Args<'_>,
+    keyspace: &Keyspace,
+) -> Option<KeyAhead> {
+    match foreseen {
+        Some(foreseen) => foreseen.ahead(db, args, keyspace),
+        None => {
+            // Behind the script and the number of keys. If that is zero, one line of memory is fetched in vain.
+            let key = args.get(3)?;
+            let spec = lookup(args.first()?).filter(|spec| spec.group == Group::Scripting)?;
+            Some(keyspace.foresee(db, keyspace.know(key), spec, args))
+        }
     }
 }

@@ -12,10 +12,8 @@ use super::call::is_word;
 
 /// A payload as long as this, in bytes, is unpacked in steps.
 pub(crate) const LARGE: usize = 1024 * 1024;
-/// How many thousand elements are one step.
-const STEP: usize = 4;
-/// How long others have their turn between two steps, which take several times as long.
-const BETWEEN: Duration = Duration::from_micros(500);
+/// How far the beginnings of two steps, a thousand elements each, are apart at least. Other clients have a turn in between.
+const BETWEEN: Duration = Duration::from_micros(100);
 /// How long an unpacked value is kept for its client.
 const KEPT: Duration = Duration::from_secs(1);
 
@@ -90,7 +88,7 @@ impl Unpacker {
             Stage::Unpacking(due) | Stage::Ready(due) if due > now => false,
             Stage::Ready(_) => self.forget(None, keyspace),
             Stage::Unpacking(_) => {
-                let more = (0..STEP).all(|_| keyspace.unpack_some(&mut job.unpacking));
+                let more = keyspace.unpack_some(&mut job.unpacking);
                 job.stage = match more {
                     true => Stage::Unpacking(now + BETWEEN),
                     false => Stage::Ready(now + KEPT),

@@ -3,7 +3,7 @@
 use shoal_rdb::listpack::ListpackRef;
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{Storable, Whole};
+use super::{PREFETCHED, Storable, Whole};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
 use crate::encodings::pack::Pack;
@@ -19,9 +19,16 @@ impl Storable for Hash {
                 *self = Self::from_pack(Pack::from_listpack(list), tools);
                 true
             }
-            Stored::Hash(pairs) => pairs
-                .iter()
-                .all(|(field, value)| self.set(field, value, tools)),
+            Stored::Hash(pairs) => pairs.chunks(PREFETCHED).all(|pairs| {
+                if let Self::Table(hash) = self {
+                    for (field, _) in pairs {
+                        hash.table().prefetch_cells(tools.hasher.hash(field));
+                    }
+                }
+                pairs
+                    .iter()
+                    .all(|(field, value)| self.set(field, value, tools))
+            }),
             Stored::TimedHash(fields) => fields.iter().all(|all| {
                 let lifetime = all.expire_at.map_or(Lifetime::Forever, Lifetime::Until);
                 let before = self.put(&all.field, &all.value, lifetime, tools);

@@ -30,6 +30,9 @@ use crate::value::Kind;
 /// active.
 pub(crate) const PORTABLE_VERSION: u16 = 10;
 
+/// For so many elements of a large value the table is prefetched together: it has outgrown the cache.
+const PREFETCHED: usize = 32;
+
 /// What became of a key that was loaded.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Loaded {

@@ -3,7 +3,7 @@
 use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{Storable, Whole};
+use super::{PREFETCHED, Storable, Whole};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef};
@@ -38,11 +38,14 @@ impl Storable for Set {
                 if self.is_empty() && members.len() > tools.options.set_max_intset_entries {
                     self.expect(members.len(), tools);
                 }
-                add_all(
-                    self,
-                    members.iter().map(|member| Element::Str(member)),
-                    tools,
-                )
+                members.chunks(PREFETCHED).all(|members| {
+                    if let Self::Table(set) = self {
+                        for member in members {
+                            set.table().prefetch_cells(tools.hasher.hash(member));
+                        }
+                    }
+                    add_all(self, members.iter().map(|it| Element::Str(it)), tools)
+                })
             }
             _ => false,
         }

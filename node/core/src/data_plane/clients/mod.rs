@@ -455,14 +455,24 @@ impl Clients {
 
     /// [`Self::output`] as a piece that can be shared, if it is one or is large enough to become one.
     pub(crate) fn share_output(&mut self, client: ClientId) -> Option<&Bytes> {
-        let session = self.sessions.get_mut(client)?;
-        if session.shared.is_empty() && session.unsent() > LARGE_PIECE && session.held.is_none() {
-            let output = Bytes::from(core::mem::take(&mut session.output));
-            session
-                .shared
-                .push(output.slice(core::mem::take(&mut session.sent)..));
+        let session = self.get(client)?;
+        if session.shared.is_empty() && session.unsent() > LARGE_PIECE {
+            self.seal_output(client);
         }
-        session.shared.front()
+        self.get(client)?.shared.front()
+    }
+
+    /// Makes a piece of what is in the buffer of a client, between two of its commands. False if that must stay where it is.
+    pub(crate) fn seal_output(&mut self, client: ClientId) -> bool {
+        let session = self.sessions.get_mut(client).filter(|_| !self.may_hold);
+        let Some(session) = session.filter(|it| it.held.is_none() && it.sent < it.output.len())
+        else {
+            return false;
+        };
+        let output = Bytes::from(core::mem::take(&mut session.output));
+        let sent = core::mem::take(&mut session.sent);
+        session.shared.push(output.slice(sent..));
+        true
     }
 
     /// The first `n` bytes of [`Self::output`], or of the stream, were written. None if the client is gone.

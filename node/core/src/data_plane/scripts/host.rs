@@ -14,7 +14,7 @@ use shoal_keyspace::command::{
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
-use shoal_slots::{RouteRequest, Slot};
+use shoal_slots::{RouteRequest, Slot, plain_slot};
 
 use crate::data_plane::blocked::Blocked;
 use crate::data_plane::execute::Request;
@@ -186,11 +186,14 @@ impl<'a> Host<'a> {
             is_migrate: false,
         };
         let keys = spec.keys(args).map(|position| position.key);
-        let route = plane.route_in(self.state.db, spec, &request, keys.clone());
-        if let Some(text) = route.script_error_text() {
-            return Err(text);
+        let mut slot = plain_slot(&plane.view, keys.clone());
+        if slot.is_none() {
+            let route = plane.route_in(self.state.db, spec, &request, keys.clone());
+            if let Some(text) = route.script_error_text() {
+                return Err(text);
+            }
+            slot = plane.slot_of_all(keys);
         }
-        let slot = plane.slot_of_all(keys);
         if let (Some(slot), false) = (slot, self.state.rights.may_cross_slots()) {
             let first = *self.state.rights.slot.get_or_insert(slot);
             if first != slot {

@@ -191,7 +191,7 @@ impl Timing {
     }
 
     /// A command was executed. If it took so long that it belongs into the slow log, that is returned.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn end(
         &mut self,
         at: Now,
@@ -203,6 +203,16 @@ impl Timing {
             self.commands.count_quick(spec, failed);
             return None;
         };
+        self.end_alone(at, spec, began, failed)
+    }
+
+    fn end_alone(
+        &mut self,
+        at: Now,
+        spec: &'static CommandSpec,
+        began: u64,
+        failed: bool,
+    ) -> Option<Slow> {
         let now = self.read();
         // Those that it executed, if it is EXEC.
         self.end_quick_ones(at.instant, now);
