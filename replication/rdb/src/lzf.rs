@@ -31,7 +31,7 @@ const COPY_MAX: usize = 264;
 /// Farthest copy.
 const DISTANCE_MAX: usize = 8192;
 /// How many places at the end of a copy may be found later.
-const REMEMBERED: usize = 4;
+const REMEMBERED: usize = 2;
 /// Copies shorter than this save nothing.
 const COPY_MIN: usize = 3;
 /// No input byte stands for more output bytes than this: three bytes give at most a [`COPY_MAX`].
@@ -129,8 +129,8 @@ pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) 
                 push_literals(output, input, literals, position);
                 push_copy(output, distance, len);
                 // What follows a copy is like what follows its end: the places before that are not worth remembering.
-                for inside in (position + 1).max(position + len - REMEMBERED)..position + len {
-                    remember(input, inside, &mut table, bits);
+                for back in (1..=REMEMBERED).rev() {
+                    remember(input, position + len - back, &mut table, bits);
                 }
                 position += len;
                 literals = position;
@@ -147,10 +147,8 @@ pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) 
 
 /// Where the three bytes at a position are looked up.
 fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
-    let bytes = input.get(position..position + COPY_MIN)?;
-    let value = bytes
-        .iter()
-        .fold(0_u32, |value, &byte| (value << 8) | u32::from(byte));
+    let [a, b, c] = *input.get(position..)?.first_chunk()?;
+    let value = u32::from_le_bytes([a, b, c, 0]);
     // Multiplying by a large odd number spreads the three bytes over the upper bits.
     Some((value.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize)
 }
@@ -190,23 +188,28 @@ fn common_len(one: &[u8], other: &[u8]) -> usize {
     len + rest.take_while(|(a, b)| a == b).count()
 }
 
+#[inline(always)]
 fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
-    for run in input.get(from..to).unwrap_or_default().chunks(LITERAL_MAX) {
-        output.push(low_byte(run.len() - 1));
-        output.extend_from_slice(run);
+    // Between two copies there is mostly one byte or none, which is not worth a call of `memcpy`.
+    match input.get(from..to).unwrap_or_default() {
+        [] => {}
+        [byte] => output.extend_from_slice(&[0, *byte]),
+        literals => {
+            for run in literals.chunks(LITERAL_MAX) {
+                output.push(low_byte(run.len() - 1));
+                output.extend_from_slice(run);
+            }
+        }
     }
 }
 
 fn push_copy(output: &mut Vec<u8>, distance: usize, len: usize) {
     let (distance, len) = (distance - 1, len - 2);
-    let high = low_byte(distance >> 8);
-    if len < 7 {
-        output.push(low_byte(len << 5) | high);
-    } else {
-        output.push((7 << 5) | high);
-        output.push(low_byte(len - 7));
+    let (high, low) = (low_byte(distance >> 8), low_byte(distance));
+    match len.checked_sub(7) {
+        None => output.extend_from_slice(&[low_byte(len << 5) | high, low]),
+        Some(more) => output.extend_from_slice(&[(7 << 5) | high, low_byte(more), low]),
     }
-    output.push(low_byte(distance));
 }
 
 const fn low_byte(value: usize) -> u8 {
