@@ -17,6 +17,8 @@ const PIECE_PAUSE: Duration = Duration::from_millis(1);
 const KEYS_PER_PIECE: usize = 2500;
 /// What each step of effort adds to that: two percent of the processor.
 const KEYS_PER_STEP: usize = 200;
+/// A field of a large hash takes as long to remove as so many keys take to look at.
+const KEYS_PER_FIELD: usize = 3;
 /// How many percent may be past their time with the least effort; each step of effort takes off one.
 const STALE_PERCENT: usize = 10;
 
@@ -84,7 +86,7 @@ impl Expiry {
         let report = keyspace.expire_cycle(now.unix(), budget, effects);
         self.checked += report.checked;
         self.expired += report.expired;
-        let fields = keyspace.expire_fields(now.unix(), budget, effects);
+        let fields = keyspace.expire_fields(now.unix(), budget / KEYS_PER_FIELD, effects);
         self.busy |= report.expired + fields.expired > 0;
         let percent = STALE_PERCENT - effort;
         let behind = report.is_behind(percent) || fields.is_behind(percent);
