@@ -95,7 +95,7 @@ impl Case {
 
     /// The columns of the table, but for the projection.
     fn measure(&self, server: &Server, scale: Scale) -> Result<[f64; 6], Box<dyn Error>> {
-        let commands = scale.commands * 2 * self.pipeline.min(6);
+        let commands = scale.commands * self.pipeline.min(6);
         let words = format!(
             "-p {} -t {} -c {} -P {} -n {commands} -r {} -d 16",
             server.port(),
