@@ -1,8 +1,8 @@
 //! A client of a cluster that can be cancelled: it sends a command where its key lives, and follows the cluster when it changes.
 //!
 //! The map of slots comes from CLUSTER SLOTS. MOVED repairs it, ASK does not. A connection is taken out of the table
-//! while a reply is awaited and put back only after the whole reply was read: whoever drops the future (a
-//! timeout, a select) drops the connection with it, and nobody ever reads somebody else's reply.
+//! while a reply is awaited and put back only after the whole reply was read: a caller that drops the future (a
+//! timeout, a select) drops the connection with it, and no caller ever reads the reply to another.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -150,7 +150,7 @@ mod tests {
 
     use super::*;
 
-    /// A node that owns everything. `GET late` is announced, and answered only when somebody allows it.
+    /// A node that owns everything. `GET late` is announced, and answered only when the test allows it.
     async fn pretend(listener: TcpListener, asked: Arc<Notify>, allowed: Arc<Notify>) {
         let port = listener.local_addr().expect("bound").port();
         loop {
@@ -205,7 +205,7 @@ mod tests {
                 "the connection went with the future"
             );
 
-            // The reply comes now, to nobody; the next command must get its own.
+            // The reply comes now, and is not awaited; the next command must get its own.
             allowed.notify_one();
             let prompt: &[&[u8]] = &[b"GET", b"prompt"];
             let reply = client.command(None, prompt).await.expect("a reply");

@@ -204,7 +204,7 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER ADDSLOTS`: takes slots that nobody has.
+    /// `CLUSTER ADDSLOTS`: takes slots that no node has.
     ///
     /// # Errors
     /// [`SlotsError`] about the first slot that is taken or repeated; nothing is changed then.
@@ -242,7 +242,7 @@ impl Gossip {
     /// `CLUSTER DELSLOTS`: forgets, in our own table, who has these slots.
     ///
     /// # Errors
-    /// [`SlotsError`] about the first slot that nobody has or that is repeated; nothing is changed then.
+    /// [`SlotsError`] about the first slot that no node has or that is repeated; nothing is changed then.
     pub fn del_slots(&mut self, now: Now, slots: &[Slot]) -> Result<(), SlotsError> {
         let Cluster {
             cx, slots: table, ..
@@ -416,7 +416,7 @@ impl Gossip {
         self.end();
     }
 
-    /// The dataset was loaded and has keys of these slots. Those that nobody owns become ours; those of
+    /// The dataset was loaded and has keys of these slots. Those that no node owns become ours; those of
     /// others are marked as being imported, so that the operator can move them where they belong. To be
     /// called on primaries, once, before serving.
     pub fn adopt_loaded_slots(&mut self, now: Now, loaded: &SlotSet) {

@@ -28,7 +28,7 @@ pub struct Auth {
     /// How much.
     pub mode: ClusterAuth,
     /// Secrets that are good. The first one seals; a second one makes it possible to change it node by node. Without any
-    /// nobody can prove anything, so that a node that requires it is alone.
+    /// no node can prove anything, so that a node that requires it is alone.
     pub secrets: Vec<Vec<u8>>,
 }
 

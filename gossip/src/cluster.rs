@@ -148,7 +148,7 @@ impl Cluster {
         let me = self.nodes.me();
         debug_assert!(
             !me.handshake && !me.noaddr && me.is_alive(),
-            "nobody marks me in my own table"
+            "no peer marks me in my own table"
         );
         debug_assert!(
             me.is_primary() || !self.slots.has_slots(&me.id),

@@ -1,7 +1,7 @@
 //! Epochs: the cluster's logical clock, who may take a new one without asking, and what happens when two
 //! primaries have the same.
 //!
-//! Epochs only grow. Nobody can push ours to the end of the counter: a packet whose epoch is implausibly
+//! Epochs only grow. No peer can push ours to the end of the counter: a packet whose epoch is implausibly
 //! far ahead is ignored as a whole, since with the counter exhausted no election could ever be won.
 
 use shoal_slots::Epoch;
@@ -61,7 +61,7 @@ impl Epochs {
         self.last_vote
     }
 
-    /// A vote is on disk before anybody gets it.
+    /// A vote is on disk before any peer gets it.
     pub(crate) const fn set_last_vote(&mut self, out: &mut Outbox, epoch: Epoch) {
         self.last_vote = epoch;
         out.save_durably();
@@ -129,7 +129,7 @@ impl Epochs {
         self.current
     }
 
-    /// Takes a new configEpoch without asking anybody, unless ours is the greatest.
+    /// Takes a new configEpoch without asking any peer, unless ours is the greatest.
     pub(crate) fn bump(&mut self, nodes: &mut NodeTable, out: &mut Outbox) -> Bump {
         let known = nodes.iter().map(|peer| peer.config_epoch).max();
         let highest = known.unwrap_or_default().max(self.current);

@@ -131,7 +131,7 @@ pub enum ReplicasError {
     NotPrimary,
 }
 
-/// A command about a node that nobody knows.
+/// A command about a node that is not in the table.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[error("Unknown node {0}")]
 pub struct UnknownNode(pub String);

@@ -54,7 +54,7 @@ pub enum LinkChange {
     },
     /// The connection asked for by [`Event::Connect`] could not be made.
     ConnectFailed,
-    /// As [`LinkChange::ConnectFailed`], and the host said that nobody listens there.
+    /// As [`LinkChange::ConnectFailed`], and the host said that no process listens there.
     ConnectRefused,
     /// The connection ended: end of file or any error.
     Closed,

@@ -59,7 +59,7 @@ impl Gossip {
         epoch
     }
 
-    /// Takes a new configEpoch without asking anybody, unless ours is the greatest.
+    /// Takes a new configEpoch without asking any peer, unless ours is the greatest.
     pub fn bump_epoch(&mut self) -> Bump {
         let Cluster {
             cx, nodes, epochs, ..

@@ -171,7 +171,7 @@ fn fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
     cx.out.cluster_changed();
 }
 
-/// A node that we know saw a majority agree. The quorum is not checked again, and nobody can tell us
+/// A node that we know saw a majority agree. The quorum is not checked again, and no peer can tell us
 /// that we ourselves have failed.
 pub(crate) fn take_fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
     let known = nodes.known(id).filter(|peer| !peer.is_failed());

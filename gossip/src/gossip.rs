@@ -518,7 +518,7 @@ impl Gossip {
             blacklist,
             ..
         } = &mut self.cluster;
-        // Nobody knows better than we how we are.
+        // No peer knows better than we how we are.
         if entry.node == nodes.me().id {
             return;
         }

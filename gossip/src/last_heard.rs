@@ -113,7 +113,7 @@ impl LastHeard {
         }
     }
 
-    /// When anybody last heard a node, if anybody did.
+    /// When any node last heard a node, if one did.
     pub(crate) fn heard(&self, place: usize) -> Option<Instant> {
         let heard = self.heard.get(place).filter(|heard| **heard > 0)?;
         Some(self.origin + Duration::from_millis((*heard).into()))
@@ -123,7 +123,7 @@ impl LastHeard {
         self.readers
     }
 
-    /// Lets a node rest until nobody has heard of it for too long.
+    /// Lets a node rest until no node has heard of it for too long.
     pub(crate) fn rest(&mut self, place: usize) {
         if let Some((resting, heard)) = self.resting.get_mut(place).zip(self.heard.get(place)) {
             *resting = true;
@@ -131,7 +131,7 @@ impl LastHeard {
         }
     }
 
-    /// The places of resting nodes that nobody has heard for longer than that. They rest no more.
+    /// The places of resting nodes that no node has heard for longer than that. They rest no more.
     pub(crate) fn wake(&mut self, now: Instant, patience: Duration) -> Vec<usize> {
         let patience = Millis::try_from(patience.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(patience);
@@ -150,7 +150,7 @@ impl LastHeard {
         woken
     }
 
-    /// When the resting node was heard that nobody has heard for longest; as it was when that was last looked for, so perhaps it
+    /// When the resting node was heard that no node has heard for longest; as it was when that was last looked for, so perhaps it
     /// has been heard since.
     pub(crate) fn rest_until(&self) -> Option<Instant> {
         let since = (self.rests_since != Millis::MAX).then_some(self.rests_since)?;
@@ -164,7 +164,7 @@ impl LastHeard {
         resting.min().unwrap_or(Millis::MAX)
     }
 
-    /// What we tell others. Nobody asks whether an age beyond `longest` is right.
+    /// What we tell others. No peer asks whether an age beyond `longest` is right.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);

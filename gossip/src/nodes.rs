@@ -296,7 +296,7 @@ impl NodeTable {
         }
     }
 
-    /// A tick looks at the node when nobody has heard of it for a while.
+    /// A tick looks at the node when no node has heard of it for a while.
     pub(crate) fn rest(&mut self, id: &NodeId) {
         if let Some(place) = self.place(id) {
             self.last_heard.rest(place);
@@ -310,7 +310,7 @@ impl NodeTable {
     }
 
     /// The nodes that a tick has to look at now, in the order of ids. They need new timers, or rest. Of those that rest the
-    /// ones are due which nobody has heard for longer than `patience`.
+    /// ones are due which no node has heard for longer than `patience`.
     pub(crate) fn take_due(&mut self, now: Instant, patience: Duration) -> Vec<NodeId> {
         for place in self.last_heard.wake(now, patience) {
             self.timers.set(place, now);
@@ -321,7 +321,7 @@ impl NodeTable {
     }
 
     /// Makes `id` a copy of `primary`, or of no node, in both directions. Its role is not touched, except
-    /// that a primary copies nobody. The MIGRATE_TO mark of the primaries follows.
+    /// that a primary copies no node. The MIGRATE_TO mark of the primaries follows.
     pub(crate) fn set_primary(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let Some(old) = self.get(id).map(|peer| peer.primary) else {
             return;
@@ -380,9 +380,9 @@ impl NodeTable {
             debug_assert_eq!(id, &peer.id);
             debug_assert!(
                 peer.role == Role::Replica || peer.primary.is_none(),
-                "a primary copies nobody"
+                "a primary copies no node"
             );
-            debug_assert!(peer.primary != Some(*id), "nobody copies itself");
+            debug_assert!(peer.primary != Some(*id), "no node copies itself");
             if let Some(primary) = &peer.primary {
                 debug_assert!(self.get(primary).is_some_and(|p| p.replicas.contains(id)));
             }

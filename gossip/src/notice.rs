@@ -1,4 +1,4 @@
-//! What is worth a line in the log though nobody has to act on it.
+//! What is worth a line in the log though no operator has to act on it.
 
 use alloc::string::String;
 use core::fmt;
@@ -60,7 +60,7 @@ pub enum Notice {
         /// How many.
         count: usize,
     },
-    /// Slots that we were importing are ours: their owner had given them up, and nobody else wanted them.
+    /// Slots that we were importing are ours: their owner had given them up, and no node else wanted them.
     ImportsClosed {
         /// How many.
         count: usize,
@@ -132,7 +132,7 @@ impl fmt::Display for Notice {
             Self::HandshakeTimedOut { address } => {
                 write!(
                     f,
-                    "Handshake with {address} timed out: nobody answered there as a cluster node"
+                    "Handshake with {address} timed out: nothing answered there as a cluster node"
                 )
             }
             Self::WrongId { expected, seen } => {
@@ -167,7 +167,7 @@ impl fmt::Display for Notice {
             Self::ImportsClosed { count } => {
                 write!(
                     f,
-                    "Took {count} slots that were being imported and that nobody claims any more"
+                    "Took {count} slots that were being imported and that no node claims any more"
                 )
             }
             Self::Reported { node, by, failing } => {

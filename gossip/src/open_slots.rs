@@ -4,7 +4,7 @@
 //! to the shard, not to the node: a replica hears of them before its primary acts upon them, and goes on with them when
 //! it takes over. What both ends agree about is closed without an operator.
 //!
-//! A node that gets a slot takes a new epoch without asking anybody. So does its old owner when it gets another slot, or has the epoch
+//! A node that gets a slot takes a new epoch without asking any peer. So does its old owner when it gets another slot, or has the epoch
 //! of another node; and whichever node is elected in its place has a new one, too. If they have not heard of the move by then, they claim
 //! the slot with the greater epoch, and the keys that were moved here would be deleted.
 //!

@@ -109,7 +109,7 @@ pub struct Peer {
     pub pong_received: Option<Instant>,
     /// The last packet of any kind.
     pub data_received: Option<Instant>,
-    /// How often nobody listened at its address.
+    /// How often no process listened at its address.
     pub(crate) refusals: Refusals,
     /// When to dial it again.
     pub(crate) redial: Redial,

@@ -60,7 +60,7 @@ impl Redial {
 
 /// How often, and since when, attempts to connect were refused without anything in between.
 ///
-/// A process that is gone is not a silent one: its host answers that nobody listens. A node that is refused again
+/// A process that is gone is not a silent one: its host answers that no process listens. A node that is refused again
 /// and again, and hears nothing from the peer meanwhile, doubts it without waiting for the whole node timeout. It is
 /// a doubt like any other: only a majority makes FAIL of it. (`cluster-refused-timeout`; the reference servers do not
 /// have it.)

@@ -62,7 +62,7 @@ impl Roles {
         cx: &mut Context,
         header: &Header,
     ) {
-        // Nobody copies itself.
+        // No node copies itself.
         match header.primary.filter(|primary| *primary != header.sender) {
             None => set_as_primary(nodes, slots, cx, &header.sender),
             Some(primary) => self.set_as_replica(nodes, slots, cx, &header.sender, primary),

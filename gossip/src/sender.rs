@@ -193,7 +193,7 @@ impl Sender {
         self.asked = Some(Asked { at, epoch, mflags });
     }
 
-    /// A node that could not be reached when we asked for votes is asked as soon as it is: nobody votes twice, and a node that has
+    /// A node that could not be reached when we asked for votes is asked as soon as it is: no voter votes twice, and a node that has
     /// just started may stand before it has found the others.
     pub(crate) fn request_late(&self, cluster: &mut Cluster, link: LinkId) {
         let stands = cluster.nodes.me().is_replica();

@@ -51,7 +51,7 @@ impl Stats {
     }
 }
 
-/// Types that nobody knows have no row. The bit of light messages does not make another type.
+/// Types that no server knows have no row. The bit of light messages does not make another type.
 fn count(rows: &mut [u64; PACKET_TYPES], kind: u16) {
     if let Some(row) = rows.get_mut(usize::from(kind & 0x7fff)) {
         *row += 1;

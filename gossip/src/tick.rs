@@ -29,7 +29,7 @@ pub(crate) enum Care {
     /// A ping should go out, but the connection is still being made: its wait starts now.
     Await,
     Doubt,
-    /// Nobody listens there any more.
+    /// No process listens there any more.
     DoubtGone,
 }
 

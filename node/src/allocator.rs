@@ -109,7 +109,7 @@ mod imp {
             for what in ["dirty_decay_ms", "muzzy_decay_ms"] {
                 let name = format!("arena.{arena}.{what}\0");
                 let name = name.as_str().name();
-                // Arenas that nobody has used yet do not exist.
+                // Arenas that no thread has used yet do not exist.
                 let before: Result<isize, _> = name.read();
                 if let Ok(before) = before {
                     let _ = name.write(0_isize);

@@ -223,7 +223,7 @@ impl ControlEventHandler for Handler<'_> {
     }
 }
 
-/// Nobody waits for the end of a replaced file.
+/// The bus does not wait for the end of a replaced file.
 fn close_elsewhere(old: std::fs::File) {
     tokio::task::spawn_blocking(move || drop(old));
 }

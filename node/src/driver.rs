@@ -55,7 +55,7 @@ impl<P> Shared<P> {
 
     /// Waits until no other thread calls it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, P> {
-        // A panic ends the process: nobody sees what it left.
+        // A panic ends the process: no thread sees what it left.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -8,7 +8,7 @@ use tokio::task::yield_now;
 
 /// Lets the task go on after the system was asked for news of all connections.
 ///
-/// A task that only woke itself would run again before that, dozens of times: everybody else would wait for as long.
+/// A task that only woke itself would run again before that, dozens of times: all other connections would wait for as long.
 pub(crate) fn continue_after_others(cx: &mut Context<'_>) {
     leave_the_processor();
     // One poll is all it takes: it leaves the waker with the runtime.
@@ -80,7 +80,7 @@ mod tests {
         runtime.block_on(LocalSet::new().run_until(heard));
         assert!(
             rounds.get() < 10,
-            "{} rounds before anybody else",
+            "{} rounds before another task",
             rounds.get()
         );
     }

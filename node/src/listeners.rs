@@ -39,7 +39,7 @@ impl Kind {
     }
 }
 
-/// Sockets that listen, before anybody accepts on them.
+/// Sockets that listen, before a task accepts on them.
 pub(crate) struct Listeners {
     plain: Vec<TcpListener>,
     tls: Vec<TcpListener>,
@@ -109,7 +109,7 @@ impl Accepting {
         }
     }
 
-    /// Listens where the configuration says now. After an error nobody listens on ports of this kind.
+    /// Listens where the configuration says now. After an error the node does not listen on ports of this kind.
     ///
     /// # Errors
     /// Why it cannot listen; it was logged.

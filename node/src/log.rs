@@ -68,7 +68,7 @@ pub(crate) fn log(level: LogLevel, text: &str) {
     ));
     let syslog = SYSLOG.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(syslog) = &*syslog {
-        // Nobody may listen there.
+        // There may be no daemon.
         let _ = syslog::send(syslog, Path::new(syslog::DOOR), (level, &now), text);
     }
 }

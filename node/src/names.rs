@@ -44,7 +44,7 @@ impl Names {
 
 async fn find(control: Rc<Control>, lookup: Lookup) {
     let names = &control.shell.names;
-    // Nobody closes it.
+    // It is never closed.
     let turn = names.turns.acquire().await;
     let found = lookup_host((lookup.host(), 0)).await;
     drop(turn);

@@ -92,7 +92,7 @@ pub(crate) fn main(words: &[Vec<u8>]) -> ExitCode {
         Err(error) => return refuse(&error.to_string()),
     };
     let supervisor = Supervisor::find(&config);
-    let watched = supervisor != Supervisor::Nobody;
+    let watched = supervisor != Supervisor::None;
     if config.daemonize() && !watched && !daemon::is_background() {
         return daemon::start(&start.directory, &stdin);
     }

@@ -16,13 +16,13 @@ const UPSTART: &str = "UPSTART_JOB";
 /// Who watches this process.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Supervisor {
-    Nobody,
+    None,
     Systemd,
     Upstart,
 }
 
 impl Supervisor {
-    /// Whoever the option names, if the environment knows of him.
+    /// The supervisor that the option names, if the environment knows of it.
     pub(crate) fn find(config: &Config) -> Self {
         let (systemd, upstart) = (
             env::var_os(SYSTEMD).is_some(),
@@ -33,20 +33,20 @@ impl Supervisor {
             Supervised::Systemd | Supervised::Auto if systemd => Self::Systemd,
             Supervised::Upstart => {
                 log::warning("Upstart supervision requested, but UPSTART_JOB not found!");
-                Self::Nobody
+                Self::None
             }
             Supervised::Systemd => {
                 log::warning("Systemd supervision requested, but NOTIFY_SOCKET not found!");
-                Self::Nobody
+                Self::None
             }
-            Supervised::Auto | Supervised::No => Self::Nobody,
+            Supervised::Auto | Supervised::No => Self::None,
         }
     }
 
     /// As INFO calls him.
     pub(crate) const fn name(self) -> &'static str {
         match self {
-            Self::Nobody => "no",
+            Self::None => "no",
             Self::Systemd => "systemd",
             Self::Upstart => "upstart",
         }
@@ -55,7 +55,7 @@ impl Supervisor {
     /// Clients are served from now on.
     pub(crate) fn ready(self, is_replica: bool) {
         match self {
-            Self::Nobody => {}
+            Self::None => {}
             Self::Systemd if is_replica => tell_systemd(
                 "STATUS=Ready to accept connections in read-only mode. Waiting for MASTER <-> REPLICA sync\nREADY=1\n",
             ),

@@ -13,7 +13,7 @@ pub(crate) const DOOR: &str = "/dev/log";
 /// Sends a line. One that cannot be taken at once is lost: a log must not stop the node.
 ///
 /// # Errors
-/// What the system says, for instance that nobody listens.
+/// What the system says, for instance that no process listens.
 pub(crate) fn send(
     log: &Syslog,
     door: &Path,
@@ -52,7 +52,7 @@ mod tests {
         };
         let time: jiff::Zoned = "2026-12-09T01:02:03[UTC]".parse().unwrap();
         let line = (LogLevel::Warning, &time);
-        assert!(send(&log, &door, line, "nobody listens").is_err());
+        assert!(send(&log, &door, line, "no daemon listens").is_err());
         let system = UnixDatagram::bind(&door).unwrap();
         send(&log, &door, line, "hello").unwrap();
         let mut buffer = [0; 100];

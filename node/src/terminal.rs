@@ -7,9 +7,9 @@ use tokio::runtime::Builder;
 
 use crate::startup::refuse;
 
-/// Writes a line for whoever started us.
+/// Writes a line for the user.
 pub(crate) fn say(text: &str) {
-    // Nobody may be reading any more; the work goes on.
+    // The reader may be gone; the work goes on.
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 

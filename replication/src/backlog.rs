@@ -1,6 +1,6 @@
 //! The recent bytes of the stream, addressed by [`ReplOffset`].
 //!
-//! One copy of the stream serves everybody: replicas that come back read from it, and attached replicas
+//! One copy of the stream serves every replica: replicas that come back read from it, and attached replicas
 //! are cursors into it instead of owning output buffers. It is a queue of equal chunks, so that finding an
 //! offset is a division, and so that trimming never waits for one huge command to be gone: with one node
 //! per command, a value larger than every limit made replicas resynchronise for ever (Redis issue 11666).
@@ -34,7 +34,7 @@ const SHRINK_FROM: usize = 256;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Backlog {
-    /// How much is kept when nobody holds more.
+    /// How much is kept when no replica holds more.
     size: u64,
     /// Offset after which the first kept byte follows.
     start: u64,
@@ -102,7 +102,7 @@ impl Backlog {
         chunks * CHUNK_LEN + self.chunks.capacity() * size_of::<Vec<u8>>()
     }
 
-    /// Whether somebody who has everything up to `offset` can go on from here.
+    /// Whether a replica that has everything up to `offset` can go on from here.
     #[must_use]
     pub const fn covers(&self, offset: ReplOffset) -> bool {
         self.start <= offset.0 && offset.0 <= self.end
@@ -132,7 +132,7 @@ impl Backlog {
         }
     }
 
-    /// Drops whole chunks beyond [`Backlog::size`], but none that somebody who has everything up to
+    /// Drops whole chunks beyond [`Backlog::size`], but none that a replica that has everything up to
     /// `slowest` still has to read.
     pub fn trim(&mut self, slowest: Option<ReplOffset>) {
         let mut dropped = false;
@@ -144,7 +144,7 @@ impl Backlog {
                 return;
             }
             self.start = first_end;
-            // One takes the place of the next that comes; more of them were for somebody who is gone.
+            // One takes the place of the next that comes; more of them were for a replica that is gone.
             let many = core::mem::replace(&mut dropped, true);
             self.spare = self.chunks.pop_front().filter(|_| !many).map(|mut chunk| {
                 chunk.clear();

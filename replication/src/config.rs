@@ -34,7 +34,7 @@ pub struct PrimaryConfig {
     pub ping_period: Duration,
     /// `repl-timeout`: a replica silent for longer is closed.
     pub timeout: Duration,
-    /// `repl-diskless-sync`: whether snapshots may be sent in the `$EOF:` form, whose length nobody
+    /// `repl-diskless-sync`: whether snapshots may be sent in the `$EOF:` form, whose length neither side
     /// needs to know beforehand. Off: always `$<length>`.
     pub diskless_sync: bool,
     /// `repl-diskless-sync-delay`: how long to wait for further replicas to share a snapshot.

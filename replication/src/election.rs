@@ -23,7 +23,7 @@ pub enum ElectionAction {
     /// Send a PONG to the other replicas of our primary, so that they learn our offset.
     AnnounceOffset,
     /// Send FAIL about this primary to all nodes once more, on the links that the request will take:
-    /// whoever reads the request has then read the FAIL (see [`crate::EarlyStart`]).
+    /// a voter that reads the request has then read the FAIL (see [`crate::EarlyStart`]).
     AnnounceFailure {
         /// The failed primary.
         primary: NodeId,
@@ -44,7 +44,7 @@ pub enum ElectionAction {
         force: bool,
     },
     /// The election is won: take the primary's slots with `epoch` as configuration epoch, bring that to
-    /// disk, and tell everybody.
+    /// disk, and tell every peer.
     Won {
         /// The epoch of the election.
         epoch: Epoch,
@@ -126,7 +126,7 @@ struct Attempt {
     doubt_at: Option<Instant>,
     /// How often that was seen.
     doubts: u32,
-    /// Somebody else asked for votes in the same epoch or a later one.
+    /// Another replica asked for votes in the same epoch or a later one.
     contested: bool,
     /// How often the request of this epoch was repeated.
     repeats: u32,
@@ -216,7 +216,7 @@ impl Election {
         }
     }
 
-    /// Another replica asks for votes in this epoch. Each voter has one vote in an epoch, so perhaps nobody wins: then we
+    /// Another replica asks for votes in this epoch. Each voter has one vote in an epoch, so perhaps no replica wins: then we
     /// ask again soon.
     pub fn rival_asked(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
@@ -224,7 +224,7 @@ impl Election {
         }
     }
 
-    /// Forgets the candidacy: we became a primary, or the replica of somebody else.
+    /// Forgets the candidacy: we became a primary, or the replica of another node.
     pub fn reset(&mut self) {
         self.attempt = None;
         self.refusal = None;
@@ -280,7 +280,7 @@ impl Election {
         self.refusal
     }
 
-    /// An attempt that has not asked anybody vanishes; one that has keeps its epoch and its retry time, so
+    /// An attempt that has not asked any voter vanishes; one that has keeps its epoch and its retry time, so
     /// that a flapping primary does not make us ask again and again.
     fn withdraw(&mut self) {
         if self
@@ -400,7 +400,7 @@ impl Election {
             .push_back(ElectionAction::RepeatRequest { epoch, force });
     }
 
-    /// Nobody votes who has not heard of the failure.
+    /// No voter votes that has not heard of the failure.
     fn announce_failure(&mut self, facts: &ElectionFacts, primary: NodeId) {
         if facts.primary_failed && self.timing.early_start.is_some() {
             self.actions
@@ -433,7 +433,7 @@ impl Election {
 }
 
 impl Attempt {
-    /// Repeating did not help: somebody whom we cannot hear has the votes. Packets get lost, too, and the votes that we have are lost
+    /// Repeating did not help: a rival that we cannot hear has the votes. Packets get lost, too, and the votes that we have are lost
     /// with the epoch: so it takes more than one repetition to say so, and more if we have any.
     fn is_in_vain(&self) -> bool {
         let patience = if self.votes.is_empty() { 1 } else { 3 };
@@ -460,7 +460,7 @@ impl Attempt {
         (self.rank, self.shard_rank) = (rank, shard_rank);
     }
 
-    /// When we may start early: nobody is better, and everybody who could be has spoken since the failure.
+    /// When we may start early: no replica is better, and every replica that could be has spoken since the failure.
     fn early_due(&self, facts: &ElectionFacts, timing: &Timing) -> Option<Instant> {
         let early = timing.early_start?;
         let alone = !self.manual && self.rank == 0 && facts.rivals_have_spoken();

@@ -33,7 +33,7 @@ pub enum PrimaryEvent {
     Online(ReplicaKey),
     /// Replicas wait for a snapshot: see [`crate::Primary::snapshot_wanted`].
     SnapshotWanted,
-    /// Nobody takes the running snapshot any more: stop producing it.
+    /// No replica takes the running snapshot any more: stop producing it.
     SnapshotAbandoned,
     /// The history was forgotten because no replica came for `repl-backlog-ttl`.
     HistoryDropped,

@@ -191,7 +191,7 @@ impl ManualFailover {
     }
 
     /// Replica: the operator, or a primary that ends, asks for it. One that is going on is replaced only by one that waits for less:
-    /// whoever asks twice would otherwise wait twice, and several who insist for ever.
+    /// a replica that asks twice would otherwise wait twice, and several that insist for ever.
     ///
     /// # Errors
     /// [`ManualRefusal`]; nothing has changed.
@@ -330,7 +330,7 @@ impl ManualFailover {
         }
     }
 
-    /// Primary: writes are to be held back, and whoever serves them has not said that they are.
+    /// Primary: writes are to be held back, and the data plane has not said that they are.
     #[must_use]
     pub const fn awaits_pause(&self) -> bool {
         matches!(self.state, State::Pausing { offset: None, .. })

@@ -83,7 +83,7 @@ impl PrimaryFacts {
 }
 
 impl Migration {
-    /// Nobody is orphaned yet.
+    /// No primary is orphaned yet.
     #[must_use]
     pub const fn new(timing: Timing) -> Self {
         Self {
@@ -97,7 +97,7 @@ impl Migration {
         self.timing = timing;
     }
 
-    /// Whether anybody was orphaned when it was looked at last.
+    /// Whether any primary was orphaned when it was looked at last.
     #[must_use]
     pub fn sees_orphans(&self) -> bool {
         !self.orphaned.is_empty()
@@ -146,7 +146,7 @@ impl MigrationFacts {
     }
 
     /// The one that goes: the smallest id among the replicas of the richest primaries. Those that have
-    /// failed are left out (the reference servers count them, and then nobody goes).
+    /// failed are left out (the reference servers count them, and then no replica goes).
     fn candidate(&self) -> Option<NodeId> {
         let most = self.most_replicas();
         let richest = self

@@ -90,7 +90,7 @@ impl Timing {
         }
     }
 
-    /// What a Shoal node uses: Redis' constants, early starts, and shards that failed together spread out. Whoever
+    /// What a Shoal node uses: Redis' constants, early starts, and shards that failed together spread out. A replica that
     /// asks for a short node timeout wants short elections, too, so the constants are no more than a part of it.
     #[must_use]
     pub const fn shoal(node_timeout: Duration) -> Self {
@@ -119,7 +119,7 @@ impl Timing {
         self.election_timeout() * 2
     }
 
-    /// How long a voter that voted in a shard votes for nobody else there.
+    /// How long a voter that voted in a shard votes for no other replica there.
     #[must_use]
     pub fn vote_pause(&self) -> Duration {
         self.node_timeout * 2

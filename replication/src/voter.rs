@@ -206,7 +206,7 @@ impl Voter {
     }
 
     /// The last vote epoch could not be written: those votes are never sent, and never given to
-    /// somebody else either.
+    /// another replica either.
     pub fn persist_failed(&mut self) {
         self.unsaved.clear();
     }
@@ -249,8 +249,8 @@ impl Voter {
         Ok(())
     }
 
-    /// Whoever we voted for should have the time to win, and to be heard of. That is history when the primary has a newer
-    /// epoch than our vote: then it has been elected itself meanwhile, and whoever asks knows that. Who had our vote and asks
+    /// The candidate that we voted for should have the time to win, and to be heard of. That is history when the primary has a newer
+    /// epoch than our vote: then it has been elected itself meanwhile, and a replica that asks knows that. One that had our vote and asks
     /// again has not won with it, because others had theirs from another shard.
     fn check_pause(
         &self,

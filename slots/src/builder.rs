@@ -67,7 +67,7 @@ impl ViewBuilder {
         self
     }
 
-    /// The view. Owners and marks that name no node of it count as nobody.
+    /// The view. Owners and marks that name no node of it count as no node.
     #[must_use]
     pub fn build(mut self) -> ClusterView {
         self.drop_strangers();

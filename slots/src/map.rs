@@ -19,7 +19,7 @@ struct MapShard {
     slots: u16,
 }
 
-const NOBODY: u16 = u16::MAX;
+const UNOWNED: u16 = u16::MAX;
 
 /// Which address serves which slot.
 ///
@@ -57,7 +57,7 @@ impl SlotMap {
     #[must_use]
     pub fn new() -> Self {
         Self {
-            shard_of: Box::new([NOBODY; SLOT_COUNT as usize]),
+            shard_of: Box::new([UNOWNED; SLOT_COUNT as usize]),
             shards: Vec::new(),
         }
     }
@@ -122,7 +122,7 @@ impl SlotMap {
     pub fn covered(&self) -> usize {
         self.shard_of
             .iter()
-            .filter(|&&place| place != NOBODY)
+            .filter(|&&place| place != UNOWNED)
             .count()
     }
 
@@ -181,12 +181,12 @@ impl SlotMap {
 
     /// Forgets who serves a slot.
     pub fn forget(&mut self, slot: Slot) {
-        self.point(slot, NOBODY);
+        self.point(slot, UNOWNED);
     }
 
     fn place(&self, slot: Slot) -> Option<u16> {
         // A `Slot` is below 16384, so the place exists.
-        Some(self.shard_of[slot.index()]).filter(|&place| place != NOBODY)
+        Some(self.shard_of[slot.index()]).filter(|&place| place != UNOWNED)
     }
 
     fn shard(&self, slot: Slot) -> Option<&MapShard> {
@@ -197,7 +197,9 @@ impl SlotMap {
     fn add(&mut self, shard: MapShard) -> Option<u16> {
         let free = self.shards.iter().position(|old| old.slots == 0);
         let place = free.unwrap_or(self.shards.len());
-        let index = u16::try_from(place).ok().filter(|&index| index != NOBODY)?;
+        let index = u16::try_from(place)
+            .ok()
+            .filter(|&index| index != UNOWNED)?;
         match self.shards.get_mut(place) {
             Some(old) => *old = shard,
             None => self.shards.push(shard),

@@ -50,10 +50,10 @@ impl RouteRequest {
     }
 }
 
-/// Why nobody can serve a request now.
+/// Why no node can serve a request now.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 pub enum DownReason {
-    /// Nobody owns the slot.
+    /// No node owns the slot.
     #[error("CLUSTERDOWN Hash slot not served")]
     SlotUnbound,
     /// The cluster is down.
@@ -83,11 +83,11 @@ pub enum Route<'v> {
         /// Where the slot is moving.
         node: &'v ViewNode,
     },
-    /// Some keys are here and some already moved: nobody can serve them together now.
+    /// Some keys are here and some already moved: no node can serve them together now.
     TryAgain,
     /// The keys live in different slots.
     CrossSlot,
-    /// Nobody can serve it.
+    /// No node can serve it.
     Down(DownReason),
 }
 

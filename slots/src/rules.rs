@@ -16,7 +16,7 @@ pub enum Rule {
     OutdatedCandidatesAreTold,
     /// Replicas know which slots are on the move. Without it a failover loses what was moved.
     ReplicasKnowOpenSlots,
-    /// A slot that its owner gave up goes to the node that imports it. Without it nobody serves it.
+    /// A slot that its owner gave up goes to the node that imports it. Without it no node serves it.
     GivenUpSlotsAreTaken,
     /// Others are told who was forgotten. Without it they bring the node back.
     ForgettingIsTold,
@@ -26,7 +26,7 @@ pub enum Rule {
     EqualEpochsAreSettled,
     /// Nodes of clusters with other names are not let in. Without it one MEET makes one cluster of two.
     ClustersStayApart,
-    /// A known node is where it speaks from. Without it nobody finds a node that has moved.
+    /// A known node is where it speaks from. Without it no node finds a node that has moved.
     AddressesAreLearnt,
     /// A replica that had failed and was elected is there. Without it the next one stands against it.
     TheElectedIsThere,
@@ -34,35 +34,35 @@ pub enum Rule {
     VoteIsRemembered,
     /// A vote is on disk before it is sent. Without it a crash takes it back.
     VoteIsSavedFirst,
-    /// Nobody gets a vote for slots that belong to somebody newer. Without it he is voted out.
+    /// No replica gets a vote for slots that belong to a newer owner. Without it that owner is voted out.
     ClaimIsChecked,
     /// A slot goes to the claimant with the greater configEpoch only. Without it the old primary takes its slots back.
     NewerClaimWins,
     /// What a packet says about currentEpoch can only raise ours. Without it epochs are used twice.
     EpochOnlyGrows,
-    /// Whoever closes an import takes a new configEpoch with the slot. Without it the slot goes back.
+    /// A node that closes an import takes a new configEpoch with the slot. Without it the slot goes back.
     ImportTakesEpoch,
     /// A claim of the old owner that has never stopped does not take a slot back. Without it the moved keys are gone.
     OldClaimIsNoNews,
-    /// Whoever has lost the last slot of its shard follows the node that took it. Without it it is left alone.
+    /// A node that has lost the last slot of its shard follows the node that took it. Without it it is left alone.
     LoserFollows,
-    /// Whoever was cut off asks everybody again before he has doubts. Without it the doubts of those who were cut off from
+    /// A node that was cut off asks all peers again before it has doubts. Without it the doubts of those who were cut off from
     /// each other become a majority when they meet again, and primaries fail that are there.
     DoubtsBeginAnew,
     /// Who is not elected asks again soon. Without it two candidates of one epoch cost twice the time of an election.
     VotesAreAskedForAgain,
-    /// Whoever still doubts what a majority has decided is told. Without it a replica never learns that it is needed.
+    /// A node that still doubts what a majority has decided is told. Without it a replica never learns that it is needed.
     VerdictsAreRepeated,
     /// Nodes meet when an operator says so, once. Without it a node that was forgotten comes back by itself.
     OperatorsIntroduce,
-    /// Whoever copies all data anew knows only the moves that its primary tells of. Without it a slot stays open for ever.
+    /// A node that copies all data anew knows only the moves that its primary tells of. Without it a slot stays open for ever.
     OldMovesAreForgotten,
-    /// Whoever cannot be reached is dialled less and less often. Without it that is most of what is left to do when half of a
+    /// A node that cannot be reached is dialled less and less often. Without it that is most of what is left to do when half of a
     /// large cluster is gone.
     DialsBecomeRare,
-    /// Replicas know the shard of a primary that nobody can ask. Without it newcomers see two shards, and never one.
+    /// Replicas know the shard of a primary that no node can ask. Without it newcomers see two shards, and never one.
     ReplicasNameTheShard,
-    /// A slot that its owner leaves out goes to whoever claims it. Without it the old owner's next epoch keeps it from them.
+    /// A slot that its owner leaves out goes to a node that claims it. Without it the old owner's next epoch keeps it from them.
     WhatIsLeftOutIsFree,
     /// What was on its way while its sender was elected says nothing about the sender any more. Without it old news make a
     /// replica of the new primary again.
@@ -71,7 +71,7 @@ pub enum Rule {
     StragglersReturn,
     /// Who asks for a failover that is going on already does not begin it anew. Without it two who ask wait for each other.
     OneFailoverAtATime,
-    /// A replica takes over as soon as its primary says that it ends. Without it everybody has to miss the primary first.
+    /// A replica takes over as soon as its primary says that it ends. Without it every voter has to miss the primary first.
     HeirsDoNotWait,
     /// A replica that is reset is of a shard of its own. Without it two primaries are in one shard.
     ResetLeavesTheShard,

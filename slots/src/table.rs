@@ -17,8 +17,8 @@ use crate::slot::{SLOT_COUNT, Slot};
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct NodeIndex(u16);
 
-/// Stands for "nobody" inside the table, so that an owner takes two bytes.
-const NOBODY: u16 = u16::MAX;
+/// Stands for "no node" inside the table, so that an owner takes two bytes.
+const UNOWNED: u16 = u16::MAX;
 
 impl NodeIndex {
     /// The first node of the list.
@@ -28,7 +28,7 @@ impl NodeIndex {
     #[must_use]
     pub const fn new(place: usize) -> Option<Self> {
         // The comparison makes the cast exact.
-        if place < NOBODY as usize {
+        if place < UNOWNED as usize {
             Some(Self(place as u16))
         } else {
             None
@@ -52,11 +52,11 @@ pub struct SlotTable {
 }
 
 impl SlotTable {
-    /// A table in which nobody owns anything.
+    /// A table in which no node owns anything.
     #[must_use]
     pub fn new() -> Self {
         Self {
-            owners: Box::new([NOBODY; SLOT_COUNT as usize]),
+            owners: Box::new([UNOWNED; SLOT_COUNT as usize]),
             migrating: BTreeMap::new(),
             importing: BTreeMap::new(),
         }
@@ -68,7 +68,7 @@ impl SlotTable {
     pub fn owner(&self, slot: Slot) -> Option<NodeIndex> {
         // A `Slot` is below 16384, so the place exists.
         let owner = self.owners[slot.index()];
-        if owner == NOBODY {
+        if owner == UNOWNED {
             None
         } else {
             Some(NodeIndex(owner))
@@ -86,15 +86,15 @@ impl SlotTable {
         self.importing = importing.into_iter().collect();
     }
 
-    /// Gives the slot to a node, or to nobody.
+    /// Gives the slot to a node, or to no node.
     pub fn set_owner(&mut self, slot: Slot, owner: Option<NodeIndex>) {
-        self.owners[slot.index()] = owner.map_or(NOBODY, |node| node.0);
+        self.owners[slot.index()] = owner.map_or(UNOWNED, |node| node.0);
     }
 
-    /// Gives each slot to a node or to nobody, in the order of slots. Those behind the last one stay as they are.
+    /// Gives each slot to a node or to no node, in the order of slots. Those behind the last one stay as they are.
     pub fn set_owners(&mut self, owners: impl IntoIterator<Item = Option<NodeIndex>>) {
         for (entry, owner) in self.owners.iter_mut().zip(owners) {
-            *entry = owner.map_or(NOBODY, |node| node.0);
+            *entry = owner.map_or(UNOWNED, |node| node.0);
         }
     }
 
@@ -131,13 +131,13 @@ impl SlotTable {
         SlotSet::from_bytes(bytes)
     }
 
-    /// Owners whose place is not below `nodes` become nobody.
+    /// Owners whose place is not below `nodes` become no node.
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
-        let strange = |owner: u16| owner != NOBODY && usize::from(owner) >= nodes;
+        let strange = |owner: u16| owner != UNOWNED && usize::from(owner) >= nodes;
         // Nearly always there are none, and looking without writing takes the processor a microsecond.
         if self.owners.iter().fold(false, |any, &o| any | strange(o)) {
             for owner in self.owners.iter_mut().filter(|owner| strange(**owner)) {
-                *owner = NOBODY;
+                *owner = UNOWNED;
             }
         }
     }
@@ -145,10 +145,13 @@ impl SlotTable {
     /// How many slots have an owner.
     #[must_use]
     pub fn assigned(&self) -> usize {
-        self.owners.iter().filter(|&&owner| owner != NOBODY).count()
+        self.owners
+            .iter()
+            .filter(|&&owner| owner != UNOWNED)
+            .count()
     }
 
-    /// The runs of neighbouring slots with the same owner, ascending; slots of nobody are left out. This is
+    /// The runs of neighbouring slots with the same owner, ascending; slots of no node are left out. This is
     /// the order of CLUSTER SLOTS.
     pub fn ranges(&self) -> impl Iterator<Item = (RangeInclusive<Slot>, NodeIndex)> + '_ {
         let mut slots = Slot::all().peekable();

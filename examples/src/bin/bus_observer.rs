@@ -18,7 +18,7 @@ use std::net::TcpListener;
 use bytes::BytesMut;
 use shoal_gossip::wire::{Body, Dialect, Framer, Message, Packet};
 
-/// Nobody's packet is larger, unless somebody publishes megabytes.
+/// No packet is larger, unless a client publishes megabytes.
 const PACKET_LEN_MAX: usize = 4 << 20;
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -17,7 +17,7 @@ use bytes::BytesMut;
 use shoal_replication::{Replica, ReplicaConfig, ReplicaEvent};
 use shoal_slots::{Instant, Now};
 
-/// How often somebody looks whether something is due.
+/// How often the loop looks whether something is due.
 const TURN: Duration = Duration::from_millis(100);
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -26,7 +26,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Ok(());
     };
     let origin = Clock::now();
-    // We listen nowhere: nobody needs to reach us.
+    // We listen nowhere: no node needs to reach us.
     let config = ReplicaConfig::new(0);
     let mut follower = Follower {
         replica: Replica::new(config, None, now(origin)?),

@@ -22,7 +22,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut world = World::new(seed, options.clone());
     world.form_cluster(3)?;
     let formed = world.elapsed();
-    let victim = world.owner_of(b"user:1").ok_or("nobody owns the slot")?;
+    let victim = world.owner_of(b"user:1").ok_or("no node owns the slot")?;
 
     world.network_mut().faults_mut().loss_percent = loss;
     world.crash(victim, Loss::Nothing);

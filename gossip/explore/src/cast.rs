@@ -78,7 +78,7 @@ pub(crate) fn config(who: Who) -> Config {
     timing.rejoin_delay_max = Duration::ZERO;
     config.timing = timing;
     config.announce.ip = Some(who.ip());
-    // Rosters say who need not be asked; here everybody may be asked at any time.
+    // Rosters say who need not be asked; here every node may be asked at any time.
     config.rosters = false;
     config
 }
@@ -109,7 +109,7 @@ fn line(who: Who, myself: bool) -> NodeLine {
     };
     line.flags.set(NodeFlags::MYSELF, myself);
     line.primary = primary.map(Who::id);
-    // A's is the greatest: whoever takes a slot from it needs a new one.
+    // A's is the greatest: a node that takes a slot from it needs a new one.
     line.config_epoch = Epoch(u64::from(3 - head.0));
     if primary.is_none() {
         let third = |slot: &Slot| slot.index() * 3 / 16384 == who.place();

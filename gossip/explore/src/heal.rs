@@ -1,4 +1,4 @@
-//! What becomes of a cluster when nothing fails any more: everybody hears everybody until there is no news.
+//! What becomes of a cluster when nothing fails any more: all nodes hear each other until there is no news.
 
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ type Members = [MemberId; SIZE];
 pub(crate) struct Healthy(HashSet<Members, FixedState>);
 
 impl Healthy {
-    /// Whether all agree in the end who owns what. Whoever can start again does.
+    /// Whether all agree in the end who owns what. A node that can start again does.
     pub(crate) fn check(
         &mut self,
         world: &mut World,
@@ -49,7 +49,7 @@ impl Healthy {
     }
 }
 
-/// The cluster when everybody knows everything.
+/// The cluster when every node knows everything.
 pub(crate) fn settled(world: &mut World, mut members: Members) -> Members {
     for _ in 0..ROUNDS_MAX {
         match round(world, members) {
@@ -60,7 +60,7 @@ pub(crate) fn settled(world: &mut World, mut members: Members) -> Members {
     members
 }
 
-/// Everybody hears everybody once, and what is sent because of that arrives.
+/// All nodes hear each other once, and what is sent because of that arrives.
 fn round(world: &mut World, mut members: Members) -> Result<Members, String> {
     let living = world.living(&members);
     for from in &living {

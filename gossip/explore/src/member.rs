@@ -11,7 +11,7 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset, Slot};
 use crate::cast::{SIZE, Who, config};
 use crate::record::{Outcome, Record};
 
-/// Nobody writes, so all copies are equal.
+/// No client writes, so all copies are equal.
 const OFFSET: ReplOffset = ReplOffset(1);
 /// Nothing happens because time passes: the search says when a wait is over.
 const NEVER: Duration = Duration::from_secs(3600);
@@ -33,7 +33,7 @@ pub(crate) enum Happens<'a> {
     Told(&'a Order),
     /// The process ends, and what was not written is gone.
     Crash,
-    /// The process starts again; `newest`: what nobody waited for was written, too.
+    /// The process starts again; `newest`: what was not synced was written, too.
     Start {
         /// Whether saves without fsync reached the disk.
         newest: bool,
@@ -182,7 +182,7 @@ impl Life {
         }
     }
 
-    /// Whoever is to copy a primary has its data at once.
+    /// A replica that is to copy a primary has its data at once.
     fn copy_data(&mut self) {
         let status = DataStatus {
             primary: self.node.gossip().myself().primary,

@@ -91,7 +91,7 @@ impl Scenario {
         scenario
     }
 
-    /// Two replicas take the same epoch without asking anybody.
+    /// Two replicas take the same epoch without asking any peer.
     #[must_use]
     pub fn epoch_collision() -> Self {
         use ManualKind::Takeover;

@@ -13,7 +13,7 @@ pub struct Scenario {
     pub orders: Vec<(Who, Order)>,
     /// Nodes of which others may believe that they hear nothing, whether they live or not.
     pub doubted: Vec<Who>,
-    /// The failure of the dead is known to everybody when the play begins.
+    /// The failure of the dead is known to every node when the play begins.
     pub known: bool,
     /// Nodes that may crash and start again.
     pub mortal: Vec<Who>,

@@ -38,7 +38,7 @@ pub(crate) enum Action {
 }
 
 impl State {
-    /// The cluster at the beginning: everybody has heard everybody.
+    /// The cluster at the beginning: all nodes have heard each other.
     pub(crate) fn first(world: &mut World, scenario: &Scenario) -> Self {
         let members = Who::all().map(|who| {
             let conf = crate::cast::first_conf(who);
@@ -67,7 +67,7 @@ impl State {
     fn spread_the_news(&mut self, world: &mut World, scenario: &Scenario) {
         for about in &scenario.dead {
             for who in world.living(&self.members) {
-                // Nobody has an epoch or a vote to give away yet.
+                // No node has an epoch or a vote to give away yet.
                 let _ = self.take(world, who, Key::Silence(*about));
             }
         }
@@ -147,7 +147,7 @@ impl State {
         (self != before).then_some((self, wrong))
     }
 
-    /// Sends what can be sent without anybody changing: whoever hears a stale claim corrects it, and so on. A packet more takes
+    /// Sends what can be sent without any node changing: a node that hears a stale claim corrects it, and so on. A packet more takes
     /// nothing away from what can happen, so there is no need to look at the cluster without it.
     fn answer(&mut self, world: &mut World, changed: Who) -> Result<(), String> {
         let mut due = Vec::new();
@@ -233,7 +233,7 @@ impl State {
         Ok(())
     }
 
-    /// The same when everybody has started again who can.
+    /// The same when every node that can has started again.
     pub(crate) fn all_back(mut self, world: &mut World, mortal: &[Who]) -> Result<Self, String> {
         for who in mortal {
             if !world.standing(self.members[who.place()]).alive {

@@ -70,8 +70,8 @@ impl Standing {
     }
 }
 
-/// Nobody is elected in the epoch of another, and no slot is served twice with one epoch. The latter cannot be promised
-/// where somebody takes an epoch without asking.
+/// No node is elected in the epoch of another, and no slot is served twice with one epoch. The latter cannot be promised
+/// where a node takes an epoch without asking.
 pub(crate) fn one_primary(members: [&Standing; SIZE], asked: bool) -> Result<(), String> {
     for (place, one) in members.iter().enumerate() {
         for other in members.iter().skip(place + 1) {
@@ -103,13 +103,13 @@ pub(crate) fn ranges(slots: &SlotSet) -> String {
     slots.ranges().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// What is wrong for a node when everybody agrees and nothing more will happen.
+/// What is wrong for a node when every node agrees and nothing more will happen.
 fn trouble(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);
     if !gossip.is_voter(&head) && !record.empty {
         return Some(format!(
-            "{who} is left alone: nobody serves the data that it has"
+            "{who} is left alone: no node serves the data that it has"
         ));
     }
     if let Some(slot) = record
@@ -132,7 +132,7 @@ fn trouble(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     ))
 }
 
-/// Everybody has the same table, every slot is in it, and nobody has lost what was his.
+/// Every node has the same table, every slot is in it, and no node has lost its own.
 pub(crate) fn agreement(members: [&Standing; SIZE]) -> Result<(), String> {
     let mut living = members.into_iter().filter(|member| member.alive);
     let Some(first) = living.next() else {

@@ -16,7 +16,7 @@ use crate::table::ConnTable;
 /// Something that happens to a host.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Arrival<P> {
-    /// Somebody connected.
+    /// A host connected.
     Accepted {
         /// Who is told.
         host: HostId,
@@ -34,7 +34,7 @@ pub enum Arrival<P> {
         /// The connection.
         conn: ConnId,
     },
-    /// It could not be made: nobody listens, or the host cannot be reached.
+    /// It could not be made: no process listens, or the host cannot be reached.
     Refused {
         /// Who is told.
         host: HostId,
@@ -234,12 +234,12 @@ impl<P> Network<P> {
         self.links.slow_down(from, to, by);
     }
 
-    /// Everybody reaches everybody again, as quickly as everybody else.
+    /// All hosts reach each other again, equally quickly.
     pub fn heal(&mut self) {
         self.links.heal();
     }
 
-    /// This host reaches everybody again, and everybody reaches it.
+    /// This host reaches every host again, and every host reaches it.
     pub fn recover(&mut self, host: HostId) {
         self.links.recover(host);
     }
@@ -349,7 +349,7 @@ impl<P> Network<P> {
         })
     }
 
-    /// Nobody answers: dial again, until it is too late.
+    /// No host answers: dial again, until it is too late.
     fn dial_again(&mut self, at: Instant, conn: ConnId) -> Option<Arrival<P>> {
         let entry = self.conns.get(conn)?;
         let again = at + self.faults.retransmit.max(Duration::from_millis(1));

@@ -80,7 +80,7 @@ pub enum NodesConfErrorKind {
     /// Not `name=value`, or a value its name does not allow.
     #[error("not a field of the form name=value, or a value that the name does not allow")]
     BadAux,
-    /// A named field that nobody writes.
+    /// A named field that no server writes.
     #[error("unknown field")]
     UnknownAux,
     /// Not a flag.

@@ -36,7 +36,7 @@ impl<'a> Token<'a> {
 
     /// The piece as a number.
     pub(super) fn number<N: core::str::FromStr>(self) -> Result<N, NodesConfError> {
-        // `FromStr` takes a leading plus, which nobody writes.
+        // `FromStr` takes a leading plus, which no server writes.
         let plain = !self.text.starts_with('+');
         let number = self.text.parse().ok().filter(|_| plain);
         number.ok_or_else(|| self.error(NodesConfErrorKind::BadNumber))

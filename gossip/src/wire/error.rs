@@ -35,7 +35,7 @@ pub enum PacketError {
         /// How many bytes there are.
         have: usize,
     },
-    /// A protocol version that nobody speaks.
+    /// A protocol version that no server speaks.
     #[error("protocol version {got}")]
     Version {
         /// The version field.

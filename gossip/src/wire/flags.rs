@@ -89,7 +89,7 @@ bitflags! {
 
 bitflags! {
     /// What a node understands beyond the reference servers. They leave the byte zero and never read it, so that it can
-    /// be said to everybody.
+    /// be said to every peer.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct Abilities: u8 {
         /// [`Roster`](super::Roster)s.

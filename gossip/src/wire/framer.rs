@@ -76,7 +76,7 @@ impl Framer {
         }
     }
 
-    /// A framer that refuses messages of more than `max` bytes, e.g. on links from nobody we know.
+    /// A framer that refuses messages of more than `max` bytes, e.g. on links from no peer we know.
     #[must_use]
     pub const fn with_max(dialect: Dialect, max: usize) -> Self {
         Self { dialect, max }

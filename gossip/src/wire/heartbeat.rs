@@ -71,7 +71,7 @@ pub struct Heartbeat {
     /// What the sender adds about itself, in wire order. At most 65535 are written.
     pub extensions: Vec<Extension>,
     /// How many entries were left out while parsing because their id or address is malformed. They do not
-    /// make the packet bad: an honest peer may repeat nonsense that somebody told it.
+    /// make the packet bad: an honest peer may repeat nonsense that a peer told it.
     pub malformed: u16,
 }
 

@@ -1,7 +1,7 @@
 //! The mark of a cluster that has a name (`cluster-name`).
 //!
 //! It stands in bytes of the header that the reference servers leave zero and never read, so that it can be said to
-//! everybody from the first packet on. An extension would come too late, after MEET, and they log each one that they do
+//! every peer from the first packet on. An extension would come too late, after MEET, and they log each one that they do
 //! not know.
 
 use sha2::{Digest, Sha256};

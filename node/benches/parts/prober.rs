@@ -1,7 +1,7 @@
 //! A client that asks for one small thing a thousand times a second, and notes how long each answer took.
 //!
 //! A question that is late because the answer before it was late counts from when it was due: a server that stands still
-//! is late for everybody who would have asked meanwhile.
+//! is late for every client that would have asked meanwhile.
 
 use std::io;
 use std::sync::Arc;

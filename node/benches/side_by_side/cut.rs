@@ -26,10 +26,10 @@ impl Wire {
         let port = listener.local_addr()?.port();
         let state = Arc::new(Mutex::new(State::default()));
         let shared = state.clone();
-        // It ends with the process: nobody calls any more.
+        // It ends with the process: no node dials any more.
         thread::spawn(move || {
             for caller in listener.incoming().flatten() {
-                // Whoever cannot be served sees the end of the connection, and calls again.
+                // A client that cannot be served sees the end of the connection, and calls again.
                 let _ = join(caller, target, &shared);
             }
         });

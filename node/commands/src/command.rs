@@ -26,7 +26,7 @@ pub struct Command<H: 'static = ()> {
     pub since: &'static str,
     /// Its chapter.
     pub group: Group,
-    /// How its cost grows; empty if nobody says.
+    /// How its cost grows; empty if the table does not say.
     pub complexity: &'static str,
     /// What it does, in a line.
     pub summary: &'static str,

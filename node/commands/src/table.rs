@@ -845,7 +845,7 @@ macro_rules! table {
         group: Stream, since: "8.2.0", cost: "O(1) for each entry and group", flags: "write fast",
         keys: "RW update delete",
     }
-    /// Claims pending entries that nobody acknowledged for some time.
+    /// Claims pending entries that no consumer acknowledged for some time.
     fn xautoclaim "XAUTOCLAIM key group consumer min-idle-time start:string [COUNT count] [JUSTID]" {
         group: Stream, since: "6.2.0", cost: "O(1) if COUNT is small", flags: "write fast", keys: "RW delete",
         tips: &["nondeterministic_output"],
@@ -1593,7 +1593,7 @@ macro_rules! table {
     acl Dryrun "ACL DRYRUN username command [arg...]" {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
     }
-    /// Invents a password that nobody can guess.
+    /// Invents a password that cannot be guessed.
     acl Genpass "ACL GENPASS [bits]" {
         group: Server, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
@@ -1892,7 +1892,7 @@ macro_rules! table {
     container Pubsub "PUBSUB" {
         group: PubSub, since: "2.8.0", cost: "That of the subcommand",
     }
-    /// Returns the channels that somebody listens to.
+    /// Returns the channels that a client listens to.
     pubsub Channels "PUBSUB CHANNELS [pattern]" {
         group: PubSub, since: "2.8.0",
         cost: "O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels and patterns)",
@@ -1902,7 +1902,7 @@ macro_rules! table {
     pubsub Help "PUBSUB HELP" {
         group: PubSub, since: "6.2.0", cost: "O(1)", flags: "loading stale",
     }
-    /// Returns how many patterns somebody listens to.
+    /// Returns how many patterns a client listens to.
     pubsub Numpat "PUBSUB NUMPAT" {
         group: PubSub, since: "2.8.0", cost: "O(1)", flags: "pubsub loading stale",
     }
@@ -1912,7 +1912,7 @@ macro_rules! table {
         cost: "O(N) for the NUMSUB subcommand, where N is the number of requested channels",
         flags: "pubsub loading stale",
     }
-    /// Returns the channels of slots that somebody listens to.
+    /// Returns the channels of slots that a client listens to.
     pubsub Shardchannels "PUBSUB SHARDCHANNELS [pattern]" {
         group: PubSub, since: "7.0.0",
         cost: "O(N) where N is the number of active shard channels, and assuming constant time pattern matching (relatively short shard channels).",

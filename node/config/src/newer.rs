@@ -1,7 +1,7 @@
 //! What Redis 8 and Valkey 9 write in a configuration file and Redis 7.2 does not know.
 //!
 //! Their files start this node, too. Some names are new ones of old options. Most of the others steer something that is not here
-//! and that nobody misses. What users rely on is refused, unless it is switched off.
+//! and that no user misses. What users rely on is refused, unless it is switched off.
 
 use std::borrow::Cow;
 

@@ -45,9 +45,9 @@ pub enum ToData {
     /// The manual failover ended: held-back commands go on, in the order in which they came.
     ResumeWrites,
     /// A manual failover waits until this replica has applied its primary's stream up to here: say so at once, with
-    /// [`ToControl::Replication`], and not with the next turn of the cron. Nobody may write meanwhile.
+    /// [`ToControl::Replication`], and not with the next turn of the cron. No client may write meanwhile.
     AwaitOffset(ReplOffset),
-    /// These slots belong to somebody else now: delete their keys, and tell the replicas.
+    /// These slots belong to another shard now: delete their keys, and tell the replicas.
     DropSlots(Box<SlotSet>),
     /// Say which slots have keys, with [`ToControl::Loaded`]: this node has taken over, and its primary may have been given
     /// keys of slots that it did not have yet, or have given away slots.
@@ -133,7 +133,7 @@ pub enum ToControl {
     /// The dataset is being loaded at start: until [`ToControl::Loaded`] this node must not look alive to others, who
     /// may have the data.
     Starting,
-    /// This node has slots and lost their keys (or that is over): it serves nobody, and a replica may take over.
+    /// This node has slots and lost their keys (or that is over): it serves no client, and a replica may take over.
     DataLost(bool),
     /// The dataset was loaded at start, or is the one of a node that has taken over: in these slots there are keys.
     Loaded {
@@ -167,7 +167,7 @@ pub struct ReplicationStatus {
     pub offset: ReplOffset,
     /// What the data plane believes to be.
     pub role: Role,
-    /// Whom the data plane replicates; `None` if the control plane has not told it to replicate anybody.
+    /// Whom the data plane replicates; `None` if the control plane has not told it to replicate any node.
     pub primary: Option<NodeId>,
     /// The link to the primary.
     pub link: PrimaryLinkStatus,

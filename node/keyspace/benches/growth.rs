@@ -3,7 +3,7 @@
 //!
 //! `cargo bench -p shoal-keyspace --bench growth` measures; anything else (a test run) only tries it. `SHOAL_KEYS`
 //! says how many keys there are.
-#![allow(clippy::print_stdout, reason = "a report for whoever asked for it")]
+#![allow(clippy::print_stdout, reason = "a report")]
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

@@ -6,7 +6,7 @@ use hashbrown::hash_table::Entry;
 use crate::hashing::KeyHasher;
 use crate::signals::{Interest, KeyName};
 
-/// A key that matters to somebody.
+/// A key that matters to a client.
 #[derive(Debug)]
 pub(crate) struct Wanted {
     hash: u64,
@@ -43,7 +43,7 @@ impl Wanted {
         }
     }
 
-    /// Whether it matters to nobody any more.
+    /// Whether it matters to no client any more.
     const fn is_idle(&self) -> bool {
         self.blocked == 0 && self.watched == 0
     }

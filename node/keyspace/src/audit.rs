@@ -19,7 +19,7 @@ impl Keyspace {
     ///
     /// # Errors
     ///
-    /// What is wrong, for whoever looks for the reason.
+    /// What is wrong, for a caller that looks for the reason.
     #[doc(hidden)]
     pub fn audit(&self) -> Result<(), String> {
         for (number, database) in self.databases.iter().enumerate() {
@@ -56,7 +56,7 @@ impl Keyspace {
                 let misplaced = self.cluster && Slot::of_key(entry.key()).index() != index;
                 if found.is_none() || misplaced {
                     let key = entry.key().escape_ascii();
-                    return Err(format!("nobody finds {key} in table {index}"));
+                    return Err(format!("no lookup finds {key} in table {index}"));
                 }
             }
             let counted = (books.keys - before.0, books.expiring - before.1);

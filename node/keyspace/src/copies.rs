@@ -1,6 +1,6 @@
 //! Who has a copy of which key outside: what the keyspace remembers for client-side caching.
 //!
-//! Whoever reads a key is remembered with it until it changes. The keyspace knows readers only by numbers that its user gives them.
+//! A client that reads a key is remembered with it until it changes. The keyspace knows readers only by numbers that its user gives them.
 
 use std::collections::BTreeSet;
 
@@ -240,14 +240,14 @@ impl Remains for Copies {
 /// How much is remembered.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct CopyCounts {
-    /// Keys that somebody has copies of.
+    /// Keys that a client has copies of.
     pub keys: usize,
     /// The readers of all these keys, each one counted with every key.
     pub readers: usize,
 }
 
 impl Keyspace {
-    /// Somebody read a key and keeps what it was. From now on, tells when it changes.
+    /// A client read a key and keeps what it was. From now on, tells when it changes.
     ///
     /// ```
     /// use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -255,7 +255,7 @@ impl Keyspace {
     /// let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(1), 0);
     /// keyspace.remember_copy(0, b"session:1", 42);
     /// assert_eq!(keyspace.copy_counts().keys, 1);
-    /// // It changed: whoever has a copy is told, once.
+    /// // It changed: a client that has a copy is told, once.
     /// let readers = keyspace.forget_copies(0, b"session:1");
     /// assert!(readers.iter().eq([42]));
     /// assert!(keyspace.forget_copies(0, b"session:1").is_empty());
@@ -265,7 +265,7 @@ impl Keyspace {
         copies.remember(db, key, reader, &self.hasher);
     }
 
-    /// Nobody is remembered with this key any more; returns who was.
+    /// No reader is remembered with this key any more; returns those that were.
     pub fn forget_copies(&mut self, db: usize, key: &[u8]) -> Readers {
         let hash = self.hasher.hash(key);
         self.signals.copies.forget(hash, db, key)
@@ -285,7 +285,7 @@ impl Keyspace {
         self.signals.copies.forget_gone(budget, is_there)
     }
 
-    /// One of the keys that somebody has copies of: another one each time, as long as there are others.
+    /// One of the keys that a client has copies of: another one each time, as long as there are others.
     pub fn next_copied(&mut self) -> Option<KeyName> {
         self.signals.copies.next()
     }

@@ -1,6 +1,6 @@
 //! All databases of a keyspace, and the only door through which their entries are changed.
 //!
-//! A running snapshot has to see an entry before it is changed. So nobody gets at a database to change it: what
+//! A running snapshot has to see an entry before it is changed. So no caller gets at a database to change it: what
 //! there is to do with an entry or a table is done here, where no command can forget the snapshot.
 
 use core::ops::Deref;

@@ -34,7 +34,7 @@ pub struct ExpiredKey {
 /// `propagation` says. Call [`Effects::clear`] before the next command.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
-    /// Whether anybody listens. If not, only `dirty` is kept up, and nothing is allocated.
+    /// Whether a replica or the log listens. If not, only `dirty` is kept up, and nothing is allocated.
     pub enabled: bool,
     /// How many changes were made. Zero: there is nothing to propagate but `expired`.
     pub dirty: u64,
@@ -44,7 +44,7 @@ pub struct Effects {
     pub flushed_all: bool,
     /// Keys found expired and deleted.
     pub expired: Vec<ExpiredKey>,
-    /// The classes of events that somebody wants to know of.
+    /// The classes of events that a client wants to know of.
     pub wanted_events: EventClass,
     /// What happened to keys, of the wanted classes.
     pub events: Vec<KeyEvent>,
@@ -104,7 +104,7 @@ impl Effects {
         self.instead(&[if lazily { b"UNLINK" } else { b"DEL" }, key]);
     }
 
-    /// Notes an event, if anybody wants to know.
+    /// Notes an event, if any client wants to know.
     #[inline]
     pub(crate) fn event(&mut self, class: EventClass, name: &'static str, db: usize, key: &[u8]) {
         if self.wanted_events.intersects(class) {

@@ -1,4 +1,4 @@
-//! Expiry: keys go when somebody looks at them after their time (see `Keyspace::find`), or when the cycle
+//! Expiry: keys go when a command looks at them after their time (see `Keyspace::find`), or when the cycle
 //! below comes across them.
 
 use shoal_slots::UnixMillis;
@@ -58,7 +58,7 @@ impl Keyspace {
     /// Deletes keys that are past their time, going round all databases piece by piece. One unit of the
     /// budget is one key looked at, or a handful of cells passed over. A replica does nothing.
     ///
-    /// The deleted keys stand in `effects.expired`, if somebody listens.
+    /// The deleted keys stand in `effects.expired`, if a replica or the log listens.
     pub fn expire_cycle(
         &mut self,
         now: UnixMillis,

@@ -1,4 +1,4 @@
-//! Fields of hashes go when their time is over. Nobody finds them then; a cycle takes them away, bit by bit.
+//! Fields of hashes go when their time is over. No command finds them then; a cycle takes them away, bit by bit.
 //!
 //! Reads leave them where they are, as in Valkey: a command that only reads changes nothing.
 

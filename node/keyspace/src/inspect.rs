@@ -118,7 +118,7 @@ impl Keyspace {
     }
 
     /// Adds keys `<prefix>:<n>` with values `value:<n>`, padded with zeros or cut off to `len` if that is not zero.
-    /// Keys that exist stay as they are. Nobody is told.
+    /// Keys that exist stay as they are. Neither replicas nor clients are told.
     pub fn populate(&mut self, db: usize, count: u64, prefix: &[u8], len: usize, now: UnixMillis) {
         for n in 0..count {
             let mut key = prefix.to_vec();

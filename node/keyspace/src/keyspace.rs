@@ -89,7 +89,7 @@ pub(crate) struct Place {
 }
 
 impl Access {
-    /// Somebody's who is not executing a command.
+    /// That of a caller that is not executing a command.
     pub(crate) const fn plain(db: usize, now: UnixMillis) -> Self {
         Self {
             db,
@@ -546,7 +546,7 @@ impl Keyspace {
         }
     }
 
-    /// Whether an entry is past its time for whoever looks.
+    /// Whether an entry is past its time for a caller that looks.
     fn hides(&self, entry: &Entry, access: Access) -> bool {
         !access.from_primary && is_expired(entry, access.now)
     }

@@ -1,7 +1,7 @@
 //! A large value on its way to another server, in pieces: the first as RESTORE takes it, the others as commands that add
 //! to it.
 //!
-//! To pack hundreds of megabytes at once, and to unpack them over there, would keep everybody waiting. Nobody may change
+//! To pack hundreds of megabytes at once, and to unpack them over there, would keep all clients waiting. No command may change
 //! the value before the last piece was taken.
 
 use shoal_rdb::dump as payload;

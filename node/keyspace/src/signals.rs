@@ -1,4 +1,4 @@
-//! Keys that somebody outside waits for, and what happens to them.
+//! Keys that a client outside waits for, and what happens to them.
 //!
 //! Three kinds of people wait: clients blocked on a key want to know when there may be something for them, clients that
 //! watch a key want to know that it was touched, and clients that keep a copy of it (`copies.rs`) want to know that it is
@@ -23,7 +23,7 @@ pub struct KeyName {
     pub key: Vec<u8>,
 }
 
-/// What somebody wants to know of a key.
+/// What a client wants to know of a key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Interest {
     /// That a blocked command may find something there.
@@ -37,7 +37,7 @@ pub enum Interest {
 pub(crate) struct Signals {
     pub(crate) attention: Attention,
     pub(crate) copies: Copies,
-    /// Somebody has copies of keys, nobody knows which.
+    /// A client has copies of keys, and does not say of which.
     all_copied: bool,
     /// Keys are being copied to another server.
     moving: bool,
@@ -53,7 +53,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Whether nobody waits for anything.
+    /// Whether no client waits for anything.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
         self.attention.is_empty() && self.copies.is_empty() && !self.all_copied && !self.moving
@@ -94,7 +94,7 @@ impl Signals {
         }
     }
 
-    /// The name of a key that somebody watches or has copied.
+    /// The name of a key that a client watches or has copied.
     fn minded(&self, hash: u64, db: usize, key: &[u8]) -> Option<KeyName> {
         let wanted = self.attention.find(hash, db, key);
         let minds = wanted.is_some_and(Wanted::is_watched)
@@ -169,7 +169,7 @@ impl Keyspace {
         self.signals.attention.neglect(hash, db, key, interest);
     }
 
-    /// Whether somebody has copies of keys that nobody knows: then every key is of interest.
+    /// Whether a client has copies of keys that it does not name: then every key is of interest.
     pub fn attend_everything(&mut self, on: bool) {
         self.signals.all_copied = on;
     }
@@ -184,7 +184,7 @@ impl Keyspace {
         core::mem::take(&mut self.signals.flushed)
     }
 
-    /// Whether anybody waits for anything.
+    /// Whether any client waits for anything.
     #[inline]
     #[must_use]
     pub fn is_attended(&self) -> bool {

@@ -89,7 +89,7 @@ impl Agenda {
             if *due > now + TOGETHER {
                 continue;
             }
-            // As long as nobody knows what runs there, it is only asked what all know.
+            // As long as it is not known what runs there, it is only asked what all know.
             if !topic.is_known_by(server.unwrap_or("redis")) {
                 *due = now + server.map_or(SOON, |_| REFUSED);
                 continue;

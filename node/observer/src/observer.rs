@@ -116,7 +116,7 @@ impl Observer {
             let Some(member) = self.picture.members.get(id) else {
                 continue;
             };
-            // Nobody can be asked at port 0.
+            // No node can be asked at port 0.
             if member.address.ends_with(":0") {
                 continue;
             }
@@ -165,7 +165,7 @@ impl Observer {
         }
     }
 
-    /// Somebody is doing something to the cluster: what changes is seen sooner.
+    /// An operator is doing something to the cluster: what changes is seen sooner.
     pub fn look_closely(&mut self, now: Now) {
         let already = self.is_attentive(now.instant);
         self.attentive = now.instant + ATTENTION;
@@ -384,7 +384,7 @@ impl Observer {
             .collect();
     }
 
-    /// Whoever answers at a given address speaks for the cluster.
+    /// A node that answers at a given address speaks for the cluster.
     fn take_first_view(&mut self, now: Now, address: &str, frame: &Frame) {
         let text = String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
         let nodes = match parse_nodes(&text) {
@@ -466,7 +466,7 @@ impl Observer {
         self.count_served(now);
     }
 
-    /// Somebody else, if the speaker is on the smaller side of a divided cluster, or has left it.
+    /// Another node, if the speaker is on the smaller side of a divided cluster, or has left it.
     fn better_speaker(&self, nodes: &[NodeLine]) -> Option<NodeId> {
         let answers = |id: &NodeId| {
             let member = self.picture.members.get(id);

@@ -12,12 +12,12 @@ use crate::facts::SECTIONS;
 pub struct Question {
     /// Where the node is: `127.0.0.1:7000`, `[::1]:7000`.
     pub address: String,
-    /// Who that should be; nobody knows yet who answers at the first address.
+    /// Which node that should be; it is not known yet which answers at the first address.
     pub(crate) node: Option<NodeId>,
     pub(crate) topics: Vec<Topic>,
 }
 
-/// What whoever asks should be called (`CLIENT SETNAME`), so that operators know it, and its own commands are not counted among those
+/// What the observer should be called (`CLIENT SETNAME`), so that operators know it, and its own commands are not counted among those
 /// that cost the most.
 pub const CLIENT_NAME: &str = "shoal-observer";
 

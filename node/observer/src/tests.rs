@@ -77,7 +77,7 @@ impl Servers {
         let error = Frame::error("ERR unknown command");
         match topic {
             Topic::Nodes => {
-                // Everybody calls himself `myself`.
+                // Every node calls itself `myself`.
                 let lines = self.nodes.lines().map(|line| {
                     let line = line.replace("myself,", "");
                     match crate::tests::address(&line) == address {
@@ -125,7 +125,7 @@ impl Servers {
                 self.questions += 1;
                 assert_eq!(question.commands().len(), question.topics.len());
                 let answer = match self.silent.contains(&question.address) {
-                    true => Answer::Silence("nobody answers there".into()),
+                    true => Answer::Silence("no node answers there".into()),
                     false => Answer::Replies {
                         frames: question
                             .topics
@@ -315,7 +315,7 @@ fn what_nodes_remember_is_put_together() {
         let row = (now - ago * 1_000_000, by.clone(), name, about.cloned());
         servers.record.push(row);
     };
-    // Yesterday is over; what was a minute ago is told to whoever comes now.
+    // Yesterday is over; what was a minute ago is told to a reader that comes now.
     remember(90_000, &voter, "failed", Some(&failed));
     remember(60, &voter, "suspected", Some(&failed));
     remember(59, &voter, "failed", Some(&failed));

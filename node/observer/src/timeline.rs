@@ -1,4 +1,4 @@
-//! What happened, told once each, whoever tells it: a view of the cluster that has changed, or a node that keeps a record.
+//! What happened, told once each, whatever tells it: a view of the cluster that has changed, or a node that keeps a record.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -221,7 +221,7 @@ impl Timeline {
         self.owners.remove(&node);
     }
 
-    /// All will have to be well again, unless it was over before anybody looked.
+    /// All will have to be well again, unless it was over before the observer looked.
     const fn trouble(&mut self, at: u64) {
         self.troubled |= at >= self.began;
     }

@@ -6,7 +6,7 @@
  * which it leaves to us. So here each use of it says that the next step is the next character.
  */
 #ifdef lstring_c
-/* For the uses of the macro where the file has no variable of this name. Nobody reads it. */
+/* For the uses of the macro where the file has no variable of this name. It is never read. */
 static size_t step;
 #define cast(type, value) (step = 1, (type)(value))
 #endif

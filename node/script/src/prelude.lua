@@ -51,7 +51,7 @@ end
 
 ----------------------------------------------------------------------------------------------- errors
 
--- Errors of functions that are called by guards name the guard, which is nobody's business.
+-- Errors of functions that are called by guards name the guard, which scripts are not to see.
 local GUARD = '^%(guard%):%d+: '
 
 local function settle(ok, ...)

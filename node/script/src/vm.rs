@@ -70,7 +70,7 @@ impl Shared {
         self.killed.set(Some(text));
     }
 
-    /// Fails if somebody ended the script. Asked wherever a script may have caught an error.
+    /// Fails if a client ended the script. Asked wherever a script may have caught an error.
     pub(crate) fn still_wanted(&self) -> Result<()> {
         match self.killed.get() {
             None => Ok(()),

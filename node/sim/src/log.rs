@@ -18,7 +18,7 @@ pub struct EventLog {
     events: u64,
     fingerprint: u64,
     tail: VecDeque<Entry>,
-    /// What was added since it was last taken, if anybody takes it.
+    /// What was added since it was last taken, if any caller takes it.
     recorded: Option<Vec<Moment>>,
 }
 
@@ -125,7 +125,7 @@ pub struct Traffic {
     pub packets: u64,
     /// How many bytes in all of them.
     pub bytes: u64,
-    /// How many connections somebody tried to make.
+    /// How many connections a node tried to make.
     pub dials: u64,
 }
 

@@ -15,7 +15,7 @@ pub(crate) enum Wire {
     Data(DataLinkId),
 }
 
-/// Both directions of the mapping. Nobody goes through it in order, so its order does not matter.
+/// Both directions of the mapping. It is never iterated, so its order does not matter.
 #[derive(Debug, Default)]
 pub(crate) struct Wires {
     wires: HashMap<ConnId, Wire>,
@@ -80,7 +80,7 @@ impl Wires {
         self.data.get(&link).copied()
     }
 
-    /// A new name for a link that somebody else opened.
+    /// A new name for a link that a peer opened.
     pub(crate) const fn inbound(&mut self) -> LinkId {
         self.accepted += 1;
         LinkId::inbound(self.accepted)

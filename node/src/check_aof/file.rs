@@ -244,7 +244,7 @@ fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checke
         size - ok
     ));
     crate::log::raw("Continue? [y/N]: ");
-    // Nobody there to answer means no.
+    // The end of the input means no.
     let _ = io::stdout().flush();
     let mut answer = String::new();
     let answered = io::stdin().read_line(&mut answer).is_ok();

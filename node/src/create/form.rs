@@ -1,6 +1,6 @@
 //! Makes one cluster of nodes: introduces them, gives them their roles and then their slots, and waits until it serves.
 //!
-//! Slots come last. Whoever is interrupted before can begin again: the nodes are empty and serve nobody yet.
+//! Slots come last. A run that is interrupted before can begin again: the nodes are empty and serve no client yet.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -19,14 +19,14 @@ use crate::terminal::say;
 const STEP_MAX: Duration = Duration::from_secs(30);
 /// So long nothing may get better before we say what is wrong. Nodes that can reach each other are acquainted in a tenth of that.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Up to this many nodes everybody is introduced to everybody; beyond that gossip does it.
+/// Up to this many nodes each is introduced to all others; beyond that gossip does it.
 const FULL_MESH_MAX: usize = 16;
 
 /// A new cluster with so many primaries.
 pub(crate) async fn form_cluster(members: &mut [Member], primaries: usize) -> Result<(), String> {
     for (index, member) in members.iter_mut().enumerate() {
         if member.nodes.len() == 1 {
-            // Different epochs from the start: nobody has to resolve collisions. A node that has one keeps it.
+            // Different epochs from the start: no node has to resolve collisions. A node that has one keeps it.
             let _ = member
                 .ask(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()])
                 .await;
@@ -106,7 +106,7 @@ fn shards(members: &[Member]) -> (Vec<NodeId>, Vec<Vec<IpAddr>>) {
     shards.into_iter().unzip()
 }
 
-/// Introduces everybody, and waits until all are in touch. What keeps them apart is said as soon as nothing gets better; then there is
+/// Introduces the nodes, and waits until all are in touch. What keeps them apart is said as soon as nothing gets better; then there is
 /// still time to mend it.
 async fn acquaint(members: &mut [Member]) -> Result<(), String> {
     let deadline = Instant::now() + STEP_MAX;
@@ -128,7 +128,7 @@ async fn acquaint(members: &mut [Member]) -> Result<(), String> {
                 say(&format!("Trying for {} s more ...", STEP_MAX.as_secs()));
                 explained = true;
             }
-            // Nodes do not try for ever to meet somebody.
+            // Nodes do not try for ever to meet a peer.
             introduce(members).await?;
             since = Instant::now();
         }
@@ -190,7 +190,7 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
     Ok(())
 }
 
-/// Slots that nobody has, though there are empty primaries for them: somebody was interrupted while giving them out. Where there are keys,
+/// Slots that no node has, though there are empty primaries for them: an earlier run was interrupted while giving them out. Where there are keys,
 /// slots may have been lost, and what to do then is for the operator to say.
 async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
     for member in members.iter_mut() {

@@ -19,7 +19,7 @@ use crate::terminal::{run, say};
 pub(crate) use form::{add_replica, form_cluster, wait_until_it_serves};
 pub(crate) use member::Member;
 
-/// From so many nodes on, each primary gets a replica if nobody says how many.
+/// From so many nodes on, each primary gets a replica if the operator does not say how many.
 const REPLICAS_FROM: usize = 6;
 /// Fewer primaries cannot agree that one of them has failed.
 const MAJORITY_FROM: usize = 3;

@@ -10,7 +10,7 @@ pub(super) struct Plan {
     pub(super) replicas: Vec<(usize, usize)>,
 }
 
-/// Shares nodes on these hosts out: so many primaries, everybody else copies one of them.
+/// Shares nodes on these hosts out: so many primaries, every other node copies one of them.
 pub(super) fn plan(hosts: &[IpAddr], primaries: usize) -> Plan {
     let count = primaries.max(1).min(hosts.len());
     let mut primaries = one_of_each_host(hosts);

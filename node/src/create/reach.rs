@@ -21,7 +21,7 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     for (one, other) in missing {
         strangers.entry(*other).or_default().push(*one);
     }
-    // Whoever is unknown to most is to blame, and its own ignorance follows from that.
+    // The node that is unknown to most is to blame, and its own ignorance follows from that.
     let most = strangers.values().map(Vec::len).max().unwrap_or(0);
     strangers.retain(|_, by| by.len() == most);
     let mut causes = Vec::new();
@@ -46,7 +46,7 @@ pub(super) async fn explain(members: &mut [Member], missing: &[(usize, usize)]) 
     format!("The nodes do not find each other:\n{}", lines.join("\n"))
 }
 
-/// Why nobody can speak to a node. `Err` is advice on where to look.
+/// Why a node cannot be reached. `Err` is advice on where to look.
 async fn cause(members: &mut [Member], stranger: usize, by: &[usize]) -> Result<String, String> {
     let node = members.get(stranger).ok_or_else(String::new)?;
     let (ip, port) = (node.ip, node.bus_port());
@@ -55,7 +55,7 @@ async fn cause(members: &mut [Member], stranger: usize, by: &[usize]) -> Result<
         Ok(Ok(_)) => {}
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
             return Ok(format!(
-                "nobody listens at port {port} of {ip}, its bus port. That of a container has to be published, too"
+                "no process listens at port {port} of {ip}, its bus port. That of a container has to be published, too"
             ));
         }
         _ => {

@@ -1,4 +1,4 @@
-//! One watcher for all readers of the dashboard. While nobody reads, nodes are left in peace.
+//! One watcher for all readers of the dashboard. While no reader reads, nodes are left in peace.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl Feed {
         joined.await.ok()
     }
 
-    /// All nodes, as they were when somebody looked last.
+    /// All nodes, as they were when a reader looked last.
     pub(super) async fn nodes(&self) -> Vec<Node> {
         let (reply, nodes) = oneshot::channel();
         let _ = self.0.send(Request::Nodes(reply)).await;

@@ -62,7 +62,7 @@ impl Guard {
     /// Whether a request is answered.
     ///
     /// # Errors
-    /// Why not, for whoever sent it.
+    /// Why not, for the browser.
     pub(super) fn check(
         &self,
         method: &Method,

@@ -41,7 +41,7 @@ struct Options {
     login: Login,
 }
 
-/// Serves it until somebody has seen enough.
+/// Serves it until the user ends it.
 pub(crate) fn main() -> ExitCode {
     run(serve(Options::parse_from(std::env::args_os().skip(1))))
 }
@@ -52,7 +52,7 @@ async fn serve(options: Options) -> Result<(), String> {
         true => vec![Address::here(6379)],
         false => options.nodes,
     };
-    // Whoever has mistyped an address learns it here, and not from an empty page.
+    // A user that has mistyped an address learns it here, and not from an empty page.
     let mut watcher = Watcher::new(access.clone(), &nodes);
     watcher.find(Instant::now() + PATIENCE).await?;
     let dashboard = match options.listen {

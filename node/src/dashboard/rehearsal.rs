@@ -1,4 +1,4 @@
-//! Lives through a scenario that somebody wrote in the page, and gives back the page of that run.
+//! Lives through a scenario that a user wrote in the page, and gives back the page of that run.
 //!
 //! `shoal simulate` does it, as a process of its own: should it take too long or too much, it ends without the dashboard.
 
@@ -12,7 +12,7 @@ use shoal_sim::{Scenario, Trouble};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 
-/// So many nodes are simulated at most. Whoever wants more has a terminal.
+/// So many nodes are simulated at most. A user that wants more has a terminal.
 const NODES_MAX: u32 = 200;
 /// How long a run may take.
 const TIME_MAX: Duration = Duration::from_secs(120);

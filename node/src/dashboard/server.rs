@@ -77,7 +77,7 @@ impl Dashboard {
     pub(crate) fn url(&self) -> String {
         let address = self.listener.local_addr().ok();
         let address = address.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
-        // Nobody can open the address that stands for all.
+        // A browser cannot open the address that stands for all.
         let shown = match address.ip() {
             IpAddr::V4(ip) if ip.is_unspecified() => {
                 SocketAddr::from(([127, 0, 0, 1], address.port()))

@@ -150,7 +150,7 @@ fn remove(path: &str) -> io::Result<()> {
     }
 }
 
-/// Gives the pages of a large file back in pieces. The kernel gives back a whole file without letting anybody else have
+/// Gives the pages of a large file back in pieces. The kernel gives back a whole file without letting another thread have
 /// the processor, and for a log that grew to gigabytes that takes a while.
 fn shorten(path: &str) -> io::Result<()> {
     const PIECE: u64 = 4 * 1024 * 1024;

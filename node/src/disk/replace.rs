@@ -20,7 +20,7 @@ pub(crate) fn replace(path: &Path, content: &[u8], sync: bool, locked: bool) -> 
     let aside = PathBuf::from(name);
     let written = write_aside(&aside, path, content, sync, locked);
     if written.is_err() {
-        // What is left of a failed attempt is of no use to anybody.
+        // What is left of a failed attempt is of no use.
         let _ = std::fs::remove_file(&aside);
     }
     written
@@ -69,7 +69,7 @@ pub(super) fn sync_directory_of(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Locks a file, or says that somebody else has.
+/// Locks a file, or says that another process has.
 pub(super) fn lock(file: &File) -> io::Result<()> {
     flock(file, FlockOperation::NonBlockingLockExclusive).map_err(io::Error::from)
 }

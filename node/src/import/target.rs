@@ -62,7 +62,7 @@ impl Target {
         }
     }
 
-    /// Asks whoever answers for the map of slots.
+    /// Asks any node that answers for the map of slots.
     async fn refresh(&mut self) -> Result<(), String> {
         let known = self.map.primaries().map(address_of);
         let mut places: Vec<Address> = known.collect();
@@ -116,7 +116,7 @@ impl Target {
                     }
                     None => {
                         later.push(index);
-                        trouble = Some(format!("nobody serves slot {slot}"));
+                        trouble = Some(format!("no node serves slot {slot}"));
                     }
                 }
             }
@@ -168,7 +168,7 @@ impl Target {
                     ));
                 }
                 sleep(PAUSE).await;
-                // Whoever answers again says where the slots are.
+                // A node that answers again says where the slots are.
                 let _ = self.refresh().await;
             }
         }

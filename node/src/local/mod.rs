@@ -88,7 +88,7 @@ async fn run(options: &Options) -> Result<(), String> {
     outcome
 }
 
-/// Forms the cluster, says so, and watches it until somebody wants the end.
+/// Forms the cluster, says so, and watches it until a user wants the end.
 async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result<(), String> {
     form::form(options, nodes).await?;
     let page = open_dashboard(nodes).await;
@@ -96,7 +96,7 @@ async fn serve(options: &Options, nodes: &mut Nodes, started: Instant) -> Result
     watch::watch(nodes).await
 }
 
-/// Shows the cluster in a browser, too. Where that is; or why it is nowhere, which harms nobody.
+/// Shows the cluster in a browser, too. Where that is; or why it is nowhere, which does no harm.
 async fn open_dashboard(nodes: &Nodes) -> String {
     let addresses = nodes.0.iter().map(|node| Address::here(node.port));
     match dashboard::open_here(Access::default(), addresses.collect()).await {

@@ -188,7 +188,7 @@ impl Node {
     }
 
     fn signal(&self, signal: Signal) {
-        // It may have ended since; then there is nobody to signal.
+        // It may have ended since; then there is no process to signal.
         let _ = kill_process(Pid::from_child(&self.child), signal);
     }
 

@@ -21,7 +21,7 @@ pub(super) const HELP: &str =
   Enter      show all nodes
   q          stop all nodes, like Ctrl-C";
 
-/// What somebody wants.
+/// What a user wants.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Wish {
     Show,
@@ -70,7 +70,7 @@ pub(super) fn lines() -> UnboundedReceiver<String> {
     receiver
 }
 
-/// The system stops whoever reads from a terminal in the background (`shoal local &`).
+/// The system stops a program that reads from a terminal in the background (`shoal local &`).
 fn wait_for_foreground() {
     let input = stdin();
     while input.is_terminal()

@@ -26,7 +26,7 @@ struct Lost {
     key: String,
     slot: Slot,
     at: Instant,
-    /// Whoever else has the slots now, and since when.
+    /// The other node that has the slots now, and since when.
     heir: Option<(String, Duration)>,
 }
 
@@ -49,7 +49,7 @@ struct Watch {
     troubled: bool,
 }
 
-/// Tells what happens, and does what is typed, until somebody wants the end.
+/// Tells what happens, and does what is typed, until a user wants the end.
 pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
     let mut ended = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = typed::lines();
@@ -130,7 +130,7 @@ impl Watch {
         }
     }
 
-    /// From now on nobody answers at this port.
+    /// From now on no process answers at this port.
     fn lose(&mut self, port: u16) {
         self.troubled = true;
         let row = self.rows.iter().find(|row| row.is_at(port));

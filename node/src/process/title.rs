@@ -1,7 +1,7 @@
 //! The title of the process, as `ps` shows it.
 //!
 //! Linux shows the memory between two addresses where it once put the arguments. They are made to point at memory of
-//! ours, so that titles can be longer than the arguments were and nobody who reads those is disturbed.
+//! ours, so that titles can be longer than the arguments were and no code that reads those is disturbed.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -24,7 +24,7 @@ const PART_MAX: Duration = Duration::from_secs(60);
 /// Why there is no answer, or none that was hoped for.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// Nobody can be spoken to there.
+    /// No node can be spoken to there.
     #[error("{0}")]
     Unreachable(String),
     /// The node has refused the command: its error reply.
@@ -53,7 +53,7 @@ pub(crate) struct Client {
 impl Client {
     /// Connects, and logs in if there is a password.
     pub(crate) async fn connect(access: &Access, address: &Address) -> Result<Self, Failure> {
-        let late = |_| Failure::Unreachable("nobody answers there".into());
+        let late = |_| Failure::Unreachable("no node answers there".into());
         let stream = timeout(ANSWER_MAX, dial(access, address))
             .await
             .map_err(late)??;
@@ -68,7 +68,7 @@ impl Client {
                 None => vec!["AUTH", password],
             };
             match client.ask(&words).await {
-                // A password that nobody asked for does no harm.
+                // A password that the server did not ask for does no harm.
                 Err(Failure::Refused(text)) if text.contains("without any password") => {}
                 answer => drop(answer?),
             }

@@ -15,17 +15,17 @@ use crate::clock::Clock;
 /// After this time a node counts as silent.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// A connection that nobody uses is closed.
+/// A connection that is not used is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// What a connection has to say.
 enum News {
-    /// With the time when it came. It may have to wait until somebody reads it.
+    /// With the time when it came. It may have to wait until it is read.
     Answer(Now, Question, Answer),
     Closed(String),
 }
 
-/// A cluster that is watched as long as somebody calls [`Self::next`].
+/// A cluster that is watched as long as a caller calls [`Self::next`].
 pub(crate) struct Watcher {
     access: Access,
     clock: Clock,
@@ -66,7 +66,7 @@ impl Watcher {
         nodes.next().unwrap_or_default()
     }
 
-    /// Somebody is doing something to the cluster.
+    /// An operator is doing something to the cluster.
     pub(crate) fn look_closely(&mut self) {
         self.observer.look_closely(self.clock.now());
     }
@@ -162,7 +162,7 @@ fn explain(why: &str) -> String {
     why.to_owned()
 }
 
-/// Carries questions to one node until nobody has any more.
+/// Carries questions to one node until there are no more.
 async fn serve(
     access: Access,
     clock: Clock,

@@ -36,7 +36,7 @@ pub(super) struct Options {
     /// How many clients write, and ask a replica to confirm it.
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1000))]
     clients: Option<u32>,
-    /// Let everybody ask everybody on the bus, as the nodes of Redis do.
+    /// Let every node ping all others on the bus, as the nodes of Redis do.
     #[arg(long)]
     without_rosters: bool,
     /// Write everything that happens into this file, a JSON object a line.
@@ -87,7 +87,7 @@ impl Options {
             Source::File(scenario) => (**scenario).clone(),
             Source::Named(_) => {
                 let mut usual = Scenario::default();
-                // Nobody measures rates or waits for keys to expire here.
+                // No scenario measures rates or waits for keys to expire here.
                 usual.options.conf.push_str("hz 1\n");
                 usual
             }

@@ -66,7 +66,7 @@ impl Clone for Identity {
 struct Common {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
-    /// `None`: no option names any, and nobody needs to be verified.
+    /// `None`: no option names any, and no peer needs to be verified.
     authorities: Option<Authorities>,
 }
 
@@ -198,7 +198,7 @@ impl Common {
 
     fn client(&self, identity: Option<Identity>) -> Result<ClientConfig, String> {
         let text = |error: tokio_rustls::rustls::Error| error.to_string();
-        // Without an authority nobody can be trusted: every handshake of ours will fail, and none is needed.
+        // Without an authority no peer can be trusted: every handshake of ours will fail, and none is needed.
         let authorities = self.authorities.clone();
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)

@@ -1,7 +1,7 @@
 //! Which certificates we trust: those that our authority has signed, under whatever name, and its own.
 //!
 //! Nodes know each other by addresses that come and go, so Redis compares no names either: the authority given by
-//! `tls-ca-cert-file` is the cluster's own, and signs for nobody else.
+//! `tls-ca-cert-file` is the cluster's own, and signs for nothing else.
 
 use std::sync::Arc;
 

@@ -36,7 +36,7 @@ struct Options {
     login: Login,
 }
 
-/// Shows it until somebody has seen enough.
+/// Shows it until the user ends it.
 pub(crate) fn main() -> ExitCode {
     run(show(Options::parse_from(std::env::args_os().skip(1))))
 }

@@ -102,7 +102,7 @@ fn a_closed_bus_is_named_at_once() {
     let _ = creating.kill();
     let _ = creating.wait();
     let cause = cause.expect("a cause");
-    let expected = format!("nobody listens at port {wrong} of 127.0.0.1, its bus port");
+    let expected = format!("no process listens at port {wrong} of 127.0.0.1, its bus port");
     assert!(cause.contains(&expected), "{cause}");
     assert!(cause.contains(&nodes[2].address()), "{cause}");
 }

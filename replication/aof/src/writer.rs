@@ -1,6 +1,6 @@
 //! What surrounds commands in a log: the choice of the database and annotations of the time.
 //!
-//! Commands come as they are to be written, encoded by whoever made them; nothing but their bytes is copied.
+//! Commands come as they are to be written, encoded by the caller; nothing but their bytes is copied.
 
 use alloc::vec::Vec;
 
@@ -23,7 +23,7 @@ impl LogWriter {
         self.timestamps = on;
     }
 
-    /// The next command selects its database again: it begins a file, or follows what somebody else wrote.
+    /// The next command selects its database again: it begins a file, or follows what another writer wrote.
     pub const fn forget_db(&mut self) {
         self.db = None;
     }

@@ -141,7 +141,7 @@ impl<'a> Cursor<'a> {
                 let packed_len = self.number()?;
                 let len = self.number()?;
                 let len = self.within_limit(len, at)?;
-                // Checked here as well as when expanding: nobody should wait for bytes that cannot help.
+                // Checked here as well as when expanding: no reader should wait for bytes that cannot help.
                 let packed = self.counted(packed_len, at)?;
                 self.inflated = self.inflated.saturating_add(len);
                 Ok(RawString::Lzf { packed, len })

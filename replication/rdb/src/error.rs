@@ -89,7 +89,7 @@ pub enum RdbErrorKind {
     /// A hash has the fields of a template that was not written.
     #[error("hash with the fields of template {0}, which is missing")]
     UnknownTemplate(u64),
-    /// Data of a module: nobody else can read it.
+    /// Data of a module: only that module can read it.
     #[error("data of module {0}, which is not loaded")]
     Module(ModuleName),
     /// Functions in the form of a pre-release of Redis 7.0.

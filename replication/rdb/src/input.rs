@@ -18,14 +18,14 @@ const RECORDS_PER_STEP: u64 = 1024;
 #[derive(Debug)]
 pub(crate) struct Input {
     front: Bytes,
-    /// The beginning of an item that is not complete, or what nobody has looked at yet.
+    /// The beginning of an item that is not complete, or what was not looked at yet.
     back: BytesMut,
     /// Where all this starts in the stream.
     pub(crate) offset: u64,
     /// The front with what was taken off it since the checksum was brought up to date.
     unsummed: Bytes,
     crc: Crc64,
-    /// Whether anybody will ask for the checksum.
+    /// Whether any caller will ask for the checksum.
     summed: bool,
     /// Longest string that is accepted.
     string_max: u64,

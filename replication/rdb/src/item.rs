@@ -59,7 +59,7 @@ pub enum Item {
     Function(Bytes),
     /// The keys that follow belong to this database.
     SelectDb(u32),
-    /// How many keys to expect in this database; a hint that nobody must trust.
+    /// How many keys to expect in this database; a hint that must not be trusted.
     ResizeDb {
         /// Keys.
         keys: u64,

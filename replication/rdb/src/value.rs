@@ -12,7 +12,7 @@ use crate::stream::{Stream, StreamNode};
 /// The value of a key, or a part of a large one (see [`Item::More`](crate::Item::More)).
 ///
 /// Compact forms are completely checked. In forms of one element after the other, no element is there twice if
-/// the value was read as a whole; between the parts of a large one nobody compares, so who puts them into a table
+/// the value was read as a whole; between the parts of a large one nothing is compared, so a caller that puts them into a table
 /// has to notice.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]

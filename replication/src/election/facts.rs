@@ -12,7 +12,7 @@ use crate::timing::Timing;
 pub enum PrimaryLink {
     /// No synchronisation was ever finished: there is no data to stand with.
     Never,
-    /// None was finished since the start, but there is data on our disk: nobody knows how old it is.
+    /// None was finished since the start, but there is data on our disk: it is not known how old it is.
     Unknown,
     /// The stream flows.
     Up {

@@ -15,7 +15,7 @@ use crate::node::Role;
 use crate::set_text::parse_range;
 use crate::slot::Slot;
 
-/// Reads the reply of CLUSTER NODES. Nodes that serve nobody yet (in handshake, without an
+/// Reads the reply of CLUSTER NODES. Nodes that serve no client yet (in handshake, without an
 /// address, replicas without a primary) are left out. The order is that of the primaries' lines.
 ///
 /// # Errors
@@ -45,7 +45,7 @@ pub fn parse_nodes(text: &str) -> Result<Topology, TopologyError> {
         }
     }
     for (primary, node) in replicas {
-        // A replica of a node that is not listed serves nobody.
+        // A replica of a node that is not listed serves no client.
         if let Some(shard) = shard_of
             .get(&primary)
             .and_then(|&place| shards.get_mut(place))

@@ -1,4 +1,4 @@
-//! A primary is killed: how long nobody takes writes for its slots.
+//! A primary is killed: how long no node takes writes for its slots.
 
 use std::error::Error;
 use std::time::{Duration, Instant};
@@ -102,7 +102,7 @@ impl Shard {
         let mut heir = self.replica.connect()?;
         while matches!(heir.ask(&["SET", &self.key, "x"])?, Frame::Error(_)) {
             if killed.elapsed() > PATIENCE {
-                return Err("nobody took over".into());
+                return Err("no node took over".into());
             }
             std::thread::sleep(BETWEEN);
         }

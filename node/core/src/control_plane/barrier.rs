@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(
             polled(&mut barrier),
             2,
-            "a save without fsync holds nobody up"
+            "a save without fsync holds nothing up"
         );
         assert_eq!(barrier.take_request(Instant::ORIGIN), Some((lazy, false)));
 

@@ -49,7 +49,7 @@ impl DataPlane {
                     upstream.set_node(primary);
                 }
             }
-            // Somebody else than our successor wants the role. He follows who gets it, or tries again.
+            // Another replica than our successor wants the role. It follows the winner, or tries again.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
@@ -108,7 +108,7 @@ impl DataPlane {
         }
     }
 
-    /// The answer to a command that waited for somebody outside of this plane.
+    /// The answer to a command that waited for something outside of this plane.
     pub(crate) fn finish_ticket(&mut self, ticket: Ticket, reply: &[u8]) {
         if self.scripts.awaits(ticket).is_some() {
             return self.answer_script(reply);

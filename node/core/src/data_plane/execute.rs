@@ -435,7 +435,7 @@ impl DataPlane {
         closed
     }
 
-    /// Runs a handler of the keyspace for a client, and repeats its effects where somebody listens. Returns where
+    /// Runs a handler of the keyspace for a client, and repeats its effects where a replica or the log takes them. Returns where
     /// its reply begins, if that is an error.
     #[inline]
     pub(crate) fn run_on_keyspace(

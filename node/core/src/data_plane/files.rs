@@ -1,6 +1,6 @@
 //! Operations on the disk that are under way, and who waits for them.
 //!
-//! The plane asks with a purpose; when the answer comes, whoever has that purpose goes on. Nothing is retried here,
+//! The plane asks with a purpose; when the answer comes, the part that has that purpose goes on. Nothing is retried here,
 //! and nothing is forgotten: each operation is answered once.
 
 use core::time::Duration;
@@ -21,8 +21,8 @@ pub(crate) type DiskResult = Result<DiskDone, DiskError>;
 /// Who asked for an operation, and what for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum DiskPurpose {
-    /// Nobody waits: what it does is a matter of tidiness.
-    Nobody,
+    /// No part waits: what it does is a matter of tidiness.
+    Cleanup,
     /// The append-only log.
     Log(LogPurpose),
     /// Data that the start has not read.
@@ -83,7 +83,7 @@ impl DataPlane {
 
     fn go_on_after_disk(&mut self, purpose: DiskPurpose, result: DiskResult, took: Duration) {
         match purpose {
-            DiskPurpose::Nobody => {}
+            DiskPurpose::Cleanup => {}
             DiskPurpose::Acl { step, ticket } => {
                 let path = self.acl_path().unwrap_or_default();
                 let file = AclFile::new(path, self.process.pid, ticket);

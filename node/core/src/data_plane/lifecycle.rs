@@ -165,7 +165,7 @@ impl DataPlane {
         if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
             self.outbox.log(LogLevel::Notice, text);
             let remove = DiskOperation::Remove { path };
-            self.outbox.ask_disk(lane, remove, DiskPurpose::Nobody);
+            self.outbox.ask_disk(lane, remove, DiskPurpose::Cleanup);
         }
     }
 

@@ -381,7 +381,7 @@ impl DataPlane {
         }
     }
 
-    /// Makes the configured users, before anybody is let in. `file` is what can be read in [`Self::acl_path`], or why
+    /// Makes the configured users, before any client is let in. `file` is what can be read in [`Self::acl_path`], or why
     /// it cannot be read.
     ///
     /// # Errors
@@ -402,7 +402,7 @@ impl DataPlane {
         })
     }
 
-    /// What `ACL GENPASS` makes passwords of: from the system's generator, so that nobody can guess them.
+    /// What `ACL GENPASS` makes passwords of: from the system's generator, so that they cannot be guessed.
     pub fn set_secret(&mut self, secret: [u8; 32]) {
         self.access.set_secret(secret);
     }

@@ -225,7 +225,7 @@ impl DataPlane {
         }
     }
 
-    /// The database in which somebody executes a command, and what he is called by `MONITOR`.
+    /// The database in which an actor executes a command, and what it is called by `MONITOR`.
     #[cold]
     fn place_of_actor(&self, actor: Actor) -> Option<(usize, String)> {
         let db_of = |client| self.clients.get(client).map(|session| session.db);

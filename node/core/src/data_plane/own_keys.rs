@@ -1,6 +1,6 @@
 //! Keys that clients of a writable replica gave a time to live.
 //!
-//! A replica leaves expiry to its primary, which knows nothing of these: without anybody who remembers them they would
+//! A replica leaves expiry to its primary, which knows nothing of these: without this list they would
 //! stay for ever. Nothing is kept while `replica-read-only` says yes, nor beyond the role.
 
 use std::collections::BTreeSet;

@@ -61,7 +61,7 @@ impl Pause {
         self.failover = None;
     }
 
-    /// Whether the end of the stream has to stand still, because somebody takes our role over there.
+    /// Whether the end of the stream has to stand still, because a replica takes our role over there.
     pub(crate) const fn for_failover(&self) -> bool {
         self.failover.is_some() || self.handover
     }

@@ -164,7 +164,7 @@ impl DataPlane {
         let path = self.path_of(&self.aof.rewrite_file());
         let remove = DiskOperation::Remove { path };
         self.outbox
-            .ask_disk(Lane::Snapshot, remove, DiskPurpose::Nobody);
+            .ask_disk(Lane::Snapshot, remove, DiskPurpose::Cleanup);
     }
 
     pub(crate) fn is_rewriting_log(&self) -> bool {

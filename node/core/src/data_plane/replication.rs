@@ -93,7 +93,7 @@ impl DataPlane {
         self.report_replication();
     }
 
-    /// Our primary answers. If it was offered our role, it has that now, and nobody waits here for writes any more.
+    /// Our primary answers. If it was offered our role, it has that now, and no client waits here for writes any more.
     fn primary_has_role(&mut self) {
         if self.handover.is_offered()
             && let Some(upstream) = &self.upstream

@@ -1,7 +1,7 @@
 //! `WAIT` and `WAITAOF`: a client waits until others have what it wrote.
 //!
 //! Replicas say how far they have come in the stream, and how much of it is on their disks. What is on our own disk is
-//! known by positions in the append-only log, which moves also while nobody listens to the stream.
+//! known by positions in the append-only log, which moves also while no replica listens to the stream.
 
 use core::time::Duration;
 
@@ -168,7 +168,7 @@ impl DataPlane {
         }
     }
 
-    /// Somebody has more than before: whoever waited for it goes on.
+    /// A replica or the log has more than before: clients that waited for it go on.
     pub(crate) fn look_at_waiting(&mut self) {
         for client in self.clients.waiting().for_acks.clone() {
             let session = self.clients.get(client);

@@ -25,7 +25,7 @@ pub use memory::MemoryDisk;
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Lane {
     /// None: this is done at once, on the thread of the plane. For small writes, which the system only copies, and for
-    /// syncs that are quick and that everybody waits for.
+    /// syncs that are quick and that every client waits for.
     Now,
     /// Which append-only files there are, and their syncs.
     Log,
@@ -120,7 +120,7 @@ pub enum DiskOperation {
         /// Which.
         path: String,
     },
-    /// Removes a file that nobody reads or writes any more, piece by piece if it is large. It is no error if there is none.
+    /// Removes a file that is not read or written any more, piece by piece if it is large. It is no error if there is none.
     Discard {
         /// Where it is.
         path: String,

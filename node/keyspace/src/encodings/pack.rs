@@ -17,7 +17,7 @@ const BYTES_MAX: usize = 1 << 29;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pack {
     bytes: Vec<u8>,
-    /// How many elements there are, once somebody has counted.
+    /// How many elements there are, once they were counted.
     len: Cell<Option<u32>>,
 }
 
@@ -25,7 +25,7 @@ pub(crate) struct Pack {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PackRef<'a> {
     bytes: &'a [u8],
-    /// How many elements there are, if somebody counted.
+    /// How many elements there are, if they were counted.
     len: Option<u32>,
 }
 
@@ -50,7 +50,7 @@ impl<'a> PackRef<'a> {
         self.bytes
     }
 
-    /// How many elements there are: counted now, if nobody did before.
+    /// How many elements there are: counted now, if they were not before.
     #[inline]
     pub(crate) fn len(self) -> usize {
         self.len

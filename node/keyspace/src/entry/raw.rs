@@ -319,7 +319,7 @@ impl Entry {
     pub(crate) fn set_clock(&self, clock: u32) {
         let [low, middle, high, _] = clock.to_le_bytes();
         // SAFETY: inside the header. No reference to header bytes is ever handed out, and `Entry` is not
-        // `Sync`, so nobody else reads or writes these three bytes meanwhile.
+        // `Sync`, so no other thread reads or writes these three bytes meanwhile.
         unsafe { self.base().cast::<[u8; 3]>().write([low, middle, high]) }
     }
 

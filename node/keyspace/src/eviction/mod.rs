@@ -1,6 +1,6 @@
 //! Eviction: choosing keys to delete when the memory is over its limit.
 //!
-//! Whether it is over is not known here: whoever watches the memory calls [`Keyspace::evict`] until it is not.
+//! Whether it is over is not known here: a caller that watches the memory calls [`Keyspace::evict`] until it is not.
 //! The order is approximated as the reference server does it: a few random keys are looked at per eviction, the
 //! best of all looks so far stand in a pool, and the best of the pool goes.
 

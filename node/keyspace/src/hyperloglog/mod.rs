@@ -8,7 +8,7 @@
 //! ```
 //!
 //! There are 2^14 registers. Dense: six bits each (`dense.rs`). Sparse: runs of equal registers (`sparse.rs`), until
-//! that would take more than `hll-sparse-max-bytes` or a register exceeds 32. As anybody can SET such a string,
+//! that would take more than `hll-sparse-max-bytes` or a register exceeds 32. As any client can SET such a string,
 //! nothing in it is trusted.
 
 mod dense;

@@ -29,7 +29,7 @@ pub struct SnapshotOptions {
     /// How recently or often a key was used too, as a server with an eviction policy does. Only RDB has a place
     /// for that.
     pub with_usage: bool,
-    /// Keys that were past their time at that moment too, as the reference server does: whoever loads them decides.
+    /// Keys that were past their time at that moment too, as the reference server does: a reader that loads them decides.
     pub keep_expired: bool,
 }
 

@@ -47,7 +47,7 @@ pub enum Loaded {
 }
 
 impl Keyspace {
-    /// Prepares a database for so many keys, as an RDB file announces them. Nobody has to keep such a promise: little is
+    /// Prepares a database for so many keys, as an RDB file announces them. A file need not keep such a promise: little is
     /// reserved for it.
     pub fn expect_keys(&mut self, db: usize, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
@@ -162,7 +162,7 @@ pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut W
 /// A collection that RDB knows.
 trait Storable: Collection {
     /// Adds the elements of a value that was read and checked, or of a part of one. False if they are not of
-    /// this type, or one was there already: between parts nobody else looks.
+    /// this type, or one was there already: between parts the reader does not compare.
     fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool;
 
     /// Writes it.

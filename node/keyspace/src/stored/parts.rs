@@ -1,6 +1,6 @@
 //! Large values in parts, so that writing one need not be done in one go.
 //!
-//! A bookmark says where to go on. It is only good for as long as nobody changes the value.
+//! A bookmark says where to go on. It is only good for as long as no command changes the value.
 
 use shoal_rdb::{RowWriter, StreamId, StreamWriter, ValueWriter, Writer};
 

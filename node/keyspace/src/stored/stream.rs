@@ -48,7 +48,7 @@ fn push_nodes(stream: &mut Stream, nodes: Vec<StreamNode>) -> bool {
         .all(|(id, node)| stream.push_node(id, node.to_vec()).is_ok())
 }
 
-/// `None` if two consumers have one name, or a pending entry that nobody else has: neither comes from a reader.
+/// `None` if two consumers have one name, or a pending entry that no other consumer has: neither comes from a reader.
 fn load_group(group: &StreamGroup) -> Option<Group> {
     let mut loaded = Group::new(group.last_id, group.entries_read);
     for consumer in &group.consumers {

@@ -29,7 +29,7 @@ pub(super) struct Leaves {
     cell_bytes: usize,
     /// The most cells that a segment ever had.
     cells_max: usize,
-    /// How many entries a segment is expected to get at least; zero if nobody said anything.
+    /// How many entries a segment is expected to get at least; zero if nothing was announced.
     expected: usize,
 }
 

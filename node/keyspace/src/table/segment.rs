@@ -325,7 +325,7 @@ fn compare_all(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
         matches |= u32::from((pointer >> 48) as u16 == tag) << i;
         empty |= pointer == 0;
     }
-    // An empty cell looks like tag zero; whoever follows the match finds nothing there.
+    // An empty cell looks like tag zero; a caller that follows the match finds nothing there.
     (matches, empty)
 }
 

@@ -111,7 +111,7 @@ pub(super) fn majority(picture: &Picture, _: Instant, findings: &mut Findings) {
         findings.push(finding(
             Level::Warning,
             &owners,
-            format!("With {} primaries nobody takes over by himself", owners.len()),
+            format!("With {} primaries no replica takes over by itself", owners.len()),
             format!("A majority of the primaries decides that one has failed, so that {PRIMARIES_MIN} are needed. Until then, CLUSTER FAILOVER TAKEOVER on a replica does it by hand"),
         ));
         return;

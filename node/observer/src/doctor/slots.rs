@@ -1,4 +1,4 @@
-//! Slots that nobody serves, that are open, or about which nodes disagree.
+//! Slots that no node serves, that are open, or about which nodes disagree.
 
 use core::time::Duration;
 
@@ -91,7 +91,7 @@ pub(super) fn on_the_move(picture: &Picture, _: Instant, findings: &mut Findings
                         short(&slots)
                     ),
                     format!(
-                        "If nobody moves them now, finish it: redis-cli --cluster fix {address}"
+                        "If no operator moves them now, finish it: redis-cli --cluster fix {address}"
                     ),
                 ));
             }

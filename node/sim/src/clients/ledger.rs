@@ -40,7 +40,7 @@ impl Ledger {
         });
     }
 
-    /// Something was answered. `lasting` says whether the slot was that node's to write to: what somebody else says who
+    /// Something was answered. `lasting` says whether the slot was that node's to write to: what another node says that
     /// does not know yet that he was replaced is not counted. `same` says of a node whether it is what it was when the
     /// command was sent.
     pub(crate) fn note(
@@ -118,7 +118,7 @@ impl Ledger {
         }
     }
 
-    /// Somebody took a primary's place who may have had less than it.
+    /// A replica took a primary's place, and may have had less than it.
     pub(crate) fn excuse(&mut self, slots: &SlotSet) {
         let records = self.records.iter_mut();
         let theirs = records.filter(|((writer, _), _)| slots.contains(slot_of(*writer)));

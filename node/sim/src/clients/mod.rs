@@ -71,7 +71,7 @@ impl Clients {
         }
     }
 
-    /// Nobody begins anything while they rest.
+    /// No client begins anything while they rest.
     pub(crate) const fn rest(&mut self, resting: bool) {
         self.resting = resting;
     }
@@ -102,7 +102,7 @@ impl Clients {
         }
     }
 
-    /// The process at a host ended: nobody listens for what it said last.
+    /// The process at a host ended: no client listens for what it said last.
     pub(crate) fn crashed(&mut self, reach: &mut Reach<'_>, host: HostId) {
         for writer in &mut self.writers {
             writer.lose(reach, host);

@@ -153,7 +153,7 @@ mod tests {
             sent: at(2),
             answered,
         };
-        // Nobody knows whether it came before the third write.
+        // It is not known whether it came before the third write.
         let open = record.allowed(at(9), &[flush(None)]);
         assert!(open.contains(0) && open.contains(1) && open.contains(3));
         let flushed = record.allowed(at(9), &[flush(Some(at(3)))]);

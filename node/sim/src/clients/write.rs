@@ -1,6 +1,6 @@
 //! The kinds of writes, and how to tell what became of them.
 //!
-//! Three of the four change several things at once: whoever finds one of them without the others has found half a
+//! Three of the four change several things at once: a check that finds one of them without the others has found half a
 //! write.
 
 use shoal_resp::Frame;

@@ -1,4 +1,4 @@
-//! One client: it writes, waits for the answer, thinks, and writes again, to whoever owns its keys.
+//! One client: it writes, waits for the answer, thinks, and writes again, to the node that owns its keys.
 
 use core::time::Duration;
 
@@ -213,7 +213,7 @@ impl Writer {
         })
     }
 
-    /// Somebody else may know better.
+    /// Another node may know better.
     fn refused(&mut self, reach: &mut Reach<'_>, deed: Deed, error: &str) {
         let redirect = |word: &str| {
             let rest = error.strip_prefix(word)?;

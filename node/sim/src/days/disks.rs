@@ -1,7 +1,7 @@
 //! One shard whose machines fail: the primary comes back with what its disk kept, and that is compared with what the
 //! clients were told.
 //!
-//! There is nobody who could take the primary's place, so it is written to all the time, by itself or after a restart.
+//! There is no replica that could take the primary's place, so it is written to all the time, by itself or after a restart.
 
 use core::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::disk::Loss;
 use crate::world::{Options, Sabotage, Stuck, World};
 
 /// With `everysec`, when the power goes: writes are held back when the oldest that is not synced is two seconds old; a
-/// tenth passes until somebody looks, and another until the last answer has arrived.
+/// tenth passes until the node looks, and another until the last answer has arrived.
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
 /// With `everysec`, when only the process ends: what came during a few syncs, each of which takes so many times as long as usual.
 const SYNCS: u32 = 6;
@@ -205,7 +205,7 @@ impl Day {
         world.set_disk_delay(self.disk_delay);
         let down = u64::from(self.below(1500));
         world.run_for(Duration::from_millis(down))?;
-        // Nobody writes before it has been looked at what is there.
+        // No client writes before it has been looked at what is there.
         world.clients.rest(true);
         if world.has_faulty_disk(PRIMARY) {
             // It starts, or gives up, and does no harm by it.
@@ -231,7 +231,7 @@ impl Day {
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
-        // While a sync takes longer than that, nobody is answered any more.
+        // While a sync takes longer than that, no client is answered any more.
         before(world.clients.ledger.last_acknowledged(), lost)
     }
 
@@ -248,7 +248,7 @@ impl Day {
         Ok(())
     }
 
-    /// A disk is full, or broken, until somebody sees to it.
+    /// A disk is full, or broken, until an operator sees to it.
     fn faulty_disk(&mut self, world: &mut World) -> Result<(), Stuck> {
         let victim = pick(&world.hosts(), &mut self.rng).unwrap_or(PRIMARY);
         world.set_disk_fault(victim, Some(disk_fault(&mut self.rng)));
@@ -265,7 +265,7 @@ impl Day {
         }
         world.set_disk_fault(victim, None);
         world.restart(victim)?;
-        // After a snapshot that failed nobody writes before one succeeds.
+        // After a snapshot that failed no client writes before one succeeds.
         world.tell(victim, &[&["BGSAVE", "SCHEDULE"]]);
         Ok(())
     }

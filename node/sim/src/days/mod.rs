@@ -74,7 +74,7 @@ fn settle(world: &mut World) -> Result<(), Stuck> {
     world.network_mut().heal();
     for host in world.hosts() {
         world.set_disk_fault(host, None);
-        // Nobody is to end any more.
+        // No node is to end any more.
         world.tell(host, &[&["SHUTDOWN", "ABORT"]]);
         world.restart(host)?;
     }

@@ -207,7 +207,7 @@ impl Disk {
             Loss::Torn => below(2) == 0,
         };
         self.crash_nodes_conf(nodes_conf_arrives);
-        // Nobody hears of the answers any more.
+        // No process hears of the answers any more.
         for mut lane in core::mem::take(&mut self.requests).into_values() {
             let done = match loss {
                 Loss::Unsynced => 0,

@@ -103,7 +103,7 @@ impl Node {
             }
             Some(Wire::Client(client)) => {
                 process.data.handle_input(world.now, client, payload);
-                // What is to be done at once is done before anybody is answered.
+                // What is to be done at once is done before any client is answered.
                 self.settle(world);
                 // Only output that others caused is announced.
                 if let Some(mut shell) = self.shell(world) {

@@ -46,7 +46,7 @@ impl Shell<'_, '_> {
                     self.world.log.tell(now, voted);
                 }
             }
-            // Everybody gets the same request.
+            // Every node gets the same request.
             Some(AUTH_REQUEST) if self.process.asked_votes != Some(now) => {
                 self.process.asked_votes = Some(now);
                 self.world.log.tell(now, || Happening::Stands(self.host));
@@ -263,7 +263,7 @@ impl ControlEventHandler for Shell<'_, '_> {
 /// The words before the offset that a replica confirms.
 const ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n";
 
-/// Confirms more than anybody has.
+/// Confirms more than any node has.
 fn exaggerate(bytes: Bytes) -> Bytes {
     if bytes.starts_with(ACK) {
         [ACK, b"$12\r\n999999999999\r\n"].concat().into()

@@ -31,7 +31,7 @@ pub enum Act {
     Sync(Duration),
     /// Disks fail, or are repaired.
     Disk(Nodes, Option<DiskFault>),
-    /// Somebody sets the clock: forward or back. How time passes is the same as ever.
+    /// An operator sets the clock: forward or back. How time passes is the same as ever.
     Clock(Nodes, Jump),
     /// A command of an operator at each of these nodes. `@3` stands for the id of node 3.
     Tell(Nodes, Vec<String>),
@@ -101,7 +101,7 @@ fn ways(world: &World, from: &Nodes, to: &Nodes) -> Vec<(HostId, HostId)> {
     ways.filter(|(from, to)| from != to).collect()
 }
 
-/// Words by which an operator gives epochs without asking anybody.
+/// Words by which an operator gives epochs without asking any peer.
 const BY_FORCE: [&str; 4] = ["SETSLOT", "MIGRATESLOTS", "BUMPEPOCH", "TAKEOVER"];
 
 fn tell(world: &mut World, nodes: &Nodes, words: &[String]) -> Vec<(HostId, String)> {

@@ -26,7 +26,7 @@ impl Scenario {
     }
 
     /// Three shards with one or two replicas each, with or without a log, and clients that ask replicas to confirm what they
-    /// write: that survives the failover to whoever has confirmed it.
+    /// write: that survives the failover to a replica that has confirmed it.
     ///
     /// What fails: primaries and replicas, links both ways and one way, disks that are full or broken, with manual failovers
     /// meanwhile. A write that `WAIT 1` confirmed is in the replica that confirmed it, until that starts anew or copies another one

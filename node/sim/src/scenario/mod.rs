@@ -49,7 +49,7 @@ pub struct Scenario {
     pub options: Options,
     /// How many shards.
     pub shards: u16,
-    /// Whether nodes that know nobody meet each other first. Otherwise each has a nodes.conf that names all.
+    /// Whether nodes that know no peer meet each other first. Otherwise each has a nodes.conf that names all.
     pub meet: bool,
     /// How many clients write, and ask a replica to confirm it.
     pub clients: usize,
@@ -200,7 +200,7 @@ impl Scenario {
         let hosts = world.hosts().into_iter();
         let faulty: Nodes = hosts.filter(|host| world.has_faulty_disk(*host)).collect();
         for host in world.hosts() {
-            // Nobody is to end any more.
+            // No node is to end any more.
             world.tell(host, &[&["SHUTDOWN", "ABORT"]]);
         }
         let hosts = world.hosts().into_iter();

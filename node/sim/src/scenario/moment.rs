@@ -27,7 +27,7 @@ pub enum Happening {
     Refused(HostId, String),
     /// A node writes into its log, or something happens to its machine.
     Noted(HostId, String),
-    /// Somebody doubts these nodes (PFAIL).
+    /// A node doubts these nodes (PFAIL).
     Suspected(Vec<HostId>),
     /// A majority holds these nodes for dead (FAIL), and the first node says so.
     Failed(Vec<HostId>),
@@ -39,7 +39,7 @@ pub enum Happening {
     Voted([HostId; 2]),
     /// These nodes became primaries with slots.
     Promoted(Vec<HostId>),
-    /// These nodes are the primaries of no slot any more: others are, or nobody.
+    /// These nodes are the primaries of no slot any more: others are, or no node.
     Replaced(Vec<HostId>),
     /// So many slots have a primary that serves them.
     Served(usize),

@@ -1,4 +1,4 @@
-//! Which nodes: `1-3,5`, by their numbers, or `p2`, the primary of shard 2, whoever that is by then.
+//! Which nodes: `1-3,5`, by their numbers, or `p2`, the primary of shard 2, whichever node that is by then.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ pub struct Nodes {
 }
 
 impl Nodes {
-    /// Whoever is the primary of a shard when it is asked. The first shard is 1.
+    /// The node that is the primary of a shard when it is asked. The first shard is 1.
     #[must_use]
     pub fn primary_of(shard: u16) -> Self {
         Self {
@@ -55,7 +55,7 @@ impl Nodes {
         primaries.chain(self.hosts.iter().copied()).collect()
     }
 
-    /// Whether it is nobody.
+    /// Whether it is no node.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty() && self.shards.is_empty()

@@ -1,4 +1,4 @@
-//! A simulated cluster as a stream of messages, for whoever shows it: the same that an observer tells of a real one.
+//! A simulated cluster as a stream of messages, for a program that shows it: the same that an observer tells of a real one.
 //!
 //! The observer stands where clients do. Nodes are called by their addresses, which stay when an id changes.
 

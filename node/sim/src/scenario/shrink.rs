@@ -108,7 +108,7 @@ fn is_same(one: &Stuck, other: &Stuck) -> bool {
     }
 }
 
-/// Nobody cares for less.
+/// Less is of no interest.
 const SHORT: Duration = Duration::from_millis(100);
 
 impl Step {

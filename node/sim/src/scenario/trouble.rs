@@ -21,7 +21,7 @@ pub enum Trouble {
     KillHalf,
     /// As many primaries as leave a majority are cut off for a while: each side goes on as it can.
     Partition,
-    /// One node after the other is away for less than the node timeout: nobody should be failed.
+    /// One node after the other is away for less than the node timeout: no node should be failed.
     Flapping,
     /// One node after the other is stopped and started again, replicas first.
     RollingRestart,
@@ -29,7 +29,7 @@ pub enum Trouble {
     SlowDisk,
     /// A primary hears the others late, and they hear it in time.
     SlowLink,
-    /// Clocks are set an hour forward and back: nobody should be failed, and who is killed is replaced as ever.
+    /// Clocks are set an hour forward and back: no node should be failed, and who is killed is replaced as ever.
     ClockJump,
     /// Slots move to another primary, which is killed when it has some of them.
     Reshard,

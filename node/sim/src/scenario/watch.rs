@@ -20,7 +20,7 @@ const LOOK: Duration = Duration::from_millis(50);
 /// See the module.
 pub(super) struct Watch<'a> {
     tell: &'a mut dyn FnMut(&Moment),
-    /// The picture, if anybody wants to see it.
+    /// The picture, if any caller wants to see it.
     portrait: Option<Portrait<'a>>,
     /// Who was seen under which name: a dead process cannot be asked.
     names: BTreeMap<NodeId, HostId>,
@@ -48,7 +48,7 @@ struct Picture {
     failed: BTreeSet<HostId>,
     /// Which nodes say either of a node. Only a portrait shows that.
     doubters: BTreeMap<HostId, BTreeSet<HostId>>,
-    /// Who has slots that nobody claims with a greater epoch.
+    /// The nodes with slots that no other claims with a greater epoch.
     owners: BTreeSet<HostId>,
     /// How many slots have such an owner that serves them, and that clients reach.
     served: usize,
@@ -245,7 +245,7 @@ impl<'a> Watch<'a> {
     fn tell_changes(&mut self, world: &World, before: &Picture) {
         let now = &self.seen;
         let doubted = |picture: &Picture| &picture.suspected | &picture.failed;
-        // Whoever is held for dead by all has been doubted by somebody.
+        // A node that all hold for dead was doubted before.
         let changes = [
             (
                 &now.suspected - &doubted(before),
@@ -293,7 +293,7 @@ impl<'a> Watch<'a> {
         picture
     }
 
-    /// What somebody thinks of a node.
+    /// What a node thinks of a node.
     fn note(&self, by: HostId, peer: &Peer, picture: &mut Picture) {
         let in_doubt = match peer.liveness {
             Liveness::Alive => return,

@@ -6,7 +6,7 @@ use super::{Prevention, Tale, answer, copy, host, is_primary, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, World};
 
-/// A replica that has just started and found nobody yet has nothing, and may not take the place of who has everything.
+/// A replica that has just started and found no peer yet has nothing, and may not take the place of who has everything.
 pub(super) const EMPTY_REPLICA: Tale = Tale {
     issue: "valkey 4425",
     fault: "an empty replica wins, and the shard is wiped",
@@ -33,7 +33,7 @@ pub(super) const EMPTY_REPLICA: Tale = Tale {
     },
 };
 
-/// A primary without persistence is back before anybody has missed it. Its replica has what it lost.
+/// A primary without persistence is back before any peer has missed it. Its replica has what it lost.
 pub(super) const EMPTY_PRIMARY: Tale = Tale {
     issue: "valkey 579",
     fault: "a primary restarts empty, and its replicas copy that",
@@ -56,7 +56,7 @@ pub(super) const EMPTY_PRIMARY: Tale = Tale {
     },
 };
 
-/// A primary took a new epoch and died before its replica knew: whoever votes knows better than the candidate.
+/// A primary took a new epoch and died before its replica knew: each voter knows better than the candidate.
 pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
     issue: "valkey 2169",
     fault: "every vote is refused, for ever",

@@ -1,4 +1,4 @@
-//! Who belongs to a cluster, and where everybody is.
+//! Who belongs to a cluster, and where every node is.
 
 use core::time::Duration;
 
@@ -35,7 +35,7 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), Stuck> {
     }
 }
 
-/// A node is forgotten while it runs. It still knows everybody.
+/// A node is forgotten while it runs. It still knows every node.
 pub(super) const UNINVITED: Tale = Tale {
     issue: "valkey 2788",
     fault: "a node that was forgotten introduces itself again",
@@ -50,7 +50,7 @@ pub(super) const UNINVITED: Tale = Tale {
     },
 };
 
-/// A primary is gone for good when somebody new comes, who hears of it from its replica only.
+/// A primary is gone for good when a new node comes, which hears of it from its replica only.
 pub(super) const SHARD_OF_THE_DEAD: Tale = Tale {
     issue: "valkey 2090",
     fault: "a new node puts a replica and its dead primary into two shards, and never mends that",
@@ -100,7 +100,7 @@ pub(super) const TWO_IN_A_SHARD: Tale = Tale {
     },
 };
 
-/// Nearly half of the primaries die, and nobody replaces them.
+/// Nearly half of the primaries die, and no node replaces them.
 pub(super) const VAIN_DIALS: Tale = Tale {
     issue: "valkey 2122",
     fault: "those who are left are busy with dialling those who are gone",
@@ -208,7 +208,7 @@ pub(super) const OTHER_ADDRESSES: Tale = Tale {
         };
         match (0..3).all(|number| knows(&number)) {
             true => Ok(()),
-            false => Err(wrong(format!("somebody looks for {ip} elsewhere"))),
+            false => Err(wrong(format!("a node looks for {ip} elsewhere"))),
         }
     },
 };

@@ -79,7 +79,7 @@ pub(super) const TWO_OWNERS: Tale = Tale {
 /// The owner of a slot gives it away and takes a new epoch before one of the others hears who has it now.
 pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
     issue: "redis 12336",
-    fault: "somebody looks for a slot at its old owner for ever",
+    fault: "a node looks for a slot at its old owner for ever",
     prevention: Prevention::Mutant("what-is-left-out-is-free"),
     options: Options::default,
     play: |world| {
@@ -104,7 +104,7 @@ pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
 /// A move is called off while a replica is away, which has lost its place in the stream when it is back.
 pub(super) const MOVE_OF_THE_PAST: Tale = Tale {
     issue: "valkey 998",
-    fault: "a slot stays open on a replica, and nobody can close it",
+    fault: "a slot stays open on a replica, and no operator can close it",
     prevention: Prevention::Mutant("old-moves-are-forgotten"),
     options: Options::default,
     play: |world| {
@@ -122,7 +122,7 @@ pub(super) const MOVE_OF_THE_PAST: Tale = Tale {
     },
 };
 
-/// The key has arrived, and nobody hears of it: for its old node it is still there.
+/// The key has arrived, and the answer is lost: for its old node it is still there.
 pub(super) const LOST_ANSWER: Tale = Tale {
     issue: "redis 1616",
     fault: "a slot cannot be closed after MIGRATE has timed out, since both ends have the key",
@@ -193,7 +193,7 @@ pub(super) const EMPTIED_PRIMARY: Tale = Tale {
         world.run_for(seconds(10))?;
         match is_primary(world, source.0) {
             true => Ok(()),
-            false => Err(wrong(format!("{source} copies somebody"))),
+            false => Err(wrong(format!("{source} copies another node"))),
         }
     },
 };
@@ -216,7 +216,7 @@ fn begin_move(world: &mut World) -> Result<(HostId, HostId), Stuck> {
 fn open_slot(world: &mut World) -> Result<(HostId, HostId), Stuck> {
     let source = world
         .owner_of(KEY)
-        .ok_or_else(|| wrong("nobody has the key"))?;
+        .ok_or_else(|| wrong("no node has the key"))?;
     let target = host((source.0 + 1) % 3);
     answer(world, source, &["SET", "{user}", "here"])?;
     set_slot(world, target, "IMPORTING", source)?;

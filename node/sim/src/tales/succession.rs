@@ -44,7 +44,7 @@ pub(super) const DOUBLED_REQUEST: Tale = Tale {
                 return Ok(());
             }
         }
-        Err(wrong("nobody has taken over"))
+        Err(wrong("no replica has taken over"))
     },
 };
 
@@ -110,7 +110,7 @@ fn its_own_replica_succeeds(world: &mut World) -> Result<(), Stuck> {
 /// A replica has not heard its primary for long when that dies, and the operator prefers old data to none.
 pub(super) const OLD_DATA: Tale = Tale {
     issue: "redis 2875",
-    fault: "nobody takes over, because the data of the replica is too old",
+    fault: "no replica takes over, because the data of the replica is too old",
     prevention: Prevention::Option("cluster-replica-validity-factor 0\n"),
     options: Options::default,
     play: |world| {
@@ -122,7 +122,7 @@ pub(super) const OLD_DATA: Tale = Tale {
     },
 };
 
-/// What a replica says about itself is under way when it becomes a primary, and arrives when everybody knows better.
+/// What a replica says about itself is under way when it becomes a primary, and arrives when every peer knows better.
 pub(super) const NEWS_FROM_BEFORE: Tale = Tale {
     issue: "valkey 1015",
     fault: "a new primary is a replica again, for those who hear old news of it",

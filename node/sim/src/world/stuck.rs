@@ -33,7 +33,7 @@ impl fmt::Display for Stuck {
             Self::CannotStart(why) => write!(f, "cannot start: {why}"),
             Self::Wrong(what) => f.write_str(what),
             Self::Died(why) => write!(f, "gave up: {why}"),
-            Self::Spins => f.write_str("time stands still: somebody asks to be woken for nothing"),
+            Self::Spins => f.write_str("time stands still: a node asks to be woken for nothing"),
         }
     }
 }

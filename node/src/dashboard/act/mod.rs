@@ -14,7 +14,7 @@ use super::feed::Feed;
 use crate::create::{Member, add_replica};
 use crate::remote::{Access, Address, Watcher};
 
-/// How long somebody waits for the end of what is being done. Most of it is soon over.
+/// How long a user waits for the end of what is being done. Most of it is soon over.
 const TURN_MAX: Duration = Duration::from_secs(2);
 /// How long nodes may take to say how they are.
 const LOOK_MAX: Duration = Duration::from_secs(5);
@@ -98,7 +98,7 @@ impl Operator {
         self.feed.tell(kind, nodes, text.clone()).await;
     }
 
-    /// The nodes as they are at this moment: whoever acts need not have looked.
+    /// The nodes as they are at this moment: a user that acts need not have looked.
     async fn nodes(&self) -> Result<Vec<Node>, String> {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());

@@ -203,7 +203,7 @@ async fn move_slot(
         write_command(&mut request, &words);
         source.send(&request).await?;
     }
-    // The new owner first: whoever asks the old one in between is sent on, and not away.
+    // The new owner first: a client that asks the old one in between is sent on, and not away.
     for member in [target, source] {
         member
             .ask(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])

@@ -27,7 +27,7 @@ enum Stage {
     Consumers,
     Consumer,
     Owned(Row),
-    /// Entries that consumers gave back (`XNACK`): nobody has them.
+    /// Entries that consumers gave back (`XNACK`): no consumer has them.
     GivenBack(Row),
     /// What `XADD IDMP` remembers of so many producers. Nothing here can, so it is passed over.
     Producers(u64),
@@ -227,7 +227,7 @@ impl StreamAssembly {
     fn consumer(&mut self, input: &mut Input) -> Result<Stage, Stop> {
         let ((name, seen), active, pending) = if self.form < 3 {
             let (head, pending): ((Bytes, Millis), u64) = input.record()?;
-            // Nobody knows better.
+            // The file says no more.
             let active = head.1.0;
             (head, active, pending)
         } else {

@@ -169,11 +169,11 @@ impl AclFile {
         outbox.log(LogLevel::Warning, format!("{}: {error}", step.failure()));
         if let AclStep::Write(file) | AclStep::Sync(file) = step {
             let close = DiskOperation::Close { file };
-            outbox.ask_disk(Lane::Load, close, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
         }
         let path = self.new_path.clone();
         let remove = DiskOperation::Remove { path };
-        outbox.ask_disk(Lane::Load, remove, DiskPurpose::Nobody);
+        outbox.ask_disk(Lane::Load, remove, DiskPurpose::Cleanup);
         self.answer(Err(NOT_SAVED), outbox);
     }
 

@@ -525,7 +525,7 @@ impl Appender {
     pub(super) fn switch_to(&mut self, file: FileKey, outbox: &mut Outbox) {
         if let Some(old) = self.output.switch_to(file, 0) {
             let close = DiskOperation::Close { file: old.key };
-            outbox.ask_disk(Lane::Log, close, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
         }
     }
 
@@ -591,7 +591,7 @@ impl Appender {
         let sync = DiskPurpose::Log(LogPurpose::Sync { file, target });
         outbox.ask_disk(Lane::Append, DiskOperation::Sync { file }, sync);
         let close = DiskOperation::Close { file };
-        outbox.ask_disk(Lane::Append, close, DiskPurpose::Nobody);
+        outbox.ask_disk(Lane::Append, close, DiskPurpose::Cleanup);
         self.writer.forget_db();
         self.set_slow(false, outbox);
     }

@@ -122,7 +122,7 @@ impl Chain {
                     step.operation
                 {
                     let close = DiskOperation::Close { file };
-                    outbox.ask_disk(Lane::Log, close, DiskPurpose::Nobody);
+                    outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
                 }
             }
         }

@@ -176,7 +176,7 @@ impl Files {
             let discard = DiskOperation::Discard {
                 path: self.path(&file.name),
             };
-            outbox.ask_disk(Lane::Snapshot, discard, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Snapshot, discard, DiskPurpose::Cleanup);
         }
         let steps = self.manifest_steps(&self.manifest, outbox);
         self.chain.run(steps, then, outbox);

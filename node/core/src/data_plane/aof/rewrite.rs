@@ -352,7 +352,7 @@ impl Rewrite {
         // The file itself stays: if the manifest has it already, it must be there.
         if let Some(file) = self.next.take() {
             let close = DiskOperation::Close { file };
-            outbox.ask_disk(Lane::Log, close, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
         }
         if matches!(self.phase, Phase::Listing | Phase::Finishing) {
             // What was on its way may be on the disk: its names are not given out again.
@@ -368,7 +368,7 @@ impl Rewrite {
                 DiskOperation::Close { file },
                 DiskOperation::Remove { path },
             ] {
-                outbox.ask_disk(Lane::Log, operation, DiskPurpose::Nobody);
+                outbox.ask_disk(Lane::Log, operation, DiskPurpose::Cleanup);
             }
         }
         self.end(appender, outbox);

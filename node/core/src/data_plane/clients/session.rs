@@ -143,7 +143,7 @@ impl Pending {
     }
 
     /// Adds what has come. A large argument gets its whole place at once: moving what is there of it later would keep other
-    /// clients waiting, and memory that nobody has written to takes none.
+    /// clients waiting, and memory that was never written to takes none.
     pub(crate) fn extend(&mut self, bytes: &[u8]) {
         let (len, missing) = (self.buffer.len(), self.missing());
         if bytes.len() > self.buffer.capacity() - len {

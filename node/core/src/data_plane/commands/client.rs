@@ -123,7 +123,7 @@ pub(crate) fn setinfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `CLIENT CAPA capability [capability ...]`: those that nobody knows are passed over.
+/// `CLIENT CAPA capability [capability ...]`: those that no server knows are passed over.
 pub(crate) fn capa(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let follows = call
         .args

@@ -9,7 +9,7 @@ pub(crate) type Lines = &'static [(&'static str, &'static str)];
 const PUBSUB: Lines = &[
     (
         "CHANNELS [<pattern>]",
-        "Return the channels that somebody listens to, those that fit the pattern.",
+        "Return the channels that a client listens to, those that fit the pattern.",
     ),
     ("NUMPAT", "Return the number of patterns."),
     (
@@ -18,7 +18,7 @@ const PUBSUB: Lines = &[
     ),
     (
         "SHARDCHANNELS [<pattern>]",
-        "Return the shard channels that somebody listens to.",
+        "Return the shard channels that a client listens to.",
     ),
     (
         "SHARDNUMSUB [<shardchannel> ...]",

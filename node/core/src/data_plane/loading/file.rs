@@ -333,7 +333,7 @@ impl FileLoad {
     /// Nothing more is read.
     pub(super) fn close(&self, outbox: &mut Outbox) {
         let close = DiskOperation::Close { file: self.key };
-        outbox.ask_disk(Lane::Load, close, DiskPurpose::Nobody);
+        outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
     }
 
     /// All of it was taken, or it cannot be loaded.

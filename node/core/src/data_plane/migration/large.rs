@@ -1,4 +1,4 @@
-//! One large value on its way to another server, in pieces, so that nobody waits long on either side.
+//! One large value on its way to another server, in pieces, so that no client waits long on either side.
 //!
 //! The first piece makes the key over there, the others are ordinary commands that add to it, as any server understands
 //! them. Until it is complete the key has a time limit, and only we may be sent there for it: should everything end here, it

@@ -195,7 +195,7 @@ impl SlotExport {
                     self.enter(Stage::Granted, "failover-granted", now);
                 }
                 Heard::Done => {}
-                Heard::Unasked => self.end(now, "failed", "The target answered what nobody asked"),
+                Heard::Unasked => self.end(now, "failed", "The target answered what was not asked"),
                 Heard::Gibberish => {
                     self.end(now, "failed", "The target does not speak our language");
                 }

@@ -1,6 +1,6 @@
 //! Scripts that take long.
 //!
-//! A script runs in slices. Between two of them the loop of the plane turns, so that time passes and somebody may end
+//! A script runs in slices. Between two of them the loop of the plane turns, so that time passes and a client may end
 //! the script; but nothing is executed meanwhile that could see what a script has half done. Commands wait, and when
 //! the script has run for longer than `busy-reply-threshold` they are refused with `BUSY`.
 

@@ -80,7 +80,7 @@ impl Default for Scripting {
 /// The script that runs.
 #[derive(Debug)]
 pub(crate) struct Running {
-    /// Its SHA1, or the function's name. Known once the script stands still: before that nobody sees it.
+    /// Its SHA1, or the function's name. Known once the script stands still: before that no client sees it.
     pub(crate) name: Vec<u8>,
     pub(crate) is_eval: bool,
     /// The request of its caller, known as the name is.
@@ -90,7 +90,7 @@ pub(crate) struct Running {
     pub(crate) seen: Instant,
     /// It runs for longer than others should wait.
     pub(crate) is_slow: bool,
-    /// Somebody wants it to end.
+    /// A client wants it to end.
     pub(crate) killed: bool,
     /// It has called a command that may write.
     pub(crate) wrote: bool,

@@ -26,7 +26,7 @@ pub(crate) struct Usage {
 /// All accounts, and whose turn it is.
 #[derive(Debug, Default)]
 pub(crate) struct SlotStats {
-    /// By slot; empty while nobody wants to know.
+    /// By slot; empty while no operator wants to know.
     accounts: Vec<Usage>,
     /// The slot of the command that is being executed.
     at_work: Option<Slot>,

@@ -157,7 +157,7 @@ impl SnapshotFile {
             DiskOperation::Close { file },
             DiskOperation::Remove { path: self.aside },
         ] {
-            outbox.ask_disk(Lane::Snapshot, operation, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Snapshot, operation, DiskPurpose::Cleanup);
         }
     }
 

@@ -14,7 +14,7 @@ pub(crate) struct Header<'a> {
     pub(crate) now: Now,
     /// Of all keys, in bytes.
     pub(crate) memory: usize,
-    /// Who is to read fields of hashes with a time to live, if there are any and the snapshot is for nobody in particular.
+    /// Which family is to read fields of hashes with a time to live, if there are any and the snapshot is for no particular reader.
     pub(crate) timed_fields: Option<Family>,
     /// The place that the data shows, if another server could go on from there.
     pub(crate) history: Option<History>,
@@ -36,8 +36,8 @@ impl Header<'_> {
             // No other server reads it, and what only the newer version knows is not lost.
             config.version = VERSION_MAX;
         }
-        if let Some(anybody) = self.timed_fields {
-            let reader = purpose.reader().unwrap_or(anybody);
+        if let Some(usual) = self.timed_fields {
+            let reader = purpose.reader().unwrap_or(usual);
             config.version = reader.version_with_timed_fields();
         }
         let mut writer = Writer::new(config);

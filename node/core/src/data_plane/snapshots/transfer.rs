@@ -111,7 +111,7 @@ impl Transfer {
     pub(crate) fn stop(&mut self, outbox: &mut Outbox) {
         if let Some(file) = self.file.take() {
             let close = DiskOperation::Close { file: file.key };
-            outbox.ask_disk(Lane::Snapshot, close, DiskPurpose::Nobody);
+            outbox.ask_disk(Lane::Snapshot, close, DiskPurpose::Cleanup);
         }
     }
 }

@@ -13,7 +13,7 @@ use shoal_keyspace::command::{CommandlogCommand, SlowlogCommand};
 const ARGS_MAX: usize = 32;
 /// So much of an argument is kept.
 const ARG_LEN_MAX: usize = 128;
-/// What `SLOWLOG GET` shows if nobody says how much.
+/// What `SLOWLOG GET` shows if the client does not say how much.
 const SHOWN: usize = 10;
 
 /// Why a command stood out. Each kind has a log of its own.

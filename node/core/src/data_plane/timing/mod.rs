@@ -2,7 +2,7 @@
 //!
 //! This plane has no clock; the shell lends it a stopwatch. Reading one costs as much as a tenth of a GET, so commands
 //! that are known to be quick share a reading: what all of them took since the last one is divided among them. Each
-//! command is timed by itself if it is not quick, if it comes with much data, if somebody wants to see commands that
+//! command is timed by itself if it is not quick, if it comes with much data, if an operator wants to see commands that
 //! are about as fast as that, or if quick ones have just been slow together.
 
 mod command_log;

@@ -1,4 +1,4 @@
-//! Arguments that nobody else may see: passwords, and what could be one.
+//! Arguments that no other client may see: passwords, and what could be one.
 
 use shoal_config::is_sensitive;
 use shoal_keyspace::command::{

@@ -104,7 +104,7 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Whether a MIGRATE repeats itself: its answer was lost, and the other side still has the key. Without this its slot could not be
-/// closed before somebody has looked at both values.
+/// closed before an operator has looked at both values.
 fn came_before(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
     if !is_word(ctx.arg(0), "RESTORE-ASKING") {
         return Ok(false);

@@ -191,7 +191,7 @@ impl Cell {
     }
 }
 
-/// A score as bits. What is no geohash (anybody may add any score) becomes what x86-64 makes of it.
+/// A score as bits. What is no geohash (any client may add any score) becomes what x86-64 makes of it.
 fn bits_of(score: f64) -> u64 {
     const HALF: f64 = 9_223_372_036_854_775_808.0;
     if score < HALF {

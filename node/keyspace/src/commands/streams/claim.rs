@@ -36,7 +36,7 @@ struct Claim {
 pub(super) enum Fate {
     /// It belongs to the consumer now.
     Claimed(Pending),
-    /// Its entry was deleted: it is pending for nobody any more. Until now it was for this one.
+    /// Its entry was deleted: it is pending for no consumer any more. Until now it was for this one.
     Gone(Pending, std::sync::Arc<[u8]>),
 }
 

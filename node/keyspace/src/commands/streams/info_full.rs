@@ -11,7 +11,7 @@ use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Group, Pending, Stream};
 use crate::refusal::Refusal;
 
-/// How many of everything, if nobody says.
+/// How many of everything, if the client does not say.
 const COUNT: usize = 10;
 
 /// The options behind the key: `None` if there are none.
@@ -58,7 +58,7 @@ pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) 
     }
 }
 
-/// What is pending for anybody.
+/// What is pending for any consumer.
 fn write_pending(reply: &mut ReplyWriter<'_>, group: &Group, count: usize) {
     reply.bulk(b"pel-count");
     reply.integer(group.pending_len() as i64);

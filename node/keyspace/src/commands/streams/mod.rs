@@ -118,7 +118,7 @@ fn stream_in(entry: &Entry) -> Option<&Stream> {
 #[derive(Clone, Copy, Debug)]
 struct Met {
     key: ConsumerKey,
-    /// Nobody knew him.
+    /// The consumer was not known.
     new: bool,
 }
 

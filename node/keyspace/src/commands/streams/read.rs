@@ -48,7 +48,7 @@ pub(super) struct Options<'a> {
 pub(super) enum From {
     /// What comes after this entry; for a group, of what was delivered to the consumer before.
     After(StreamId),
-    /// What the group has not delivered to anybody.
+    /// What the group has not delivered to any consumer.
     New,
 }
 

@@ -33,7 +33,7 @@ impl<'a> ReadGroup<'a> {
         let place = ctx.keyspace.read_place(access, self.key, ctx.effects);
         let delivers = start == From::New && self.last_delivered(ctx).is_some();
         if start == From::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
-            // In that version nobody gets to know who only waits.
+            // In that version a consumer that only waits is not created.
             return false;
         }
         let Some(met) = meet_consumer(ctx, self.key, place, self.group, self.consumer) else {

@@ -143,7 +143,7 @@ impl AddOrTrim {
     }
 }
 
-/// How many entries are trimmed at once if nobody says: those of a hundred nodes, within reason.
+/// How many entries are trimmed at once if the client does not say: those of a hundred nodes, within reason.
 fn default_limit(ctx: &Ctx<'_>) -> u64 {
     match ctx.keyspace.options.stream_node_max_entries {
         0 => 10_000,

@@ -49,7 +49,7 @@ fn set_with_options(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Another time becomes one in milliseconds since 1970; GET is left out, as a replica answers nobody, and so is a condition that
+/// Another time becomes one in milliseconds since 1970; GET is left out, as a replica answers no client, and so is a condition that
 /// was met, as older servers do not know it.
 fn propagate_set(ctx: &mut Ctx<'_>, options: &SetOptions<'_>, when: Option<i64>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));

@@ -101,7 +101,7 @@ impl Group {
             .map(|(id, pending)| (*id, *pending))
     }
 
-    /// Notes a delivery: the entry is its owner's from now on, and nobody else's.
+    /// Notes a delivery: the entry is its owner's from now on, and no other consumer's.
     pub(crate) fn assign(&mut self, id: StreamId, delivery: Pending) {
         let before = self.pending.insert(id, delivery).map(|before| before.owner);
         if before == Some(delivery.owner) {

@@ -1,8 +1,8 @@
 //! Large values on the way of a walk.
 //!
-//! The walk notes them in passing, and writes them in parts before it goes on. Whoever touches one of them before it is
+//! The walk notes them in passing, and writes them in parts before it goes on. A command that touches one of them before it is
 //! complete has the rest of it written first, in one go, which takes long. So it can be [asked](Snapshot::owes) before, and
-//! the value be written [next](Snapshot::hurry) while whoever wants to touch it waits. What else is saved meanwhile waits [aside](super::Output) until the
+//! the value be written [next](Snapshot::hurry) while a command that wants to touch it waits. What else is saved meanwhile waits [aside](super::Output) until the
 //! value is complete.
 
 use super::Snapshot;
@@ -70,7 +70,7 @@ impl Snapshot {
         let entry = table.and_then(|table| table.get(large.hash, &large.key));
         debug_assert!(
             entry.is_some(),
-            "nobody removes a value that is being written"
+            "no command removes a value that is being written"
         );
         if !entry.is_some_and(|entry| self.output.write_part(large.db, entry)) {
             self.large.pop_front();

@@ -1,7 +1,7 @@
 //! A snapshot in the making: the walk over all tables, and what is saved ahead of it because it is about to change.
 //!
 //! The walk goes through the databases, their tables, and the entries of a table in the order of their hashes. So
-//! one comparison tells whether it has passed a place. What is behind it is nobody's business any more. Ahead of it:
+//! one comparison tells whether it has passed a place. What is behind it does not concern it any more. Ahead of it:
 //!
 //! * an entry is written before it is changed or removed, and marked; the walk passes over it;
 //! * an entry that is added is marked;

@@ -82,5 +82,5 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), Stuck> {
 
 fn owner(world: &World, key: &str) -> Result<shoal_simnet::HostId, Stuck> {
     let owner = world.owner_of(key.as_bytes());
-    owner.ok_or_else(|| Stuck::Wrong(format!("nobody has {key}")))
+    owner.ok_or_else(|| Stuck::Wrong(format!("no node has {key}")))
 }

@@ -72,7 +72,7 @@ fn hex(digest: &[u8; 20]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// `DEBUG POPULATE count [prefix] [size]`: adds keys that nobody is told of.
+/// `DEBUG POPULATE count [prefix] [size]`: adds keys that neither replicas nor clients are told of.
 pub(super) fn populate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (count, size) = match (positive(call, 2), positive(call, 4)) {
         (Ok(count), Ok(size)) => (count.unwrap_or_default(), size.unwrap_or_default()),

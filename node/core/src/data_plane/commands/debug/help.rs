@@ -86,10 +86,7 @@ pub(super) fn help(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 "RELOAD [MERGE]",
                 "Save all data and load it again, in memory.",
             ),
-            (
-                "REPLICATE <string>",
-                "Send this to the replicas, and to nobody else.",
-            ),
+            ("REPLICATE <string>", "Send this to the replicas only."),
             (
                 "REPLYBUFFER PEAK-RESET-TIME|RESIZING <value>",
                 "Accepted; idle connections have no buffers here.",
@@ -104,7 +101,7 @@ pub(super) fn help(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             ),
             (
                 "SET-ACTIVE-EXPIRE <0|1>",
-                "Stop or restart the expiry of keys that nobody looks at.",
+                "Stop or restart the expiry of keys that no client looks at.",
             ),
             (
                 "SET-SKIP-CHECKSUM-VALIDATION <0|1>",

@@ -10,7 +10,7 @@ pub(super) fn active_expire(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     ok(plane, call)
 }
 
-/// `DEBUG AOF-FLUSH-SLEEP microseconds`: nobody is served for so long before each write to the log.
+/// `DEBUG AOF-FLUSH-SLEEP microseconds`: no client is served for so long before each write to the log.
 pub(super) fn flush_sleep(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let micros = call
         .arg_i64(2)

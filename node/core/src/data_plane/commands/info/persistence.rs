@@ -92,7 +92,7 @@ fn loading(plane: &DataPlane) -> Lines {
         .since(progress.started.instant)
         .as_secs();
     let left = total.saturating_sub(progress.loaded).max(1);
-    // Within the first second nobody can tell.
+    // Within the first second there is no estimate.
     let eta = match elapsed {
         0 => 1,
         elapsed => elapsed.saturating_mul(left) / (progress.loaded + 1),

@@ -93,7 +93,7 @@ fn rest(plane: &DataPlane) -> super::Lines {
     }
 }
 
-/// `INFO debug`: shown to nobody who does not know of it.
+/// `INFO debug`: shown only when asked for by name.
 pub(super) fn debug(plane: &DataPlane, text: &mut String) {
     let turns = plane.timing.turns();
     put(
