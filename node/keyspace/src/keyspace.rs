@@ -183,6 +183,11 @@ impl Keyspace {
         self.lent.set(input);
     }
 
+    /// Adds to [`Self::lend_input`] large arguments that have memory of their own.
+    pub fn lend_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
+        self.lent.add(arguments);
+    }
+
     /// Whether we are a replica.
     #[must_use]
     pub const fn is_replica(&self) -> bool {

@@ -60,21 +60,26 @@ impl fmt::Debug for Text {
 
 /// The input at hand, of which a command may keep a part.
 #[derive(Debug, Default)]
-pub(crate) struct Lent(Option<Bytes>);
+pub(crate) struct Lent(Vec<Bytes>);
 
 impl Lent {
     pub(crate) fn set(&mut self, input: Option<Bytes>) {
-        self.0 = input;
+        self.0 = Vec::from_iter(input);
+    }
+
+    pub(crate) fn add(&mut self, inputs: impl Iterator<Item = Bytes>) {
+        self.0.extend(inputs);
     }
 
     /// A part of the input without a copy, if it is nearly all of it: the rest stays in memory as long as the part does.
     #[inline]
     pub(crate) fn keep(&self, part: &[u8]) -> Option<Text> {
-        let input = self.0.as_ref()?;
-        let (start, at) = (input.as_ptr().addr(), part.as_ptr().addr());
-        let inside = start <= at && at + part.len() <= start + input.len();
-        let most = inside && part.len() >= input.len() - input.len() / 16;
-        most.then(|| Text::Arrived(Box::new(input.slice_ref(part))))
+        self.0.iter().find_map(|input| {
+            let (start, at) = (input.as_ptr().addr(), part.as_ptr().addr());
+            let inside = start <= at && at + part.len() <= start + input.len();
+            let most = inside && part.len() >= input.len() - input.len() / 16;
+            most.then(|| Text::Arrived(Box::new(input.slice_ref(part))))
+        })
     }
 }
 

@@ -7,7 +7,7 @@
 //! them (the order is observable: a request can be wrong in several ways at once).
 //!
 //! Both end with the handler of the command (`run_on_keyspace`, `run_blocking`, `run_on_node`), which writes its reply into the
-//! output of the session and says what it changed; `propagate.rs` repeats that.
+//! output of the session and says what it changed; `stream.rs` repeats that.
 
 use std::borrow::Cow;
 
@@ -27,7 +27,7 @@ use super::call::{Call, Flow};
 use super::evict::OUT_OF_MEMORY;
 use super::monitor::Actor;
 use super::names::Names;
-use super::owned_request::OwnedRequest;
+use super::owned_request::{OwnedRequest, encoded_len};
 use super::scripts::Busy;
 use super::session::{Flags, Session};
 use super::slow_path::SlowPath;
@@ -68,11 +68,12 @@ pub(crate) struct Request<'a> {
 }
 
 impl Request<'_> {
-    /// How many bytes it came in, if that is known.
-    pub(crate) const fn len(&self) -> usize {
+    /// How many bytes it has as an array of strings.
+    #[inline]
+    pub(crate) fn len(&self) -> usize {
         match self.raw {
             Some(raw) => raw.len(),
-            None => 0,
+            None => encoded_len(self.args),
         }
     }
 }

@@ -9,11 +9,12 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::call::Flow;
+use super::clients::pending::{LARGE_ARGUMENT, Pending};
 use super::execute::{Foreseen, Request};
 use super::hot_keys::Sample;
 use super::prefetch::Batch;
 use super::replication::key_of;
-use super::session::{Flags, Pending, Session};
+use super::session::{Flags, Session};
 use super::timing::LogKind;
 use super::{ClientId, DataPlane, Visit};
 
@@ -41,9 +42,6 @@ impl Step {
         }
     }
 }
-
-/// An input that waited and is as long as this holds a large argument.
-const LARGE_INPUT: usize = 1024 * 1024;
 
 /// A batch may add so much to an output before that is looked at again: small replies are not looked at one by one, but a
 /// few large ones fill the memory.
@@ -126,7 +124,7 @@ impl DataPlane {
             return;
         };
         *pending.parser.limits_mut() = session.limits(&self.settings.limits);
-        let is_large = pending.buffer.len() >= LARGE_INPUT && pending.missing() == 0;
+        let is_large = pending.buffer.len() >= LARGE_ARGUMENT && pending.missing() == 0;
         let mut parser = core::mem::replace(&mut pending.parser, fresh_parser());
         let done = if is_large {
             self.run_large(client, &mut pending, &mut parser)
@@ -139,11 +137,12 @@ impl DataPlane {
             && let Some(session) = self.clients.get_mut(client)
             && !session.is_closing()
         {
+            pending.detach_if_large();
             session.pending = Some(pending);
         }
     }
 
-    /// As `run`, for an input that is mostly one argument: what it is to be stored as may stay where it is.
+    /// As `run`, for an input with large arguments, which may be stored where they are.
     fn run_large(
         &mut self,
         client: ClientId,
@@ -153,7 +152,21 @@ impl DataPlane {
         let input = Bytes::from(core::mem::take(&mut pending.buffer));
         self.keyspace.lend_input(Some(input.clone()));
         let rest = input.get(pending.start..).unwrap_or_default();
-        let done = self.run(client, rest, parser);
+        let mut first = Step::GoOn(0);
+        if !pending.detached.is_empty() {
+            let detached = pending.detached.iter().map(|(_, bytes)| bytes.clone());
+            self.keyspace.lend_arguments(detached);
+            first = self.run_next(client, rest, &pending.detached, parser);
+        }
+        if first.taken() > 0 {
+            pending.detached.clear();
+        }
+        let done = match first {
+            Step::GoOn(taken) => {
+                taken + self.run(client, rest.get(taken..).unwrap_or_default(), parser)
+            }
+            Step::End(taken) => taken,
+        };
         self.keyspace.lend_input(None);
         if done < rest.len() && input.is_unique() {
             // Not executed yet, or no part of it was worth keeping.
@@ -193,7 +206,7 @@ impl DataPlane {
     ) -> Step {
         let executed = self.stats.commands;
         if input.len() >= self.timing.large_request() || self.hot_keys.wants(executed) {
-            return self.run_next(client, input, parser);
+            return self.run_next(client, input, &[], parser);
         }
         let session = self.clients.get(client);
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
@@ -245,14 +258,28 @@ impl DataPlane {
             return Step::GoOn(done);
         }
         let rest = input.get(done..).unwrap_or_default();
-        self.run_next(client, rest, parser).after(done)
+        self.run_next(client, rest, &[], parser).after(done)
     }
 
-    /// Executes whatever stands at the front of `input`.
-    fn run_next(&mut self, client: ClientId, input: &[u8], parser: &mut RequestParser) -> Step {
+    /// Executes whatever stands at the front of `input`, with the arguments that were detached from it.
+    fn run_next(
+        &mut self,
+        client: ClientId,
+        input: &[u8],
+        detached: &[(usize, Bytes)],
+        parser: &mut RequestParser,
+    ) -> Step {
         let step = match parser.parse(input) {
             Ok(Progress::Request { consumed }) => {
-                let request = request(parser, input, consumed);
+                let mut request = request(parser, input, consumed);
+                let mut args = Vec::new();
+                if !detached.is_empty() {
+                    args.extend(request.args.iter());
+                    for (index, bytes) in detached {
+                        args[*index] = bytes;
+                    }
+                    (request.args, request.raw) = (Args::from_slices(&args), None);
+                }
                 let foreseen = Foreseen::of(request.args, &self.names, &self.keyspace);
                 match self.execute_observed(client, request, foreseen) {
                     Flow::Next => Step::GoOn(consumed),

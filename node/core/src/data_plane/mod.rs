@@ -532,7 +532,7 @@ impl DataPlane {
     pub fn missing_of(&self, client: ClientId) -> usize {
         let session = self.clients.get(client);
         let pending = session.and_then(|session| session.pending.as_deref());
-        pending.map_or(0, session::Pending::missing)
+        pending.map_or(0, clients::pending::Pending::missing)
     }
 
     /// What is to be written to this client. May be a part only: write, say `output_written`, ask again.

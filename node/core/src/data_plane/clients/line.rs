@@ -54,9 +54,8 @@ pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> St
     let lossy = String::from_utf8_lossy;
     let output = session.unsent();
     let (unparsed, free, parsed) = session.pending.as_ref().map_or((0, 0, 0), |pending| {
-        let (len, parsed) = (pending.rest().len(), pending.parser.bytes_parsed());
-        let free = pending.buffer.capacity() - len;
-        (len.saturating_sub(parsed), free, parsed)
+        let free = pending.buffer.capacity() - pending.rest().len();
+        (pending.unparsed(), free, pending.len() - pending.unparsed())
     });
     let mut line = String::with_capacity(400);
     let _ = write!(

@@ -12,6 +12,7 @@ mod errors;
 pub(crate) mod filter;
 pub(crate) mod line;
 pub(crate) mod memory;
+pub(crate) mod pending;
 mod pending_push;
 pub(crate) mod session;
 mod sessions;
@@ -42,8 +43,9 @@ use echo::Echo;
 use errors::ErrorCounts;
 use line::client_line;
 use memory::ClientMemory;
+use pending::Pending;
 use pending_push::PendingPushes;
-use session::{Flags, Pending, Session};
+use session::{Flags, Session};
 use sessions::Sessions;
 use shared_output::{LARGE_PIECE, SharedOutput};
 

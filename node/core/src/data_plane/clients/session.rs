@@ -15,6 +15,7 @@ use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::blocked::Blocked;
 use super::memory::Counted;
+use super::pending::Pending;
 use super::sessions::ClientId;
 use super::shared_output::SharedOutput;
 use crate::data_plane::aof::HeldOutput;
@@ -101,79 +102,6 @@ impl Flags {
     /// Whether the reply of the command at hand is to be thrown away.
     pub(crate) const fn is_mute(self) -> bool {
         self.intersects(Self::REPLY_OFF.union(Self::REPLY_SKIP))
-    }
-}
-
-/// What memory is given in.
-const PAGE: usize = 4096;
-
-/// Input that could not be executed yet: half a request, or everything behind a blocking command.
-#[derive(Debug)]
-pub(crate) struct Pending {
-    /// The parser that already looked at what follows `start`.
-    pub(crate) parser: RequestParser,
-    pub(crate) buffer: Vec<u8>,
-    /// How much of the buffer is done with. Moved along instead of shifting the buffer, so that a long
-    /// pipeline behind many blocking commands is not copied for each of them.
-    pub(crate) start: usize,
-}
-
-impl Pending {
-    pub(crate) fn new(parser: RequestParser, rest: &[u8]) -> Self {
-        Self {
-            parser,
-            buffer: rest.to_vec(),
-            start: 0,
-        }
-    }
-
-    /// The bytes not yet executed.
-    pub(crate) fn rest(&self) -> &[u8] {
-        self.buffer.get(self.start..).unwrap_or_default()
-    }
-
-    /// How many of these bytes are no arguments yet.
-    pub(crate) fn unparsed(&self) -> usize {
-        self.rest().len().saturating_sub(self.parser.bytes_parsed())
-    }
-
-    /// How many bytes are missing of the argument under way, as far as the client has said.
-    pub(crate) fn missing(&self) -> usize {
-        self.parser.bytes_wanted(self.rest().len()).unwrap_or(0)
-    }
-
-    /// Adds what has come. A large argument gets its whole place at once: moving what is there of it later would keep other
-    /// clients waiting, and memory that was never written to takes none.
-    pub(crate) fn extend(&mut self, bytes: &[u8]) {
-        let (len, missing) = (self.buffer.len(), self.missing());
-        if bytes.len() > self.buffer.capacity() - len {
-            let room = if missing >= len / 4 { missing } else { len };
-            let room = room.max(bytes.len());
-            if self.buffer.try_reserve_exact(room).is_err() {
-                self.buffer.reserve(bytes.len());
-            }
-        }
-        self.buffer.extend_from_slice(bytes);
-    }
-
-    /// How much memory the buffer takes: the pages that were written to.
-    pub(crate) fn memory(&self) -> usize {
-        let written = self.buffer.len().next_multiple_of(PAGE);
-        written.min(self.buffer.capacity())
-    }
-
-    /// How much memory is reserved for the rest of an argument, but not taken yet.
-    pub(crate) fn reserved(&self) -> usize {
-        self.buffer.capacity() - self.memory()
-    }
-
-    /// Bytes up to `n` after `start` are done with.
-    pub(crate) fn advance(&mut self, n: usize) {
-        self.start = (self.start + n).min(self.buffer.len());
-        if self.start > self.buffer.len() / 2 {
-            self.buffer.drain(..self.start);
-            self.start = 0;
-        }
     }
 }
 
@@ -305,9 +233,7 @@ impl Session {
 
     /// Bytes of input that wait to be executed.
     pub(crate) fn unread(&self) -> usize {
-        self.pending
-            .as_ref()
-            .map_or(0, |pending| pending.rest().len())
+        self.pending.as_ref().map_or(0, |pending| pending.len())
     }
 
     pub(crate) const fn is_replica(&self) -> bool {
@@ -352,9 +278,9 @@ impl Session {
 
     /// What it has announced beyond the memory that it holds: the rest of a large argument.
     pub(crate) fn announced(&self) -> usize {
-        self.pending.as_ref().map_or(0, |pending| {
-            (pending.buffer.len() + pending.missing()).saturating_sub(pending.memory())
-        })
+        self.pending
+            .as_ref()
+            .map_or(0, |pending| pending.announced())
     }
 
     /// Memory of what it queues and watches.

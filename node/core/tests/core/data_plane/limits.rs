@@ -383,3 +383,37 @@ fn output_beyond_the_limit_of_its_class_closes() {
     rig.advance_ms(1100);
     assert!(rig.closed.contains(&client));
 }
+
+#[test]
+fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
+    let values = ["a", "bc", "def"].map(|text| text.repeat(1_300_000));
+    let [a, b, c] = &values;
+    let commands = [
+        "PING",
+        &format!("MSET a {a} short 1 b {b} c {c}"),
+        "GET short",
+    ];
+    let input = commands.map(support::encode).concat();
+    for (piece, paused) in [
+        (4_099, false),
+        (16_384, true),
+        (700_001, false),
+        (1_400_000, true),
+    ] {
+        let mut rig = Rig::standalone("");
+        let (writer, operator) = (rig.client(), rig.client());
+        if paused {
+            rig.ask(operator, "CLIENT PAUSE 1000 WRITE");
+        }
+        let replies: String = input.chunks(piece).map(|it| rig.send(writer, it)).collect();
+        rig.ask(operator, "CLIENT UNPAUSE");
+        assert_eq!(replies + &rig.read(writer), "+PONG\r\n+OK\r\n$1\r\n1\r\n");
+        for (key, value) in ["a", "b", "c"].iter().zip(&values) {
+            let wanted = format!("${}\r\n{value}\r\n", value.len());
+            assert!(
+                rig.ask(writer, &format!("GET {key}")) == wanted,
+                "{key} by {piece}"
+            );
+        }
+    }
+}
