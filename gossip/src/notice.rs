@@ -60,7 +60,7 @@ pub enum Notice {
         /// How many.
         count: usize,
     },
-    /// Slots that we were importing are ours: their owner had given them up, and no node else wanted them.
+    /// Slots that we were importing are ours: their owner had given them up, and no other node wanted them.
     ImportsClosed {
         /// How many.
         count: usize,
