@@ -21,8 +21,11 @@ macro_rules! forty_characters {
         impl Ord for $name {
             #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                // By bytes, eight at a time.
-                self.words().cmp(other.words())
+                // By bytes. Two ids nearly always differ in their first ones, or are the same.
+                match self.head().cmp(&other.head()) {
+                    Ordering::Equal if self != other => self.0.cmp(&other.0),
+                    decided => decided,
+                }
             }
         }
 
@@ -61,8 +64,9 @@ macro_rules! forty_characters {
             }
 
             #[inline]
-            fn words(&self) -> impl Iterator<Item = u64> {
-                self.0.as_chunks().0.iter().map(|word| u64::from_be_bytes(*word))
+            const fn head(&self) -> u64 {
+                let [a, b, c, d, e, f, g, h, ..] = self.0;
+                u64::from_be_bytes([a, b, c, d, e, f, g, h])
             }
 
             /// The 40 characters.
