@@ -3,6 +3,7 @@
 //! Servers, clients and probers run side by side here, on whatever cores there are, because what matters is what happens
 //! at the same time. Other work on the machine moves these figures; runs are interleaved, and the ratios are what counts.
 
+mod expiry;
 mod failover;
 mod idle;
 mod log;
@@ -33,7 +34,7 @@ struct History {
     run: fn(Program, Scale) -> Measured,
 }
 
-const HISTORIES: [History; 18] = [
+const HISTORIES: [History; 21] = [
     start::FROM_RDB,
     start::FROM_LOG,
     sync::FULL,
@@ -48,6 +49,9 @@ const HISTORIES: [History; 18] = [
     reshard::STEP_BY_STEP,
     reshard::AT_ITS_BEST,
     reshard::OF_EMPTY_SLOTS,
+    expiry::WEIGHT,
+    expiry::OF_SMALL_HASHES,
+    expiry::OF_ONE_HASH,
     idle::IN_A_CLUSTER,
     failover::BY_TIMEOUT,
     failover::BY_REFUSALS,
