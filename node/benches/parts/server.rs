@@ -185,13 +185,13 @@ fn answers(admin: &mut Connection, words: &[&str], wanted: &str) -> io::Result<b
 }
 
 /// A client port that is free and whose bus port (10000 above) is free too. Each is given once, since servers take their
-/// ports some time later.
+/// ports some time later. Both lie below those that the system gives to connections, which could take them meanwhile.
 fn free_port() -> io::Result<u16> {
     static GIVEN: AtomicU16 = AtomicU16::new(0);
-    let first = 20_000 + (std::process::id() % 5000) as u16;
+    let first = 11_000 + (std::process::id() % 5000) as u16;
     loop {
         let port = first + GIVEN.fetch_add(1, Ordering::Relaxed);
-        if port >= 55_000 {
+        if port >= 21_000 {
             return Err(io::ErrorKind::AddrInUse.into());
         }
         let client = TcpListener::bind((Ipv4Addr::LOCALHOST, port));
