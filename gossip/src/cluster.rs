@@ -495,7 +495,12 @@ impl Cluster {
             }
         }
         let table = builder.table_mut();
-        table.set_owners(self.slots.owner_of_each(place_of));
+        let owners = self.slots.owners();
+        for (id, owner) in owners.filter_map(|(id, _)| Some((id, place_of(id)?))) {
+            let runs = self.slots.runs_of(id).iter();
+            runs.filter_map(|&(first, last)| Some(Slot::new(first)?..=Slot::new(last)?))
+                .for_each(|run| table.assign_range(run, owner));
+        }
         let open = &self.slots.open;
         let mark = |(slot, id): (&Slot, &NodeId)| Some((*slot, place_of(id)?));
         let coming = open.importing().iter().chain(open.arriving());

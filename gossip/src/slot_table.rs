@@ -170,19 +170,6 @@ impl SlotTable {
         })
     }
 
-    /// What `name` makes of the owner of each slot, in the order of slots. It is asked once for each owner.
-    pub(crate) fn owner_of_each<T: Copy>(
-        &self,
-        name: impl Fn(&NodeId) -> Option<T>,
-    ) -> impl Iterator<Item = Option<T>> {
-        let owners = self.owners.iter();
-        let names: Vec<Option<T>> = owners
-            .map(|owner| owner.as_ref().and_then(|owner| name(&owner.id)))
-            .collect();
-        let places = self.by_slot.iter();
-        places.map(move |&place| names.get(usize::from(place)).copied().flatten())
-    }
-
     /// How many nodes have at least one slot (`cluster_size`).
     pub(crate) fn owner_count(&self) -> usize {
         self.index.len()

@@ -98,6 +98,12 @@ impl SlotTable {
         }
     }
 
+    /// Gives a run of slots to a node.
+    pub fn assign_range(&mut self, slots: RangeInclusive<Slot>, owner: NodeIndex) {
+        let range = slots.start().index()..=slots.end().index();
+        self.owners.get_mut(range).unwrap_or_default().fill(owner.0);
+    }
+
     /// Gives all these slots to a node.
     pub fn assign(&mut self, slots: &SlotSet, owner: NodeIndex) {
         // A view is made for each slot that moves, so the common bytes (none and all) do not look at bits.
@@ -121,19 +127,25 @@ impl SlotTable {
     #[must_use]
     pub fn slots_of(&self, owner: NodeIndex) -> SlotSet {
         let mut bytes = [0; SLOT_BYTES];
-        let (eights, _) = self.owners.as_chunks::<8>();
-        for (byte, eight) in bytes.iter_mut().zip(eights) {
-            let bits = eight.iter().enumerate();
-            *byte = bits.fold(0, |bits, (place, &entry)| {
-                bits | (u8::from(entry == owner.0) << place)
-            });
+        let (blocks, _) = self.owners.as_chunks::<64>();
+        for (bytes, block) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(blocks) {
+            // Slots are given out in runs, and to count is much quicker than to gather bits.
+            let is_owned = |entry: &u16| *entry == owner.0;
+            let count: u16 = block.iter().map(|entry| u16::from(is_owned(entry))).sum();
+            let bits = match count {
+                0 => 0,
+                64 => u64::MAX,
+                _ => (block.iter().rev()).fold(0, |bits, it| bits << 1 | u64::from(is_owned(it))),
+            };
+            *bytes = bits.to_le_bytes();
         }
         SlotSet::from_bytes(bytes)
     }
 
     /// Owners whose place is not below `nodes` become no node.
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
-        let strange = |owner: u16| owner != UNOWNED && usize::from(owner) >= nodes;
+        let nodes = u16::try_from(nodes).unwrap_or(UNOWNED);
+        let strange = |owner: u16| (nodes..UNOWNED).contains(&owner);
         // Nearly always there are none, and looking without writing takes the processor a microsecond.
         if self.owners.iter().fold(false, |any, &o| any | strange(o)) {
             for owner in self.owners.iter_mut().filter(|owner| strange(**owner)) {
@@ -252,6 +264,9 @@ mod tests {
         );
         assert_eq!(table.assigned(), 15);
         assert_eq!(table.slots_of(b), "10 12-13 16383".parse().unwrap());
+        let mut longer = table.clone();
+        longer.assign_range(Slot::new(60).unwrap()..=Slot::new(200).unwrap(), b);
+        assert_eq!(longer.slots_of(b), "10 12-13 60-200 16383".parse().unwrap());
     }
 
     #[test]
