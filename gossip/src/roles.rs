@@ -171,8 +171,9 @@ impl Roles {
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // To forget what moved between other shards is no worse than to hear of it later.
-        if taken.my_shards > 0 || taken.count > 0 && *claimant == taken.my_head {
+        // To forget what moved between other shards is no worse than to hear of it later. And the end of a marked move is not
+        // synced either if `CLUSTER SETSLOT` comes before the heartbeat.
+        if taken.is_unforeseen {
             cx.out.save_durably();
         }
         let emptied = taken.my_shards > 0 && !slots.has_slots(&taken.my_head);

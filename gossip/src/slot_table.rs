@@ -58,6 +58,8 @@ pub(crate) struct Taken {
     pub(crate) mine: SlotSet,
     /// How many were my shard's (mine, or my primary's).
     pub(crate) my_shards: usize,
+    /// My shard has lost or gained one that was not marked as on that way.
+    pub(crate) is_unforeseen: bool,
     /// I, or my primary.
     pub(crate) my_head: NodeId,
     /// Slots that have moved here were claimed by a node that does not know it: it has to hear a greater epoch.
@@ -321,6 +323,7 @@ impl SlotTable {
             count: 0,
             mine: SlotSet::new(),
             my_shards: 0,
+            is_unforeseen: false,
             my_head,
             is_outdated: false,
         };
@@ -337,6 +340,12 @@ impl SlotTable {
                 taken.mine.insert(slot);
             }
             taken.my_shards += usize::from(owner == Some(my_head));
+            taken.is_unforeseen |= match *claimant == my_head {
+                true => !self.open.has_mark(slot),
+                false => {
+                    owner == Some(my_head) && self.open.migrating().get(&slot) != Some(claimant)
+                }
+            };
             taken.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);

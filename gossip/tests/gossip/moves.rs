@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that fails panics")]
 
+use core::time::Duration;
+
 use crate::common;
 
 use common::Cluster;
@@ -34,4 +36,33 @@ fn that_a_slot_leaves_is_on_disk_before_its_keys_do() {
             .any(|output| matches!(output, Output::Event(Event::ConfigChanged { fsync: true })))
     });
     assert!(durable);
+}
+
+/// A reshard moves thousands of slots, and its source would wait for the disk for each.
+#[test]
+fn the_loss_of_a_slot_is_synced_unless_it_was_marked_for_that_node() {
+    for (marked_for, is_synced) in [(Some(1), false), (Some(2), true), (None, true)] {
+        let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
+        // The new epoch is synced in any case, so the target has it before.
+        cluster.call(1, |g, _| g.bump_epoch());
+        cluster.run_for(Duration::from_secs(5));
+        let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+        if let Some(node) = marked_for.map(|node| cluster.id(node).to_string()) {
+            let mark = SetSlot::Migrating(&node);
+            cluster.call(0, |g, now| g.set_slot(now, slot, mark).unwrap());
+        }
+        cluster.nodes[0].events.clear();
+        let (target, id) = (cluster.id(1), cluster.id(1).to_string());
+        let take = SetSlot::Node {
+            id: &id,
+            keys_here: 0,
+        };
+        cluster.call(1, |g, now| g.set_slot(now, slot, take).unwrap());
+        cluster.run_until("the source has heard of it", |cluster| {
+            cluster.gossip(0).slot_owner(slot) == Some(target)
+        });
+        let mut events = cluster.nodes[0].events.iter();
+        let synced = events.any(|(_, it)| matches!(it, Event::ConfigChanged { fsync: true }));
+        assert_eq!(synced, is_synced, "marked for {marked_for:?}");
+    }
 }
