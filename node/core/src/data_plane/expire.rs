@@ -19,6 +19,8 @@ const KEYS_PER_PIECE: usize = 2500;
 const KEYS_PER_STEP: usize = 200;
 /// A field of a large hash takes as long to remove as so many keys take to look at.
 const KEYS_PER_FIELD: usize = 3;
+/// How soon the next piece follows while many fields are past their time: a million go in a second and a half.
+const FIELDS_PAUSE: Duration = Duration::from_micros(600);
 /// How many percent may be past their time with the least effort; each step of effort takes off one.
 const STALE_PERCENT: usize = 10;
 
@@ -89,8 +91,11 @@ impl Expiry {
         let fields = keyspace.expire_fields(now.unix(), budget / KEYS_PER_FIELD, effects);
         self.busy |= report.expired + fields.expired > 0;
         let percent = STALE_PERCENT - effort;
-        let behind = report.is_behind(percent) || fields.is_behind(percent);
-        self.piece_at = behind.then(|| now.instant + PIECE_PAUSE);
+        let pause = match fields.is_behind(percent) {
+            true => Some(FIELDS_PAUSE),
+            false => report.is_behind(percent).then_some(PIECE_PAUSE),
+        };
+        self.piece_at = pause.map(|pause| now.instant + pause);
         fields.db
     }
 

@@ -285,6 +285,23 @@ fn info_counts_fields_that_expire_in_the_words_of_both_families() {
     }
 }
 
+/// In virtual time: the pace of the pieces, which makes a million in less than two seconds.
+#[test]
+fn a_hundred_thousand_fields_expire_in_a_fifth_of_a_second() {
+    for (hashes, fields) in [(20_000, 5), (10, 10_000)] {
+        let mut rig = Rig::standalone("");
+        let client = rig.client();
+        let pairs: String = (0..fields).map(|field| format!(" f{field} v")).collect();
+        for hash in 0..hashes {
+            let command = format!("HSETEX h{hash} PX 50 FIELDS {fields}{pairs}");
+            assert_eq!(rig.ask(client, &command), ":1\r\n");
+        }
+        // The first turn of the cron finds them.
+        rig.advance_ms(100 + 200);
+        assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n", "{hashes} hashes");
+    }
+}
+
 #[test]
 fn config_is_read_and_set() {
     let mut rig = Rig::standalone("");
