@@ -22,7 +22,7 @@ use crate::table::END;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
-use sampling::TOGETHER;
+use sampling::{TOGETHER, is_among};
 
 /// How often samples are taken before keys count as rare.
 const ROUNDS: usize = 4;
@@ -139,8 +139,7 @@ impl Keyspace {
                 position,
             };
             let stands = self.entry(place).is_some_and(|entry| {
-                (among == Among::All || entry.has_expiry())
-                    && self.score(entry, order, now) >= best.score
+                is_among(entry, among) && self.score(entry, order, now) >= best.score
             });
             if stands {
                 return Some(place);
@@ -188,7 +187,7 @@ impl Keyspace {
                 return;
             };
             let after = entries.scan(position, &mut |entry| {
-                if among == Among::All || entry.has_expiry() {
+                if is_among(entry, among) {
                     found = Some((
                         db,
                         next,

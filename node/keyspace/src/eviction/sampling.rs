@@ -5,11 +5,13 @@ use rand_pcg::Pcg64Mcg;
 
 use crate::census::Among;
 use crate::database::Database;
+use crate::encodings::choice::below;
 use crate::entry::Entry;
 use crate::table::{END, POSITION_BITS, Table};
 
-/// How many places of a table are looked at for one entry. Most places are taken; where few keys have an expiry
-/// the rest is up to the sweep.
+/// How many random cells are tried for one entry. Most cells are taken.
+const CELLS: usize = 4;
+/// How many places of the table are searched after that. Where few keys have an expiry the rest is up to the sweep.
 const PLACES: usize = 256;
 
 /// How many entries are looked for at the same time.
@@ -23,74 +25,97 @@ pub(super) struct Sample<'k> {
     pub(super) entry: &'k Entry,
 }
 
-/// A place where a table is looked at.
+/// A table from which an entry is wanted.
 #[derive(Clone, Copy)]
-struct Spot {
+struct Source<'k> {
     db: usize,
-    table: usize,
-    position: u64,
+    index: usize,
+    table: &'k Table,
+}
+
+impl<'k> Source<'k> {
+    /// Each table is as likely as it has such keys, of which there are `total`.
+    fn draw(
+        databases: &'k [Database],
+        among: Among,
+        total: usize,
+        rng: &mut Pcg64Mcg,
+    ) -> Option<Self> {
+        let mut nth = below(rng, total);
+        for (db, database) in databases.iter().enumerate() {
+            let here = database.count(among);
+            if nth < here {
+                let index = database.index_of_nth(nth, among)?;
+                let table = database.table(index)?;
+                return Some(Self { db, index, table });
+            }
+            nth -= here;
+        }
+        None
+    }
+
+    fn sample(self, entry: &'k Entry) -> Sample<'k> {
+        entry.prefetch();
+        Sample {
+            db: self.db,
+            table: self.index,
+            entry,
+        }
+    }
 }
 
 /// So many random entries, [`TOGETHER`] at most. Every key has nearly the same chance, wherever it lies. `None`: there is none,
 /// or they are so rare that it was not found.
 ///
-/// They lie far apart, and most of the time goes by until memory answers. So all places are sent for first, then all entries.
+/// They lie far apart, and most of the time goes by until memory answers. So all cells are sent for first, then all entries.
 pub(super) fn sample<'k>(
     databases: &'k [Database],
     among: Among,
     rng: &mut Pcg64Mcg,
     count: usize,
 ) -> [Option<Sample<'k>>; TOGETHER] {
-    let mut spots = [None; TOGETHER];
-    for spot in spots.iter_mut().take(count) {
-        *spot = draw(databases, among, rng);
-    }
-    spots.map(|spot| {
-        let Spot {
-            db,
-            table,
-            position,
-        } = spot?;
-        let entry = pick(databases.get(db)?.table(table)?, position, among, rng)?;
-        entry.prefetch();
-        Some(Sample { db, table, entry })
-    })
-}
-
-fn draw(databases: &[Database], among: Among, rng: &mut Pcg64Mcg) -> Option<Spot> {
     let total = databases.iter().map(|db| db.count(among)).sum();
-    let mut nth = below(rng.next_u64(), total)?;
-    for (db, database) in databases.iter().enumerate() {
-        let here = database.count(among);
-        if nth < here {
-            let table = database.index_of_nth(nth, among)?;
-            let position = rng.next_u64() >> (64 - POSITION_BITS);
-            database.table(table)?.prefetch_place(position);
-            return Some(Spot {
-                db,
-                table,
-                position,
-            });
-        }
-        nth -= here;
+    let mut sources = [None; TOGETHER];
+    for source in sources.iter_mut().take(count) {
+        *source = Source::draw(databases, among, total, rng);
     }
-    None
+    let mut samples = [None; TOGETHER];
+    for _ in 0..CELLS {
+        let cells = sources.map(|source| source?.table.random_cell(rng));
+        for ((source, cell), sample) in sources.iter_mut().zip(cells).zip(&mut samples) {
+            if let Some(Some(entry)) = cell
+                && is_among(entry, among)
+            {
+                *sample = source.take().map(|source| source.sample(entry));
+            }
+        }
+        if sources.iter().all(Option::is_none) {
+            return samples;
+        }
+    }
+    for (source, sample) in sources.into_iter().zip(&mut samples) {
+        if let Some(source) = source {
+            *sample = search(source.table, among, rng).map(|entry| source.sample(entry));
+        }
+    }
+    samples
 }
 
-/// A random entry of a table: one of the first place with entries from this one on.
-fn pick<'t>(
-    table: &'t Table,
-    mut position: u64,
-    among: Among,
-    rng: &mut Pcg64Mcg,
-) -> Option<&'t Entry> {
+/// Whether a policy for these keys may evict an entry. Does not touch its allocation.
+pub(super) fn is_among(entry: &Entry, among: Among) -> bool {
+    among == Among::All || entry.has_expiry()
+}
+
+/// A random entry of a table where they are rare: one of the first place with entries from a random one on.
+fn search<'t>(table: &'t Table, among: Among, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
+    let mut position = rng.next_u64() >> (64 - POSITION_BITS);
     let mut seen = 0;
     let mut chosen = None;
     for _ in 0..PLACES {
         position = table.scan(position, &mut |entry| {
-            if among == Among::All || entry.has_expiry() {
+            if is_among(entry, among) {
                 seen += 1;
-                if below(rng.next_u64(), seen) == Some(0) {
+                if below(rng, seen) == 0 {
                     chosen = Some(entry);
                 }
             }
@@ -103,10 +128,4 @@ fn pick<'t>(
         }
     }
     chosen
-}
-
-/// Scales a random number to the range below `count`.
-fn below(number: u64, count: usize) -> Option<usize> {
-    let scaled = (u128::from(number) * count as u128) >> 64;
-    (count > 0).then_some(scaled as usize)
 }

@@ -11,6 +11,7 @@ use super::segment::CELLS_MAX;
 use super::{Position, Table};
 use crate::encodings::choice::{below, draw_some};
 use crate::entry::Entry;
+use crate::prefetch::prefetch;
 
 impl Table {
     /// An entry.
@@ -32,6 +33,17 @@ impl Table {
             }
         }
         self.nth_position(below(rng, self.len()))
+    }
+
+    /// A cell that may be empty. It is sent for, and not read yet.
+    pub(crate) fn random_cell<R: Rng>(&self, rng: &mut R) -> Option<&Option<Entry>> {
+        const DRAWS: usize = 8;
+        let cell = (0..DRAWS).find_map(|_| {
+            let Position { leaf, cell } = self.draw(rng);
+            self.segment(leaf)?.cells().get(cell as usize)
+        })?;
+        prefetch(cell);
+        Some(cell)
     }
 
     /// A cell that may be empty or not exist.

@@ -37,11 +37,6 @@ impl Table {
         }
     }
 
-    /// Sends for the cells where a scan from this position looks first.
-    pub(crate) fn prefetch_place(&self, position: u64) {
-        self.prefetch_cells(hash_at(position));
-    }
-
     /// As `scan`, but a walk never meets an entry twice. Segments that were joined since the last call know fewer
     /// bits of a hash than the position has, so their first entries have to be looked at closely.
     pub(crate) fn scan_once<'t>(
