@@ -4,7 +4,7 @@ use core::iter::FusedIterator;
 use core::slice;
 
 use super::Table;
-use super::leaves::Leaf;
+use super::leaves::{Leaf, Leaves};
 use crate::entry::Entry;
 
 /// The entries of a table, in the order of its segments.
@@ -14,15 +14,11 @@ pub(crate) struct TableIter<'t> {
     leaves: slice::Iter<'t, Leaf>,
 }
 
-impl Table {
-    /// All entries, in the order of the segments.
-    pub(crate) fn iter(&self) -> TableIter<'_> {
-        let leaves = self
-            .leaves
-            .as_ref()
-            .map_or(&[][..], |leaves| leaves.as_slice());
-        TableIter {
-            cells: self.single.cells().iter(),
+impl<'t> TableIter<'t> {
+    pub(super) fn new(table: &'t Table) -> Self {
+        let leaves = table.leaves.as_deref().map_or(&[][..], Leaves::as_slice);
+        Self {
+            cells: table.single.cells().iter(),
             leaves: leaves.iter(),
         }
     }

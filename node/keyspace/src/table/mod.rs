@@ -96,6 +96,11 @@ impl Table {
         }
     }
 
+    /// All entries, in the order of the segments.
+    pub(crate) fn iter(&self) -> TableIter<'_> {
+        TableIter::new(self)
+    }
+
     /// Where a key is.
     #[inline]
     pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<Position> {
