@@ -104,7 +104,7 @@ pub(crate) fn hvals(ctx: &mut Ctx<'_>) {
 fn list<'a>(
     ctx: &mut Ctx<'a>,
     header: fn(&mut ReplyWriter<'a>, usize),
-    each: fn(&mut ReplyWriter<'a>, Element<'_>, Element<'_>),
+    each: impl Fn(&mut ReplyWriter<'a>, Element<'_>, Element<'_>),
 ) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let hash = ctx
