@@ -21,8 +21,8 @@ use crate::log;
 
 /// How many bytes a connection reads before others get a turn. They are commands, and some take a while.
 const READ_PER_TURN: usize = 16 * 1024;
-/// How many bytes it reads if they all belong to one argument.
-const READ_PER_TURN_MAX: usize = 256 * 1024;
+/// How many bytes it reads if they all belong to one argument. They go to new pages, which can take 15 µs each in a virtual machine.
+const READ_PER_TURN_MAX: usize = 64 * 1024;
 /// The room of each read where many are made together. Not a power of two, or all would compete for the same lines of the cache.
 const SHORT_READ: usize = 1024 + 64;
 /// For fewer sockets the ring is no faster than a system call for each.
