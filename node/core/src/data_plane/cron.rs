@@ -202,6 +202,7 @@ impl DataPlane {
                 Followup::BeginService { empty } => self.begin_service_with_log(empty),
                 Followup::ReloadLog => {
                     self.keyspace.flush(None);
+                    self.scripts.functions.forget();
                     self.aof.begin_reload(&mut self.outbox);
                 }
                 Followup::LogReloaded { loaded } => self.log_reloaded(loaded),

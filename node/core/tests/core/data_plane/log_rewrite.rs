@@ -390,3 +390,22 @@ fn the_log_is_loaded_again_when_asked_for() {
     let mut again = start("appendonly yes", rig.disk.clone());
     assert_eq!(digest(&mut again), before);
 }
+
+#[test]
+fn libraries_come_back_from_the_log_when_it_is_loaded_again() {
+    let mut rig = filled("");
+    let client = rig.client();
+    let source = b"#!lua name=lib\nredis.register_function('one', function() return 1 end)";
+    let mut load = Vec::new();
+    shoal_resp::write_command(&mut load, &[b"FUNCTION", b"LOAD", source]);
+    rig.send(client, &load);
+    // Once from the commands, once from the base.
+    for before in ["PING", "BGREWRITEAOF"] {
+        ask(&mut rig, client, before);
+        rig.advance_ms(1000);
+        rig.settle();
+        assert_eq!(ask(&mut rig, client, "DEBUG LOADAOF"), "+OK\r\n");
+        assert_eq!(ask(&mut rig, client, "FCALL one 0"), ":1\r\n");
+        assert!(!rig.logged("already exists"));
+    }
+}
