@@ -445,6 +445,10 @@ impl Clients {
         if session.unsent() == 0 && session.is_replica() {
             return None;
         }
+        if session.flags.contains(Flags::CUT_OFF) {
+            // A transaction goes on without its client, which would take a later reply for the one that it has lost.
+            return Some(&[]);
+        }
         if let Some(piece) = session.shared.front() {
             return Some(piece);
         }
@@ -699,9 +703,11 @@ impl Clients {
     /// Looks at a client whose output grew much, without waiting for the end of its input. True if it was closed.
     #[cold]
     pub(crate) fn limit_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
+        // Its own limit first: what that frees must not cost another client its connection.
+        self.enforce_output_limit(client, outbox);
         self.count_memory_of(client);
         self.evict(outbox);
-        self.enforce_output_limit(client, outbox) || self.flags_of(client).contains(Flags::CLOSING)
+        self.flags_of(client).contains(Flags::CLOSING)
     }
 
     /// The same after a command of a transaction, whose reply begins at `start`. The commands behind it are executed in any

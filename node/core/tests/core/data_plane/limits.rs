@@ -121,7 +121,7 @@ fn a_transaction_goes_on_without_its_replies_when_they_are_too_long() {
     rig.plane.handle_input(rig.now, client, &encode("EXEC"));
     rig.drain();
     assert!(rig.closed.contains(&client));
-    assert!(rig.read(client).len() < 1000);
+    assert_eq!(rig.read(client), "", "no later reply is that of EXEC");
     assert_eq!(rig.ask(other, "GET end"), "$1\r\n1\r\n");
 }
 
@@ -416,4 +416,16 @@ fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
             );
         }
     }
+}
+
+#[test]
+fn output_over_its_own_limit_evicts_no_other_client() {
+    let limits = "maxmemory-clients 3mb\nclient-output-buffer-limit normal 500000 0 0";
+    let mut rig = Rig::standalone(limits);
+    let (greedy, large) = (rig.client(), rig.client());
+    rig.ask(greedy, "SETRANGE big 600000 x");
+    let begun = format!("*1\r\n$2800000\r\n{}", "v".repeat(2_800_000));
+    rig.send(large, begun.as_bytes());
+    assert_eq!(rig.ask(greedy, "GET big"), "");
+    assert!(rig.closed.contains(&greedy) && !rig.closed.contains(&large));
 }
