@@ -82,7 +82,7 @@ impl DataShell {
     pub(crate) fn new(config: &Config, parts: DataParts) -> Self {
         let host = parts.visitor.host.clone();
         Self {
-            connections: RefCell::new(Connections::new(config.io_uring())),
+            connections: RefCell::default(),
             batch: RefCell::default(),
             io_threads: RefCell::new(IoThreads::new(parts.tls.clone(), parts.visitor)),
             metrics: Metrics::default(),
@@ -175,7 +175,7 @@ impl Data {
         self.call(|plane| plane.handle_closed(now, client));
     }
 
-    /// Starts the threads that `io-threads` asks for.
+    /// Starts the threads that `io-threads` asks for, and tells all threads of `io-uring`.
     ///
     /// # Errors
     /// Why the system has none.
@@ -185,12 +185,13 @@ impl Data {
             io_threads::count_for(processors.map_or(1, usize::from))
         });
         let mut threads = self.shell.io_threads.borrow_mut();
-        threads
-            .set_count(count, config.io_uring())
-            .map_err(|error| {
-                let reason = log::system_text(&error);
-                format!("Cannot start the threads of io-threads: {reason}")
-            })?;
+        threads.set_count(count).map_err(|error| {
+            let reason = log::system_text(&error);
+            format!("Cannot start the threads of io-threads: {reason}")
+        })?;
+        threads.use_ring(config.io_uring());
+        let mut connections = self.shell.connections.borrow_mut();
+        connections.use_ring(config.io_uring());
         self.plane.lock().set_io_threads(count);
         Ok(())
     }

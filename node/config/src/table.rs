@@ -197,7 +197,7 @@ options! {
     (IgnoreWarnings, "ignore-warnings", "", Text(Check::Any), "", LATER),
     (IoThreads, "io-threads", "", Int(1, 128), "1", AUTO),
     (IoThreadsDoReads, "io-threads-do-reads", "", Bool, "no", IMMUTABLE | LATER),
-    (IoUring, "io-uring", "", Bool, "yes", IMMUTABLE),
+    (IoUring, "io-uring", "", Bool, "yes", MUTABLE),
     (JemallocBgThread, "jemalloc-bg-thread", "", Bool, "yes", MUTABLE),
     (KeyLoadDelay, "key-load-delay", "", Int(INT_MIN, INT_MAX), "0", HIDDEN),
     (LatencyMonitorThreshold, "latency-monitor-threshold", "", Int(0, LONG_MAX), "0", MUTABLE),

@@ -47,6 +47,7 @@ pub(crate) enum Close {
 }
 
 /// See the module. A turn is [`Self::read`], the plane, [`Self::write`].
+#[derive(Default)]
 pub(crate) struct Connections {
     table: ClientTable<Connection>,
     woken: ReadyList,
@@ -60,8 +61,8 @@ pub(crate) struct Connections {
 }
 
 impl Connections {
-    /// For the calling thread.
-    pub(crate) fn new(io_uring: bool) -> Self {
+    /// Follows the option `io-uring`. A ring belongs to the thread that calls this, and has nothing under way between two turns.
+    pub(crate) fn use_ring(&mut self, io_uring: bool) {
         let refused = |error: &io::Error| {
             let reason = log::system_text(error);
             log::log(
@@ -69,16 +70,10 @@ impl Connections {
                 &format!("Serving clients without io_uring: {reason}"),
             );
         };
-        let ring = io_uring.then(|| Ring::new().inspect_err(refused).ok());
-        Self {
-            table: ClientTable::default(),
-            woken: ReadyList::default(),
-            to_read: VecDeque::new(),
-            to_write: Vec::new(),
-            closed: Vec::new(),
-            ring: ring.flatten(),
-            together: Vec::new(),
-            lens: Vec::new(),
+        if !io_uring {
+            self.ring = None;
+        } else if self.ring.is_none() {
+            self.ring = Ring::new().inspect_err(refused).ok();
         }
     }
 

@@ -43,6 +43,8 @@ enum Order {
     ServeSecured(ClientId, Box<dyn ClientStream>),
     /// The system may wait for more before it sends a little to this client.
     MergeWrites(ClientId),
+    /// The value of the option `io-uring`.
+    UseRing(bool),
     /// What clients get, and a batch that was executed.
     Answer(Vec<(ClientId, Part)>, Option<Batch>),
 }

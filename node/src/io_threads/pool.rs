@@ -92,7 +92,7 @@ impl IoThreads {
     ///
     /// # Errors
     /// What the system says.
-    pub(crate) fn set_count(&mut self, io_threads: usize, io_uring: bool) -> io::Result<()> {
+    pub(crate) fn set_count(&mut self, io_threads: usize) -> io::Result<()> {
         let count = io_threads.saturating_sub(1);
         while self.threads.len() < count {
             let (orders, receiver) = unbounded_channel();
@@ -103,7 +103,7 @@ impl IoThreads {
                 reports: self.reporter.clone(),
                 unanswered: unanswered.clone(),
             };
-            worker::start(queues, self.tls.clone(), self.visitor.clone(), io_uring)?;
+            worker::start(queues, self.tls.clone(), self.visitor.clone())?;
             self.threads.push(Thread {
                 orders,
                 clients: 0,
@@ -113,6 +113,13 @@ impl IoThreads {
         }
         self.active = count;
         Ok(())
+    }
+
+    /// Tells all workers of the option `io-uring`.
+    pub(crate) fn use_ring(&self, io_uring: bool) {
+        for thread in &self.threads {
+            thread.order(Order::UseRing(io_uring));
+        }
     }
 
     /// Whether new clients are served by workers.

@@ -36,7 +36,7 @@ pub(super) struct Queues {
 ///
 /// # Errors
 /// What the system says.
-pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor, io_uring: bool) -> io::Result<()> {
+pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<()> {
     let name = format!("shoal-io-{}", queues.number + 1);
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let run = move || {
@@ -44,7 +44,7 @@ pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor, io_uring: bool) 
             queues,
             tls,
             visitor,
-            connections: Connections::new(io_uring),
+            connections: Connections::default(),
             backlogs: Backlogs::default(),
             spare: std::iter::repeat_with(Batch::default)
                 .take(BATCHES)
@@ -150,6 +150,7 @@ impl Worker {
             }
             Order::ServeSecured(client, stream) => self.serve(client, stream),
             Order::MergeWrites(client) => self.connections.merge_writes(client),
+            Order::UseRing(io_uring) => self.connections.use_ring(io_uring),
             Order::Answer(parts, batch) => {
                 for (client, part) in parts {
                     match part {

@@ -93,3 +93,28 @@ fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
         });
     }
 }
+
+#[test]
+fn io_uring_is_switched_while_clients_stay() {
+    let rings = |server: &Server| {
+        let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap();
+        let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
+        targets
+            .filter(|target| target.to_string_lossy().contains("io_uring"))
+            .count()
+    };
+    // Where the system refuses io_uring no thread has a ring.
+    let alone = Server::start(&["--io-threads", "1"]);
+    let allowed = rings(&alone);
+    let server = Server::start(&["--io-uring", "no", "--io-threads", "3"]);
+    let mut clients: Vec<Client> = (0..8).map(|_| server.client()).collect();
+    for (round, (value, wanted)) in (1..).zip([("yes", 3 * allowed), ("no", 0)].repeat(2)) {
+        assert_eq!(clients[0].text(&["CONFIG", "SET", "io-uring", value]), "OK");
+        wait_for("every thread to follow", || {
+            (rings(&server) == wanted).then_some(())
+        });
+        for (number, client) in clients.iter_mut().enumerate() {
+            assert_eq!(client.number(&["INCR", &number.to_string()]), round);
+        }
+    }
+}

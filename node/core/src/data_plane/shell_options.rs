@@ -59,7 +59,7 @@ pub enum Concern {
     OomScore,
     /// `proc-title-template`
     ProcessTitle,
-    /// `io-threads`
+    /// `io-threads`, `io-uring`
     IoThreads,
 }
 
@@ -79,7 +79,7 @@ impl Concern {
             OptionId::JemallocBgThread => Self::Allocator,
             OptionId::OomScoreAdj | OptionId::OomScoreAdjValues => Self::OomScore,
             OptionId::ProcTitleTemplate => Self::ProcessTitle,
-            OptionId::IoThreads => Self::IoThreads,
+            OptionId::IoThreads | OptionId::IoUring => Self::IoThreads,
             _ if TABLE.get(id as usize)?.name.starts_with("tls-") => Self::Tls,
             _ => return None,
         })
