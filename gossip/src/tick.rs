@@ -3,6 +3,7 @@
 //! Only those are looked at for which something may be due ([`crate::node_timers`]), so a quiet tick costs next to nothing,
 //! however many nodes there are.
 
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use shoal_slots::{Instant, NodeId};
@@ -21,6 +22,9 @@ const BEYOND: Duration = Duration::from_micros(1);
 /// they are not all made at the same time everywhere.
 const DIALS_MAX: usize = 100;
 
+/// So many of them go to nodes that are doubted or have failed. Such a node dials us when it comes back.
+const REDIALS_MAX: usize = 20;
+
 /// What there is to do about a node whose connection is in order.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Care {
@@ -33,7 +37,7 @@ pub(crate) enum Care {
     DoubtGone,
 }
 
-/// Makes the connections that are missing, and ends those that are of no use. What is left for the next tick is
+/// Makes the connections that are missing, and ends those that are of no use. What is left for a later tick is
 /// looked at then.
 pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick: Instant) {
     let me = cluster.my_id();
@@ -43,19 +47,35 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         false => 0,
     };
     let (last, first) = due.split_at(first);
-    let mut dials = DIALS_MAX;
+    let mut wanted: Vec<(Option<Instant>, bool, &NodeId)> = Vec::new();
     for id in first.iter().chain(last) {
-        if !needs_connection(cluster, id) {
-            continue;
+        if needs_connection(cluster, id)
+            && let Some(peer) = cluster.nodes.get(id)
+        {
+            wanted.push((peer.redial.not_before(), peer.is_alive(), id));
         }
-        let Cluster {
-            cx, nodes, links, ..
-        } = cluster;
-        if dials == 0 {
-            nodes.look_at(id, next_tick);
-        } else {
-            dials -= 1;
-            links.connect(nodes, cx, id);
+    }
+    if wanted.len() > REDIALS_MAX {
+        // The one that has waited longest comes first. A node that is never dialled would never be doubted.
+        wanted.sort_by_key(|(since, ..)| *since);
+    }
+    let Cluster {
+        cx, nodes, links, ..
+    } = cluster;
+    let (mut dials, mut redials) = (0, 0);
+    for (_, is_alive, id) in wanted {
+        let ticks_to_wait = match is_alive {
+            true => dials / DIALS_MAX,
+            false => (dials / DIALS_MAX).max(redials / REDIALS_MAX),
+        };
+        dials += usize::from(is_alive || ticks_to_wait == 0);
+        redials += usize::from(!is_alive);
+        match ticks_to_wait.checked_sub(1) {
+            None => links.connect(nodes, cx, id),
+            Some(more) => {
+                let more = u32::try_from(more).unwrap_or(u32::MAX);
+                nodes.look_at(id, next_tick + cx.config.timing.tick.saturating_mul(more));
+            }
         }
     }
 }
@@ -258,11 +278,9 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_tick_looks_at_few_nodes_of_a_large_cluster() {
-        let mut now = Now::default();
-        let mut gossip = Gossip::new(Config::new(1, 2), 1, now);
-        let count = 500;
+    /// A node that knows so many others.
+    fn among(count: u16, config: Config) -> Gossip {
+        let mut gossip = Gossip::new(config, 1, Now::default());
         for n in 0..count {
             let id = NodeId::parse(format!("{n:040x}").as_bytes()).unwrap();
             let mut peer = gossip.cluster.cx.blank_peer(id);
@@ -274,6 +292,43 @@ mod tests {
             };
             gossip.cluster.nodes.insert(peer);
         }
+        gossip
+    }
+
+    #[test]
+    fn all_of_hundreds_of_dead_nodes_are_doubted_and_dialled_in_turn() {
+        let mut config = Config::new(1, 2);
+        config.node_timeout = Duration::from_secs(2);
+        let mut gossip = among(600, config);
+        let mut now = Now::default();
+        let mut run_until = |gossip: &mut Gossip, seconds| {
+            let mut dialled = Vec::new();
+            while now.instant < Instant::ORIGIN + Duration::from_secs(seconds) {
+                gossip.handle_timeout(now);
+                while let Some(output) = gossip.poll_output() {
+                    if let Output::Event(Event::Connect { link, port, .. }) = output {
+                        gossip.handle_link(now, link, LinkChange::ConnectFailed);
+                        dialled.push(port);
+                    }
+                }
+                now.instant = gossip.poll_timeout().unwrap();
+            }
+            dialled
+        };
+        run_until(&mut gossip, 3);
+        assert_eq!(gossip.nodes().filter(|it| it.is_suspected()).count(), 600);
+        let mut dialled = run_until(&mut gossip, 9);
+        assert!(dialled.len() <= 60 * REDIALS_MAX, "{}", dialled.len());
+        dialled.sort_unstable();
+        dialled.dedup();
+        assert_eq!(dialled.len(), 600);
+    }
+
+    #[test]
+    fn a_tick_looks_at_few_nodes_of_a_large_cluster() {
+        let mut now = Now::default();
+        let count = 500;
+        let mut gossip = among(count, Config::new(1, 2));
         let timeout = gossip.config().node_timeout;
         let (mut looks, mut ticks) = (0, 0);
         while now.instant < Instant::ORIGIN + timeout * 4 {
