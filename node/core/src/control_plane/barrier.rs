@@ -128,6 +128,14 @@ impl Barrier {
         self.to_data.push_back((self.durable, message));
     }
 
+    /// Answers OK to a command that changed nothing. A save that can wait goes on waiting: what it is about came by the bus, and
+    /// comes again after a restart.
+    pub(super) fn confirm(&mut self, ticket: Ticket) {
+        let reply = b"+OK\r\n".to_vec();
+        let message = ToData::AdminReply { ticket, reply };
+        self.to_data.push_back((self.durable, message));
+    }
+
     pub(super) fn poll_transmit(&mut self) -> Option<Transmit> {
         let saved = self.saved;
         self.transmits

@@ -85,9 +85,15 @@ impl ControlPlane {
                 keys_here,
                 replicas_know,
             } => {
-                if let Done::Later = self.set_slot(call.ticket, args, *keys_here, *replicas_know)? {
-                    return Ok(());
+                match self.set_slot(call.ticket, args, *keys_here, *replicas_know)? {
+                    Done::Now => out.ok(),
+                    Done::Later => {}
+                    Done::Before => {
+                        self.tell_view();
+                        self.barrier.confirm(call.ticket);
+                    }
                 }
+                return Ok(());
             }
             ClusterRequest::BeginImport {
                 name,
@@ -204,7 +210,14 @@ impl ControlPlane {
         }
         let id = String::from_utf8_lossy(args.get(2).map_or(&[], |id| id));
         let (slot, action) = set_slot_words(args, &id, keys_here)?;
-        if replicas_know || self.is_elsewhere(slot, &action) {
+        let is_elsewhere = self.is_elsewhere(slot, &action);
+        let owner = self.gossip().slot_owner(slot);
+        let is_marked = self.gossip().migrating().any(|(other, _)| other == slot);
+        if is_elsewhere && !is_marked && owner.is_some_and(|owner| owner.as_str() == id) {
+            self.execute(Order::SetSlot { slot, action })?;
+            return Ok(Done::Before);
+        }
+        if replicas_know || is_elsewhere {
             let leaves = matches!(action, SetSlot::Migrating(_));
             if let Err(refusal) = self.execute(Order::SetSlot { slot, action }) {
                 self.tell_truth_about_slot(args);
@@ -326,6 +339,8 @@ fn open_slots(gossip: &Gossip) -> Vec<Vec<Bytes>> {
 
 /// Whether a command is answered.
 enum Done {
+    /// The bus has told the same already.
+    Before,
     Now,
     Later,
 }

@@ -278,3 +278,36 @@ fn replicas_of_others_are_not_asked_about_a_slot() {
     let command = format!("CLUSTER SETSLOT 0 NODE {}", IDS[TARGET]);
     assert_eq!(town.command(2, &command), "+OK\r\n");
 }
+
+/// An operator tells every primary of every slot that has moved. Most have heard it from the new owner a moment before.
+#[test]
+fn a_bystander_saves_before_its_answer_only_what_is_news() {
+    const BYSTANDER: usize = 2;
+    let saves = |town: &Town| {
+        let steps = town.members[BYSTANDER].steps.iter();
+        steps
+            .filter(|step| matches!(step, Step::SaveAsked { .. }))
+            .count()
+    };
+    let give = |slot: usize| format!("CLUSTER SETSLOT {slot} NODE {}", IDS[TARGET]);
+    let mut town = town(&[]);
+    town.members[BYSTANDER].forget_steps();
+    for slot in 0..20 {
+        assert_eq!(town.command(BYSTANDER, &give(slot)), "+OK\r\n");
+    }
+    assert_eq!(saves(&town), 20);
+
+    // The first of these brings a new epoch, which is synced.
+    town.command(TARGET, &give(20));
+    town.advance_ms(1);
+    town.members[BYSTANDER].forget_steps();
+    for slot in 21..40 {
+        assert_eq!(town.command(TARGET, &give(slot)), "+OK\r\n");
+        town.advance_ms(1);
+        assert_eq!(town.command(BYSTANDER, &give(slot)), "+OK\r\n");
+    }
+    assert!(saves(&town) < 3, "{}", saves(&town));
+    let before = saves(&town);
+    town.advance_ms(200);
+    assert!(saves(&town) > before, "it is saved a little later");
+}
