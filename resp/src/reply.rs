@@ -161,6 +161,17 @@ impl<'a> ReplyWriter<'a> {
         push_bulk(self.out, payload);
     }
 
+    /// A bulk string that lies in several pieces.
+    pub fn bulk_of(&mut self, pieces: &[&[u8]]) {
+        let len = pieces.iter().map(|piece| piece.len()).sum();
+        self.out.reserve(len + 32);
+        push_header(self.out, b'$', len);
+        for piece in pieces {
+            self.out.extend_from_slice(piece);
+        }
+        self.out.extend_from_slice(b"\r\n");
+    }
+
     /// An integer.
     #[inline]
     pub fn integer(&mut self, value: i64) {

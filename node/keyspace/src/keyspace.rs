@@ -14,7 +14,7 @@ use crate::graveyard::Graveyard;
 use crate::hashing::KeyHasher;
 use crate::options::Options;
 use crate::signals::Signals;
-use crate::stored::Unpacking;
+use crate::stored::{Packing, Unpacking};
 use crate::table::{END, Position, mirrored};
 use crate::text::Lent;
 
@@ -126,6 +126,8 @@ pub struct Keyspace {
     pub(crate) lent: Lent,
     /// What RESTORE need not unpack any more.
     pub(crate) offered: Option<Unpacking>,
+    /// What DUMP need not pack any more.
+    pub(crate) packed: Option<Box<Packing>>,
     pub(crate) cycle: crate::expiry::CyclePosition,
     pub(crate) field_cycle: crate::field_expiry::FieldCycle,
     /// Keys that blocked or watching clients care about.
@@ -154,6 +156,7 @@ impl Keyspace {
             scratch: Vec::new(),
             lent: Lent::default(),
             offered: None,
+            packed: None,
             cycle: crate::expiry::CyclePosition::default(),
             field_cycle: crate::field_expiry::FieldCycle::default(),
             signals: Signals::default(),

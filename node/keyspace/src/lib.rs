@@ -66,4 +66,4 @@ pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,
 };
-pub use stored::{Loaded, Unpacking};
+pub use stored::{Loaded, Packing, Unpacking};

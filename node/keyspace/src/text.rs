@@ -10,8 +10,8 @@ use bytes::Bytes;
 pub(crate) enum Text {
     /// In memory of its own.
     Own(Vec<u8>),
-    /// In the memory in which its client sent it: to copy hundreds of megabytes would keep all clients waiting.
-    Arrived(Box<Bytes>),
+    /// In the memory in which its client sent it, or that DUMP reads: to copy hundreds of megabytes would keep all clients waiting.
+    Shared(Box<Bytes>),
 }
 
 impl Text {
@@ -19,18 +19,28 @@ impl Text {
     pub(crate) fn edit<R>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> R) -> R {
         let mut own = match self {
             Self::Own(text) => core::mem::take(text),
-            Self::Arrived(bytes) => Vec::from(core::mem::take(&mut **bytes)),
+            Self::Shared(bytes) => Vec::from(core::mem::take(&mut **bytes)),
         };
         let result = change(&mut own);
         *self = Self::Own(own);
         result
     }
 
+    /// The string, for a reader that outlasts the command at hand. Nothing is copied.
+    pub(crate) fn share(&mut self) -> Bytes {
+        let bytes = match self {
+            Self::Own(text) => core::mem::take(text).into_boxed_slice().into(),
+            Self::Shared(bytes) => return (**bytes).clone(),
+        };
+        *self = Self::Shared(Box::new(Bytes::clone(&bytes)));
+        bytes
+    }
+
     /// The memory that it takes, in bytes.
     pub(crate) fn heap_bytes(&self) -> usize {
         match self {
             Self::Own(text) => text.capacity(),
-            Self::Arrived(bytes) => size_of::<Bytes>() + bytes.len(),
+            Self::Shared(bytes) => size_of::<Bytes>() + bytes.len(),
         }
     }
 }
@@ -41,7 +51,7 @@ impl Deref for Text {
     fn deref(&self) -> &[u8] {
         match self {
             Self::Own(text) => text,
-            Self::Arrived(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
         }
     }
 }
@@ -78,7 +88,7 @@ impl Lent {
             let (start, at) = (input.as_ptr().addr(), part.as_ptr().addr());
             let inside = start <= at && at + part.len() <= start + input.len();
             let most = inside && part.len() >= input.len() - input.len() / 16;
-            most.then(|| Text::Arrived(Box::new(input.slice_ref(part))))
+            most.then(|| Text::Shared(Box::new(input.slice_ref(part))))
         })
     }
 }
@@ -102,7 +112,7 @@ mod tests {
     #[test]
     fn a_text_is_changed_in_memory_of_its_own() {
         let input = Bytes::from(vec![b'x'; 100]);
-        let mut text = Text::Arrived(Box::new(input.clone()));
+        let mut text = Text::Shared(Box::new(input.clone()));
         text.edit(|text| text.push(b'y'));
         assert_eq!((text.len(), input.len()), (101, 100));
     }

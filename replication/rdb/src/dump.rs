@@ -4,6 +4,7 @@
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
+pub use crate::long_string::LongString;
 pub use crate::parts::Parts;
 
 use crate::check::Unique;

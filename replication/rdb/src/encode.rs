@@ -41,18 +41,28 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     out.reserve(text.len() + 32);
     if compress && text.len() > COMPRESS_MIN {
         let start = out.len();
-        if lzf::compress_onto(text, text.len() - SAVING_MIN + 1, out) {
+        if lzf::compress_onto(text, packed_len_max(text.len()), out) {
             // The lengths are known only now, and stand in front.
             let packed = out.len() - start;
-            out.push(0xc3);
-            number(packed as u64, out);
-            number(text.len() as u64, out);
+            packed_head(packed, text.len(), out);
             return out[start..].rotate_left(packed);
         }
         out.truncate(start);
     }
     number(text.len() as u64, out);
     out.extend_from_slice(text);
+}
+
+/// The compressed form of a string of this length is used if it is shorter than that.
+pub(crate) const fn packed_len_max(len: usize) -> usize {
+    len.saturating_sub(SAVING_MIN) + 1
+}
+
+/// What stands in front of the `packed` bytes of a string of `len` bytes.
+pub(crate) fn packed_head(packed: usize, len: usize, out: &mut Vec<u8>) {
+    out.push(0xc3);
+    number(packed as u64, out);
+    number(len as u64, out);
 }
 
 fn small_integer(text: &[u8]) -> Option<i32> {

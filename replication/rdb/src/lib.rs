@@ -19,6 +19,7 @@ mod input;
 pub mod intset;
 mod item;
 pub mod listpack;
+mod long_string;
 pub mod lzf;
 mod parts;
 mod pass_over;

@@ -37,6 +37,14 @@ const COPY_MIN: usize = 3;
 /// No input byte stands for more output bytes than this: three bytes give at most a [`COPY_MAX`].
 const EXPANSION_MAX: usize = COPY_MAX / 3;
 
+/// Input is compressed in blocks of this size that do not refer to each other, so that a caller can pause between two.
+pub(crate) const BLOCK: usize = 256 * 1024;
+/// After each so many bytes without a copy, one more place is passed over between two tries: what users have compressed
+/// already is not worth a look at every byte.
+const SKIP_AFTER: usize = 64;
+/// The most places that are passed over. With the one that is tried they are a prime, which falls in step with no record.
+const SKIP_MAX: usize = 12;
+
 /// Expands `input` to exactly `len` bytes.
 ///
 /// # Errors
@@ -107,7 +115,7 @@ fn copy_reference<'a>(
 
 /// Compresses `input` into fewer than `len_max` bytes, or says that it cannot.
 ///
-/// Greedy: at every position the last place with the same three bytes is tried. The result depends on the
+/// Greedy: at each position the last place with the same three bytes is tried. The result depends on the
 /// input alone.
 #[must_use]
 pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
@@ -118,6 +126,12 @@ pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
 /// As [`compress`], behind what `output` holds. If it cannot, the caller is to cut off what was appended.
 pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let len_max = len_max.saturating_add(output.len());
+    let mut blocks = input.chunks(BLOCK);
+    blocks.all(|block| compress_block(block, len_max, output)) && output.len() < len_max
+}
+
+/// Appends the compressed form of a [`BLOCK`]. False as soon as all of `output` has `len_max` bytes.
+pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let bits = (usize::BITS - input.len().leading_zeros()).clamp(6, 14);
     // Positions plus one, zero meaning none; as large as the input needs, so that clearing it is never the
     // greater part of the work.
@@ -135,13 +149,13 @@ pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) 
                 position += len;
                 literals = position;
             }
-            None => position += 1,
+            None => position += 1 + ((position - literals) / SKIP_AFTER).min(SKIP_MAX),
         }
         if output.len() >= len_max {
             return false;
         }
     }
-    push_literals(output, input, literals, position);
+    push_literals(output, input, literals, input.len());
     output.len() < len_max
 }
 

@@ -11,6 +11,7 @@ use shoal_slots::{Instant, Now};
 use super::aof::LogLoader;
 use super::blocked::Blocked;
 use super::handover::Target;
+use super::large_payloads::LargePayloads;
 use super::outbox::Followup;
 use super::snapshots::Purpose;
 use super::{DataEvent, DataPlane};
@@ -48,7 +49,7 @@ timers! { |plane|
     plane.migrations.due() => plane.migrations_timeout(),
     plane.replication_due() => plane.replication_timers(),
     plane.scripts.due() => plane.advance_script(),
-    plane.unpacker.due() => plane.advance_unpacking(),
+    plane.large_payloads.due() => plane.advance_payload(),
     plane.expiry_due() => plane.expire_if_due(),
     plane.eviction_due() => plane.evict_if_due(),
     plane.snapshots.due(&plane.primary, &plane.settings.saving) => plane.advance_snapshot(),
@@ -85,9 +86,9 @@ impl DataPlane {
         self.advance_migrations();
     }
 
-    fn advance_unpacking(&mut self) {
+    fn advance_payload(&mut self) {
         let now = self.outbox.now.instant;
-        if self.unpacker.advance(&mut self.keyspace, now) {
+        if self.large_payloads.advance(&mut self.keyspace, now) {
             self.release_held();
         }
     }
@@ -124,8 +125,7 @@ impl DataPlane {
             .compact(MOVED_PER_SECOND / self.turns_per_second());
         self.limit_tracking_table();
         self.tracking.forget_gone_readers(&mut self.keyspace);
-        // A RESTORE that was refused has not taken it.
-        self.keyspace.offer_unpacked(None);
+        LargePayloads::end_offers(&mut self.keyspace);
         self.memory.note_peak(&self.books());
         self.migrations.close_idle_links(&mut self.outbox);
         self.log_cron();

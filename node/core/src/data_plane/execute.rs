@@ -25,14 +25,15 @@ use super::blocked::Blocked;
 use super::blocking::{Attempt, Waiter};
 use super::call::{Call, Flow};
 use super::evict::OUT_OF_MEMORY;
+use super::large_payloads::LARGE;
 use super::monitor::Actor;
 use super::names::Names;
+use super::outbox::Followup;
 use super::owned_request::{OwnedRequest, encoded_len};
 use super::scripts::Busy;
 use super::session::{Flags, Session};
 use super::slow_path::SlowPath;
 use super::timing::Began;
-use super::unpacking::LARGE;
 use super::{ClientId, DataPlane, Visit, commands};
 
 /// What a pause of writes holds back.
@@ -100,7 +101,8 @@ impl Foreseen {
         let Handler::Keyspace(run) = spec.handler else {
             return None;
         };
-        if spec.flags.contains(CommandFlags::BLOCKING) {
+        if spec.flags.contains(CommandFlags::BLOCKING) || spec.name == "dump" {
+            // Its client may have to wait.
             return None;
         }
         let key = only_key(spec).and_then(|index| args.get(index));
@@ -358,7 +360,7 @@ impl DataPlane {
         if paused
             || self.waits_for_move(client, spec, args)
             || self.waits_for_snapshot(client, spec, args)
-            || self.waits_for_unpacking(client, spec, args)
+            || self.waits_for_payload(client, spec, args)
         {
             return Flow::Hold;
         }
@@ -898,23 +900,22 @@ impl DataPlane {
         }
     }
 
-    /// Whether `RESTORE` has to wait until its payload is unpacked, or another one.
-    pub(crate) fn waits_for_unpacking(
-        &mut self,
-        client: ClientId,
-        spec: &CommandSpec,
-        args: Args<'_>,
-    ) -> bool {
-        let is_large = args.get(3).is_some_and(|payload| payload.len() >= LARGE);
-        if !is_large
-            || !matches!(spec.name, "restore" | "restore-asking")
+    /// Whether `RESTORE` or `DUMP` has to wait until its payload is done, or another one.
+    fn waits_for_payload(&mut self, client: ClientId, spec: &CommandSpec, args: Args<'_>) -> bool {
+        if !matches!(spec.name, "restore" | "restore-asking" | "dump")
             || self.clients.flags_of(client).contains(Flags::MULTI)
         {
             return false;
         }
-        let db = self.clients.get(client).map_or(0, |session| session.db);
-        self.unpacker
-            .holds_back(client, db, args, &mut self.keyspace, self.outbox.now)
+        let (db, now) = (self.clients.db_of(client), self.outbox.now);
+        let payloads = &mut self.large_payloads;
+        let was_busy = payloads.due().is_some();
+        let waits = payloads.holds_back(client, db, spec, args, &mut self.keyspace, now);
+        if was_busy && payloads.due().is_none() {
+            // The next client may begin.
+            self.outbox.then(Followup::ReleaseHeld);
+        }
+        waits
     }
 }
 

@@ -823,7 +823,7 @@ impl DataPlane {
 
     /// A new dataset takes the place of the old one, whose memory is freed elsewhere.
     fn replace_keyspace(&mut self, mut keyspace: Keyspace) {
-        if self.unpacker.forget(None, &mut self.keyspace) {
+        if self.large_payloads.forget(None, &mut self.keyspace) {
             self.release_held();
         }
         // They may have changed since the load began.

@@ -49,6 +49,7 @@ mod files;
 mod handover;
 mod hot_keys;
 mod input;
+mod large_payloads;
 mod lifecycle;
 mod loading;
 mod lost_data;
@@ -80,7 +81,6 @@ mod timing;
 mod tracking;
 mod transactions;
 mod unapplied;
-mod unpacking;
 mod waits;
 
 use std::sync::Arc;
@@ -205,7 +205,7 @@ pub struct DataPlane {
     scripts: scripts::Scripting,
     /// Keys on their way to other servers.
     migrations: migration::Migrations,
-    unpacker: unpacking::Unpacker,
+    large_payloads: large_payloads::LargePayloads,
     /// Changes on their way to replicas and to the log.
     stream: stream::Stream,
     /// Present while this node is a replica.
@@ -323,7 +323,7 @@ impl DataPlane {
             monitors: monitor::Monitors::default(),
             scripts: scripts::Scripting::default(),
             migrations: migration::Migrations::default(),
-            unpacker: unpacking::Unpacker::default(),
+            large_payloads: large_payloads::LargePayloads::default(),
             stream: stream::Stream::default(),
             upstream: None,
             last_applied: None,
@@ -584,7 +584,7 @@ impl DataPlane {
         self.begin_turn(now);
         if let Some(session) = self.clients.disconnect(client) {
             self.tracking.forget_reader(client);
-            if self.unpacker.forget(Some(client), &mut self.keyspace) {
+            if self.large_payloads.forget(Some(client), &mut self.keyspace) {
                 self.release_held();
             }
             if session.is_replica() {

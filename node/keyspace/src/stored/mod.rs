@@ -2,12 +2,14 @@
 
 mod hash;
 mod list;
+mod packing;
 mod parts;
 mod set;
 mod stream;
 mod unpacking;
 mod zset;
 
+pub use packing::Packing;
 pub(crate) use parts::{Bookmark, Part, PartWriter, Whole};
 pub use unpacking::Unpacking;
 

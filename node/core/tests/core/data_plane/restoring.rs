@@ -1,4 +1,4 @@
-//! `RESTORE` of large values: in steps, between which others are served.
+//! `RESTORE` of large values and `DUMP` of long strings: in steps, between which others are served.
 
 use crate::support;
 
@@ -90,4 +90,51 @@ fn a_transaction_restores_in_one_go() {
         "+QUEUED\r\n"
     );
     assert_eq!(rig.ask(client, "EXEC"), "*1\r\n+OK\r\n");
+}
+
+/// A node with a string of two megabytes under `a`, and a client whose `DUMP a` is under way.
+fn dumping() -> (Rig, ClientId, ClientId) {
+    let mut rig = Rig::standalone("");
+    let (client, other) = (rig.client(), rig.client());
+    rig.ask(other, "SETRANGE a 2000000 end");
+    assert_eq!(rig.ask(client, "DUMP a"), "");
+    (rig, client, other)
+}
+
+/// What `DUMP a` gives in one go.
+fn dumped_at_once(rig: &mut Rig, client: ClientId) -> String {
+    rig.ask(client, "MULTI");
+    rig.ask(client, "DUMP a");
+    rig.ask(client, "EXEC").replacen("*1\r\n", "", 1)
+}
+
+#[test]
+fn others_go_on_while_a_long_string_is_dumped() {
+    let (mut rig, client, other) = dumping();
+    let (second, watcher) = (rig.client(), rig.client());
+    rig.ask(watcher, "WATCH a");
+    assert_eq!(rig.ask(second, "DUMP a"), "");
+    rig.ask(other, "SET b short");
+    assert!(rig.ask(other, "DUMP b").contains("short"));
+    rig.advance_ms(100);
+    let payload = dumped_at_once(&mut rig, other);
+    assert!(payload.starts_with('$'));
+    assert_eq!([rig.read(client), rig.read(second)], [&*payload; 2]);
+    rig.ask(watcher, "MULTI");
+    assert_eq!(
+        rig.ask(watcher, "EXEC"),
+        "*0\r\n",
+        "the key has not changed"
+    );
+}
+
+#[test]
+fn dump_gives_the_value_that_the_key_has_when_it_answers() {
+    for change in ["SETRANGE a 5 changed", "APPEND a more", "SET a 1", "DEL a"] {
+        let (mut rig, client, other) = dumping();
+        rig.ask(other, change);
+        rig.advance_ms(100);
+        let payload = dumped_at_once(&mut rig, other);
+        assert_eq!(rig.read(client), payload, "{change}");
+    }
 }

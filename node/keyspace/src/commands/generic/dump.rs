@@ -14,11 +14,15 @@ use crate::times::{TimeForm, is_past};
 pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let family = ctx.keyspace.options().family;
-    match ctx.keyspace.read(access, key, ctx.effects) {
-        Some(entry) => ctx
+    let packed = ctx.keyspace.packed.take();
+    let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
+        return ctx.reply.null();
+    };
+    match packed.and_then(|packed| packed.payload_of(entry)) {
+        Some([head, body, footer]) => ctx.reply.bulk_of(&[&head, &body, &footer]),
+        None => ctx
             .reply
             .bulk(&crate::stored::dump(entry, PORTABLE_VERSION, family)),
-        None => ctx.reply.null(),
     }
 }
 
