@@ -62,7 +62,7 @@ const TEMPLATES: &[&str] = &[
     "SET K V XX XX KEEPTTL",
     "GETEX K EX S PERSIST",
     "GETEX K KEEPTTL",
-    "GETEX K PX V",
+    "GETEX K EX V",
     "GETEX nokey V",
     "INCRBY K V",
     "DECRBY K V",
