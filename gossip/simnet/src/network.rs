@@ -1,12 +1,13 @@
 //! The network: one queue of things to happen, ordered by time and then by cause.
 
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_slots::Instant;
 
+use crate::agenda::Agenda;
 use crate::conn::{Conn, ConnId, End, Transport};
 use crate::faults::Faults;
 use crate::host::HostId;
@@ -73,13 +74,23 @@ enum Step<P> {
     Close { to: End },
 }
 
+impl<P> Step<P> {
+    /// Where it happens.
+    const fn end(&self) -> End {
+        match self {
+            Self::Dial => End::Listener,
+            Self::Answer { .. } => End::Dialler,
+            Self::Next { to } | Self::Message { to, .. } | Self::Close { to } => *to,
+        }
+    }
+}
+
 /// A network of hosts. `P` is what a message carries.
 #[derive(Debug)]
 pub struct Network<P> {
     rng: Pcg64Mcg,
     faults: Faults,
-    queue: BTreeMap<(Instant, u64), (ConnId, Step<P>)>,
-    causes: u64,
+    agenda: Agenda<(ConnId, Step<P>)>,
     conns: ConnTable<P>,
     listening: BTreeSet<(HostId, u16)>,
     links: Links,
@@ -92,8 +103,7 @@ impl<P> Network<P> {
         Self {
             rng: Pcg64Mcg::seed_from_u64(seed),
             faults,
-            queue: BTreeMap::new(),
-            causes: 0,
+            agenda: Agenda::new(),
             conns: ConnTable::new(),
             listening: BTreeSet::new(),
             links: Links::default(),
@@ -103,6 +113,14 @@ impl<P> Network<P> {
     /// How bad the network is, to look at and to change.
     pub const fn faults_mut(&mut self) -> &mut Faults {
         &mut self.faults
+    }
+
+    /// From now on things arrive only at multiples of this time, and all that a host gets then comes in a row.
+    ///
+    /// It is for networks of hundreds of hosts: fewer orders of events are tried, but a host's state is still in the processor's
+    /// cache for its next arrival.
+    pub fn set_grain(&mut self, grain: Duration) {
+        self.agenda.set_grain(grain);
     }
 
     /// The host takes connections at this port from now on.
@@ -259,16 +277,12 @@ impl<P> Network<P> {
     /// When something happens next.
     #[must_use]
     pub fn next_arrival(&self) -> Option<Instant> {
-        self.queue.first_key_value().map(|((at, _), _)| *at)
+        self.agenda.next()
     }
 
     /// The next thing that has happened by now.
     pub fn poll(&mut self, now: Instant) -> Option<Arrival<P>> {
-        while let Some(entry) = self.queue.first_entry() {
-            if entry.key().0 > now {
-                return None;
-            }
-            let ((at, _), (conn, step)) = entry.remove_entry();
+        while let Some((at, (conn, step))) = self.agenda.take(now) {
             if let Some(arrival) = self.happen(at, conn, step) {
                 return Some(arrival);
             }
@@ -291,8 +305,10 @@ impl<P> Network<P> {
     }
 
     fn schedule(&mut self, at: Instant, conn: ConnId, step: Step<P>) {
-        self.causes += 1;
-        self.queue.insert((at, self.causes), (conn, step));
+        if let Some(entry) = self.conns.get(conn) {
+            let host = entry.side(step.end()).host;
+            self.agenda.add(at, host, (conn, step));
+        }
     }
 
     fn is_blocked(&self, conn: &Conn<P>, to: End) -> bool {

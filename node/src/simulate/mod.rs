@@ -11,6 +11,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use indicatif::ProgressBar;
 use shoal_config::Config;
 use shoal_sim::{Happening, Moment, Report, Scenario, Traffic};
 
@@ -21,8 +22,11 @@ use view::View;
 
 /// The allocator's options, read when a process starts.
 const ALLOCATOR: &str = "_RJEM_MALLOC_CONF";
+/// A run that takes longer than this shows a terminal how far it is.
+const QUIET_FOR: Duration = Duration::from_secs(1);
 
-/// A thousand nodes are gigabytes, touched here and there: with small pages the processor looks for pages half of the time.
+/// A thousand nodes are gigabytes, touched here and there: with small pages the processor looks for pages half of the time. What is
+/// freed is needed again a moment later, so nothing goes back to the system.
 fn use_large_pages() {
     if std::env::var_os(ALLOCATOR).is_some() {
         return;
@@ -31,7 +35,12 @@ fn use_large_pages() {
         let mut again = Command::new(program);
         again.args(std::env::args_os().skip(1));
         // Returns only if it cannot be done; then it is slower.
-        let _ = again.env(ALLOCATOR, "thp:always").exec();
+        let _ = again
+            .env(
+                ALLOCATOR,
+                "thp:always,metadata_thp:always,dirty_decay_ms:-1",
+            )
+            .exec();
     }
 }
 
@@ -67,16 +76,29 @@ pub(crate) fn main() -> ExitCode {
         }
     };
     let started = Instant::now();
+    let spinner = ProgressBar::new_spinner();
     let mut tell = |moment: &Moment| {
         if let Some(trace) = &mut trace {
             trace.write(moment);
         }
-        tell(moment);
+        if is_told(moment) {
+            spinner.suspend(|| say(&moment.to_string()));
+        }
+    };
+    let mut progress = |time: Duration| {
+        if started.elapsed() > QUIET_FOR {
+            spinner.set_message(format!("{:8.3} s", time.as_secs_f64()));
+            spinner.tick();
+        }
     };
     let report = match &mut view {
-        Some(view) => scenario.run_and_show(&mut tell, &mut |message| view.add(&message)),
-        None => scenario.run(&mut tell),
+        Some(view) => {
+            let show = &mut |message| view.add(&message);
+            scenario.run_with_progress(&mut tell, Some(show), &mut progress)
+        }
+        None => scenario.run_with_progress(&mut tell, None, &mut progress),
     };
+    spinner.finish_and_clear();
     show(&report, scenario.options.nodes, started.elapsed());
     let traced = trace.map_or(Ok(()), Trace::finish);
     if let Err(error) = &traced {
@@ -121,11 +143,11 @@ fn timeout(assumed: Duration) -> String {
 }
 
 /// Nodes write much into their logs, and vote much. That is for the trace and the page.
-fn tell(moment: &Moment) {
-    match moment.what {
-        Happening::Noted(..) | Happening::Stands(_) | Happening::Voted(_) => {}
-        _ => say(&moment.to_string()),
-    }
+const fn is_told(moment: &Moment) -> bool {
+    !matches!(
+        moment.what,
+        Happening::Noted(..) | Happening::Stands(_) | Happening::Voted(_)
+    )
 }
 
 /// Shows how little it takes for the same to go wrong.
@@ -146,6 +168,7 @@ fn show(report: &Report, nodes: u32, took: Duration) {
     };
     let virtual_time = outcome.elapsed.as_secs_f64();
     let speed = virtual_time / took.max(1e-6);
+    let digits = if speed < 10.0 { 2 } else { 0 };
     let (events, hash) = (outcome.log.events(), outcome.log.fingerprint());
     say(&format!("\nsome slot was not served   {outage}"));
     if outcome.acknowledged > 0 {
@@ -163,7 +186,7 @@ fn show(report: &Report, nodes: u32, took: Duration) {
         per_node(report.busy, nodes)
     ));
     say(&format!(
-        "virtual time               {virtual_time:.1} s in {took:.1} s, {speed:.0} times as fast"
+        "virtual time               {virtual_time:.1} s in {took:.1} s, {speed:.digits$} times as fast"
     ));
     say(&format!(
         "events                     {events}, fingerprint {hash:016x}"

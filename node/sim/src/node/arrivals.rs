@@ -26,16 +26,16 @@ impl Node {
                 local_ip: self.host.to_string(),
             };
             process.control.handle_link(world.now, link, change);
-        } else {
-            let peer = PeerInfo {
-                addr: format!("{from}:50000"),
-                local_addr: format!("{}:{port}", self.host),
-                ..PeerInfo::default()
-            };
-            match process.data.connect(world.now, peer) {
-                Ok(client) => process.wires.add(conn, Wire::Client(client)),
-                Err(_) => world.network.close(world.now.instant, conn, self.host),
-            }
+            return self.settle_control(world);
+        }
+        let peer = PeerInfo {
+            addr: format!("{from}:50000"),
+            local_addr: format!("{}:{port}", self.host),
+            ..PeerInfo::default()
+        };
+        match process.data.connect(world.now, peer) {
+            Ok(client) => process.wires.add(conn, Wire::Client(client)),
+            Err(_) => world.network.close(world.now.instant, conn, self.host),
         }
         self.settle(world);
     }
@@ -50,6 +50,7 @@ impl Node {
                     local_ip: self.host.to_string(),
                 };
                 process.control.handle_link(world.now, link, change);
+                return self.settle_control(world);
             }
             Some(Wire::Primary) => process
                 .data
@@ -128,6 +129,7 @@ impl Node {
                     LinkChange::Closed
                 };
                 process.control.handle_link(world.now, link, change);
+                return self.settle_control(world);
             }
             Some(Wire::Primary) => process
                 .data

@@ -100,7 +100,7 @@ impl Scenario {
 
     /// Lives through it, and tells every moment that counts.
     pub fn run(&self, tell: &mut dyn FnMut(&Moment)) -> Report {
-        self.run_watched(tell, None)
+        self.run_with_progress(tell, None, &mut |_| ())
     }
 
     /// The same, and shows the cluster as an observer would who stands where clients do. Every moment is among the messages, too.
@@ -109,14 +109,17 @@ impl Scenario {
         tell: &mut dyn FnMut(&Moment),
         show: &mut dyn FnMut(Message),
     ) -> Report {
-        self.run_watched(tell, Some(Portrait::new(show)))
+        self.run_with_progress(tell, Some(show), &mut |_| ())
     }
 
-    fn run_watched<'a>(
+    /// Either of the two, for a run that takes long: `progress` hears how much virtual time has passed, every 50 ms of it.
+    pub fn run_with_progress<'a>(
         &self,
         tell: &'a mut (dyn FnMut(&Moment) + 'a),
-        portrait: Option<Portrait<'a>>,
+        show: Option<&'a mut (dyn FnMut(Message) + 'a)>,
+        progress: &'a mut (dyn FnMut(Duration) + 'a),
     ) -> Report {
+        let portrait = show.map(Portrait::new);
         let mut report = Report::default();
         let world = match self.meet {
             true => Ok(World::new(self.seed, self.options.clone())),
@@ -125,7 +128,7 @@ impl Scenario {
         match world {
             Err(stuck) => report.outcome.result = Err(stuck),
             Ok(mut world) => {
-                let result = self.live(&mut world, tell, portrait, &mut report);
+                let result = self.live(&mut world, tell, portrait, progress, &mut report);
                 let promoted = report.outcome.promoted;
                 report.outcome = Outcome {
                     promoted,
@@ -141,12 +144,13 @@ impl Scenario {
         world: &mut World,
         tell: &'a mut (dyn FnMut(&Moment) + 'a),
         portrait: Option<Portrait<'a>>,
+        progress: &'a mut (dyn FnMut(Duration) + 'a),
         report: &mut Report,
     ) -> Result<(), Stuck> {
         if self.meet {
             world.form_cluster(self.shards)?;
         }
-        let mut watch = Watch::new(world, tell, portrait);
+        let mut watch = Watch::new(world, tell, portrait, progress);
         let result = self.take_steps(world, &mut watch, report);
         report.outage = watch.outage();
         result

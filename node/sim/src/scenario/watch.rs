@@ -22,6 +22,8 @@ pub(super) struct Watch<'a> {
     tell: &'a mut dyn FnMut(&Moment),
     /// The picture, if any caller wants to see it.
     portrait: Option<Portrait<'a>>,
+    /// Hears the time of each look.
+    progress: &'a mut dyn FnMut(Duration),
     /// Who was seen under which name: a dead process cannot be asked.
     names: BTreeMap<NodeId, HostId>,
     seen: Picture,
@@ -60,11 +62,13 @@ impl<'a> Watch<'a> {
         world: &mut World,
         tell: &'a mut dyn FnMut(&Moment),
         portrait: Option<Portrait<'a>>,
+        progress: &'a mut dyn FnMut(Duration),
     ) -> Self {
         world.log_mut().record();
         let mut watch = Self {
             tell,
             portrait,
+            progress,
             names: BTreeMap::new(),
             seen: Picture::default(),
             views: world.views(),
@@ -167,6 +171,7 @@ impl<'a> Watch<'a> {
         loop {
             self.tell_notes(world);
             self.look(world);
+            (self.progress)(world.elapsed());
             if done(self, world) {
                 return Ok(());
             }

@@ -59,6 +59,9 @@ const PATIENCE: u32 = 2000;
 const LOOK: Duration = Duration::from_millis(10);
 /// So many things may happen at one time; more means that a node spins.
 const STEPS_AT_ONE_TIME: u32 = 10_000;
+/// More nodes than these do not fit into a processor's cache. Their packets arrive on a grid of [`GRAIN`].
+const MANY_NODES: u32 = 100;
+const GRAIN: Duration = Duration::from_micros(200);
 
 impl World {
     /// All nodes started, none of them knowing another.
@@ -75,7 +78,10 @@ impl World {
     /// Machines on which nothing runs.
     fn unborn(seed: u64, options: Options) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let network = Network::new(rng.next_u64(), options.faults);
+        let mut network = Network::new(rng.next_u64(), options.faults);
+        if options.nodes > MANY_NODES {
+            network.set_grain(GRAIN);
+        }
         let nodes = (0..options.nodes).map(|number| {
             let (host, disk) = (HostId(number), Disk::default());
             Node::new(host, rng.next_u64(), disk, &options.conf)

@@ -1,6 +1,6 @@
 //! Which machine wants to be woken when: the next one is found without asking all of them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
@@ -9,16 +9,18 @@ use shoal_slots::Instant;
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     wakes: BTreeSet<(Instant, HostId)>,
-    of_host: BTreeMap<HostId, Instant>,
+    /// By the number of the host.
+    of_host: Vec<Option<Instant>>,
 }
 
 impl Schedule {
     /// The machine wants to be woken then, and not at the time it said before.
     pub(super) fn set(&mut self, host: HostId, at: Option<Instant>) {
-        let before = match at {
-            Some(at) => self.of_host.insert(host, at),
-            None => self.of_host.remove(&host),
-        };
+        let place = host.0 as usize;
+        if self.of_host.len() <= place {
+            self.of_host.resize(place + 1, None);
+        }
+        let before = core::mem::replace(&mut self.of_host[place], at);
         if before == at {
             return;
         }
@@ -37,7 +39,8 @@ impl Schedule {
 
     /// Whether this machine has to be woken by now.
     pub(super) fn is_due(&self, host: HostId, now: Instant) -> bool {
-        self.of_host.get(&host).is_some_and(|at| *at <= now)
+        let at = self.of_host.get(host.0 as usize).copied().flatten();
+        at.is_some_and(|at| at <= now)
     }
 
     /// All nodes that have to be woken by now; the one that waits longest comes first.
