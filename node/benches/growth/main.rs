@@ -28,7 +28,7 @@ use subjects::{SUBJECTS, Subject};
 struct Scale {
     /// What part of the usual size is the usual size.
     part: u32,
-    /// Measurements of each program at the usual size; the median counts. One is enough for the rest: it takes longer.
+    /// Measurements of each program at each size; the median counts.
     runs: usize,
     /// How long a server may go on with what it has put off.
     rest: Duration,
@@ -69,9 +69,9 @@ fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
     let subjects: Vec<&Subject> = SUBJECTS.iter().filter(chosen).collect();
     parts::for_each(&subjects, scale.at_once, |subject| {
         let usual = (subject.size / scale.part).max(1);
-        let once = measure(subject, usual, scale.runs, scale)?;
+        let once = measure(subject, usual, scale)?;
         println!("{}", line(subject.name, usual, &once, None));
-        let more = measure(subject, usual * TIMES, 1, scale)?;
+        let more = measure(subject, usual * TIMES, scale)?;
         println!("{}", line("", usual * TIMES, &more, Some(&once)));
         Ok(())
     })
@@ -86,14 +86,9 @@ struct Cost {
 }
 
 /// Both programs by turns. What one of them cannot do is told, and costs it nothing.
-fn measure(
-    subject: &Subject,
-    size: u32,
-    runs: usize,
-    scale: Scale,
-) -> Result<[Cost; 2], Box<dyn Error>> {
+fn measure(subject: &Subject, size: u32, scale: Scale) -> Result<[Cost; 2], Box<dyn Error>> {
     let mut costs = [const { Vec::new() }; 2];
-    for _ in 0..runs {
+    for _ in 0..scale.runs {
         for (program, costs) in [Program::peer(), Program::Shoal]
             .into_iter()
             .zip(&mut costs)
