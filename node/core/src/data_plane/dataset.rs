@@ -78,14 +78,16 @@ impl DataPlane {
         let backlog = self.primary.backlog();
         let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
         let kept = backlog.map_or(0, shoal_replication::Backlog::size);
+        let surplus = stream.saturating_sub(kept);
         Books {
             keyspace: self.keyspace.memory_used() as u64,
             garbage: self.keyspace.graveyard().pending_bytes(),
             snapshot: self.snapshots.memory(&self.keyspace),
             stream,
+            surplus,
             replicas: match self.primary.replicas().count() {
                 0 => 0,
-                _ => stream.saturating_sub(kept),
+                _ => surplus,
             },
             clients: self.clients.memory.held(),
             echo: self.clients.echo.memory(),

@@ -16,7 +16,9 @@ pub(crate) struct Books {
     pub(crate) snapshot: u64,
     /// The stream for the replicas.
     pub(crate) stream: u64,
-    /// What the stream holds beyond the size of its backlog, because replicas have not read it yet.
+    /// What the stream holds beyond the size of its backlog: whole chunks, and what replicas have not read yet.
+    pub(crate) surplus: u64,
+    /// The same while there are replicas, to which INFO ascribes it.
     pub(crate) replicas: u64,
     /// What clients have not read.
     pub(crate) clients: u64,
@@ -42,7 +44,7 @@ impl Books {
     /// What `maxmemory` does not limit. Evicting keys would lead to more evictions otherwise, as every `DEL` goes into the
     /// stream and the log, and every old value into the snapshot.
     pub(crate) const fn not_limited(&self) -> u64 {
-        self.replicas + self.aof + self.snapshot + self.echo + self.garbage
+        self.surplus + self.aof + self.snapshot + self.echo + self.garbage
     }
 }
 

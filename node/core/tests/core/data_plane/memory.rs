@@ -99,6 +99,31 @@ fn what_waits_for_the_disk_is_used_but_not_limited() {
     assert_eq!(rig.ask(client, "SET b 1"), "+OK\r\n");
 }
 
+/// The backlog keeps whole chunks, so it has up to two more than its size.
+#[test]
+fn a_replica_that_leaves_costs_no_key() {
+    let options = "repl-backlog-size 16kb\nmaxmemory-policy allkeys-random\nlatency-tracking no";
+    let mut rig = Rig::standalone(options);
+    let (client, replica) = (rig.client(), rig.client());
+    let write = format!("SETRANGE a 0 {}", "v".repeat(1000));
+    rig.ask(client, &write);
+    rig.ask(replica, "PSYNC ? -1");
+    rig.advance_ms(10_000);
+    rig.read(replica);
+    for _ in 0..100 {
+        rig.ask(client, &write);
+    }
+    let spared = field(&mut rig, client, "mem_not_counted_for_evict");
+    assert!(spared > 50_000, "{spared}");
+    let limit = field(&mut rig, client, "used_memory") - spared + 8_000;
+    rig.ask(client, &format!("CONFIG SET maxmemory {limit}"));
+    rig.plane.handle_closed(rig.now, replica);
+    rig.ask(client, &write);
+    rig.advance_ms(100);
+    assert!(field(&mut rig, client, "mem_replication_backlog") > 30_000);
+    assert_eq!(field(&mut rig, client, "evicted_keys"), 0);
+}
+
 #[test]
 fn keys_are_evicted_before_the_command_that_finds_too_little_memory() {
     let options = "maxmemory-policy allkeys-lru\nmaxmemory-samples 10\nlatency-tracking no";
