@@ -24,26 +24,27 @@ pub(crate) fn make_directories(path: &Path, with_parents: bool) -> io::Result<()
 
 /// Makes a file that will be renamed to `replaced`. What is left there of an earlier attempt goes.
 pub(super) fn create_to_replace(path: &Path, replaced: &Path) -> io::Result<File> {
-    match std::fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
     let create = |mode| {
         let mut how = OpenOptions::new();
-        how.write(true).create_new(true).mode(mode).open(path)
+        how.write(true).create_new(true).mode(mode);
+        match how.open(path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                std::fs::remove_file(path)?;
+                how.open(path)
+            }
+            opened => opened,
+        }
     };
     let Ok(old) = std::fs::metadata(replaced) else {
         return create(FILE_MODE);
     };
     let file = create(OWNER | old.mode() & OTHERS)?;
-    // Our own group must not read what only another one could.
-    let is_of_old_group = |file: &File| {
-        let group = file.metadata()?.gid();
-        Ok::<_, io::Error>(group == old.gid() || fchown(file, None, Some(old.gid())).is_ok())
-    };
-    if old.mode() & GROUP != 0 && is_of_old_group(&file)? {
-        let mode = file.metadata()?.mode() & 0o777;
-        file.set_permissions(Permissions::from_mode(mode | GROUP))?;
+    if old.mode() & GROUP != 0 {
+        let new = file.metadata()?;
+        // Our own group must not read what only another one could.
+        if new.gid() == old.gid() || fchown(&file, None, Some(old.gid())).is_ok() {
+            file.set_permissions(Permissions::from_mode(new.mode() & 0o777 | GROUP))?;
+        }
     }
     Ok(file)
 }

@@ -470,9 +470,12 @@ impl ControlPlane {
 fn level(notice: &Notice) -> LogLevel {
     use shoal_gossip::Notice as Membership;
     match notice {
-        Notice::Membership(Membership::HandshakeTimedOut { .. } | Membership::Reported { .. }) => {
-            LogLevel::Verbose
-        }
+        // A reshard moves one slot at a time, and would write a line for each on every node.
+        Notice::Membership(
+            Membership::HandshakeTimedOut { .. }
+            | Membership::Reported { .. }
+            | Membership::SlotsTaken { count: 1, .. },
+        ) => LogLevel::Verbose,
         Notice::Membership(
             Membership::EpochCollision { .. }
             | Membership::EpochImplausible { .. }
