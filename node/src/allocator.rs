@@ -47,7 +47,7 @@ impl Probe {
         Self(imp::Probe::new())
     }
 
-    /// Everything but the size of the process. What this thread has freed counts as free.
+    /// Everything but the size of the process. What any thread has freed counts as free.
     pub(crate) fn read(&self) -> MemoryFacts {
         flush_thread_cache();
         self.0.read().unwrap_or_default()
@@ -60,6 +60,9 @@ mod imp {
     use tikv_jemalloc_ctl::{
         Access, AsName, arenas, background_thread, epoch, epoch_mib, stats, stats_print, version,
     };
+
+    /// What the caches of threads hold, which counts as allocated. Arena 4096 stands for all.
+    const CACHED: &str = "stats.arenas.4096.tcache_bytes\0";
 
     pub(super) struct Probe(Option<Names>);
 
@@ -87,8 +90,9 @@ mod imp {
             let names = self.0.as_ref()?;
             // The numbers are those of the last epoch.
             names.epoch.advance().ok()?;
+            let cached: usize = CACHED.name().read().unwrap_or(0);
             Some(MemoryFacts {
-                allocated: names.allocated.read().ok()? as u64,
+                allocated: names.allocated.read().ok()?.saturating_sub(cached) as u64,
                 active: names.active.read().ok()? as u64,
                 resident: names.resident.read().ok()? as u64,
                 ..MemoryFacts::default()

@@ -24,11 +24,16 @@ impl Clock {
 
     /// Both clocks.
     pub(crate) fn now(self) -> Now {
-        let micros = u64::try_from(self.origin.elapsed().as_micros()).unwrap_or(u64::MAX);
         Now {
-            instant: Instant::from_micros(micros),
+            instant: self.instant(),
             unix_micros: unix_micros(),
         }
+    }
+
+    /// The monotonic one alone.
+    pub(crate) fn instant(self) -> Instant {
+        let micros = self.origin.elapsed().as_micros();
+        Instant::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
     /// What the data plane measures its commands with: nanoseconds since the clock was started.

@@ -180,16 +180,11 @@ impl Data {
     /// # Errors
     /// Why the system has none.
     pub(crate) fn use_io_threads(&self, config: &Config) -> Result<(), String> {
-        let count = config.io_threads().unwrap_or_else(|| {
-            let processors = std::thread::available_parallelism();
-            io_threads::count_for(processors.map_or(1, usize::from))
-        });
         let mut threads = self.shell.io_threads.borrow_mut();
-        threads.set_count(count).map_err(|error| {
+        let count = threads.follow(config).map_err(|error| {
             let reason = log::system_text(&error);
             format!("Cannot start the threads of io-threads: {reason}")
         })?;
-        threads.use_ring(config.io_uring());
         let mut connections = self.shell.connections.borrow_mut();
         connections.use_ring(config.io_uring());
         self.plane.lock().set_io_threads(count);
@@ -258,7 +253,7 @@ impl DataEventHandler for Handler<'_> {
     fn merge_writes(&mut self, client: ClientId) {
         let shell = &self.data.shell;
         shell.connections.borrow().merge_writes(client);
-        shell.io_threads.borrow().merge_writes(client);
+        shell.io_threads.borrow_mut().merge_writes(client);
     }
 
     fn connect_primary(&mut self, host: String, port: u16) {
@@ -375,8 +370,8 @@ async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
             () = pass(IDLE) => {}
         }
         data.shell.host.calm_down();
-        let memory = facts::memory(&probe);
-        data.call_quietly(|plane| plane.set_memory_facts(memory));
+        // With the plane locked: what a visitor stored or freed between the two would be counted twice, or not at all.
+        data.call_quietly(|plane| plane.set_memory_facts(facts::memory(&probe)));
         let now = data.clock.now().instant;
         if now.since(refreshed) >= IDLE {
             refreshed = now;

@@ -20,7 +20,7 @@ const HEADER: &str =
     "                                 CPU µs per command          1000 requests/s       prober, ms
                                first  busiest      all   measured  projected     median    p99.9";
 
-const SERVERS: [(Program, &[&str]); 8] = [
+const SERVERS: [(Program, &[&str]); 9] = [
     (Program::Redis, &[]),
     (Program::Redis8, &[]),
     (Program::Redis8, &["--io-threads", "4"]),
@@ -29,6 +29,10 @@ const SERVERS: [(Program, &[&str]); 8] = [
     (Program::Shoal, &["--io-uring", "no"]),
     (Program::Shoal, &[]),
     (Program::Shoal, &["--io-threads", "4"]),
+    (
+        Program::Shoal,
+        &["--io-threads", "4", "--io-threads-always-active", "yes"],
+    ),
 ];
 
 /// How many times the usual number of connections, and the depth of their pipelines.
@@ -58,7 +62,10 @@ pub(crate) fn compare(scale: Scale) -> Result<(), Box<dyn Error>> {
         if program.version().is_some() {
             let server = Server::start(program, options)?;
             Load::connect(server.port(), 1, scale.keys)?.write_all(scale.keys, set_string)?;
-            servers.push((format!("{program:?} {}", options.join(" ")), server));
+            let options = options
+                .join(" ")
+                .replace(" --io-threads-always-active yes", ", all");
+            servers.push((format!("{program:?} {options}"), server));
         }
     }
     println!("{HEADER}");

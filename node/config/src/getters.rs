@@ -164,6 +164,8 @@ getters! {
     tcp_keepalive -> Option<Duration> = |c| nonzero_seconds(c, Id::TcpKeepalive);
     /// How many threads serve clients, the one that executes included; `None`: `auto`.
     io_threads -> Option<usize> = |c| Some(count(c, Id::IoThreads) as usize).filter(|count| *count > 0);
+    /// Whether all of these threads serve clients, however little there is to do.
+    io_threads_always_active -> bool = |c| c.is_on(Id::IoThreadsAlwaysActive);
     /// Whether the sockets of a turn are read and written by io_uring, where the system has it.
     io_uring -> bool = |c| c.is_on(Id::IoUring);
     /// Clients at most.

@@ -95,7 +95,6 @@ const LACKING: &[(&str, Lack)] = &[
             "keys would expire and be evicted while they are imported",
         ),
     ),
-    ("io-threads-always-active", Unseen),
     ("key-memory-histograms", Unseen),
     ("lazyexpire-nested-arbitrary-keys", Unseen),
     (

@@ -196,6 +196,7 @@ options! {
     (Hz, "hz", "", Int(0, INT_MAX), "10", MUTABLE),
     (IgnoreWarnings, "ignore-warnings", "", Text(Check::Any), "", LATER),
     (IoThreads, "io-threads", "", Int(1, 128), "1", AUTO),
+    (IoThreadsAlwaysActive, "io-threads-always-active", "", Bool, "no", HIDDEN),
     (IoThreadsDoReads, "io-threads-do-reads", "", Bool, "no", IMMUTABLE | LATER),
     (IoUring, "io-uring", "", Bool, "yes", MUTABLE),
     (JemallocBgThread, "jemalloc-bg-thread", "", Bool, "yes", MUTABLE),

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Waker, ready};
 
 use shoal_core::{ClientId, LogLevel};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::runtime::Handle;
 
 use super::batch::INPUTS_MAX;
 use super::ready::ReadyList;
@@ -35,6 +36,9 @@ pub(crate) trait Outputs {
 
     /// The system has taken so many of them.
     fn written(&mut self, client: ClientId, len: usize);
+
+    /// The system takes no more of them now.
+    fn blocked(&mut self, _client: ClientId) {}
 }
 
 /// When a connection is to end.
@@ -92,6 +96,24 @@ impl Connections {
             will_write: false,
         };
         self.table.insert(client, connection);
+    }
+
+    /// Gives a connection away to the thread of another runtime. `None` if it stays: it is about to end, or the system refuses.
+    pub(crate) fn give_away(
+        &mut self,
+        client: ClientId,
+        runtime: &Handle,
+    ) -> Option<Box<dyn ClientStream>> {
+        let connection = self.table.get_mut(client).filter(|it| it.is_read())?;
+        connection.stream.move_to(runtime).ok()?;
+        // It may come back, and must not be in a queue twice then.
+        if connection.will_read {
+            self.to_read.retain(|queued| *queued != client);
+        }
+        if connection.will_write {
+            self.to_write.retain(|queued| *queued != client);
+        }
+        Some(self.table.remove(client)?.stream)
     }
 
     /// The client has output. As with the two methods that follow, clients of other threads are ignored.
@@ -216,6 +238,9 @@ impl Connections {
                 connection.will_write = false;
                 let written = connection.poll_write(outputs);
                 connection.is_blocked = written.is_pending();
+                if connection.is_blocked {
+                    outputs.blocked(client);
+                }
                 let is_over = match written {
                     Poll::Ready(Ok(())) => connection.close.is_some(),
                     Poll::Ready(Err(_)) => true,

@@ -1,10 +1,13 @@
 //! What a client's connection runs over.
 
+use std::io;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::Context;
 
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
+use tokio::runtime::Handle;
 use tokio_rustls::server::TlsStream;
 
 /// TCP, TLS, a Unix socket, or a pipe within the process.
@@ -21,11 +24,27 @@ pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
     fn plain_tcp(&self) -> Option<&TcpStream> {
         None
     }
+
+    /// From now on another runtime watches it.
+    ///
+    /// # Errors
+    /// What the system says; nothing has changed then.
+    fn move_to(&mut self, _runtime: &Handle) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 impl ClientStream for TcpStream {
     fn plain_tcp(&self) -> Option<&TcpStream> {
         Some(self)
+    }
+
+    fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
+        // By a second descriptor: TLS only lends its socket, and this one is still good if the system refuses.
+        let socket = self.as_fd().try_clone_to_owned()?;
+        let _entered = runtime.enter();
+        *self = Self::from_std(socket.into())?;
+        Ok(())
     }
 }
 
@@ -41,5 +60,9 @@ impl ClientStream for TlsStream<TcpStream> {
 
     fn tcp(&self) -> Option<&TcpStream> {
         Some(self.get_ref().0)
+    }
+
+    fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
+        self.get_mut().0.move_to(runtime)
     }
 }

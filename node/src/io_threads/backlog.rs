@@ -15,24 +15,36 @@ const JOINED_MAX: usize = 16 * 1024;
 #[derive(Debug, Default)]
 pub(super) struct Backlogs {
     table: ClientTable<Backlog>,
-    /// Credit to give back to the data thread.
-    taken: Vec<(ClientId, usize)>,
+    /// What the data thread is to be told, in this order.
+    news: VecDeque<(ClientId, Progress)>,
 }
 
+/// That of one client.
 #[derive(Debug, Default)]
-struct Backlog {
+pub(super) struct Backlog {
     pieces: VecDeque<Bytes>,
     /// How much of the client's window the data thread believes to be in use.
     owed: usize,
+    /// How much it believes to wait here.
+    told: usize,
+}
+
+/// How far a client is with its output.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Progress {
+    /// The system takes no more of it, and so many bytes wait.
+    Blocked(usize),
+    /// Nothing waits, and so many bytes of its window are free again.
+    Done(usize),
 }
 
 impl Backlogs {
-    pub(super) fn add(&mut self, client: ClientId) {
-        self.table.insert(client, Backlog::default());
+    pub(super) fn add(&mut self, client: ClientId, backlog: Backlog) {
+        self.table.insert(client, backlog);
     }
 
-    pub(super) fn remove(&mut self, client: ClientId) {
-        self.table.remove(client);
+    pub(super) fn remove(&mut self, client: ClientId) -> Backlog {
+        self.table.remove(client).unwrap_or_default()
     }
 
     /// Appends output that the worker took from the plane itself.
@@ -58,9 +70,9 @@ impl Backlogs {
         }
     }
 
-    /// A client whose window has room again, and how much.
-    pub(super) fn next_taken(&mut self) -> Option<(ClientId, usize)> {
-        self.taken.pop()
+    /// What the data thread is to be told next.
+    pub(super) fn next_progress(&mut self) -> Option<(ClientId, Progress)> {
+        self.news.pop_front()
     }
 }
 
@@ -71,7 +83,7 @@ impl Outputs for Backlogs {
     }
 
     fn written(&mut self, client: ClientId, len: usize) {
-        let Some(Backlog { pieces, owed }) = self.table.get_mut(client) else {
+        let Some(Backlog { pieces, owed, told }) = self.table.get_mut(client) else {
             return;
         };
         pieces.pop_front_if(|piece| {
@@ -79,8 +91,19 @@ impl Outputs for Backlogs {
             piece.is_empty()
         });
         // Each report wakes the data thread, so small ones are saved up.
-        if pieces.is_empty() && *owed >= WINDOW / 4 {
-            self.taken.push((client, std::mem::take(owed)));
+        if pieces.is_empty() && (std::mem::take(told) > 0 || *owed >= WINDOW / 4) {
+            let progress = Progress::Done(std::mem::take(owed));
+            self.news.push_back((client, progress));
+        }
+    }
+
+    fn blocked(&mut self, client: ClientId) {
+        let Some(Backlog { pieces, told, .. }) = self.table.get_mut(client) else {
+            return;
+        };
+        let waiting = pieces.iter().map(Bytes::len).sum();
+        if std::mem::replace(told, waiting) != waiting {
+            self.news.push_back((client, Progress::Blocked(waiting)));
         }
     }
 }

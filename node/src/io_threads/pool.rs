@@ -7,11 +7,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 
+use shoal_config::Config;
 use shoal_core::{ClientId, DataPlane, PeerInfo};
+use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-use super::{Order, Part, Report, Visitor, WINDOW, worker};
+use super::backlog::{Backlog, Progress};
+use super::crew::{Crew, home_of};
+use super::{Order, Part, Report, Traveller, Visitor, WINDOW, worker};
 use crate::clients::{self, Batch, ClientTable, Close};
 use crate::data::Data;
 use crate::fairness::continue_after_others;
@@ -26,7 +30,7 @@ const LAST_WRITE_MAX: usize = 8 * WINDOW;
 /// How many threads `io-threads auto` means on so many processors, the data thread included.
 ///
 /// One processor is left to the kernel, the bus and the disk. A single worker would only move the work of the data thread.
-pub(crate) fn count_for(processors: usize) -> usize {
+fn count_for(processors: usize) -> usize {
     match processors {
         0..4 => 1,
         _ => (processors - 1).min(8),
@@ -36,8 +40,7 @@ pub(crate) fn count_for(processors: usize) -> usize {
 /// The workers, and which client belongs to which.
 pub(crate) struct IoThreads {
     threads: Vec<Thread>,
-    /// How many of them get new clients.
-    active: usize,
+    crew: Crew,
     /// How many TLS handshakes were given out.
     handshakes: usize,
     clients: ClientTable<RemoteClient>,
@@ -53,7 +56,7 @@ pub(crate) struct IoThreads {
 
 struct Thread {
     orders: UnboundedSender<Order>,
-    clients: usize,
+    runtime: Handle,
     /// What its clients get with the next answer.
     parts: Vec<(ClientId, Part)>,
     /// How many answers with parts it has not taken yet.
@@ -65,9 +68,14 @@ struct RemoteClient {
     thread: usize,
     /// Bytes of its output that it has not taken yet, as far as the data thread knows.
     in_flight: usize,
+    /// The system takes no more of its output.
+    is_blocked: bool,
+    /// The worker that it is on its way to.
+    moves_to: Option<usize>,
     is_announced: bool,
     /// What its worker is yet to be told.
     close: Option<Close>,
+    merges_writes: bool,
 }
 
 impl IoThreads {
@@ -75,7 +83,7 @@ impl IoThreads {
         let (reporter, reports) = unbounded_channel();
         Self {
             threads: Vec::new(),
-            active: 0,
+            crew: Crew::default(),
             handshakes: 0,
             clients: ClientTable::default(),
             announced: Vec::new(),
@@ -87,13 +95,28 @@ impl IoThreads {
         }
     }
 
-    /// From now on so many threads serve new clients, as `io-threads` counts them: with 1 it is the data thread, with more that
-    /// one only executes. Connections stay where they are.
+    /// Follows `io-threads` and the options that go with it. Returns how many threads that means, the data thread included: with 1
+    /// that serves new clients, with more it only executes.
     ///
     /// # Errors
     /// What the system says.
-    pub(crate) fn set_count(&mut self, io_threads: usize) -> io::Result<()> {
-        let count = io_threads.saturating_sub(1);
+    pub(crate) fn follow(&mut self, config: &Config) -> io::Result<usize> {
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let io_threads = config.io_threads().unwrap_or(count_for(processors));
+        let workers = io_threads.saturating_sub(1);
+        self.start_workers(workers)?;
+        match config.io_threads_always_active() {
+            true => self.crew.fix(workers),
+            false => self.crew.follow_load(workers, processors),
+        }
+        for thread in &self.threads {
+            thread.order(Order::UseRing(config.io_uring()));
+        }
+        self.tell_crew_size();
+        Ok(io_threads)
+    }
+
+    fn start_workers(&mut self, count: usize) -> io::Result<()> {
         while self.threads.len() < count {
             let (orders, receiver) = unbounded_channel();
             let unanswered = Arc::<AtomicUsize>::default();
@@ -103,28 +126,35 @@ impl IoThreads {
                 reports: self.reporter.clone(),
                 unanswered: unanswered.clone(),
             };
-            worker::start(queues, self.tls.clone(), self.visitor.clone())?;
+            let runtime = worker::start(queues, self.tls.clone(), self.visitor.clone())?;
             self.threads.push(Thread {
                 orders,
-                clients: 0,
+                runtime,
                 parts: Vec::new(),
                 unanswered,
             });
         }
-        self.active = count;
         Ok(())
     }
 
-    /// Tells all workers of the option `io-uring`.
-    pub(crate) fn use_ring(&self, io_uring: bool) {
+    fn note_load(&mut self, thread: usize, percent: usize) {
+        let before = self.crew.size();
+        self.crew
+            .note_load(thread, percent, self.visitor.clock.instant());
+        if self.crew.size() != before {
+            self.tell_crew_size();
+        }
+    }
+
+    fn tell_crew_size(&self) {
         for thread in &self.threads {
-            thread.order(Order::UseRing(io_uring));
+            thread.order(Order::CrewSize(self.crew.size()));
         }
     }
 
     /// Whether new clients are served by workers.
     pub(crate) const fn are_on(&self) -> bool {
-        self.active > 0
+        self.crew.size() > 0
     }
 
     /// Whether replies are on their way to a worker.
@@ -133,13 +163,13 @@ impl IoThreads {
         self.threads.iter().any(waits)
     }
 
-    /// Gives a client that was admitted to the worker that has the fewest. They must [be on](Self::are_on).
+    /// Gives a client that was admitted to its worker. They must [be on](Self::are_on).
     pub(crate) fn serve(&mut self, client: ClientId, stream: std::net::TcpStream) {
-        let thread = (0..self.active).min_by_key(|thread| self.threads[*thread].clients);
+        let thread = home_of(client, self.crew.size());
         self.add(client, thread.unwrap_or(0), Order::Serve(client, stream));
     }
 
-    /// Gives a TLS connection to the next worker: in a burst of handshakes none of them has more clients yet.
+    /// Gives a TLS connection to the next worker: it is no client yet, and has no home.
     pub(crate) fn secure(
         &mut self,
         stream: std::net::TcpStream,
@@ -147,17 +177,20 @@ impl IoThreads {
         permit: OwnedSemaphorePermit,
     ) {
         self.handshakes = self.handshakes.wrapping_add(1);
-        self.threads[self.handshakes % self.active].order(Order::Handshake(stream, peer, permit));
+        self.threads[self.handshakes % self.crew.size()]
+            .order(Order::Handshake(stream, peer, permit));
     }
 
     fn add(&mut self, client: ClientId, thread: usize, order: Order) {
-        self.threads[thread].clients += 1;
         self.threads[thread].order(order);
         let remote = RemoteClient {
             thread,
             in_flight: 0,
+            is_blocked: false,
+            moves_to: None,
             is_announced: false,
             close: None,
+            merges_writes: false,
         };
         self.clients.insert(client, remote);
     }
@@ -176,9 +209,10 @@ impl IoThreads {
         }
     }
 
-    pub(crate) fn merge_writes(&self, client: ClientId) {
-        if let Some(remote) = self.clients.get(client) {
-            self.threads[remote.thread].order(Order::MergeWrites(client));
+    pub(crate) fn merge_writes(&mut self, client: ClientId) {
+        if let Some(remote) = self.clients.get_mut(client) {
+            remote.merges_writes = true;
+            self.announce(client);
         }
     }
 
@@ -190,11 +224,46 @@ impl IoThreads {
         is_new
     }
 
-    fn open_window(&mut self, client: ClientId, taken: usize) {
-        if let Some(remote) = self.clients.get_mut(client) {
-            remote.in_flight -= taken;
-            self.queue(client);
+    /// Returns how many bytes wait at the worker, if the plane has to hear that.
+    fn note_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
+        let remote = self.clients.get_mut(client)?;
+        match progress {
+            Progress::Blocked(waiting) => {
+                remote.is_blocked = true;
+                Some(waiting)
+            }
+            Progress::Done(taken) => {
+                remote.in_flight -= taken;
+                let was_blocked = std::mem::take(&mut remote.is_blocked);
+                self.queue(client);
+                was_blocked.then_some(0)
+            }
         }
+    }
+
+    /// Lets a client leave for its home, behind all output that its worker was sent.
+    fn send_home(&mut self, client: ClientId) {
+        if let Some(remote) = self.clients.get_mut(client)
+            && let Some(home) = home_of(client, self.crew.size())
+            && home != remote.thread
+            && remote.moves_to.is_none()
+        {
+            remote.moves_to = Some(home);
+            let runtime = self.threads[home].runtime.clone();
+            self.threads[remote.thread].push(client, Part::Leave(runtime));
+        }
+    }
+
+    /// A client has left its worker, or stays with it.
+    fn end_move(&mut self, client: ClientId, traveller: Option<Traveller>) {
+        let Some(remote) = self.clients.get_mut(client) else {
+            return;
+        };
+        if let Some((home, traveller)) = remote.moves_to.take().zip(traveller) {
+            remote.thread = home;
+            self.threads[home].order(Order::Adopt(client, traveller));
+        }
+        self.queue(client);
     }
 
     /// Takes the output of announced clients from the plane, as far as their windows allow.
@@ -204,9 +273,19 @@ impl IoThreads {
                 continue;
             };
             remote.is_announced = false;
+            if remote.moves_to.is_some() {
+                continue;
+            }
             let thread = &mut self.threads[remote.thread];
+            if std::mem::take(&mut remote.merges_writes) {
+                thread.push(client, Part::MergeWrites);
+            }
             let is_last = remote.close == Some(Close::Now);
-            let window = if is_last { LAST_WRITE_MAX } else { WINDOW };
+            let window = match (is_last, remote.is_blocked) {
+                (true, _) => LAST_WRITE_MAX,
+                (false, true) => 0,
+                (false, false) => WINDOW,
+            };
             while let Some(bytes) =
                 plane.take_output(client, window.saturating_sub(remote.in_flight))
             {
@@ -224,13 +303,11 @@ impl IoThreads {
 
     /// A client says nothing more: it gets what there is, and is forgotten. False if it was forgotten before.
     fn end(&mut self, client: ClientId, plane: &mut DataPlane) -> bool {
+        // A worker gives no connection away that has ended.
+        self.end_move(client, None);
         self.close(client, Close::Now);
         self.collect(plane);
-        let Some(remote) = self.clients.remove(client) else {
-            return false;
-        };
-        self.threads[remote.thread].clients -= 1;
-        true
+        self.clients.remove(client).is_some()
     }
 
     /// Sends what was collected, and gives a worker its batch back.
@@ -251,7 +328,7 @@ impl Thread {
         let _ = self.orders.send(order);
     }
 
-    /// Called while the plane is locked: so a visitor sees the count before it could take later output of the same client.
+    /// Output is pushed while the plane is locked: so a visitor sees the count before it could take later output of the same client.
     fn push(&mut self, client: ClientId, part: Part) {
         if self.parts.is_empty() {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
@@ -273,10 +350,20 @@ pub(crate) async fn serve(data: Rc<Data>) {
             };
             match report {
                 Report::Batch(batch) => execute(&data, thread, batch),
-                Report::Taken(client, len) => pool.borrow_mut().open_window(client, len),
+                Report::Progress(client, progress) => {
+                    let waiting = pool.borrow_mut().note_progress(client, progress);
+                    if let Some(len) = waiting {
+                        let now = data.clock.now();
+                        data.call(|plane| plane.output_waits(now, client, len));
+                    }
+                }
+                Report::Load(percent) => pool.borrow_mut().note_load(thread, percent),
+                Report::Astray(client) => pool.borrow_mut().send_home(client),
+                Report::Left(client, traveller) => pool.borrow_mut().end_move(client, traveller),
                 Report::Secured(stream, peer) => {
                     if let Some((client, stream)) = clients::admit(&data, stream, peer) {
-                        let order = Order::ServeSecured(client, stream);
+                        let backlog = Backlog::default();
+                        let order = Order::Adopt(client, Traveller { stream, backlog });
                         pool.borrow_mut().add(client, thread, order);
                     }
                 }

@@ -8,12 +8,13 @@ use std::task::{Context, Poll};
 
 use shoal_core::ClientId;
 use tokio::net::TcpStream;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::task::coop::unconstrained;
 
-use super::backlog::Backlogs;
-use super::{Order, Part, Report, Visitor};
+use super::backlog::{Backlog, Backlogs};
+use super::crew::{LoadMeter, home_of};
+use super::{Order, Part, Report, Traveller, Visitor};
 use crate::clients::{Batch, ClientStream, Connections};
 use crate::fairness::continue_after_others;
 use crate::tls::Tls;
@@ -32,15 +33,18 @@ pub(super) struct Queues {
     pub(super) unanswered: Arc<AtomicUsize>,
 }
 
-/// Starts a worker, which runs until the process ends.
+/// Starts a worker, which runs until the process ends, and returns its runtime.
 ///
 /// # Errors
 /// What the system says.
-pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<()> {
+pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<Handle> {
     let name = format!("shoal-io-{}", queues.number + 1);
     let runtime = Builder::new_current_thread().enable_all().build()?;
+    let handle = runtime.handle().clone();
     let run = move || {
         let mut worker = Worker {
+            load: LoadMeter::new(visitor.clock.instant()),
+            crew_size: 0,
             queues,
             tls,
             visitor,
@@ -57,7 +61,7 @@ pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<()
         let _ = runtime.block_on(task);
     };
     std::thread::Builder::new().name(name).spawn(run)?;
-    Ok(())
+    Ok(handle)
 }
 
 struct Worker {
@@ -70,6 +74,8 @@ struct Worker {
     spare: Vec<Batch>,
     /// Clients whose connections have ended, for the next batch.
     closed: Vec<ClientId>,
+    crew_size: usize,
+    load: LoadMeter,
 }
 
 impl Worker {
@@ -81,6 +87,9 @@ impl Worker {
         {
             self.take_turn(batch);
             self.take_orders(cx);
+        }
+        if let Some(percent) = self.load.read(self.visitor.clock.instant()) {
+            self.report(Report::Load(percent));
         }
         self.connections.wait(cx.waker());
         Poll::Pending
@@ -100,7 +109,7 @@ impl Worker {
             || may_visit && self.visitor.execute(&batch, &mut self.backlogs, unanswered)
         {
             for input in batch.inputs() {
-                self.connections.announce(input.client);
+                self.announce(input.client);
             }
             batch.clear();
             self.spare.push(batch);
@@ -132,7 +141,7 @@ impl Worker {
     fn carry_out(&mut self, order: Order) {
         match order {
             Order::Serve(client, stream) => match TcpStream::from_std(stream) {
-                Ok(stream) => self.serve(client, Box::new(stream)),
+                Ok(stream) => self.serve(client, Box::new(stream), Backlog::default()),
                 Err(_) => self.closed.push(client),
             },
             Order::Handshake(stream, peer, permit) => {
@@ -148,16 +157,15 @@ impl Worker {
                     drop(permit);
                 });
             }
-            Order::ServeSecured(client, stream) => self.serve(client, stream),
-            Order::MergeWrites(client) => self.connections.merge_writes(client),
+            Order::Adopt(client, Traveller { stream, backlog }) => {
+                self.serve(client, stream, backlog);
+                self.connections.announce(client);
+            }
+            Order::CrewSize(size) => self.crew_size = size,
             Order::UseRing(io_uring) => self.connections.use_ring(io_uring),
             Order::Answer(parts, batch) => {
                 for (client, part) in parts {
-                    match part {
-                        Part::Output(bytes) => self.backlogs.push_counted(client, bytes),
-                        Part::Close(close) => self.connections.close(client, close),
-                    }
-                    self.connections.announce(client);
+                    self.take_part(client, part);
                 }
                 if let Some(mut batch) = batch {
                     batch.clear();
@@ -167,10 +175,37 @@ impl Worker {
         }
     }
 
-    fn serve(&mut self, client: ClientId, stream: Box<dyn ClientStream>) {
+    fn take_part(&mut self, client: ClientId, part: Part) {
+        match part {
+            Part::Output(bytes) => {
+                self.backlogs.push_counted(client, bytes);
+                self.announce(client);
+            }
+            Part::Close(close) => self.connections.close(client, close),
+            Part::MergeWrites => self.connections.merge_writes(client),
+            Part::Leave(runtime) => {
+                let stream = self.connections.give_away(client, &runtime);
+                let traveller = stream.map(|stream| Traveller {
+                    stream,
+                    backlog: self.backlogs.remove(client),
+                });
+                self.report(Report::Left(client, traveller));
+            }
+        }
+    }
+
+    /// A client has output. Only such clients move to other workers: idle ones cost nothing where they are.
+    fn announce(&mut self, client: ClientId) {
+        self.connections.announce(client);
+        if home_of(client, self.crew_size).is_some_and(|home| home != self.queues.number) {
+            self.report(Report::Astray(client));
+        }
+    }
+
+    fn serve(&mut self, client: ClientId, stream: Box<dyn ClientStream>, backlog: Backlog) {
         // The client that had this place in the tables may still wait for its last write.
         self.write();
-        self.backlogs.add(client);
+        self.backlogs.add(client, backlog);
         self.connections.add(client, stream);
     }
 
@@ -180,8 +215,8 @@ impl Worker {
             self.backlogs.remove(client);
             self.closed.push(client);
         }
-        while let Some((client, len)) = self.backlogs.next_taken() {
-            self.report(Report::Taken(client, len));
+        while let Some((client, progress)) = self.backlogs.next_progress() {
+            self.report(Report::Progress(client, progress));
         }
     }
 

@@ -9,7 +9,8 @@ use crate::harness::{Client, Server, wait_for};
 fn servers() -> impl Iterator<Item = Server> {
     let ways = [["yes", "1"], ["no", "1"], ["yes", "3"]].into_iter();
     ways.map(|[ring, threads]| {
-        Server::start(&["--save", "", "--io-uring", ring, "--io-threads", threads])
+        let threads = ["--io-threads", threads, "--io-threads-always-active", "yes"];
+        Server::start(&[&["--save", "", "--io-uring", ring][..], &threads].concat())
     })
 }
 

@@ -5,7 +5,14 @@
 use crate::harness::{Client, Server, wait_for};
 
 /// So many threads, and the one that executes.
-const THREADS: &[&str] = &["--io-threads", "4", "--save", ""];
+const THREADS: &[&str] = &[
+    "--io-threads",
+    "4",
+    "--io-threads-always-active",
+    "yes",
+    "--save",
+    "",
+];
 
 /// A client that does not know RESP by heart.
 fn request(words: &[&[u8]]) -> Vec<u8> {
@@ -135,4 +142,77 @@ fn replies_of_visits_never_overtake_those_of_the_data_thread() {
             });
         }
     });
+}
+
+/// The most descriptors that one thread of the node watches.
+pub(crate) fn most_watched(server: &Server) -> usize {
+    let open = std::fs::read_dir(format!("/proc/{}/fdinfo", server.pid())).unwrap();
+    let texts = open.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
+    texts
+        .map(|text| text.matches("tfd:").count())
+        .max()
+        .unwrap()
+}
+
+#[test]
+fn connections_move_between_threads_and_lose_nothing() {
+    const CLIENTS: usize = 24;
+    let server = Server::start(THREADS);
+    let mut operator = server.client();
+    let mut clients: Vec<Client> = (0..CLIENTS).map(|_| server.client()).collect();
+    let large = "x".repeat(600_000);
+    operator.ask(&["SET", "large", &large]);
+    let mut count = 0;
+    for (threads, is_gathered) in [("2", true), ("4", false)].repeat(3) {
+        // They move in the middle of a request, and with replies that they have not read.
+        wait_for("the connections to move", || {
+            count += 2;
+            for (number, client) in clients.iter_mut().enumerate() {
+                let incr = request(&[b"INCR", number.to_string().as_bytes()]);
+                let get = request(&[b"GET", b"large"]);
+                client.send(&[&incr, &get.repeat(4), &incr[..9]].concat());
+                if number == CLIENTS / 2 {
+                    operator.ask(&["CONFIG", "SET", "io-threads", threads]);
+                }
+                client.send(&incr[9..]);
+            }
+            for client in &mut clients {
+                assert_eq!(client.receive().as_integer(), Some(count - 1));
+                for _ in 0..4 {
+                    assert!(client.receive().as_bytes() == Some(large.as_bytes()));
+                }
+                assert_eq!(client.receive().as_integer(), Some(count));
+            }
+            ((most_watched(&server) >= CLIENTS) == is_gathered).then_some(())
+        });
+    }
+}
+
+#[test]
+fn output_that_waits_in_a_thread_counts_for_its_client() {
+    let server = Server::start(THREADS);
+    let (mut slow, mut other) = (server.client(), server.client());
+    slow.ask(&["SUBSCRIBE", "news"]);
+    let message = "x".repeat(50_000);
+    let field = |line: &str, name: &str| -> usize {
+        let (_, rest) = line.split_once(name).unwrap();
+        rest.split(' ').next().unwrap().parse().unwrap()
+    };
+    let list = ["CLIENT", "LIST", "TYPE", "pubsub"];
+    let mut published = 0;
+    while field(&other.text(&list), " omem=") == 0 {
+        other.ask(&["PUBLISH", "news", &message]);
+        published += 1;
+    }
+    // All of it has left the plane: none waits there for room in the window.
+    let line = other.text(&list);
+    assert!(field(&line, " omem=") < 4 * message.len(), "{line}");
+    assert!(
+        field(&line, " tot-net-out=") >= published * message.len(),
+        "{line}"
+    );
+    for _ in 0..published {
+        slow.receive();
+    }
+    other.wait_until(&list, |line| field(line, " omem=") == 0);
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::harness::{PATIENCE, Server, free_port, redis_cli, shoal, tool, wait_for};
+use crate::io_threads::most_watched;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
 };
@@ -164,6 +165,29 @@ fn ping() -> Vec<u8> {
     };
     let body = Body::Ping(Heartbeat::new());
     Packet { header, body }.encode().to_vec()
+}
+
+#[test]
+fn encrypted_connections_move_between_threads() {
+    let authority = Authority::new();
+    let threads = ["--io-threads", "4", "--io-threads-always-active", "yes"];
+    let (server, port) = authority.start(&shoal(), &threads);
+    let visitor = authority.client(Some("node"));
+    let mut streams: Vec<_> = (0..24).map(|_| visitor.connect(port)).collect();
+    for (threads, is_gathered) in [("2", true), ("4", false), ("2", true)] {
+        server
+            .client()
+            .ask(&["CONFIG", "SET", "io-threads", threads]);
+        wait_for("the connections to move", || {
+            for stream in &mut streams {
+                let mut answer = [0; 7];
+                stream.write_all(b"PING\r\n").unwrap();
+                stream.read_exact(&mut answer).unwrap();
+                assert_eq!(&answer, b"+PONG\r\n");
+            }
+            ((most_watched(&server) >= streams.len()) == is_gathered).then_some(())
+        });
+    }
 }
 
 #[test]

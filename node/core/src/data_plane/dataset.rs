@@ -78,7 +78,8 @@ impl DataPlane {
         let backlog = self.primary.backlog();
         let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
         let kept = backlog.map_or(0, shoal_replication::Backlog::size);
-        let surplus = stream.saturating_sub(kept);
+        let copies = self.clients.memory.stream();
+        let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
         Books {
             keyspace: self.keyspace.memory_used() as u64,
             garbage: self.keyspace.graveyard().pending_bytes(),

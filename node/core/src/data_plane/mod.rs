@@ -150,7 +150,7 @@ enum Visit {
 ///
 /// - **Inputs** say what happened, and when. Of clients: [`connect`](Self::connect), [`handle_input`](Self::handle_input) or, for
 ///   several at once, [`handle_inputs`](Self::handle_inputs), [`output_written`](Self::output_written),
-///   [`handle_closed`](Self::handle_closed). Of other connections: [`handle_primary_link`](Self::handle_primary_link),
+///   [`output_waits`](Self::output_waits), [`handle_closed`](Self::handle_closed). Of other connections: [`handle_primary_link`](Self::handle_primary_link),
 ///   [`handle_link`](Self::handle_link). Of the control plane: [`handle_control`](Self::handle_control). Of the clock:
 ///   [`handle_timeout`](Self::handle_timeout). Of a signal: [`request_shutdown`](Self::request_shutdown).
 /// - **Answers** say what became of a [`DataEvent`]: [`disk_answered`](Self::disk_answered),
@@ -555,6 +555,15 @@ impl DataPlane {
         };
         self.output_written(client, len);
         Some(bytes)
+    }
+
+    /// So many bytes of what [`Self::take_output`] gave wait in the shell now, because the client does not read. They count for its
+    /// limits like the output that is still here.
+    pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
+        self.begin_turn(now);
+        self.clients.output_waits(client, len, &mut self.outbox);
+        self.settle_clients();
+        self.finish_turn();
     }
 
     /// After [`DataEvent::Close`]: whether the client loses what it has not read yet, so that a shell must not wait for it.

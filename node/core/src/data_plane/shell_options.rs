@@ -59,7 +59,7 @@ pub enum Concern {
     OomScore,
     /// `proc-title-template`
     ProcessTitle,
-    /// `io-threads`, `io-uring`
+    /// `io-threads`, `io-threads-always-active`, `io-uring`
     IoThreads,
 }
 
@@ -79,7 +79,9 @@ impl Concern {
             OptionId::JemallocBgThread => Self::Allocator,
             OptionId::OomScoreAdj | OptionId::OomScoreAdjValues => Self::OomScore,
             OptionId::ProcTitleTemplate => Self::ProcessTitle,
-            OptionId::IoThreads | OptionId::IoUring => Self::IoThreads,
+            OptionId::IoThreads | OptionId::IoThreadsAlwaysActive | OptionId::IoUring => {
+                Self::IoThreads
+            }
             _ if TABLE.get(id as usize)?.name.starts_with("tls-") => Self::Tls,
             _ => return None,
         })

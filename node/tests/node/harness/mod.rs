@@ -184,7 +184,8 @@ impl Server {
             && program == shoal()
             && !words.contains(&"--io-threads")
         {
-            all.extend(["--io-threads".to_owned(), count]);
+            let threads = ["--io-threads", &count, "--io-threads-always-active", "yes"];
+            all.extend(threads.map(str::to_owned));
         }
         for (name, value) in [
             ("--port", port.to_string()),

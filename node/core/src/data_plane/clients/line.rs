@@ -52,7 +52,7 @@ impl ClientType {
 pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> String {
     let about = &session.about;
     let lossy = String::from_utf8_lossy;
-    let output = session.unsent();
+    let output = session.untaken();
     let (unparsed, free, parsed) = session.pending.as_ref().map_or((0, 0, 0), |pending| {
         let free = pending.buffer.capacity() - pending.rest().len();
         (pending.unparsed(), free, pending.len() - pending.unparsed())

@@ -15,7 +15,7 @@ const LENT_MAX: usize = 16 * 1024;
 /// A limit smaller than this is taken for this: with less, no client could say anything.
 const LIMIT_MIN: u64 = 128 * 1024;
 
-/// What is counted of a client, in bytes. Replicas count for nothing here: the stream is counted elsewhere.
+/// What is counted of a client, in bytes. Replicas hold nothing here: the stream is counted elsewhere.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Counted {
     /// What it holds beyond what every connection needs.
@@ -24,6 +24,8 @@ pub(crate) struct Counted {
     announced: u64,
     /// What of that the allocator has already given, though nothing is written there.
     reserved: u64,
+    /// The copy of a part of the stream that waits for a replica in the shell.
+    stream: u64,
 }
 
 impl Counted {
@@ -93,12 +95,18 @@ impl ClientMemory {
         self.all.reserved
     }
 
+    /// What waits for replicas in the shell.
+    pub(crate) const fn stream(&self) -> u64 {
+        self.all.stream
+    }
+
     /// A client is counted anew. Returns how much more it holds.
     pub(super) const fn change(&mut self, counted: &mut Counted, to: Counted) -> u64 {
         let from = core::mem::replace(counted, to);
         self.all.held = self.all.held + to.held - from.held;
         self.all.announced = self.all.announced + to.announced - from.announced;
         self.all.reserved = self.all.reserved + to.reserved - from.reserved;
+        self.all.stream = self.all.stream + to.stream - from.stream;
         to.held.saturating_sub(from.held)
     }
 
@@ -125,19 +133,26 @@ impl Session {
     /// What is to be counted of it.
     #[inline]
     pub(super) fn count(&self) -> Counted {
+        if self.is_replica() {
+            return Counted {
+                stream: self.in_shell as u64,
+                ..Counted::default()
+            };
+        }
         let ordinary = self.output_memory() <= LENT_MAX
             && self.pending.is_none()
             && self.waiter.is_none()
             && self.transaction.is_none()
             && self.subscriptions.is_none()
             && self.tracking.is_none();
-        if ordinary || self.is_replica() {
+        if ordinary {
             return Counted::default();
         }
         Counted {
             held: (self.memory() - Self::FIXED_MEMORY) as u64,
             announced: self.announced() as u64,
             reserved: self.pending.as_ref().map_or(0, |it| it.reserved()) as u64,
+            stream: 0,
         }
     }
 }

@@ -511,6 +511,15 @@ impl Clients {
         Some(Written::Replies)
     }
 
+    /// So many bytes that count as written wait in the shell.
+    pub(crate) fn output_waits(&mut self, client: ClientId, len: usize, outbox: &mut Outbox) {
+        let session = self.sessions.get_mut(client);
+        if let Some(session) = session.filter(|it| !it.flags.contains(Flags::CUT_OFF)) {
+            session.in_shell = len;
+            self.limit_output(client, outbox);
+        }
+    }
+
     /// Counts the reply that starts here, if it is an error.
     pub(crate) fn count_error_at(&mut self, client: ClientId, start: usize) {
         let session = self.sessions.get(client);
@@ -672,7 +681,7 @@ impl Clients {
             return false;
         }
         let now = outbox.now.instant;
-        let unsent = session.unsent() + self.pushes.len(client);
+        let unsent = session.untaken() + self.pushes.len(client);
         let [normal, _, subscriber] = self.output_limits;
         let limit = match session.flags.contains(Flags::SUBSCRIBED) {
             true => subscriber,
@@ -775,6 +784,7 @@ impl Clients {
     pub(crate) fn close_now(&mut self, client: ClientId, outbox: &mut Outbox) {
         if let Some(session) = self.sessions.get_mut(client) {
             session.sent = 0;
+            session.in_shell = 0;
             session.held = None;
             session.shared = SharedOutput::default();
             session.flags.insert(Flags::CUT_OFF);

@@ -140,6 +140,8 @@ pub(crate) struct Session {
     pub(crate) sent: usize,
     /// What is written before `output`.
     pub(super) shared: SharedOutput,
+    /// How much has left here for another thread, and waits there.
+    pub(super) in_shell: usize,
     pub(crate) last_command: Option<&'static CommandSpec>,
     /// The stream's offset after its last write: what `WAIT` waits for.
     pub(crate) write_offset: ReplOffset,
@@ -196,6 +198,7 @@ impl Session {
             output: Vec::new(),
             sent: 0,
             shared: SharedOutput::default(),
+            in_shell: 0,
             last_command: None,
             write_offset: ReplOffset::default(),
             write_position: 0,
@@ -226,9 +229,14 @@ impl Session {
         self.shared.len() + self.output.len() - self.sent.min(self.output.len())
     }
 
+    /// The same with those that wait in the shell. What a replica gets there is the stream, which has its own limit.
+    pub(crate) fn untaken(&self) -> usize {
+        self.unsent() + if self.is_replica() { 0 } else { self.in_shell }
+    }
+
     /// The memory of its output. A message counts for each subscriber that keeps it alive.
     pub(super) const fn output_memory(&self) -> usize {
-        self.output.capacity() + self.shared.len()
+        self.output.capacity() + self.shared.len() + self.in_shell
     }
 
     /// Bytes of input that wait to be executed.

@@ -57,7 +57,7 @@ pub(super) fn clients(plane: &DataPlane, text: &mut String) {
     let largest_output = plane
         .clients
         .iter()
-        .map(|session| session.unsent())
+        .map(|session| session.untaken())
         .max()
         .unwrap_or(0) as u64;
     let upstream = plane.upstream.as_ref();
