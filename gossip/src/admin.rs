@@ -176,7 +176,9 @@ impl Gossip {
         for id in nodes.ids() {
             self.cluster.remove(&id);
         }
-        self.cluster.slots.unassign_all(&me);
+        self.cluster
+            .slots
+            .unassign_all(&mut self.cluster.nodes, &me);
         self.cluster.slots.open.clear();
         self.cluster.blacklist.clear();
         if hard {
@@ -245,7 +247,10 @@ impl Gossip {
     /// [`SlotsError`] about the first slot that no node has or that is repeated; nothing is changed then.
     pub fn del_slots(&mut self, now: Now, slots: &[Slot]) -> Result<(), SlotsError> {
         let Cluster {
-            cx, slots: table, ..
+            cx,
+            nodes,
+            slots: table,
+            ..
         } = &mut self.cluster;
         let mut wanted = SlotSet::new();
         for &slot in slots {
@@ -258,7 +263,7 @@ impl Gossip {
         }
         cx.begin(now);
         for slot in &wanted {
-            table.unassign(slot);
+            table.unassign(nodes, slot);
         }
         cx.out.cluster_changed();
         self.end();
@@ -275,7 +280,9 @@ impl Gossip {
         }
         self.begin(now);
         let me = self.cluster.my_id();
-        self.cluster.slots.unassign_all(&me);
+        self.cluster
+            .slots
+            .unassign_all(&mut self.cluster.nodes, &me);
         self.cluster.cx.out.cluster_changed();
         self.end();
         Ok(())

@@ -30,8 +30,10 @@ use crate::peer::{Address, Peer};
 use crate::persist;
 use crate::roles::Roles;
 use crate::rosters::Rosters;
+use crate::saved_lines::SavedLines;
 use crate::search::Seeds;
 use crate::slot_table::SlotTable;
+use crate::standings::Standing;
 use crate::stats::Stats;
 use crate::wire::{Dialect, Framer};
 
@@ -106,7 +108,7 @@ impl Cluster {
         if *id == self.nodes.me().id {
             return;
         }
-        self.slots.unassign_all(id);
+        self.slots.unassign_all(&mut self.nodes, id);
         self.slots.open.forget_node(id);
         let Some(peer) = self.nodes.remove(id) else {
             return;
@@ -154,6 +156,10 @@ impl Cluster {
             me.is_primary() || !self.slots.has_slots(&me.id),
             "a replica owns nothing"
         );
+        let standings = self.nodes.standings();
+        for (place, peer) in self.nodes.iter().enumerate() {
+            debug_assert_eq!(standings.is_voter(place), self.slots.has_slots(&peer.id));
+        }
         for (owner, _) in self.slots.owners() {
             debug_assert!(
                 self.nodes.known(owner).is_some_and(Peer::is_primary),
@@ -247,8 +253,25 @@ impl Cluster {
 
     /// The nodes in PFAIL, and then those in FAIL. Where all is well this takes no time, however many nodes there are.
     pub fn unwell(&self) -> impl Iterator<Item = &Peer> {
-        let ids = self.nodes.doubted().iter().chain(self.nodes.failed());
-        ids.filter_map(|id| self.nodes.get(id))
+        let nodes = |standing| self.nodes.standing(standing, &NodeId::ZERO);
+        nodes(Standing::Doubted).chain(nodes(Standing::Failed))
+    }
+
+    /// The ids of the nodes in PFAIL, in their order. Where hundreds are, this and the next two are quicker than [`Self::unwell`].
+    pub fn suspected_ids(&self) -> impl Iterator<Item = &NodeId> {
+        self.nodes.ids_standing(Standing::Doubted).map(|(id, _)| id)
+    }
+
+    /// The same for FAIL.
+    pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
+        self.nodes.ids_standing(Standing::Failed).map(|(id, _)| id)
+    }
+
+    /// The ids of the voters in PFAIL, and then of those in FAIL.
+    pub fn unwell_voters(&self) -> impl Iterator<Item = &NodeId> {
+        let ids = |standing| self.nodes.ids_standing(standing);
+        let unwell = ids(Standing::Doubted).chain(ids(Standing::Failed));
+        unwell.filter_map(|(id, is_voter)| is_voter.then_some(id))
     }
 
     /// The replicas of a primary, in the order in which they were learnt (`CLUSTER REPLICAS`).
@@ -460,7 +483,7 @@ impl Cluster {
     /// The same as the text of the file.
     #[must_use]
     pub fn nodes_conf_text(&self, dialect: Dialect) -> String {
-        persist::text(self, dialect)
+        SavedLines::default().text(self, dialect, None)
     }
 
     /// A node as a line of nodes.conf or CLUSTER NODES.
@@ -481,7 +504,7 @@ impl Cluster {
         let places: Vec<Option<NodeIndex>> = self
             .nodes
             .iter()
-            .map(|peer| match peer.id == me.id {
+            .map(|peer| match core::ptr::eq(peer, me) {
                 true => Some(myself),
                 false if peer.handshake => None,
                 false => builder.add(view_node(peer, tls)),

@@ -14,6 +14,7 @@ use crate::notice::Notice;
 use crate::peer::{Liveness, Peer};
 use crate::rosters;
 use crate::slot_table::SlotTable;
+use crate::standings::Standing;
 use crate::wire::{GossipEntry, NodeFlags};
 
 /// How many voters are told of a new doubt at once. One would do if it could be known that it lives.
@@ -58,7 +59,7 @@ impl FailureDetector {
     pub(crate) fn take_witnesses(&mut self, nodes: &NodeTable, slots: &SlotTable) -> Vec<LinkId> {
         self.has_news = false;
         let me = nodes.me().id;
-        if nodes.doubted().is_empty() || !slots.has_slots(&me) {
+        if nodes.standings().count(Standing::Doubted) == 0 || !slots.has_slots(&me) {
             return Vec::new();
         }
         let voters = nodes
@@ -72,7 +73,7 @@ impl FailureDetector {
     pub(crate) fn has_doubted_lately(&self, nodes: &NodeTable, cx: &Context) -> bool {
         let validity = cx.config.report_validity();
         let counts = |at| cx.since(at) <= validity;
-        self.last_doubt.is_some_and(counts) || !nodes.doubted().is_empty()
+        self.last_doubt.is_some_and(counts) || nodes.standings().count(Standing::Doubted) > 0
     }
 
     #[cfg(feature = "explore")]
@@ -150,7 +151,6 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
         return false;
     }
     let votes = count_reports(nodes, slots, cx, id) + mine;
-    // The majority is asked for last: that goes through all that are doubted, and every heartbeat may tell of hundreds.
     if votes < quorum || !reaches_majority(nodes, slots) {
         return false;
     }
@@ -218,7 +218,8 @@ pub(crate) fn believe(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context
 
 /// The network was gone, not the nodes that did not answer. They have a whole node timeout again.
 fn begin_doubts_anew(nodes: &mut NodeTable, now: Instant) {
-    for id in nodes.doubted().clone() {
+    let doubted = nodes.ids_standing(Standing::Doubted).map(|(id, _)| *id);
+    for id in doubted.collect::<Vec<_>>() {
         nodes.set_liveness(&id, Liveness::Alive);
         if let Some(peer) = nodes.get_mut(&id) {
             peer.ping_sent = Some(now);

@@ -9,6 +9,7 @@
 //! us forget any node or link without anything dangling.
 
 use alloc::boxed::Box;
+use alloc::string::String;
 use core::net::IpAddr;
 use core::ops::Deref;
 
@@ -30,12 +31,13 @@ use crate::peer::Peer;
 use crate::persist;
 use crate::redial::Refusals;
 use crate::roles;
+use crate::saved_lines::{self, SavedLines};
 use crate::search;
 use crate::sender::Sender;
 use crate::tick::{self, Care};
 use crate::timers::Beat;
 use crate::wire::{
-    Abilities, Body, Extension, GossipEntry, Header, Heartbeat, LightMessage, Message,
+    Abilities, Body, Dialect, Extension, GossipEntry, Header, Heartbeat, LightMessage, Message,
     MessageFlags, NodeFlags, Packet, PacketError, Publication, kind,
 };
 
@@ -47,6 +49,7 @@ pub struct Gossip {
     pub(crate) cluster: Cluster,
     pub(crate) sender: Sender,
     beat: Beat,
+    saved: SavedLines,
     /// The next tick looks at all nodes: a duration may have changed.
     options_touched: bool,
     /// Packets of this kind are dropped.
@@ -97,6 +100,7 @@ impl Gossip {
             beat: Beat::new(cluster.cx.now.instant),
             cluster,
             sender: Sender::default(),
+            saved: SavedLines::default(),
             options_touched: false,
             deaf_to: None,
         }
@@ -213,6 +217,19 @@ impl Gossip {
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cluster.cx.out.poll()
+    }
+
+    /// As [`Cluster::nodes_conf_text`], and much quicker from the second time on: the line of a node that has not changed is kept,
+    /// with the time of the last pong as it was then.
+    #[must_use]
+    pub fn text_to_save(&mut self, dialect: Dialect) -> String {
+        let touched = self.cluster.nodes.take_touched();
+        let text = self.saved.text(&self.cluster, dialect, touched);
+        debug_assert!(
+            saved_lines::say_the_same(&text, &self.nodes_conf_text(dialect)),
+            "a line is outdated: {text}"
+        );
+        text
     }
 
     /// The options, to change while running. What is announced changes with the next tick, the rest with the
@@ -611,6 +628,7 @@ impl Gossip {
             cx.out.forget_complaints();
         }
         for id in &due {
+            self.cluster.nodes.focus(id);
             match tick::care_for(&mut self.cluster, id) {
                 Care::Nothing | Care::Await => {}
                 Care::Ping(link) => self.sender.heartbeat(&mut self.cluster, kind::PING, link),
@@ -696,6 +714,7 @@ impl Gossip {
             cluster,
             sender,
             beat: _,
+            saved: _,
             options_touched: _,
             deaf_to,
         } = self;

@@ -6,6 +6,7 @@ use crate::context::Context;
 use crate::event::Event;
 use crate::nodes::NodeTable;
 use crate::slot_table::SlotTable;
+use crate::standings::Standing;
 
 /// The cluster state and what it remembers.
 #[derive(Clone, Debug, Default)]
@@ -48,7 +49,7 @@ impl Health {
         }
         // Every slot has an owner that is not FAIL, or coverage is not asked for.
         let covered = !cx.config.require_full_coverage
-            || slots.is_covered() && !nodes.failed().iter().any(|id| slots.has_slots(id));
+            || slots.is_covered() && nodes.standings().voters(Standing::Failed) == 0;
         let state = match majority && covered && !self.withheld {
             true => ClusterState::Ok,
             false => ClusterState::Fail,
@@ -70,11 +71,5 @@ impl Health {
 
 /// The voters that are neither FAIL nor PFAIL, we included, make a quorum.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
-    let (failed, doubted) = (nodes.failed(), nodes.doubted());
-    let can_spare = |lost: usize| slots.owner_count() >= slots.quorum() + lost;
-    let voters = failed
-        .iter()
-        .chain(doubted)
-        .filter(|id| slots.has_slots(id));
-    can_spare(failed.len() + doubted.len()) || can_spare(voters.count())
+    nodes.standings().voters(Standing::Alive) >= slots.quorum()
 }

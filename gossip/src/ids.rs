@@ -44,7 +44,12 @@ impl Ids {
         let bucket = self.bucket(id);
         let end_of = |bucket| self.ends.get(bucket).map_or(0, |end: &u32| *end as usize);
         let start = bucket.checked_sub(1).map_or(0, end_of);
-        let found = self.ids[start..end_of(bucket)].binary_search(id);
+        let bucket = &self.ids[start..end_of(bucket)];
+        // The processor guesses that it is the first, and fetches what the caller wants of it meanwhile.
+        if bucket.first().is_some_and(|first| first.cmp(id).is_eq()) {
+            return Ok(start);
+        }
+        let found = bucket.binary_search(id);
         found.map(|at| start + at).map_err(|at| start + at)
     }
 

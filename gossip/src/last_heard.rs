@@ -178,6 +178,17 @@ impl LastHeard {
         Roster::new(self.members, mine, unit, &ages, &self.revisions)
     }
 
+    /// A roster without ages: it tells only which nodes we know, and our revision. A release that does not expect one takes it for
+    /// that of other nodes, and gossips more for a moment.
+    pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
+        Roster::new(self.members, mine, Unit::default(), &[], &[])
+    }
+
+    /// Whether it is such a one, of a node that knows the same nodes as we.
+    pub(crate) fn is_bare(&self, roster: &Roster) -> bool {
+        roster.members == self.members && roster.ages().is_empty()
+    }
+
     /// Takes over what another node has heard and told at that time; false if it knows other nodes than we.
     ///
     /// A word counts only if it says what we know already: else the node itself has to be asked, which happens when its
@@ -233,6 +244,14 @@ mod tests {
         ours.hear(2, at(128));
         assert!(ours.merge(&theirs.roster([1, 1], at(121), LONGEST), at(130)));
         assert_eq!(ours.heard(2), Some(at(128)));
+    }
+
+    #[test]
+    fn a_bare_roster_tells_whether_tables_agree() {
+        let ours = heard(b"abc");
+        assert!(ours.is_bare(&heard(b"abc").bare_roster([1, 1])));
+        assert!(!ours.is_bare(&heard(b"abd").bare_roster([1, 1])));
+        assert!(!ours.is_bare(&ours.roster([1, 1], at(1), LONGEST)));
     }
 
     #[test]

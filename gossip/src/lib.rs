@@ -36,12 +36,15 @@ mod redial;
 mod roles;
 mod rosters;
 mod runs;
+mod saved_lines;
 mod search;
 mod sender;
 mod slot_table;
+mod standings;
 mod stats;
 mod tick;
 mod timers;
+mod touched;
 pub mod wire;
 
 pub use auth::Auth;

@@ -16,6 +16,7 @@ use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Address, Liveness, Peer};
 use crate::slot_table::SlotTable;
+use crate::standings::Standing;
 use crate::wire::{Extension, GossipEntry, Header, IpText, NodeFlags};
 
 /// A heartbeat carries news about at least this many nodes, if there are so many.
@@ -36,7 +37,7 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     let peer = receiver.and_then(|id| nodes.get(&id));
     // A roster says the same in less room, unless there are nodes to get to know.
     let brief = cluster.rosters.tables_agree(cx)
-        && peer.is_some_and(|peer| nodes.is_vouched_for(peer, &cx.config));
+        && peer.is_some_and(|peer| cx.config.rosters && peer.reads_rosters);
     let total = nodes.len();
     let mut fresh = total.saturating_sub(2);
     // A node that has not spoken yet may be one of us: all the rest can wait until it has answered. When a large cluster starts,
@@ -46,11 +47,13 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         false if unheard => NEWS_MIN,
         // Voters that have believed us in a doubt must hear when it is over.
         true if cluster.detector.has_doubted_lately(nodes, cx) => NEWS_MIN,
+        // So the nodes of a shard hear a little of servers that write no rosters, too.
+        true if peer.is_some_and(|peer| nodes.is_mate(peer)) => NEWS_MIN,
         true => 0,
         false => NEWS_MIN.max(total / NEWS_PART),
     };
     let wanted = wanted.min(fresh);
-    let mut news = Vec::with_capacity(wanted + nodes.doubted().len());
+    let mut news = Vec::with_capacity(wanted + nodes.standings().count(Standing::Doubted));
     let mut drawn = BTreeSet::new();
     for _ in 0..wanted * DRAWS_PER_ENTRY {
         if news.len() >= wanted || fresh == 0 {
@@ -77,15 +80,12 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
 /// All nodes that we doubt, or as many as a packet takes; then each packet begins at another one.
 fn add_doubted(nodes: &NodeTable, cx: &mut Context, news: &mut Vec<GossipEntry>) {
     let most = cx.config.limits.doubts_max;
-    let doubted = nodes.doubted();
-    let start = match doubted.len() > most {
+    let start = match nodes.standings().count(Standing::Doubted) > most {
         true => NodeId::random(&mut cx.rng),
         false => nodes.me().id,
     };
-    let around = doubted.range(start..).chain(doubted.range(..start));
-    let named = around
-        .filter_map(|id| nodes.get(id))
-        .filter(|peer| !peer.handshake && !peer.noaddr);
+    let doubted = nodes.standing(Standing::Doubted, &start);
+    let named = doubted.filter(|peer| !peer.handshake && !peer.noaddr);
     news.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 

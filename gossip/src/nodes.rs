@@ -1,7 +1,6 @@
 //! The table of nodes: ordered by id, indexable (so that a random node is one draw), and the only place
 //! where the two directions of "replica of" are changed, so that they always agree.
 
-use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,6 +15,8 @@ use crate::ids::Ids;
 use crate::last_heard::{LastHeard, Millis};
 use crate::node_timers::NodeTimers;
 use crate::peer::{Liveness, Peer};
+use crate::standings::{Standing, Standings};
+use crate::touched::Touched;
 
 /// All known nodes, this one and the handshakes included.
 #[derive(Clone, Debug)]
@@ -25,15 +26,13 @@ pub(crate) struct NodeTable {
     peers: Vec<Peer>,
     timers: NodeTimers,
     last_heard: LastHeard,
+    standings: Standings,
+    touched: Touched,
     /// The place of this node, which is always there.
     me: usize,
-    /// The place of the node that we have heard last, nearly always: while a packet is handled, most look-ups are about its
-    /// sender.
+    /// The place of the node that is dealt with: the sender of a packet, or the node that a tick looks at. Most look-ups are about
+    /// it.
     recent: usize,
-    /// Those in PFAIL.
-    doubted: BTreeSet<NodeId>,
-    /// Those in FAIL.
-    failed: BTreeSet<NodeId>,
 }
 
 impl NodeTable {
@@ -45,12 +44,13 @@ impl NodeTable {
             last_heard: LastHeard::default(),
             me: 0,
             recent: 0,
-            doubted: BTreeSet::new(),
-            failed: BTreeSet::new(),
+            standings: Standings::default(),
+            touched: Touched::default(),
         };
         table.ids.insert(0, me.id);
         table.timers.insert(0);
         table.last_heard.insert(0, &me.id);
+        table.standings.insert(0, me.liveness.into());
         table.peers.push(me);
         table
     }
@@ -60,6 +60,7 @@ impl NodeTable {
     }
 
     pub(crate) fn me_mut(&mut self) -> &mut Peer {
+        self.touched.touch(self.me);
         &mut self.peers[self.me]
     }
 
@@ -73,7 +74,17 @@ impl NodeTable {
 
     pub(crate) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
         let place = self.place(id)?;
+        self.touched.touch(place);
         self.peers.get_mut(place)
+    }
+
+    pub(crate) fn at(&self, place: usize) -> Option<&Peer> {
+        self.peers.get(place)
+    }
+
+    /// The next look-ups are about this node.
+    pub(crate) fn focus(&mut self, id: &NodeId) {
+        self.recent = self.place(id).unwrap_or(self.recent);
     }
 
     pub(crate) fn contains(&self, id: &NodeId) -> bool {
@@ -88,6 +99,14 @@ impl NodeTable {
             true => Some(self.recent),
             false => self.ids.find(id).ok(),
         }
+    }
+
+    /// The same for a node that this table has lent, without a search.
+    fn place_of(&self, peer: &Peer) -> Option<usize> {
+        let offset = core::ptr::from_ref(peer)
+            .addr()
+            .checked_sub(self.peers.as_ptr().addr())?;
+        Some(offset / size_of::<Peer>()).filter(|place| *place < self.len())
     }
 
     /// A node whose name is known, i.e. not a handshake.
@@ -138,7 +157,8 @@ impl NodeTable {
         let Err(place) = self.ids.find(&peer.id) else {
             return false;
         };
-        self.note_liveness(&peer.id, peer.liveness);
+        self.standings.insert(place, peer.liveness.into());
+        self.touched.touch_all();
         self.timers.insert(place);
         self.timers.set(place, Instant::ORIGIN);
         self.last_heard.insert(place, &peer.id);
@@ -194,7 +214,8 @@ impl NodeTable {
 
     fn take_out(&mut self, place: usize) -> Peer {
         let peer = self.peers.remove(place);
-        self.note_liveness(&peer.id, Liveness::Alive);
+        self.standings.remove(place);
+        self.touched.touch_all();
         self.timers.remove(place);
         self.last_heard.remove(place, &peer.id);
         self.ids.remove(place);
@@ -204,36 +225,56 @@ impl NodeTable {
 
     /// Says how a node is. Nothing else may write that.
     pub(crate) fn set_liveness(&mut self, id: &NodeId, liveness: Liveness) {
-        let Some(peer) = self.get_mut(id) else {
-            return;
-        };
-        peer.liveness = liveness;
-        self.note_liveness(id, liveness);
-    }
-
-    fn note_liveness(&mut self, id: &NodeId, liveness: Liveness) {
-        let failed = matches!(liveness, Liveness::Failed { .. });
-        let lists = [
-            (&mut self.doubted, liveness == Liveness::Suspected),
-            (&mut self.failed, failed),
-        ];
-        for (list, listed) in lists {
-            if listed {
-                list.insert(*id);
-            } else {
-                list.remove(id);
-            }
+        if let Some(place) = self.place(id) {
+            self.peers[place].liveness = liveness;
+            self.standings.set(place, liveness.into());
+            self.touched.touch(place);
         }
     }
 
-    /// Those in PFAIL.
-    pub(crate) const fn doubted(&self) -> &BTreeSet<NodeId> {
-        &self.doubted
+    /// The slots of a node have changed. It has a vote as long as it has any.
+    pub(crate) fn note_slots(&mut self, id: &NodeId, has_slots: bool) {
+        if let Some(place) = self.place(id) {
+            self.standings.set_voter(place, has_slots);
+            self.touched.touch(place);
+        }
     }
 
-    /// Those in FAIL.
-    pub(crate) const fn failed(&self) -> &BTreeSet<NodeId> {
-        &self.failed
+    pub(crate) const fn standings(&self) -> &Standings {
+        &self.standings
+    }
+
+    /// The nodes that stand so, once round the table from where `start` is or would be.
+    pub(crate) fn standing(
+        &self,
+        standing: Standing,
+        start: &NodeId,
+    ) -> impl Iterator<Item = &Peer> + use<'_> {
+        let any = self.standings.count(standing) > 0;
+        let start = any.then(|| self.ids.find(start).unwrap_or_else(|place| place));
+        let places = self.standings.places(standing, start.unwrap_or(0));
+        places.map(|place| &self.peers[place])
+    }
+
+    /// Their ids in order, each with whether it has a vote. The nodes themselves are not looked at.
+    pub(crate) fn ids_standing(&self, standing: Standing) -> impl Iterator<Item = (&NodeId, bool)> {
+        let places = self.standings.places(standing, 0);
+        places.map(|place| (&self.ids.as_slice()[place], self.standings.is_voter(place)))
+    }
+
+    /// The places of the nodes whose lines in nodes.conf may have changed since this was asked last; `None` for all.
+    pub(crate) fn take_touched(&mut self) -> Option<Vec<usize>> {
+        // The line of a replica shows the epoch of its primary.
+        for place in self.touched.places().into_iter().flatten() {
+            for replica in &self.peers[place].replicas {
+                if let Ok(place) = self.ids.find(replica) {
+                    self.touched.touch(place);
+                }
+            }
+        }
+        let places = self.touched.places();
+        self.touched.reset(self.len());
+        places
     }
 
     pub(crate) const fn last_heard(&self) -> &LastHeard {
@@ -250,14 +291,15 @@ impl NodeTable {
             return;
         };
         self.last_heard.set_pong(place, Some(at));
+        self.touched.touch(place);
         if let Some(peer) = self.peers.get_mut(place) {
             peer.pong_received = Some(at);
         }
     }
 
-    /// When a node last answered us, or others whose word counts.
+    /// When a node of this table last answered us, or others whose word counts.
     pub(crate) fn last_pong(&self, peer: &Peer, config: &Config) -> Option<Instant> {
-        let place = self.place(&peer.id);
+        let place = self.place_of(peer);
         let heard = place.filter(|_| self.is_vouched_for(peer, config));
         let heard = heard.and_then(|place| self.last_heard.heard(place));
         peer.pong_received.max(heard)
@@ -372,10 +414,8 @@ impl NodeTable {
     /// Invariants of the table itself.
     pub(crate) fn check(&self) {
         debug_assert!(self.ids.as_slice().is_sorted() && self.ids.len() == self.peers.len());
-        let doubted = self.peers.iter().filter(|peer| peer.is_suspected());
-        debug_assert!(doubted.map(|peer| peer.id).eq(self.doubted.iter().copied()));
-        let failed = self.peers.iter().filter(|peer| peer.is_failed());
-        debug_assert!(failed.map(|peer| peer.id).eq(self.failed.iter().copied()));
+        let standings = (0..self.len()).map(|place| self.standings.of(place));
+        debug_assert!(standings.eq(self.iter().map(|peer| peer.liveness.into())));
         for (id, peer) in self.ids.as_slice().iter().zip(&self.peers) {
             debug_assert_eq!(id, &peer.id);
             debug_assert!(

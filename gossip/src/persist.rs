@@ -12,9 +12,9 @@ use crate::config::Config;
 use crate::epochs::Epochs;
 use crate::error::RestoreError;
 use crate::handshake::role_of;
-use crate::nodes_conf::{AuxFields, LineForm, NodeLine, NodesConf, SlotMark, Vars, Writer};
+use crate::nodes_conf::{AuxFields, NodeLine, NodesConf, SlotMark};
 use crate::peer::{Liveness, Peer};
-use crate::wire::{Dialect, IpText, Name, NodeFlags};
+use crate::wire::{IpText, Name, NodeFlags};
 
 /// The cluster that a nodes.conf remembers.
 pub(crate) fn restore(
@@ -62,6 +62,7 @@ fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
         }
     }
     for line in conf.nodes.iter().filter(of_role(Role::Primary)) {
+        cluster.nodes.focus(&line.id);
         for slot in &line.slots {
             cluster.slots.give(&mut cluster.nodes, slot, &line.id);
         }
@@ -109,21 +110,6 @@ pub(crate) fn listed(cluster: &Cluster) -> impl Iterator<Item = &Peer> {
     core::iter::once(me).chain(others)
 }
 
-/// The text of nodes.conf. Every vote waits for one, so no bitmap of slots is made for each node.
-pub(crate) fn text(cluster: &Cluster, dialect: Dialect) -> String {
-    let mut file = Writer::new(LineForm::File(dialect), cluster.nodes.len());
-    let mut line = NodeLine::new(cluster.my_id());
-    for peer in listed(cluster) {
-        describe(cluster, peer, &mut line);
-        file.line(&line, cluster.slots.runs_of(&peer.id).iter().copied());
-    }
-    file.finish(Vars {
-        current_epoch: cluster.epochs.current(),
-        last_vote_epoch: cluster.epochs.last_vote(),
-        has_foreign_data: cluster.roles.has_foreign_data(),
-    })
-}
-
 pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
     let mut line = NodeLine::new(peer.id);
     describe(cluster, peer, &mut line);
@@ -132,7 +118,7 @@ pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
 }
 
 /// Sets all of a line but its slots.
-fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
+pub(crate) fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
     let Cluster {
         cx, nodes, slots, ..
     } = cluster;

@@ -83,13 +83,12 @@ impl Roles {
         let Some(peer) = nodes.get_mut(id) else {
             return;
         };
-        let was_primary = peer.is_primary();
+        let (was_primary, before) = (peer.is_primary(), peer.primary);
         if was_primary {
-            slots.unassign_all(id);
             peer.role = Role::Replica;
             peer.migrate_to = false;
+            slots.unassign_all(nodes, id);
         }
-        let before = peer.primary;
         let relinked = known.filter(|(primary, _)| before != Some(*primary));
         if let Some((primary, shard)) = relinked {
             slots.open.replace(nodes, id, &primary);

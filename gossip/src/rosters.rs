@@ -23,6 +23,13 @@ use crate::wire::{
 /// No cluster has more nodes than this many binary digits can count.
 const DIGITS_MAX: usize = 16;
 
+/// So many rosters tell ages in the time of a tick, if they are long. That is several times what a quiet node sends. When all
+/// nodes connect at once, or hear of a failover, each hears the others itself, and ages would be half of all that is sent.
+const FULL_PER_TICK: u32 = 16;
+
+/// A roster of so many nodes is long.
+const LONG: usize = 100;
+
 /// What we have said about ourselves, how often that has changed, and what is known of the rosters of others.
 #[derive(Clone, Debug)]
 pub(crate) struct Rosters {
@@ -36,6 +43,8 @@ pub(crate) struct Rosters {
     round_trip: Duration,
     /// After how many ticks a node is pinged at random.
     ping_ticks: u64,
+    /// Until when rosters are counted, and how many there were.
+    counted: (Instant, u32),
 }
 
 impl Rosters {
@@ -48,6 +57,7 @@ impl Rosters {
             learnt: VecDeque::new(),
             round_trip: Duration::ZERO,
             ping_ticks: 1,
+            counted: (Instant::ORIGIN, 0),
         }
     }
 
@@ -73,8 +83,21 @@ impl Rosters {
             nodes.last_heard_mut().revise(me, revision);
         }
         let longest = self.longest_silence(&cx.config);
-        let roster = nodes.last_heard().roster(revision, now, longest);
+        let roster = match nodes.len() < LONG || self.count(cx) <= FULL_PER_TICK {
+            true => nodes.last_heard().roster(revision, now, longest),
+            false => nodes.last_heard().bare_roster(revision),
+        };
         extensions.push(Extension::Roster(roster));
+    }
+
+    /// A long roster is due. How many that makes in the time of a tick.
+    fn count(&mut self, cx: &Context) -> u32 {
+        let (until, count) = &mut self.counted;
+        if *until <= cx.now.instant {
+            (*until, *count) = (cx.now.instant + cx.config.timing.tick, 0);
+        }
+        *count = count.saturating_add(1);
+        *count
     }
 
     /// A ping was answered. What was long ago is forgotten step by step.
@@ -105,6 +128,9 @@ impl Rosters {
         let heard = nodes.last_heard_mut();
         heard.revise(place, revision);
         heard.hear(place, now);
+        if heard.is_bare(roster) {
+            return;
+        }
         // When it was sent, or earlier. If it was taken for younger than it is, ages would shrink from hop
         // to hop, and a silent node would be heard of for ever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);

@@ -185,9 +185,13 @@ impl SlotTable {
     /// Gives a slot to a node, whichever had it. A primary that gets its first slot may receive migrating
     /// replicas if there are replicas at all.
     pub(crate) fn give(&mut self, nodes: &mut NodeTable, slot: Slot, id: &NodeId) {
-        let first = !self.has_slots(id);
-        self.assign(slot, id);
-        if !first {
+        if self.owner(slot) == Some(*id) {
+            return;
+        }
+        self.unassign(nodes, slot);
+        let count = self.assign(slot, id);
+        nodes.note_slots(id, true);
+        if count > 1 {
             return;
         }
         let has_replica = |peer: &Peer| peer.is_primary() && !peer.replicas.is_empty();
@@ -197,14 +201,11 @@ impl SlotTable {
         }
     }
 
-    fn assign(&mut self, slot: Slot, id: &NodeId) {
-        if self.owner(slot) == Some(*id) {
-            return;
-        }
-        self.unassign(slot);
+    /// Gives away a slot that is free. How many the node has then.
+    fn assign(&mut self, slot: Slot, id: &NodeId) -> usize {
         let place = self.place_of(id);
         let Some(Some(owner)) = self.owners.get_mut(usize::from(place)) else {
-            return;
+            return 0;
         };
         owner.slots.insert(slot);
         owner.count += 1;
@@ -215,10 +216,11 @@ impl SlotTable {
         if let Some(entry) = self.by_slot.get_mut(slot.index()) {
             *entry = place;
         }
+        owner.count
     }
 
     /// Takes a slot from its owner.
-    pub(crate) fn unassign(&mut self, slot: Slot) {
+    pub(crate) fn unassign(&mut self, nodes: &mut NodeTable, slot: Slot) {
         self.unchecked = true;
         self.unclaimed.remove(slot);
         self.open.changed_hands(slot);
@@ -236,6 +238,7 @@ impl SlotTable {
         owner.held ^= mark;
         self.digest ^= mark;
         self.assigned -= 1;
+        nodes.note_slots(&owner.id, owner.count > 0);
         if owner.count == 0 {
             let at = self.index.find(&owner.id);
             *spot = None;
@@ -247,9 +250,9 @@ impl SlotTable {
     }
 
     /// Takes all slots from a node.
-    pub(crate) fn unassign_all(&mut self, id: &NodeId) {
+    pub(crate) fn unassign_all(&mut self, nodes: &mut NodeTable, id: &NodeId) {
         for slot in &self.slots_of(id) {
-            self.unassign(slot);
+            self.unassign(nodes, slot);
         }
     }
 
@@ -516,49 +519,49 @@ mod tests {
         Slot::new(n).unwrap()
     }
 
-    fn check(table: &mut SlotTable) {
+    fn alone() -> NodeTable {
         let shard = shoal_slots::ShardId::parse(&[b'a'; 40]).unwrap();
         let me = Peer::new(id(b'a'), shard, Instant::ORIGIN);
-        table.check(&NodeTable::new(me));
+        NodeTable::new(me)
     }
 
     #[test]
     fn a_slot_has_one_owner_and_an_empty_owner_vanishes() {
         let mut table = SlotTable::new();
-        let (a, b) = (id(b'a'), id(b'b'));
-        table.assign(slot(1), &a);
-        table.assign(slot(2), &a);
+        let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
+        table.give(nodes, slot(1), &a);
+        table.give(nodes, slot(2), &a);
         table.unclaimed.insert(slot(2));
-        table.assign(slot(2), &b);
+        table.give(nodes, slot(2), &b);
         assert!(!table.unclaimed.contains(slot(2)), "a new owner claims it");
         assert_eq!(
             (table.count_of(&a), table.count_of(&b), table.assigned()),
             (1, 1, 2)
         );
-        table.unassign(slot(1));
+        table.unassign(nodes, slot(1));
         assert!(!table.has_slots(&a) && table.slots_of(&a).is_empty());
         assert_eq!(table.owner_count(), 1);
-        table.assign(slot(9), &id(b'c'));
-        check(&mut table);
-        table.unassign_all(&b);
+        table.give(nodes, slot(9), &id(b'c'));
+        table.check(nodes);
+        table.unassign_all(nodes, &b);
         assert_eq!(table.assigned(), 1);
-        check(&mut table);
+        table.check(nodes);
     }
 
     #[test]
     fn tables_with_the_same_owners_have_the_same_digest() {
-        let (a, b) = (id(b'a'), id(b'b'));
+        let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         let (mut one, mut other) = (SlotTable::new(), SlotTable::new());
         for n in 0..100 {
-            one.assign(slot(n), &a);
-            other.assign(slot(99 - n), &b);
+            one.give(nodes, slot(n), &a);
+            other.give(nodes, slot(99 - n), &b);
         }
         assert_ne!(one.digest(), other.digest());
         for n in 0..100 {
-            other.assign(slot(n), &a);
+            other.give(nodes, slot(n), &a);
         }
         assert_eq!(one.digest(), other.digest());
-        one.unassign_all(&a);
+        one.unassign_all(nodes, &a);
         assert_eq!(one.digest(), SlotTable::new().digest());
     }
 }

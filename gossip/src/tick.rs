@@ -49,6 +49,7 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
     let (last, first) = due.split_at(first);
     let mut wanted: Vec<(Option<Instant>, bool, &NodeId)> = Vec::new();
     for id in first.iter().chain(last) {
+        cluster.nodes.focus(id);
         if needs_connection(cluster, id)
             && let Some(peer) = cluster.nodes.get(id)
         {

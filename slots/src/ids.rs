@@ -21,11 +21,10 @@ macro_rules! forty_characters {
         impl Ord for $name {
             #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                // By bytes. Two ids nearly always differ in their first ones, or are the same.
-                match self.head().cmp(&other.head()) {
-                    Ordering::Equal if self != other => self.0.cmp(&other.0),
-                    decided => decided,
-                }
+                // By bytes, eight at a time. Two ids nearly always differ in their first ones, or are the same.
+                let mut words = self.words().zip(other.words());
+                let differing = words.find(|(ours, theirs)| ours != theirs);
+                differing.map_or(Ordering::Equal, |(ours, theirs)| ours.cmp(&theirs))
             }
         }
 
@@ -64,9 +63,8 @@ macro_rules! forty_characters {
             }
 
             #[inline]
-            const fn head(&self) -> u64 {
-                let [a, b, c, d, e, f, g, h, ..] = self.0;
-                u64::from_be_bytes([a, b, c, d, e, f, g, h])
+            fn words(&self) -> impl Iterator<Item = u64> {
+                self.0.as_chunks().0.iter().map(|word| u64::from_be_bytes(*word))
             }
 
             /// The 40 characters.

@@ -5,8 +5,8 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 
 use bytes::Bytes;
-use shoal_gossip::wire::PacketError;
-use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, NamedPlace, VoteRequest};
+use shoal_gossip::wire::{Dialect, PacketError};
+use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, NamedPlace, Peer, VoteRequest};
 use shoal_replication::{
     Election, ElectionHandler, ElectionRefusal, ManualEnd, ManualFailover, ManualHandler,
     ManualKind, Migration, PrimaryLink, VoteRefusal, Voter, VoterAction,
@@ -79,6 +79,12 @@ impl Coordinator {
     #[must_use]
     pub const fn gossip(&self) -> &Gossip {
         &self.gossip
+    }
+
+    /// What [`Output::Save`] is to write: [`Gossip::text_to_save`].
+    #[must_use]
+    pub fn text_to_save(&mut self, dialect: Dialect) -> String {
+        self.gossip.text_to_save(dialect)
     }
 
     /// Why this replica last did not stand for election, or did not win.
@@ -386,6 +392,11 @@ impl Coordinator {
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.sees_orphans()) {
+            return;
+        }
+        // The last replica of a primary stays, and need not look at all other shards.
+        if self.gossip.siblings().all(Peer::is_failed) {
+            self.migration = Migration::new(self.options.timing);
             return;
         }
         let barrier = self.options.migration_barrier;

@@ -17,10 +17,7 @@ pub(crate) fn election(
     let primary = gossip.my_primary();
     let primary_failed = primary.is_some_and(|primary| primary.is_failed());
     // Primaries in doubt will be marked FAIL in a moment: shards that fail together take turns from the first one on.
-    let unwell = gossip.unwell().filter(|_| primary_failed);
-    let failed_primaries = unwell
-        .filter(|node| node.is_primary() && gossip.slot_count_of(&node.id) > 0)
-        .map(|node| node.id);
+    let failed_primaries = gossip.unwell_voters().take_while(|_| primary_failed);
     let siblings = gossip.siblings().map(|sibling| Sibling {
         id: sibling.id,
         offset: sibling.repl_offset,
@@ -47,7 +44,7 @@ pub(crate) fn election(
             false => link,
         },
         siblings: siblings.collect(),
-        failed_primaries: failed_primaries.collect(),
+        failed_primaries: failed_primaries.copied().collect(),
     }
 }
 

@@ -10,6 +10,9 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
+/// Most lines are longer, and none is much shorter than half of it.
+const USUAL_LINE_LEN: usize = 128;
+
 impl NodesConf {
     /// Reads a nodes.conf.
     ///
@@ -70,6 +73,8 @@ struct Reader {
 impl Reader {
     fn read(text: &str) -> Result<Self, NodesConfError> {
         let mut reader = Self::default();
+        // A line takes two kilobytes, which a list that grows would move again and again.
+        reader.nodes.reserve(text.len() / USUAL_LINE_LEN);
         for (index, line) in text.lines().enumerate() {
             reader.read_line(line, index + 1)?;
         }
@@ -134,7 +139,9 @@ impl Reader {
         {
             return Err(id.error(Kind::SecondMyself { first }));
         }
-        if let Some(slot) = self.taken.intersection(&node.slots).first() {
+        if self.taken.intersects(&node.slots)
+            && let Some(slot) = self.taken.intersection(&node.slots).first()
+        {
             let kind = Kind::SlotTaken { slot: slot.get() };
             return Err(NodesConfError {
                 line: number,

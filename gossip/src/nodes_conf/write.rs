@@ -140,6 +140,18 @@ impl Writer {
         self.text.push(b'\n');
     }
 
+    /// The same in place of what was written before.
+    pub(crate) fn only_line(
+        &mut self,
+        node: &NodeLine,
+        runs: impl Iterator<Item = (u16, u16)>,
+    ) -> &str {
+        self.text.clear();
+        self.line(node, runs);
+        // Only text was written, so this never falls back.
+        core::str::from_utf8(&self.text).unwrap_or_default()
+    }
+
     /// The whole file.
     pub(crate) fn finish(mut self, vars: Vars) -> String {
         self.word(&vars.to_string(), "\n");

@@ -45,7 +45,8 @@ impl EventLog {
             host,
             text: event.to_string(),
         };
-        self.digest(entry.to_string().as_bytes());
+        self.fingerprint = mix(mix(self.fingerprint, now.as_micros()), host.0.into());
+        self.digest(entry.text.as_bytes());
         if self.tail.len() == KEPT {
             self.tail.pop_front();
         }
@@ -80,10 +81,10 @@ impl EventLog {
         // Each step waits for the one before, so there are four lines of them side by side.
         let mut lanes = [bytes.len() as u64; 4];
         let (words, rest) = bytes.as_chunks::<8>();
-        let (fours, words) = words.as_chunks::<4>();
-        for four in fours {
-            for (lane, word) in lanes.iter_mut().zip(four) {
-                *lane = mix(*lane, u64::from_le_bytes(*word));
+        let (eights, words) = words.as_chunks::<8>();
+        for eight in eights {
+            for (lane, [one, other]) in lanes.iter_mut().zip(eight.as_chunks().0) {
+                *lane = mix_two(*lane, u64::from_le_bytes(*one), u64::from_le_bytes(*other));
             }
         }
         let words = words.iter().map(|word| u64::from_le_bytes(*word));
@@ -116,6 +117,13 @@ impl fmt::Display for EventLog {
 const fn mix(state: u64, word: u64) -> u64 {
     let mixed = (state ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed ^ (mixed >> 32)
+}
+
+/// The same for two words with one multiplication. The constants keep common words from making a factor zero.
+const fn mix_two(state: u64, one: u64, other: u64) -> u64 {
+    let product =
+        (state ^ one ^ 0x9E37_79B9_7F4A_7C15) as u128 * (other ^ 0xBF58_476D_1CE4_E5B9) as u128;
+    product as u64 ^ (product >> 64) as u64
 }
 
 /// What went over the bus.

@@ -19,6 +19,8 @@ type Asker = (Generation, Ticket, Version);
 
 /// How far saves that no client or node waits for are apart. Where many nodes fail or join, each change would write down all of them.
 const PAUSE: Duration = Duration::from_millis(100);
+/// For so many nodes; the pause grows with a longer file.
+const NODES_PER_PAUSE: usize = 100;
 
 /// The queue in front of the world.
 #[derive(Debug, Default)]
@@ -60,14 +62,19 @@ impl Barrier {
 
     /// The save to carry out next, if there is one. It comes when the last one is done, and if it can wait a while
     /// after that: a node that gets to know a large cluster has something new to write a thousand times in a second.
-    pub(super) fn take_request(&mut self, now: Instant) -> Option<(Generation, bool)> {
+    pub(super) fn take_request(
+        &mut self,
+        now: Instant,
+        nodes: usize,
+    ) -> Option<(Generation, bool)> {
         if self.given > self.saved {
             return None;
         }
         let due = self.hurry || self.next <= now;
         let fsync = self.request.take_if(|fsync| *fsync || due)?;
         self.given = self.last;
-        self.next = now + PAUSE;
+        let pauses = u32::try_from(nodes.div_ceil(NODES_PER_PAUSE)).unwrap_or(u32::MAX);
+        self.next = now + PAUSE * pauses;
         self.hurry = false;
         Some((self.last, fsync))
     }
@@ -176,15 +183,21 @@ mod tests {
             2,
             "a save without fsync holds nothing up"
         );
-        assert_eq!(barrier.take_request(Instant::ORIGIN), Some((lazy, false)));
+        assert_eq!(
+            barrier.take_request(Instant::ORIGIN, 6),
+            Some((lazy, false))
+        );
 
         let durable = barrier.ask(true);
         barrier.tell(ToData::BecomePrimary);
         assert_eq!(polled(&mut barrier), 0);
         barrier.saved(lazy);
         assert_eq!(polled(&mut barrier), 0, "the older save is not enough");
-        assert_eq!(barrier.take_request(Instant::ORIGIN), Some((durable, true)));
-        assert_eq!(barrier.take_request(Instant::ORIGIN), None);
+        assert_eq!(
+            barrier.take_request(Instant::ORIGIN, 6),
+            Some((durable, true))
+        );
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         barrier.saved(durable);
         assert_eq!(polled(&mut barrier), 1);
     }
@@ -193,34 +206,43 @@ mod tests {
     fn a_save_that_nobody_waits_for_waits_for_the_one_before() {
         let mut barrier = Barrier::default();
         let first = barrier.ask(false);
-        assert_eq!(barrier.take_request(Instant::ORIGIN), Some((first, false)));
+        assert_eq!(
+            barrier.take_request(Instant::ORIGIN, 6),
+            Some((first, false))
+        );
         let second = barrier.ask(false);
-        assert_eq!(barrier.take_request(Instant::ORIGIN), None);
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         assert_eq!(barrier.ask(false), second);
         barrier.saved(first);
-        assert_eq!(barrier.take_request(Instant::ORIGIN), None);
+        assert_eq!(barrier.take_request(Instant::ORIGIN, 6), None);
         let later = Instant::ORIGIN + PAUSE;
         assert_eq!(barrier.next_request(), Some(later));
-        assert_eq!(barrier.take_request(later), Some((second, false)));
+        assert_eq!(barrier.take_request(later, 6), Some((second, false)));
         assert_eq!(barrier.next_request(), None);
         let third = barrier.ask(true);
-        assert_eq!(barrier.take_request(later), None);
+        assert_eq!(barrier.take_request(later, 6), None);
         barrier.saved(second);
-        assert_eq!(barrier.take_request(later), Some((third, true)));
+        assert_eq!(barrier.take_request(later, 6), Some((third, true)));
     }
 
     #[test]
     fn a_save_that_a_client_relies_on_does_not_wait() {
         let mut barrier = Barrier::default();
         let first = barrier.ask(false);
-        assert_eq!(barrier.take_request(Instant::ORIGIN), Some((first, false)));
+        assert_eq!(
+            barrier.take_request(Instant::ORIGIN, 6),
+            Some((first, false))
+        );
         barrier.saved(first);
         let second = barrier.ask(false);
         barrier.tell(ToData::AdminReply {
             ticket: Ticket(1),
             reply: b"+OK\r\n".to_vec(),
         });
-        assert_eq!(barrier.take_request(Instant::ORIGIN), Some((second, false)));
+        assert_eq!(
+            barrier.take_request(Instant::ORIGIN, 6),
+            Some((second, false))
+        );
     }
 
     #[test]
@@ -230,7 +252,7 @@ mod tests {
             barrier.ask_for(Ticket(ticket), Version::Resp2);
         }
         assert_eq!(
-            barrier.take_request(Instant::ORIGIN),
+            barrier.take_request(Instant::ORIGIN, 6),
             Some((Generation(1), true))
         );
         barrier.ask(true);
@@ -239,7 +261,7 @@ mod tests {
         assert_eq!(barrier.take_askers(Generation(2)), []);
         barrier.saved(Generation(1));
         assert_eq!(
-            barrier.take_request(Instant::ORIGIN),
+            barrier.take_request(Instant::ORIGIN, 6),
             Some((Generation(2), true))
         );
         barrier.ask_for(Ticket(4), Version::Resp2);
@@ -253,7 +275,7 @@ mod tests {
         let first = barrier.ask(true);
         assert_eq!(barrier.ask(false), first);
         assert_eq!(
-            barrier.take_request(Instant::ORIGIN),
+            barrier.take_request(Instant::ORIGIN, 6),
             Some((first, true)),
             "the stronger wish counts"
         );

@@ -54,12 +54,7 @@ impl Chronicle {
 
     /// Looks whom this node misses now.
     pub(super) fn look(&mut self, now: Now, gossip: &Gossip) {
-        let mut unwell = gossip.unwell().peekable();
-        if unwell.peek().is_none() && self.doubted.is_empty() {
-            return;
-        }
-        let doubted = unwell.filter(|peer| peer.is_suspected());
-        let doubted: BTreeSet<NodeId> = doubted.map(|peer| peer.id).collect();
+        let doubted: BTreeSet<NodeId> = gossip.suspected_ids().copied().collect();
         let before = core::mem::replace(&mut self.doubted, doubted.clone());
         for node in doubted.difference(&before) {
             self.push(now, What::Suspected(*node));

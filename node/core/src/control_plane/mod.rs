@@ -280,9 +280,10 @@ impl ControlPlane {
     /// The next thing for the shell to do.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<ControlEvent> {
-        if let Some((generation, fsync)) = self.barrier.take_request(self.now.instant) {
+        let nodes = self.gossip().nodes().len();
+        if let Some((generation, fsync)) = self.barrier.take_request(self.now.instant, nodes) {
             // The text is made here and not when the change happened, so that a burst of changes is one text.
-            let text = self.gossip().nodes_conf_text(options::DIALECT);
+            let text = self.coordinator.text_to_save(options::DIALECT);
             return Some(ControlEvent::Save {
                 generation,
                 text,

@@ -13,6 +13,8 @@ use shoal_slots::{ClusterState, Instant, NodeId, Role};
 const LARGE_CLUSTER: usize = 64;
 /// How long news of other shards wait at most.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The same while the cluster is down: clients get an error then, and hardly a redirection.
+const PAUSE_WHILE_DOWN: Duration = Duration::from_millis(500);
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -61,7 +63,11 @@ impl ViewPacer {
     /// Returns whether there are news, which count as told from now on.
     pub(super) fn take(&mut self, now: Instant, gossip: &Gossip) -> bool {
         if self.is_stale {
-            (self.told, self.next) = (OwnPart::of(gossip), now + PAUSE);
+            let pause = match gossip.state() {
+                ClusterState::Ok => PAUSE,
+                ClusterState::Fail => PAUSE_WHILE_DOWN,
+            };
+            (self.told, self.next) = (OwnPart::of(gossip), now + pause);
         }
         core::mem::take(&mut self.is_stale)
     }
@@ -98,7 +104,7 @@ mod tests {
             assert!(pacer.changed(now, &before) && pacer.take(now, &before));
             assert_eq!(pacer.deadline(), None);
             assert_eq!(pacer.changed(now, &cluster(nodes, slots)), !waits);
-            assert_eq!(pacer.deadline(), Some(now + PAUSE));
+            assert_eq!(pacer.deadline(), Some(now + PAUSE_WHILE_DOWN));
         }
     }
 }

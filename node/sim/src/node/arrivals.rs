@@ -23,7 +23,7 @@ impl Node {
             process.wires.add(conn, Wire::Bus(link));
             let change = LinkChange::Accepted {
                 peer_ip: from.to_string(),
-                local_ip: self.host.to_string(),
+                local_ip: self.ip.clone(),
             };
             process.control.handle_link(world.now, link, change);
             return self.settle_control(world);
@@ -47,7 +47,7 @@ impl Node {
         match process.wires.get(conn) {
             Some(Wire::Bus(link)) => {
                 let change = LinkChange::Connected {
-                    local_ip: self.host.to_string(),
+                    local_ip: self.ip.clone(),
                 };
                 process.control.handle_link(world.now, link, change);
                 return self.settle_control(world);

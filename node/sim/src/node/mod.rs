@@ -70,6 +70,8 @@ impl Process {
 /// A machine: the disk stays when the process ends.
 pub(crate) struct Node {
     pub(crate) host: HostId,
+    /// Its address as text.
+    ip: String,
     pub(crate) disk: Disk,
     pub(crate) process: Option<Process>,
     /// The last lines of its redis.conf.
@@ -87,6 +89,7 @@ impl Node {
     pub(crate) fn new(host: HostId, seed: u64, disk: Disk, conf: &str) -> Self {
         Self {
             host,
+            ip: host.to_string(),
             disk,
             process: None,
             conf: conf.to_owned(),

@@ -2,9 +2,10 @@
 
 use core::cmp::Reverse;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use shoal_gossip::{Gossip, Liveness, Peer};
+use foldhash::fast::FixedState;
+use shoal_gossip::Gossip;
 use shoal_observer::Health;
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
@@ -25,7 +26,7 @@ pub(super) struct Watch<'a> {
     /// Hears the time of each look.
     progress: &'a mut dyn FnMut(Duration),
     /// Who was seen under which name: a dead process cannot be asked.
-    names: BTreeMap<NodeId, HostId>,
+    names: HashMap<NodeId, HostId, FixedState>,
     seen: Picture,
     /// What [`World::views`] was then.
     views: u64,
@@ -69,7 +70,7 @@ impl<'a> Watch<'a> {
             tell,
             portrait,
             progress,
-            names: BTreeMap::new(),
+            names: HashMap::default(),
             seen: Picture::default(),
             views: world.views(),
             looked: world.elapsed(),
@@ -275,6 +276,7 @@ impl<'a> Watch<'a> {
     fn picture(&mut self, world: &World) -> Picture {
         let mut picture = Picture::default();
         let hosts = world.hosts().into_iter();
+        let (mut suspected, mut failed) = (vec![false; hosts.len()], vec![false; hosts.len()]);
         let running = hosts.filter_map(|host| Some((host, world.gossip(host)?)));
         let mut running: Vec<(HostId, &Gossip)> = running.collect();
         self.names
@@ -291,22 +293,30 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            for peer in gossip.unwell() {
-                self.note(host, peer, &mut picture);
-            }
+            self.note(host, gossip.suspected_ids(), &mut suspected, &mut picture);
+            self.note(host, gossip.failed_ids(), &mut failed, &mut picture);
         }
+        let marked = |marks: Vec<bool>| {
+            (0..)
+                .map(HostId)
+                .zip(marks)
+                .filter_map(|(host, is)| is.then_some(host))
+                .collect()
+        };
+        (picture.suspected, picture.failed) = (marked(suspected), marked(failed));
         picture
     }
 
-    /// What a node thinks of a node.
-    fn note(&self, by: HostId, peer: &Peer, picture: &mut Picture) {
-        let in_doubt = match peer.liveness {
-            Liveness::Alive => return,
-            Liveness::Suspected => &mut picture.suspected,
-            Liveness::Failed { .. } => &mut picture.failed,
-        };
-        if let Some(host) = self.names.get(&peer.id) {
-            in_doubt.insert(*host);
+    /// A node doubts these. `marks` are by the numbers of hosts.
+    fn note<'i>(
+        &self,
+        by: HostId,
+        ids: impl Iterator<Item = &'i NodeId>,
+        marks: &mut [bool],
+        picture: &mut Picture,
+    ) {
+        for host in ids.filter_map(|id| self.names.get(id)) {
+            marks[host.0 as usize] = true;
             if self.portrait.is_some() {
                 picture.doubters.entry(*host).or_default().insert(by);
             }

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use shoal_gossip::nodes_conf::{NodeLine, NodesConf};
-use shoal_gossip::wire::{IpText, NodeFlags};
+use shoal_gossip::nodes_conf::{LineForm, NodeLine, NodesConf};
+use shoal_gossip::wire::{Dialect, IpText, NodeFlags};
 use shoal_simnet::HostId;
 use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
 
@@ -25,18 +25,20 @@ impl World {
         let mut world = Self::unborn(seed, options);
         world.shards = shards.max(1);
         let lines = lines(&mut world, u32::from(shards.max(1)));
-        for (node, own) in world.nodes.iter_mut().zip(0..) {
-            let nodes = lines.iter().cloned().zip(0..).map(|(mut line, number)| {
-                line.flags.set(NodeFlags::MYSELF, number == own);
-                line
-            });
-            let conf = NodesConf {
-                nodes: nodes.collect(),
-                current_epoch: Epoch(u64::from(shards)),
-                last_vote_epoch: Epoch(0),
-                has_foreign_data: false,
-            };
-            node.disk.put(conf.to_string());
+        let text_of =
+            |line: &NodeLine| format!("{}\n", line.display(LineForm::File(Dialect::Valkey8)));
+        let mut texts: Vec<String> = lines.iter().map(text_of).collect();
+        let vars = NodesConf {
+            nodes: Vec::new(),
+            current_epoch: Epoch(u64::from(shards)),
+            last_vote_epoch: Epoch(0),
+            has_foreign_data: false,
+        };
+        for ((node, mut line), own) in world.nodes.iter_mut().zip(lines).zip(0..) {
+            line.flags.insert(NodeFlags::MYSELF);
+            let for_others = core::mem::replace(&mut texts[own], text_of(&line));
+            node.disk.put(texts.concat() + &vars.to_string());
+            texts[own] = for_others;
         }
         for host in world.hosts() {
             world.restart(host)?;
