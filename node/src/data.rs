@@ -191,6 +191,12 @@ impl Data {
         Ok(())
     }
 
+    /// Tells the plane what the allocator says.
+    pub(crate) fn look_at_memory(self: &Rc<Self>, probe: &Probe) {
+        // With the plane locked: what a visitor stored or freed between the two would be counted twice, or not at all.
+        self.call_quietly(|plane| plane.set_memory_facts(facts::memory(probe)));
+    }
+
     /// Does what threads have left that visited the plane, for as long as the node runs.
     async fn follow_visitors(self: Rc<Self>) {
         loop {
@@ -370,8 +376,7 @@ async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
             () = pass(IDLE) => {}
         }
         data.shell.host.calm_down();
-        // With the plane locked: what a visitor stored or freed between the two would be counted twice, or not at all.
-        data.call_quietly(|plane| plane.set_memory_facts(facts::memory(&probe)));
+        data.look_at_memory(&probe);
         let now = data.clock.now().instant;
         if now.since(refreshed) >= IDLE {
             refreshed = now;

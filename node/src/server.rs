@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::again::Start;
+use crate::allocator::Probe;
 use crate::clock::Clock;
 use crate::control::{self, ControlQueues, ToControlThread};
 use crate::data::{Data, DataParts, DataShell};
@@ -173,6 +174,8 @@ async fn accept_clients(
 ) {
     data.shell.serve.notified().await;
     let accepting = Accepting::start(data, listeners);
+    // Who sets `maxmemory` by what the first `INFO` says must see all that the start has taken.
+    data.look_at_memory(&Probe::new());
     supervisor.ready(data.plane.lock().config().replicaof().is_some());
     spawn_local(options::follow(data.clone(), accepting, changes));
 }

@@ -46,6 +46,8 @@ pub(crate) struct IoThreads {
     clients: ClientTable<RemoteClient>,
     /// Clients that may have output.
     announced: Vec<ClientId>,
+    /// Clients that have had their last output, of which the plane is yet to hear.
+    ended: Vec<ClientId>,
     reporter: UnboundedSender<(usize, Report)>,
     reports: UnboundedReceiver<(usize, Report)>,
     /// Wakes [`serve`].
@@ -87,6 +89,7 @@ impl IoThreads {
             handshakes: 0,
             clients: ClientTable::default(),
             announced: Vec::new(),
+            ended: Vec::new(),
             reporter,
             reports,
             bell: Bell::default(),
@@ -298,16 +301,19 @@ impl IoThreads {
             {
                 thread.push(client, Part::Close(close));
             }
+            // As without threads, the next command finds it gone.
+            if is_last {
+                self.clients.remove(client);
+                self.ended.push(client);
+            }
         }
     }
 
-    /// A client says nothing more: it gets what there is, and is forgotten. False if it was forgotten before.
-    fn end(&mut self, client: ClientId, plane: &mut DataPlane) -> bool {
+    /// A client says nothing more: it is to get what there is, and to be forgotten.
+    fn end(&mut self, client: ClientId) {
         // A worker gives no connection away that has ended.
         self.end_move(client, None);
         self.close(client, Close::Now);
-        self.collect(plane);
-        self.clients.remove(client).is_some()
     }
 
     /// Sends what was collected, and gives a worker its batch back.
@@ -383,21 +389,29 @@ fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
             pool.borrow_mut().queue(input.client);
         }
         data.execute(batch.buffer(), inputs);
-        if let Some(client) = ended
-            && data.take_output(|plane| pool.borrow_mut().end(client, plane))
-        {
-            data.closed(client);
+        if let Some(client) = ended {
+            pool.borrow_mut().end(client);
+            collect(data);
         }
     }
     answer(data, Some((thread, batch)));
 }
 
-fn answer(data: &Data, executed: Option<(usize, Batch)>) {
-    let mut pool = data.shell.io_threads.borrow_mut();
-    if !pool.announced.is_empty() {
-        data.take_output(|plane| pool.collect(plane));
+fn answer(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
+    collect(data);
+    data.shell.io_threads.borrow_mut().answer(executed);
+}
+
+/// Takes all output that is announced. The end of one connection may give other clients more.
+fn collect(data: &Rc<Data>) {
+    let pool = &data.shell.io_threads;
+    while !pool.borrow().announced.is_empty() {
+        data.take_output(|plane| pool.borrow_mut().collect(plane));
+        let next_ended = || pool.borrow_mut().ended.pop();
+        while let Some(client) = next_ended() {
+            data.closed(client);
+        }
     }
-    pool.answer(executed);
 }
 
 #[cfg(test)]
