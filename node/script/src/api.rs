@@ -12,6 +12,7 @@ use crate::memory::function;
 use crate::raise::{bad_argument, error_table, fail, fail_reply, reveal, with_code, wrong_type};
 use crate::random::Random;
 use crate::register;
+use crate::stack::Item;
 use crate::vm::{Purpose, RunState, Shared};
 
 /// The longest text that a script may have compiled; longer ones overflow counters of the parser.
@@ -39,11 +40,11 @@ impl Operation {
     }
 
     /// The operation that an argument stands for.
-    pub(crate) fn of(value: Option<&Value>) -> Option<Self> {
-        let Some(Value::LightUserData(word)) = value else {
+    pub(crate) fn of(item: Item<'_>) -> Option<Self> {
+        let Item::Word(word) = item else {
             return None;
         };
-        Self::ALL.into_iter().find(|it| it.word() == *word)
+        Self::ALL.into_iter().find(|it| *it as usize == word)
     }
 }
 
@@ -155,9 +156,9 @@ fn add_replies(lua: &Lua, native: &Table) -> Result<()> {
         function(lua, |lua, args: MultiValue| match only_string(&args) {
             Some(text) => {
                 let dash: &[u8] = if text.starts_with(b"-") { b"" } else { b"-" };
-                error_table(lua, &with_code(&[dash, &text].concat()), false)
+                error_table(lua, &with_code(&[dash, &text].concat()))
             }
-            None => error_table(lua, b"ERR wrong number or type of arguments", false),
+            None => error_table(lua, b"ERR wrong number or type of arguments"),
         })?,
     )?;
     native.set(
@@ -168,7 +169,7 @@ fn add_replies(lua: &Lua, native: &Table) -> Result<()> {
                 table.raw_set("ok", lua.create_string(text)?)?;
                 Ok(table)
             }
-            None => error_table(lua, b"ERR wrong number or type of arguments", false),
+            None => error_table(lua, b"ERR wrong number or type of arguments"),
         })?,
     )
 }

@@ -1,12 +1,11 @@
 //! From the arguments of `redis.call` to a command.
 
-use mlua::Value;
 use shoal_resp::{ArgRange, Args, push_double};
 
-use crate::api::plain_number;
+use crate::stack::Item;
 
 /// Whole numbers beyond this may get an exponent.
-const WHOLE_MAX: u64 = 1 << 62;
+const WHOLE_MAX: f64 = (1_u64 << 62) as f64;
 
 /// How much memory is kept for the next command.
 const KEPT_MAX: usize = 64 * 1024;
@@ -20,7 +19,7 @@ pub(crate) struct Request {
 
 impl Request {
     /// Takes over these arguments. `false` if one is neither a string nor a number.
-    pub(crate) fn fill<'a>(&mut self, values: impl ExactSizeIterator<Item = &'a Value>) -> bool {
+    pub(crate) fn fill<'a>(&mut self, values: impl ExactSizeIterator<Item = Item<'a>>) -> bool {
         self.encoded.clear();
         self.encoded.shrink_to(KEPT_MAX);
         self.ranges.clear();
@@ -28,18 +27,18 @@ impl Request {
         push_header(&mut self.encoded, b'*', values.len());
         for value in values {
             match value {
-                Value::String(text) => self.push(&text.as_bytes()),
-                Value::Integer(number) if number.unsigned_abs() <= WHOLE_MAX => {
-                    self.push(itoa::Buffer::new().format(*number).as_bytes());
+                Item::Text(text) => self.push(text),
+                Item::Number(number)
+                    if number.abs() <= WHOLE_MAX && number as i64 as f64 == number =>
+                {
+                    self.push(itoa::Buffer::new().format(number as i64).as_bytes());
                 }
-                other => match plain_number(other) {
-                    Some(number) => {
-                        let mut text = Vec::with_capacity(32);
-                        push_number(&mut text, number);
-                        self.push(&text);
-                    }
-                    None => return false,
-                },
+                Item::Number(number) => {
+                    let mut text = Vec::with_capacity(32);
+                    push_number(&mut text, number);
+                    self.push(&text);
+                }
+                _ => return false,
             }
         }
         true
@@ -70,34 +69,31 @@ fn push_header(out: &mut Vec<u8>, kind: u8, len: usize) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// A number as an argument: whole ones without a point and without an exponent.
+/// A number as an argument, if it is not a whole one of the usual size.
 fn push_number(out: &mut Vec<u8>, number: f64) {
     // Not a number has a sign too.
     if number.is_nan() && number.is_sign_negative() {
         out.push(b'-');
     }
-    // A negative zero is a whole number too.
-    push_double(out, if number == 0.0 { 0.0 } else { number });
+    push_double(out, number);
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use mlua::Lua;
 
     #[test]
     fn numbers_and_strings_become_a_command() {
-        let lua = Lua::new();
         let values = [
-            Value::String(lua.create_string("set").unwrap()),
-            Value::Number(3.0),
-            Value::Number(-0.0),
-            Value::Number(1.5),
-            Value::Number(1e18),
-            Value::Integer(-7),
+            Item::Text(b"set"),
+            Item::Number(3.0),
+            Item::Number(-0.0),
+            Item::Number(1.5),
+            Item::Number(1e18),
+            Item::Number(-7.0),
         ];
         let mut request = Request::default();
-        assert!(request.fill(values.iter()));
+        assert!(request.fill(values.into_iter()));
         let words: Vec<&[u8]> = request.args().iter().collect();
         let wanted: [&[u8]; 6] = [b"set", b"3", b"0", b"1.5", b"1000000000000000000", b"-7"];
         assert_eq!(words, wanted);
@@ -110,8 +106,8 @@ mod tests {
     #[test]
     fn other_values_are_no_arguments() {
         let mut request = Request::default();
-        for value in [Value::Nil, Value::Boolean(true), Value::NULL] {
-            assert!(!request.fill([value].iter()));
+        for value in [Item::Nil, Item::Boolean(true), Item::Word(0)] {
+            assert!(!request.fill([value].into_iter()));
         }
     }
 }

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
-use mlua::{Function, Lua};
+use mlua::{Lua, RegistryKey};
 use shoal_resp::Args;
 
 use crate::arguments::Request;
@@ -28,7 +28,7 @@ use crate::vm::Shared;
 const STACK: usize = 4 * 1024 * 1024;
 
 /// A script from its first instruction to its reply. It gets the function that reaches the host.
-pub(crate) type Job = Box<dyn FnOnce(&Rc<Function>) -> Finished>;
+pub(crate) type Job = Box<dyn FnOnce(&Rc<RegistryKey>) -> Finished>;
 
 /// What a script wants.
 enum Question {

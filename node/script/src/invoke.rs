@@ -1,18 +1,16 @@
 //! The one function through which a running script reaches its host.
 
-use core::cell::RefCell;
 use std::rc::Rc;
 
-use mlua::{Function, Lua, MultiValue, Result, Value};
+use mlua::{Lua, RegistryKey};
 
-use crate::answer::whole;
-use crate::api::{Operation, number_of, text_of};
+use crate::api::Operation;
 use crate::arguments::Request;
 use crate::host::{LogLevel, Tick};
-use crate::memory::Running;
-use crate::raise::{Raised, error_table, fail_reply, with_code};
+use crate::raise::with_code;
 use crate::reach::{How, Reach};
-use crate::reply::Replies;
+use crate::reply::{NoMemory, Replies, push_error};
+use crate::stack::{Item, Raise, Stack, lend_function};
 use crate::vm::Shared;
 
 /// How much memory is kept for the next reply.
@@ -23,22 +21,17 @@ pub(crate) fn with_host<R>(
     lua: &Lua,
     shared: &Shared,
     host: &mut dyn Reach,
-    run: impl FnOnce(&Rc<Function>) -> R,
-) -> Result<R> {
-    let invocation = RefCell::new(Invocation {
+    run: impl FnOnce(&Rc<RegistryKey>) -> R,
+) -> mlua::Result<R> {
+    let mut invocation = Invocation {
         host,
         shared,
         request: Request::default(),
         reply: Vec::new(),
-    });
-    lua.scope(|scope| {
-        let reach =
-            scope.create_function(|lua, args: MultiValue| match invocation.try_borrow_mut() {
-                Ok(mut invocation) => invocation.perform(lua, &args),
-                Err(_) => Err(mlua::Error::RecursiveMutCallback),
-            })?;
-        Ok(run(&Rc::new(reach)))
-    })
+    };
+    lend_function(lua, &mut |stack| invocation.perform(stack), |reach| {
+        Ok(run(&Rc::new(lua.create_registry_value(reach)?)))
+    })?
 }
 
 /// A script's way to its host, with memory that its calls share.
@@ -51,32 +44,29 @@ struct Invocation<'a> {
 
 impl Invocation<'_> {
     /// A command, or what the first argument says instead.
-    fn perform(&mut self, lua: &Lua, args: &MultiValue) -> Result<Value> {
-        let _running = Running::ours();
-        match Operation::of(args.front()) {
-            None => self.call(lua, args, 0, true),
-            Some(Operation::Pcall) => self.call(lua, args, 1, false),
-            Some(Operation::Log) => {
-                self.log(args);
-                Ok(Value::Nil)
-            }
-            Some(Operation::Allowed) => self.is_allowed(args),
+    fn perform(&mut self, stack: &mut Stack) -> Result<(), Raise> {
+        let operation = stack.items().next().and_then(Operation::of);
+        match operation {
+            None => return self.call(stack, 0, true),
+            Some(Operation::Pcall) => return self.call(stack, 1, false),
+            Some(Operation::Allowed) => return self.is_allowed(stack),
+            Some(Operation::Log) => self.log(stack),
             Some(Operation::Tick) => {
                 if let Tick::Kill(text) = self.host.tick() {
                     self.shared.kill(text);
                 }
-                Ok(Value::Nil)
             }
         }
+        stack.clear();
+        stack.push_nil();
+        Ok(())
     }
 
     /// Executes a command. `raises`: its error ends the script unless it is caught.
-    fn call(&mut self, lua: &Lua, args: &MultiValue, skip: usize, raises: bool) -> Result<Value> {
-        if let Err(text) = self.take_arguments(args, skip) {
-            return match raises {
-                true => Err(fail_reply(text)),
-                false => error_table(lua, &with_code(text), false).map(Value::Table),
-            };
+    fn call(&mut self, stack: &mut Stack, skip: usize, raises: bool) -> Result<(), Raise> {
+        let failed = if raises { Err(Raise) } else { Ok(()) };
+        if self.take_arguments(stack, skip).is_err() {
+            return failed;
         }
         let run = self.shared.run.get();
         let how = How {
@@ -90,49 +80,54 @@ impl Invocation<'_> {
         let text = match self.host.call(request, reply, how) {
             Err(refused) => with_code(&refused.0),
             Ok(()) if raises && reply.first() == Some(&b'-') => with_code(reply),
-            Ok(()) => return Replies::new(lua, reply).value(),
+            Ok(()) => {
+                return Replies::new(stack, reply).push().map_err(|NoMemory| {
+                    stack.clear();
+                    stack.push_text(b"not enough memory");
+                    Raise
+                });
+            }
         };
-        match raises {
-            true => Err(mlua::Error::external(Raised::Reply {
-                text,
-                counted: true,
-            })),
-            false => error_table(lua, &text, true).map(Value::Table),
-        }
+        push_error(stack, &text, true);
+        failed
     }
 
-    fn take_arguments(
-        &mut self,
-        args: &MultiValue,
-        skip: usize,
-    ) -> core::result::Result<(), &'static [u8]> {
-        if args.len() <= skip {
-            return Err(b"Please specify at least one argument for this redis lib call");
-        }
-        match self.request.fill(args.iter().skip(skip)) {
-            true => Ok(()),
-            false => Err(b"Lua redis lib command arguments must be strings or integers"),
-        }
+    /// Moves the arguments from the stack into the request. If they are none of a command, an error takes their place.
+    fn take_arguments(&mut self, stack: &mut Stack, skip: usize) -> Result<(), Raise> {
+        let has_any = stack.len() > skip;
+        let are_fine = has_any && self.request.fill(stack.items().skip(skip));
+        stack.clear();
+        let text: &[u8] = match (are_fine, has_any) {
+            (true, _) => return Ok(()),
+            (false, true) => b"Lua redis lib command arguments must be strings or integers",
+            (false, false) => b"Please specify at least one argument for this redis lib call",
+        };
+        push_error(stack, &with_code(text), false);
+        Err(Raise)
     }
 
-    fn log(&mut self, args: &MultiValue) {
-        let level = match args.get(1).and_then(number_of).map(whole) {
-            Some(0) => LogLevel::Debug,
-            Some(1) => LogLevel::Verbose,
-            Some(2) => LogLevel::Notice,
+    /// The prelude has checked the level, and joined the words.
+    fn log(&mut self, stack: &Stack) {
+        let mut items = stack.items().skip(1);
+        let level = match items.next() {
+            Some(Item::Number(0.0)) => LogLevel::Debug,
+            Some(Item::Number(1.0)) => LogLevel::Verbose,
+            Some(Item::Number(2.0)) => LogLevel::Notice,
             _ => LogLevel::Warning,
         };
-        let text = args.get(2).and_then(text_of).unwrap_or_default();
-        self.host.log(level, &text);
+        if let Some(Item::Text(text)) = items.next() {
+            self.host.log(level, text);
+        }
     }
 
-    fn is_allowed(&mut self, args: &MultiValue) -> Result<Value> {
-        self.take_arguments(args, 1).map_err(fail_reply)?;
-        match self.host.is_allowed(&mut self.request) {
-            Some(allowed) => Ok(Value::Boolean(allowed)),
-            None => Err(fail_reply(
-                b"Invalid command passed to redis.acl_check_cmd()",
-            )),
-        }
+    fn is_allowed(&mut self, stack: &mut Stack) -> Result<(), Raise> {
+        self.take_arguments(stack, 1)?;
+        let Some(allowed) = self.host.is_allowed(&mut self.request) else {
+            let text = with_code(b"Invalid command passed to redis.acl_check_cmd()");
+            push_error(stack, &text, false);
+            return Err(Raise);
+        };
+        stack.push_boolean(allowed);
+        Ok(())
     }
 }

@@ -19,7 +19,9 @@ mod reply;
 mod run;
 mod scripts;
 mod shebang;
+mod stack;
 mod vm;
+mod words;
 
 pub use api::sha1_hex;
 pub use execution::{Execution, Finished, StartError};

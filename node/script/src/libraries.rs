@@ -42,7 +42,7 @@ pub struct Function {
     pub description: Option<Vec<u8>>,
     /// What it says of itself.
     pub flags: ScriptFlags,
-    called: RegistryKey,
+    called: Rc<RegistryKey>,
 }
 
 /// Why a library could not be loaded: a text without a code.
@@ -133,7 +133,7 @@ impl Libraries {
             .compile("@user_function", code)
             .map_err(|words| broken("compiling function", &words))?;
         *vm.shared().registering.borrow_mut() = Some(Registering::default());
-        let ended = vm.load(&mut host, &chunk);
+        let ended = vm.load(&mut host, chunk);
         let registered = vm
             .shared()
             .registering
@@ -142,7 +142,7 @@ impl Libraries {
             .unwrap_or_default();
         let failed = |words: &[u8]| Err(broken("registering functions", words));
         match ended {
-            Ok(Ending::Returned(_)) => {}
+            Ok(Ending::Replied(_) | Ending::Returned(_)) => {}
             Ok(Ending::Failed(Value::Table(error))) => {
                 let text: Value = error.get("err").unwrap_or(Value::Nil);
                 return failed(&text_of(&text).unwrap_or_default());
@@ -157,7 +157,7 @@ impl Libraries {
             let function = Function {
                 description: registered.description,
                 flags: registered.flags,
-                called: registered.called,
+                called: Rc::new(registered.called),
             };
             (name, function)
         };
@@ -285,19 +285,10 @@ impl Libraries {
     /// [`StartError`] if there is no memory for it.
     pub fn start(&self, name: &[u8], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let (vm, (name, function)) = (self.vm.as_ref()?, self.function(name)?);
-        let called = match vm.kept(&function.called) {
-            Ok(called) => called,
-            Err(error) => return Some(Err(error)),
-        };
-        let started = vm.start(vm.strings(run.keys), vm.strings(run.argv), {
-            let vm = Rc::clone(vm);
-            let (name, version) = (name.to_vec(), run.version);
-            move |reach, keys, argv| {
-                let ended = vm.fcall(reach, &called, keys, argv);
-                finish(&vm, &name, version, ended)
-            }
-        });
-        Some(started)
+        let (name, version) = (name.to_vec(), run.version);
+        Some(vm.start(&function.called, run, move |vm, ended| {
+            finish(vm, &name, version, ended)
+        }))
     }
 
     /// A function that was started has ended: what it ran on is kept for the next one.

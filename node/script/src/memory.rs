@@ -25,27 +25,40 @@ const LEFT: usize = 4 * 1024 * 1024;
 /// Whether they are is looked at whenever a state has taken so much more.
 const STEP: usize = 1024 * 1024;
 
+/// Who wants memory.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Runner {
+    Lua,
+    /// A function of ours, through the bridge.
+    Ours,
+    /// One that uses the [stack](crate::stack) itself. Nothing would catch an error, whatever the limit is.
+    Unguarded,
+}
+
 thread_local! {
-    /// Whether Lua itself runs, and not a function of ours.
-    static LUA_RUNS: Cell<bool> = const { Cell::new(false) };
+    static RUNNER: Cell<Runner> = const { Cell::new(Runner::Ours) };
 }
 
 /// Lua runs, or a function of ours does, until this is dropped.
-pub(crate) struct Running(bool);
+pub(crate) struct Running(Runner);
 
 impl Running {
     pub(crate) fn lua() -> Self {
-        Self(LUA_RUNS.replace(true))
+        Self(RUNNER.replace(Runner::Lua))
     }
 
     pub(crate) fn ours() -> Self {
-        Self(LUA_RUNS.replace(false))
+        Self(RUNNER.replace(Runner::Ours))
+    }
+
+    pub(crate) fn unguarded() -> Self {
+        Self(RUNNER.replace(Runner::Unguarded))
     }
 }
 
 impl Drop for Running {
     fn drop(&mut self) {
-        LUA_RUNS.set(self.0);
+        RUNNER.set(self.0);
     }
 }
 
@@ -151,18 +164,22 @@ impl core::fmt::Debug for Books {
 impl Books {
     /// Whether Lua may be told that there is no memory.
     fn may_fail(&self) -> bool {
-        LUA_RUNS.get() || self.limit.get() > 0
+        match RUNNER.get() {
+            Runner::Lua => true,
+            Runner::Ours => self.limit.get() > 0,
+            Runner::Unguarded => false,
+        }
     }
 
     /// Whether Lua wants something although there is too little left.
     fn is_over(&self) -> bool {
-        self.over.get() && LUA_RUNS.get()
+        self.over.get() && RUNNER.get() == Runner::Lua
     }
 
     /// Whether a block may grow from `old` to `new` bytes while `others` are in use.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
         let limit = self.limit.get();
-        if limit > 0 && new > limit.saturating_sub(others) || self.is_over() {
+        if limit > 0 && new > limit.saturating_sub(others) && self.may_fail() || self.is_over() {
             return false;
         }
         if (others + new) / STEP == (others + old) / STEP || has_room(new - old + LEFT) {

@@ -496,7 +496,7 @@ local entries = {
     environment = environment,
     next = next,
     -- A script: its keys and arguments are globals.
-    eval = function(script, keys, argv, host)
+    eval = function(host, script, keys, argv)
         invoke = host
         redis.call = host
         globals.KEYS = keys
@@ -508,7 +508,7 @@ local entries = {
         return ok, value
     end,
     -- A function of a library.
-    fcall = function(called, keys, argv, host)
+    fcall = function(host, called, keys, argv)
         invoke = host
         redis.call = host
         entry, first, second = called, keys, argv
@@ -517,7 +517,7 @@ local entries = {
         return ok, value
     end,
     -- The text of a library, which registers its functions.
-    load = function(library, host)
+    load = function(host, library)
         invoke = host
         sight.__index = loading
         local ok, value = pcall(library)

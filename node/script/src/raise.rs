@@ -12,18 +12,13 @@ use mlua::{Error, Lua, Table, Value};
 pub(crate) enum Raised {
     /// A text, as Lua itself raises them.
     Text(Vec<u8>),
-    /// A table whose `err` is this text.
-    Reply {
-        /// The code and the text.
-        text: Vec<u8>,
-        /// The command that failed was counted as such already.
-        counted: bool,
-    },
+    /// A table whose `err` is this code and text.
+    Reply(Vec<u8>),
 }
 
 impl fmt::Display for Raised {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (Self::Text(text) | Self::Reply { text, .. }) = self;
+        let (Self::Text(text) | Self::Reply(text)) = self;
         f.write_str(&String::from_utf8_lossy(text))
     }
 }
@@ -65,11 +60,7 @@ pub(crate) fn wrong_type(lua: &Lua, position: usize, wanted: &str, got: Option<&
 
 /// Raises a table with an error in the form of [`with_code`].
 pub(crate) fn fail_reply(text: &[u8]) -> Error {
-    let text = with_code(text);
-    Error::external(Raised::Reply {
-        text,
-        counted: false,
-    })
+    Error::external(Raised::Reply(with_code(text)))
 }
 
 /// The name of a value's type, as Lua has it.
@@ -104,12 +95,9 @@ fn trim_line_breaks(mut text: &[u8]) -> &[u8] {
 }
 
 /// The table that stands for an error in a script.
-pub(crate) fn error_table(lua: &Lua, text: &[u8], counted: bool) -> mlua::Result<Table> {
+pub(crate) fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     table.raw_set("err", lua.create_string(text)?)?;
-    if counted {
-        table.raw_set("ignore_error_stats_update", true)?;
-    }
     Ok(table)
 }
 
@@ -120,9 +108,7 @@ pub(crate) fn reveal(lua: &Lua, object: &Value) -> mlua::Result<Value> {
     };
     match error.downcast_ref::<Raised>() {
         Some(Raised::Text(text)) => Ok(Value::String(lua.create_string(text)?)),
-        Some(Raised::Reply { text, counted }) => {
-            Ok(Value::Table(error_table(lua, text, *counted)?))
-        }
+        Some(Raised::Reply(text)) => Ok(Value::Table(error_table(lua, text)?)),
         None => Ok(Value::String(lua.create_string(plain_text(error))?)),
     }
 }

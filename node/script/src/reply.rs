@@ -1,9 +1,8 @@
 //! From the reply of a command to what a script gets.
 
-use mlua::{Lua, Result, Table, Value};
-
 use crate::memory::has_room;
-use crate::raise::{error_table, with_code};
+use crate::raise::with_code;
+use crate::stack::{Stack, TABLE_LEN_MAX};
 
 /// How deep replies of commands nest at most; no command comes near.
 const DEPTH_MAX: usize = 64;
@@ -11,141 +10,140 @@ const DEPTH_MAX: usize = 64;
 /// What an element of a table takes, in bytes.
 const PLACE: usize = 16;
 
-/// Makes the values of a reply.
+/// A reply is too large for the memory that is left.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NoMemory;
+
+/// Makes the values of a reply. Each method leaves one on the stack.
 pub(crate) struct Replies<'a> {
-    lua: &'a Lua,
+    stack: &'a mut Stack,
     rest: &'a [u8],
 }
 
 impl<'a> Replies<'a> {
     /// Reads this reply, which a command wrote.
-    pub(crate) const fn new(lua: &'a Lua, reply: &'a [u8]) -> Self {
-        Self { lua, rest: reply }
+    pub(crate) const fn new(stack: &'a mut Stack, reply: &'a [u8]) -> Self {
+        Self { stack, rest: reply }
     }
 
     /// The next value. What is no reply is nothing.
-    pub(crate) fn value(&mut self) -> Result<Value> {
+    pub(crate) fn push(&mut self) -> Result<(), NoMemory> {
         self.nested(0)
     }
 
-    fn nested(&mut self, depth: usize) -> Result<Value> {
+    fn nested(&mut self, depth: usize) -> Result<(), NoMemory> {
         let Some((kind, line)) = self.line().filter(|_| depth < DEPTH_MAX) else {
-            return Ok(Value::Nil);
+            self.stack.push_nil();
+            return Ok(());
         };
-        match kind {
-            b'+' => self.tagged("ok", line),
-            b'-' => {
-                let text = with_code(&[b"-", line].concat());
-                error_table(self.lua, &text, true).map(Value::Table)
+        match (kind, length(line)) {
+            (b'$', Some(len)) => self.string(len)?,
+            (b'*' | b'>', Some(len)) => self.array(len, depth)?,
+            (b'$' | b'*' | b'>', None) => self.stack.push_boolean(false),
+            (b'+', _) => self.tagged("ok", line),
+            (b'-', _) => self.error(line),
+            (b':', _) => self
+                .stack
+                .push_number(parse::<i64>(line).unwrap_or(0) as f64),
+            (b'%', len) => self.pairs("map", len.unwrap_or(0), depth, Self::nested)?,
+            (b'~', len) => self.pairs("set", len.unwrap_or(0), depth, Self::member)?,
+            (b'|', len) => self.attribute(len.unwrap_or(0), depth)?,
+            (b'#', _) => self.stack.push_boolean(line == b"t"),
+            (b',', _) => self.double(line),
+            (b'(', _) => self.tagged("big_number", line),
+            (b'=', len) => self.verbatim(len.unwrap_or(0)),
+            (b'!', len) => {
+                let text = self.payload(len.unwrap_or(0));
+                self.error(text);
             }
-            b':' => Ok(Value::Number(parse::<i64>(line).unwrap_or(0) as f64)),
-            b'$' => match length(line) {
-                Some(len) => self.string(len),
-                None => Ok(Value::Boolean(false)),
-            },
-            b'*' | b'>' => match length(line) {
-                Some(len) => self.array(len, depth),
-                None => Ok(Value::Boolean(false)),
-            },
-            b'%' => self.map(length(line).unwrap_or(0), depth),
-            b'~' => self.set(length(line).unwrap_or(0), depth),
-            b'|' => self.attribute(length(line).unwrap_or(0), depth),
-            b'#' => Ok(Value::Boolean(line == b"t")),
-            b',' => self.double(line),
-            b'(' => self.tagged("big_number", line),
-            b'=' => self.verbatim(length(line).unwrap_or(0)),
-            b'!' => self.bulk_error(length(line).unwrap_or(0)),
-            _ => Ok(Value::Nil),
+            _ => self.stack.push_nil(),
         }
+        Ok(())
     }
 
-    fn string(&mut self, len: usize) -> Result<Value> {
+    fn string(&mut self, len: usize) -> Result<(), NoMemory> {
         let payload = self.payload(len);
         need(payload.len())?;
-        Ok(Value::String(self.lua.create_string(payload)?))
+        self.stack.push_text(payload);
+        Ok(())
     }
 
-    fn tagged(&self, name: &str, text: &[u8]) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(0, 1)?;
-        table.raw_set(name, self.lua.create_string(text)?)?;
-        Ok(Value::Table(table))
+    fn tagged(&mut self, name: &str, text: &[u8]) {
+        self.stack.push_table(0, 1);
+        self.stack.push_text(text);
+        self.stack.set_field(name);
     }
 
-    fn array(&mut self, len: usize, depth: usize) -> Result<Value> {
-        need(len.min(self.rest.len()) * PLACE)?;
-        let table = self
-            .lua
-            .create_table_with_capacity(len.min(self.rest.len()), 0)?;
-        for index in 1..=len {
-            let value = self.nested(depth + 1)?;
-            table.raw_seti(index, value)?;
+    fn error(&mut self, text: &[u8]) {
+        push_error(self.stack, &with_code(&[b"-", text].concat()), true);
+    }
+
+    fn array(&mut self, len: usize, depth: usize) -> Result<(), NoMemory> {
+        let len = len.min(self.rest.len());
+        need(len * PLACE)?;
+        self.stack.push_table(len, 0);
+        for position in 1..=len {
+            self.nested(depth + 1)?;
+            self.stack.set_element(position);
         }
-        Ok(Value::Table(table))
+        Ok(())
     }
 
-    fn map(&mut self, len: usize, depth: usize) -> Result<Value> {
-        let map = self.lua.create_table()?;
+    /// A table whose only field has so many keys, each with what `value` makes.
+    fn pairs(
+        &mut self,
+        name: &str,
+        len: usize,
+        depth: usize,
+        value: fn(&mut Self, usize) -> Result<(), NoMemory>,
+    ) -> Result<(), NoMemory> {
+        if len >= TABLE_LEN_MAX {
+            return Err(NoMemory);
+        }
+        self.stack.push_table(0, 1);
+        self.stack.push_table(0, 0);
         for _ in 0..len {
-            let key = self.nested(depth + 1)?;
-            let value = self.nested(depth + 1)?;
-            // A map of a reply may have keys that no table can have.
-            if !key.is_nil() {
-                map.raw_set(key, value)?;
-            }
+            self.nested(depth + 1)?;
+            value(self, depth + 1)?;
+            self.stack.set_pair();
         }
-        self.wrapped("map", map)
+        self.stack.set_field(name);
+        Ok(())
     }
 
-    fn set(&mut self, len: usize, depth: usize) -> Result<Value> {
-        let set = self.lua.create_table()?;
-        for _ in 0..len {
-            let member = self.nested(depth + 1)?;
-            if !member.is_nil() {
-                set.raw_set(member, true)?;
-            }
-        }
-        self.wrapped("set", set)
+    /// The value of each member of a set.
+    fn member(&mut self, _depth: usize) -> Result<(), NoMemory> {
+        self.stack.push_boolean(true);
+        Ok(())
     }
 
     /// What describes a reply is not shown to scripts.
-    fn attribute(&mut self, len: usize, depth: usize) -> Result<Value> {
-        for _ in 0..len.saturating_mul(2) {
-            self.nested(depth + 1)?;
-        }
+    fn attribute(&mut self, len: usize, depth: usize) -> Result<(), NoMemory> {
+        self.pairs("map", len, depth, Self::nested)?;
+        self.stack.pop();
         self.nested(depth + 1)
     }
 
-    fn double(&self, text: &[u8]) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(0, 1)?;
-        table.raw_set("double", parse::<f64>(text).unwrap_or(0.0))?;
-        Ok(Value::Table(table))
+    fn double(&mut self, text: &[u8]) {
+        self.stack.push_table(0, 1);
+        self.stack.push_number(parse::<f64>(text).unwrap_or(0.0));
+        self.stack.set_field("double");
     }
 
-    fn verbatim(&mut self, len: usize) -> Result<Value> {
+    fn verbatim(&mut self, len: usize) {
         let payload = self.payload(len);
         let (format, text) = payload.split_at_checked(4).unwrap_or((b"txt:", payload));
-        let table = self.lua.create_table_with_capacity(0, 2)?;
-        table.raw_set("string", self.lua.create_string(text)?)?;
-        let format = format.get(..3).unwrap_or_default();
-        table.raw_set("format", self.lua.create_string(format)?)?;
-        self.wrapped("verbatim_string", table)
-    }
-
-    fn bulk_error(&mut self, len: usize) -> Result<Value> {
-        let text = with_code(&[b"-", self.payload(len)].concat());
-        error_table(self.lua, &text, true).map(Value::Table)
-    }
-
-    fn wrapped(&self, name: &str, inner: Table) -> Result<Value> {
-        let table = self.lua.create_table_with_capacity(0, 1)?;
-        table.raw_set(name, inner)?;
-        Ok(Value::Table(table))
+        self.stack.push_table(0, 1);
+        self.tagged("string", text);
+        self.stack.push_text(format.get(..3).unwrap_or_default());
+        self.stack.set_field("format");
+        self.stack.set_field("verbatim_string");
     }
 
     /// The kind and the rest of the next line.
     fn line(&mut self) -> Option<(u8, &'a [u8])> {
         let (&kind, rest) = self.rest.split_first()?;
-        let end = memchr::memchr(b'\r', rest)?;
+        let end = rest.iter().position(|byte| *byte == b'\r')?;
         let line = rest.get(..end)?;
         self.rest = rest.get(end + 2..).unwrap_or_default();
         Some((kind, line))
@@ -158,17 +156,31 @@ impl<'a> Replies<'a> {
     }
 }
 
-/// Fails if there is no memory for something large.
-fn need(bytes: usize) -> Result<()> {
-    const LARGE: usize = 1024 * 1024;
-    match bytes < LARGE || has_room(bytes) {
-        true => Ok(()),
-        false => Err(mlua::Error::MemoryError("not enough memory".to_owned())),
+/// Pushes the table that stands for an error. `counted`: the command that failed was counted as such already.
+pub(crate) fn push_error(stack: &mut Stack, text: &[u8], counted: bool) {
+    stack.push_table(0, 0);
+    stack.push_text(text);
+    stack.set_field("err");
+    if counted {
+        stack.push_boolean(true);
+        stack.set_field("ignore_error_stats_update");
     }
 }
 
+/// Fails if there is no memory for something large.
+fn need(bytes: usize) -> Result<(), NoMemory> {
+    const LARGE: usize = 1024 * 1024;
+    (bytes < LARGE || has_room(bytes))
+        .then_some(())
+        .ok_or(NoMemory)
+}
+
+/// `None` for the -1 of a null.
 fn length(line: &[u8]) -> Option<usize> {
-    parse(line)
+    line.iter().try_fold(0_usize, |len, digit| {
+        let digit = char::from(*digit).to_digit(10)?;
+        len.checked_mul(10)?.checked_add(digit as usize)
+    })
 }
 
 fn parse<T: core::str::FromStr>(text: &[u8]) -> Option<T> {

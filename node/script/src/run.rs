@@ -36,6 +36,10 @@ pub(crate) fn finish(
     let mut reply = Vec::new();
     let out = &mut reply;
     let written = ended.and_then(|ending| match ending {
+        Ending::Replied(bytes) => {
+            *out = bytes;
+            Ok(false)
+        }
         Ending::Returned(value) => {
             Answers::new(version, vm.run_state().version, vm.next()).write(value, out)
         }

@@ -25,7 +25,7 @@ pub struct Scripts {
 
 #[derive(Debug)]
 struct Script {
-    function: RegistryKey,
+    function: Rc<RegistryKey>,
     flags: ScriptFlags,
     text: Box<[u8]>,
 }
@@ -86,7 +86,7 @@ impl Scripts {
         self.bytes += text.len() + OVERHEAD;
         let text = text.into();
         let script = Script {
-            function,
+            function: Rc::new(function),
             flags,
             text,
         };
@@ -115,19 +115,10 @@ impl Scripts {
     /// [`StartError`] if there is no memory for it.
     pub fn start(&self, sha: &[u8; 40], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let (vm, script) = (self.vm.as_ref()?, self.cache.get(sha)?);
-        let function = match vm.kept(&script.function) {
-            Ok(function) => function,
-            Err(error) => return Some(Err(error)),
-        };
-        let started = vm.start(vm.strings(run.keys), vm.strings(run.argv), {
-            let vm = Rc::clone(vm);
-            let (sha, version) = (*sha, run.version);
-            move |reach, keys, argv| {
-                let ended = vm.eval(reach, &function, keys, argv);
-                finish(&vm, &sha, version, ended)
-            }
-        });
-        Some(started)
+        let (sha, version) = (*sha, run.version);
+        Some(vm.start(&script.function, run, move |vm, ended| {
+            finish(vm, &sha, version, ended)
+        }))
     }
 
     /// A script that was started has ended: what it ran on is kept for the next one.

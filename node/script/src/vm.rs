@@ -7,7 +7,7 @@ use mlua::state::{GcIncParams, GcMode};
 use mlua::{
     Function, HookTriggers, Lua, LuaOptions, RegistryKey, Result, StdLib, Table, Value, VmState,
 };
-use shoal_resp::Version;
+use shoal_resp::{ReplyWriter, Version};
 
 use crate::api;
 use crate::execution::{Execution, Finished, StartError, Workers};
@@ -17,12 +17,18 @@ use crate::memory::{Memory, Running};
 use crate::raise::fail_reply;
 use crate::reach::Reach;
 use crate::register::Registering;
+use crate::run::Run;
+use crate::stack::{Item, MainStack, Stack};
+use crate::words::Words;
 
 /// How many instructions pass between two looks at the clock.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;
 /// Memory is collected when there is so much of it, in hundredths of what was in use after the last time. Scripts leave little,
 /// and most of what is in use are the libraries: to look at these is what it costs.
 const COLLECTED_AT: i32 = 200;
+
+/// What a bulk string needs around its text, in bytes.
+const BULK_FRAME_MAX: usize = 32;
 
 /// What kind of code a state is for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -57,7 +63,7 @@ impl Default for RunState {
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
     /// The function that reaches the host, while there is one.
-    pub(crate) host: RefCell<Option<Rc<Function>>>,
+    pub(crate) host: RefCell<Option<Rc<RegistryKey>>>,
     /// The error that ends the script, whatever it does.
     killed: Cell<Option<&'static str>>,
     /// Functions that the library at hand registers.
@@ -87,15 +93,22 @@ pub(crate) struct Vm {
     shared: Rc<Shared>,
     environment: Table,
     next: Function,
-    eval: Function,
-    fcall: Function,
-    load: Function,
+    /// What the prelude runs scripts, or functions, with.
+    call: RegistryKey,
+    load: RegistryKey,
+    /// Where the value of a script waits for the bridge.
+    result: RegistryKey,
+    stack: MainStack,
+    /// Kept for their memory.
+    words: RefCell<Words>,
     workers: Workers,
 }
 
 /// How a script ended.
 pub(crate) enum Ending {
-    /// With this value.
+    /// With a string, of which this is the reply.
+    Replied(Vec<u8>),
+    /// With this other value.
     Returned(Value),
     /// With this error.
     Failed(Value),
@@ -131,8 +144,13 @@ impl Vm {
         Ok(Self {
             memory,
             next: entries.get("next")?,
-            eval: entries.get("eval")?,
-            fcall: entries.get("fcall")?,
+            call: entries.get(match purpose {
+                Purpose::Scripts => "eval",
+                Purpose::Functions => "fcall",
+            })?,
+            result: lua.create_registry_value(false)?,
+            stack: MainStack::of(&lua)?,
+            words: RefCell::default(),
             load: entries.get("load")?,
             environment,
             shared,
@@ -193,54 +211,26 @@ impl Vm {
         self.lua.create_registry_value(function)
     }
 
-    /// A function that was kept.
-    ///
-    /// # Errors
-    /// If memory is short.
-    pub(crate) fn kept(&self, key: &RegistryKey) -> core::result::Result<Function, StartError> {
-        let function = self.lua.registry_value(key);
-        function.map_err(|error| StartError(error.to_string()))
-    }
-
-    /// Runs a script, whose keys and arguments are globals.
-    pub(crate) fn eval(
-        &self,
-        reach: &Rc<Function>,
-        script: &Function,
-        keys: &Table,
-        argv: &Table,
-    ) -> Result<Ending> {
-        self.run(reach, |reach| self.eval.call((script, keys, argv, reach)))
-    }
-
-    /// Runs a function of a library.
-    pub(crate) fn fcall(
-        &self,
-        reach: &Rc<Function>,
-        called: &Function,
-        keys: &Table,
-        argv: &Table,
-    ) -> Result<Ending> {
-        self.run(reach, |reach| self.fcall.call((called, keys, argv, reach)))
-    }
-
     /// Runs the text of a library.
-    pub(crate) fn load(&self, host: &mut dyn Reach, library: &Function) -> Result<Ending> {
+    pub(crate) fn load(&self, host: &mut dyn Reach, library: Function) -> Result<Ending> {
+        let library = self.keep(library)?;
         with_host(&self.lua, &self.shared, host, |reach| {
-            self.run(reach, |reach| self.load.call((library, reach)))
+            self.run(&self.load, reach, &library, Words::default())
         })?
     }
 
-    /// Something that runs on a stack of its own when it is resumed.
+    /// Starts a script or a function, which runs on a stack of its own when it is resumed. `finish` makes its reply.
     pub(crate) fn start(
-        &self,
-        keys: Result<Table>,
-        argv: Result<Table>,
-        run: impl FnOnce(&Rc<Function>, &Table, &Table) -> Finished + 'static,
+        self: &Rc<Self>,
+        called: &Rc<RegistryKey>,
+        run: &Run<'_>,
+        finish: impl FnOnce(&Self, Result<Ending>) -> Finished + 'static,
     ) -> core::result::Result<Execution, StartError> {
-        let failed = |error: mlua::Error| StartError(error.to_string());
-        let (keys, argv) = (keys.map_err(failed)?, argv.map_err(failed)?);
-        let job = Box::new(move |reach: &Rc<Function>| run(reach, &keys, &argv));
+        let (vm, called, mut words) = (Rc::clone(self), Rc::clone(called), self.words.take());
+        words.fill(run);
+        let job = Box::new(move |reach: &Rc<RegistryKey>| {
+            finish(&vm, vm.run(&vm.call, reach, &called, words))
+        });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
             .map_err(|error| StartError(error.to_string()))
     }
@@ -255,37 +245,68 @@ impl Vm {
         &self.shared
     }
 
+    /// Calls an entry of the prelude.
     fn run(
         &self,
-        reach: &Rc<Function>,
-        call: impl FnOnce(&Function) -> Result<(bool, Value)>,
+        entry: &RegistryKey,
+        reach: &Rc<RegistryKey>,
+        called: &RegistryKey,
+        mut words: Words,
     ) -> Result<Ending> {
         self.shared.run.set(RunState::default());
         self.shared.killed.set(None);
         self.shared.host.replace(Some(Rc::clone(reach)));
         // What happened before is not its fault.
         self.memory.was_short();
-        let running = Running::lua();
-        let ended = call(reach);
-        drop(running);
+        let ending = self.stack.with(|stack| {
+            for kept in [entry, reach, called] {
+                stack.push_kept(kept);
+            }
+            words.move_to(stack);
+            self.words.replace(words);
+            let has_ended = stack.call(2);
+            self.ending(stack, has_ended)
+        });
         self.shared.host.replace(None);
         if self.memory.was_short() {
             // It is all garbage now, and others need it.
             self.lua.gc_collect()?;
         }
-        match ended? {
-            (true, value) => Ok(Ending::Returned(value)),
-            (false, value) => Ok(Ending::Failed(value)),
-        }
+        ending
     }
 
-    /// A table of strings.
-    pub(crate) fn strings(&self, words: &[&[u8]]) -> Result<Table> {
-        let table = self.lua.create_table_with_capacity(words.len(), 0)?;
-        for (index, word) in words.iter().enumerate() {
-            table.raw_seti(index + 1, self.lua.create_string(word)?)?;
+    /// An entry leaves whether the script went well, and its value. If the entry itself has failed, there is only an error.
+    fn ending(&self, stack: &mut Stack, has_ended: bool) -> Result<Ending> {
+        let mut items = stack.items();
+        let went_well = has_ended && items.next() == Some(Item::Boolean(true));
+        let plain = match items.next().filter(|_| went_well) {
+            Some(Item::Text(text)) => {
+                let mut reply = Vec::with_capacity(text.len() + BULK_FRAME_MAX);
+                ReplyWriter::new(&mut reply, Version::Resp2).bulk(text);
+                return Ok(Ending::Replied(reply));
+            }
+            Some(Item::Number(number)) => Some(Value::Number(number)),
+            Some(Item::Boolean(value)) => Some(Value::Boolean(value)),
+            Some(Item::Nil) => Some(Value::Nil),
+            _ => None,
+        };
+        drop(items);
+        if let Some(value) = plain {
+            return Ok(Ending::Returned(value));
         }
-        Ok(table)
+        stack.keep(&self.result);
+        let value = self.lua.registry_value(&self.result);
+        stack.push_boolean(false);
+        stack.keep(&self.result);
+        match (has_ended, went_well, value?) {
+            (true, true, value) => Ok(Ending::Returned(value)),
+            (true, false, error) => Ok(Ending::Failed(error)),
+            (false, _, Value::Error(error)) => Err(*error),
+            (false, _, error) => match error.to_string()? {
+                text if text == "not enough memory" => Err(mlua::Error::MemoryError(text)),
+                text => Err(mlua::Error::RuntimeError(text)),
+            },
+        }
     }
 }
 
@@ -300,13 +321,14 @@ impl Drop for Vm {
 fn watch(lua: &Lua, shared: &Rc<Shared>) -> Result<()> {
     let shared = Rc::clone(shared);
     let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_TICK);
-    lua.set_global_hook(triggers, move |_, _| {
+    lua.set_global_hook(triggers, move |lua, _| {
         let _running = Running::ours();
         let host = shared.host.borrow().clone();
         if let Some(host) = host
             && shared.killed.get().is_none()
         {
-            host.call::<()>(api::Operation::Tick.word())?;
+            lua.registry_value::<Function>(&host)?
+                .call::<()>(api::Operation::Tick.word())?;
         }
         shared.still_wanted()?;
         Ok(VmState::Continue)

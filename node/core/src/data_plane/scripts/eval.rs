@@ -43,9 +43,6 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -
         Ok(keys) => keys,
         Err(text) => return plane.error(call.client, text),
     };
-    if plane.scripts.scripts.flags(&sha).is_none() {
-        return plane.error(call.client, NO_SCRIPT);
-    }
     run_script(plane, call, &sha, keys, read_only)
 }
 
@@ -84,7 +81,9 @@ fn run_script(
     keys: usize,
     read_only: bool,
 ) -> Flow {
-    let flags = plane.scripts.scripts.flags(sha).unwrap_or_default();
+    let Some(flags) = plane.scripts.scripts.flags(sha) else {
+        return plane.error(call.client, NO_SCRIPT);
+    };
     let started = |plane: &DataPlane, run: &Run<'_>| plane.scripts.scripts.start(sha, run);
     execute(plane, call, flags, read_only, sha, keys, started)
 }
@@ -110,7 +109,7 @@ fn execute(
     };
     let words: Vec<&[u8]> = call.args.iter().skip(3).collect();
     let (keys, argv) = words.split_at_checked(keys).unwrap_or((&words, &[]));
-    let rights = Rights {
+    let mut rights = Rights {
         read_only,
         flags: match plane.settings.cross_slot_keys {
             true => flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS,
@@ -118,8 +117,11 @@ fn execute(
         },
         out_of_memory,
         asking: plane.scripts.asking,
-        slot: keys.first().map(|key| Slot::of_key(key)),
+        slot: None,
     };
+    if !rights.may_cross_slots() {
+        rights.slot = keys.first().map(|key| Slot::of_key(key));
+    }
     let run = Run {
         keys,
         argv,

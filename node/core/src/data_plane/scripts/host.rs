@@ -39,7 +39,7 @@ pub(crate) struct Rights {
     pub(crate) out_of_memory: bool,
     /// Its caller said `ASKING`.
     pub(crate) asking: bool,
-    /// Where its keys are.
+    /// Where its keys are, if it has to stay in one slot.
     pub(crate) slot: Option<Slot>,
 }
 
@@ -54,7 +54,7 @@ impl Rights {
         self.slot.filter(|_| !self.may_cross_slots())
     }
 
-    fn may_cross_slots(&self) -> bool {
+    pub(super) fn may_cross_slots(&self) -> bool {
         let free = ScriptFlags::UNDECLARED | ScriptFlags::ALLOW_CROSS_SLOT_KEYS;
         self.flags.intersects(free)
     }
