@@ -1,7 +1,7 @@
 //! A client that knows how it is to be spoken to.
 
 use bytes::BytesMut;
-use shoal_core::{ClientId, DataPlane, PeerInfo};
+use shoal_core::{ClientId, ClientInput, DataPlane, PeerInfo};
 use shoal_resp::{Decoder, Frame, Limits, Version, encode, write_command};
 use shoal_slots::Now;
 
@@ -15,6 +15,8 @@ pub(crate) struct Client {
     /// What it said last, and the replies that it waits for.
     said: &'static str,
     waits_for: usize,
+    /// An I/O thread serves it, and takes so much of its output at once.
+    window: Option<usize>,
 }
 
 /// What CLIENT REPLY chose.
@@ -41,11 +43,17 @@ impl Client {
             subscriptions: [0; 2],
             said: "",
             waits_for: 0,
+            window: None,
         }
     }
 
     pub(crate) const fn id(&self) -> ClientId {
         self.id
+    }
+
+    /// Its connection goes to an I/O thread or, with a window of zero, to the data thread.
+    pub(crate) fn move_to_thread(&mut self, window: usize) {
+        self.window = (window > 0).then_some(window);
     }
 
     /// Sends a command, unless Redis itself mixes up replies after it: a transaction whose reply changes its form halfway.
@@ -60,7 +68,12 @@ impl Client {
         let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
         let mut command = Vec::new();
         write_command(&mut command, &words);
-        plane.handle_input(now, self.id, &command);
+        let (client, range) = (self.id, 0..command.len());
+        if self.window.is_none() || !plane.accepts_visitors() {
+            plane.handle_input(now, client, &command);
+        } else if plane.handle_inputs_as_visitor(now, &command, &[ClientInput { client, range }]) {
+            plane.catch_up(now);
+        }
     }
 
     /// How many replies a command has, once what it changes is changed.
@@ -108,8 +121,14 @@ impl Client {
     }
 
     /// Reads everything there is, which must be what it waits for, and messages.
-    pub(crate) fn read(&mut self, plane: &mut DataPlane) {
+    pub(crate) fn read(&mut self, plane: &mut DataPlane, now: Now) {
         let mut bytes = BytesMut::new();
+        while let Some(piece) = self.window.and_then(|max| plane.take_output(self.id, max)) {
+            bytes.extend_from_slice(&piece);
+            for waiting in [piece.len(), 0] {
+                plane.output_waits(now, self.id, waiting);
+            }
+        }
         loop {
             let piece = plane.output(self.id);
             if piece.is_empty() {

@@ -1,5 +1,5 @@
 //! Clients that change how they are spoken to, while others write: HELLO, CLIENT REPLY, CLIENT TRACKING, subscriptions,
-//! transactions, RESET.
+//! transactions, RESET. Each is served by the data thread, or as an I/O thread does it.
 //!
 //! Properties: a client reads nothing that its version of the protocol does not have; each command has one reply, or none
 //! if its client wants none; and nobody hears messages without a subscription.
@@ -26,6 +26,8 @@ enum Step {
     HangUp(u8),
     /// Nothing for so many milliseconds.
     Pause(u16),
+    /// The client, and its window.
+    Move(u8, u16),
 }
 
 fuzz_target!(|steps: Vec<Step>| {
@@ -50,6 +52,9 @@ fuzz_target!(|steps: Vec<Step>| {
                 plane.handle_closed(now, client.id());
                 *client = Client::connect(&mut plane, now);
             }
+            Step::Move(client, window) => {
+                clients[usize::from(client) % CLIENTS].move_to_thread(window.into());
+            }
             Step::Pause(millis) => {
                 let micros = u64::from(millis) * 1000;
                 now.instant = Instant::from_micros(now.instant.as_micros() + micros);
@@ -64,7 +69,7 @@ fuzz_target!(|steps: Vec<Step>| {
 /// Everybody reads; who was cut off comes back.
 fn settle(plane: &mut DataPlane, now: Now, clients: &mut [Client]) {
     for client in &mut *clients {
-        client.read(plane);
+        client.read(plane, now);
     }
     while let Some(event) = plane.poll_event() {
         let DataEvent::Close(closed) = event else {

@@ -214,6 +214,9 @@ impl DataPlane {
 
     /// Every call from outside that may execute commands begins here, and ends with `finish_turn`.
     pub(crate) fn begin_turn(&mut self, now: Now) {
+        if self.has_leftovers {
+            self.catch_up(now);
+        }
         self.outbox.now = now;
         self.update_slow_path();
     }

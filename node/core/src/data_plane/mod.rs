@@ -175,6 +175,8 @@ pub struct DataPlane {
     /// Why commands must pass more than the usual checks.
     slow_path: SlowPath,
     visit: Visit,
+    /// A visitor has left clients to be served, and they come before whatever the next call brings.
+    has_leftovers: bool,
     effects: Effects,
     stats: Stats,
     slot_stats: slot_stats::SlotStats,
@@ -300,6 +302,7 @@ impl DataPlane {
             ),
             slow_path: SlowPath::default(),
             visit: Visit::No,
+            has_leftovers: false,
             effects: Effects::new(false),
             slot_stats: slot_stats::SlotStats::default(),
             stats: Stats::default(),
@@ -477,7 +480,7 @@ impl DataPlane {
 
     /// As [`Self::handle_inputs`], on another thread than the plane's own: to execute a short command there is faster than to wake
     /// the plane's thread for it. Plain commands on keys are executed. Where a client says something else, that waits with all that
-    /// follows it.
+    /// follows it, of other clients too.
     ///
     /// Returns whether the plane's own thread has to call [`Self::catch_up`], and then does what it does after every call.
     pub fn handle_inputs_as_visitor(
@@ -487,6 +490,7 @@ impl DataPlane {
         inputs: &[ClientInput],
     ) -> bool {
         let due = self.next_timer();
+        let had_leftovers = core::mem::take(&mut self.has_leftovers);
         self.begin_turn(now);
         self.timing.begin_turn(self.stats.commands);
         self.visit = Visit::Goes;
@@ -494,8 +498,8 @@ impl DataPlane {
         let is_over = core::mem::replace(&mut self.visit, Visit::No) == Visit::Over;
         self.settle_clients();
         self.timing.end_turn(now.instant, self.stats.commands);
-        is_over
-            || self.clients.has_resumed()
+        self.has_leftovers = had_leftovers || is_over || self.clients.has_resumed();
+        self.has_leftovers
             || self.outbox.has_news()
             || self.stream.has_grown()
             || !self.keyspace.graveyard().is_empty()
@@ -513,8 +517,9 @@ impl DataPlane {
         is_left
     }
 
-    /// Does what [`Self::handle_inputs_as_visitor`] has left.
+    /// Does what [`Self::handle_inputs_as_visitor`] has left. Another input that comes first does so itself.
     pub fn catch_up(&mut self, now: Now) {
+        self.has_leftovers = false;
         self.begin_turn(now);
         self.timing.begin_turn(self.stats.commands);
         self.finish_turn();
@@ -522,6 +527,7 @@ impl DataPlane {
 
     /// A command that a visitor cannot execute waits for [`Self::catch_up`].
     fn leave_to_host(&mut self, client: ClientId) -> Flow {
+        self.visit = Visit::Over;
         self.clients.resume_later(client);
         Flow::Hold
     }

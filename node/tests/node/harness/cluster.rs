@@ -60,6 +60,7 @@ impl Node {
         let mut command = self.place.command(&self.program);
         command
             .arg("redis.conf")
+            .args(super::thread_options(&self.program))
             .current_dir(self.home.path())
             .stdin(Stdio::null())
             .stdout(Stdio::null())

@@ -109,6 +109,15 @@ pub(crate) fn shoal() -> PathBuf {
     env!("CARGO_BIN_EXE_shoal").into()
 }
 
+/// The options with which all tests can be run on I/O threads, if `SHOAL_IO_THREADS` asks for that.
+fn thread_options(program: &Path) -> Vec<String> {
+    let count = std::env::var("SHOAL_IO_THREADS").ok();
+    let options = count.filter(|_| program == shoal()).map(|count| {
+        ["--io-threads", &count, "--io-threads-always-active", "yes"].map(str::to_owned)
+    });
+    options.into_iter().flatten().collect()
+}
+
 /// Runs a program to its end.
 pub(crate) fn run(program: &Path, words: &[&str]) -> Output {
     Command::new(program)
@@ -179,13 +188,8 @@ impl Server {
     fn start_in(program: &Path, words: &[&str], home: TempDir) -> Self {
         let port = free_port();
         let mut all: Vec<String> = words.iter().map(ToString::to_string).collect();
-        // All tests can be run with them.
-        if let Ok(count) = std::env::var("SHOAL_IO_THREADS")
-            && program == shoal()
-            && !words.contains(&"--io-threads")
-        {
-            let threads = ["--io-threads", &count, "--io-threads-always-active", "yes"];
-            all.extend(threads.map(str::to_owned));
+        if !words.contains(&"--io-threads") {
+            all.extend(thread_options(program));
         }
         for (name, value) in [
             ("--port", port.to_string()),

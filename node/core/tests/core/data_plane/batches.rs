@@ -240,6 +240,33 @@ fn a_visitor_lets_a_client_that_waits_go_first() {
 }
 
 #[test]
+fn nothing_overtakes_what_a_visitor_has_left() {
+    let visit = |rig: &mut Rig, said: &[(ClientId, &str)]| {
+        let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
+        for &(client, text) in said {
+            let start = buffer.len();
+            buffer.extend(encode(text));
+            let range = start..buffer.len();
+            inputs.push(ClientInput { client, range });
+        }
+        assert!(
+            rig.plane
+                .handle_inputs_as_visitor(rig.now, &buffer, &inputs)
+        );
+    };
+    let mut rig = Rig::standalone("");
+    let (worker, one, other) = (rig.client(), rig.client(), rig.client());
+    assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
+    visit(&mut rig, &[(one, "RPUSH jobs x")]);
+    // The plane's own thread has a batch to execute before it hears that it is to catch up.
+    assert_eq!(rig.ask(other, "LPOP jobs"), "$-1\r\n");
+    assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
+
+    visit(&mut rig, &[(one, "FLUSHALL"), (other, "SET a 1")]);
+    assert_eq!(rig.ask(worker, "EXISTS a"), ":1\r\n");
+}
+
+#[test]
 fn what_follows_auth_is_looked_at_under_the_new_limits() {
     let mut rig = Rig::standalone("requirepass secret");
     let client = rig.client();
