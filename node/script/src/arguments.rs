@@ -1,6 +1,6 @@
 //! From the arguments of `redis.call` to a command.
 
-use shoal_resp::{ArgRange, Args, push_double};
+use shoal_resp::{ArgRange, Args, ReplyWriter, Version, push_double};
 
 use crate::stack::Item;
 
@@ -24,7 +24,7 @@ impl Request {
         self.encoded.shrink_to(KEPT_MAX);
         self.ranges.clear();
         self.ranges.shrink_to(KEPT_MAX);
-        push_header(&mut self.encoded, b'*', values.len());
+        ReplyWriter::new(&mut self.encoded, Version::Resp2).array(values.len());
         for value in values {
             match value {
                 Item::Text(text) => self.push(text),
@@ -45,12 +45,10 @@ impl Request {
     }
 
     fn push(&mut self, argument: &[u8]) {
-        push_header(&mut self.encoded, b'$', argument.len());
-        let start = self.encoded.len();
-        self.encoded.extend_from_slice(argument);
-        let end = self.encoded.len();
+        ReplyWriter::new(&mut self.encoded, Version::Resp2).bulk(argument);
+        let end = self.encoded.len() - "\r\n".len();
+        let start = end - argument.len();
         self.ranges.push(ArgRange { start, end });
-        self.encoded.extend_from_slice(b"\r\n");
     }
 
     pub(crate) fn args(&self) -> Args<'_> {
@@ -61,12 +59,6 @@ impl Request {
     pub(crate) fn encoded(&self) -> &[u8] {
         &self.encoded
     }
-}
-
-fn push_header(out: &mut Vec<u8>, kind: u8, len: usize) {
-    out.push(kind);
-    out.extend_from_slice(itoa::Buffer::new().format(len).as_bytes());
-    out.extend_from_slice(b"\r\n");
 }
 
 /// A number as an argument, if it is not a whole one of the usual size.

@@ -921,7 +921,7 @@ impl DataPlane {
 
 /// The position of a command's only key, if its rule is that simple.
 #[inline]
-fn only_key(spec: &CommandSpec) -> Option<usize> {
+pub(crate) fn only_key(spec: &CommandSpec) -> Option<usize> {
     match spec.key_specs {
         [rule] => match (rule.begin, rule.find) {
             (BeginSearch::Index(at), FindKeys::Range { last: 0, .. }) => Some(usize::from(at)),

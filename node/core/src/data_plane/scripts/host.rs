@@ -17,9 +17,7 @@ use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot, plain_slot};
 
 use crate::data_plane::blocked::Blocked;
-use crate::data_plane::execute::Request;
-use crate::data_plane::execute::kind_of;
-use crate::data_plane::execute::reads_all_keys;
+use crate::data_plane::execute::{Request, kind_of, only_key, reads_all_keys};
 use crate::data_plane::monitor::Actor;
 use crate::data_plane::session::Flags;
 use crate::data_plane::slow_path::SlowPath;
@@ -178,21 +176,24 @@ impl<'a> Host<'a> {
             return Ok(None);
         }
         let plane = &*self.plane;
-        let flags = plane.clients.flags_of(self.state.client);
-        let request = RouteRequest {
-            kind: kind_of(spec, spec.flags),
-            readonly_client: flags.contains(Flags::READONLY),
-            asking: self.state.rights.asking,
-            is_migrate: false,
+        let keys = || spec.keys(args).map(|position| position.key);
+        let mut slot = match only_key(spec) {
+            Some(index) => plain_slot(&plane.view, args.get(index).into_iter()),
+            None => plain_slot(&plane.view, keys()),
         };
-        let keys = spec.keys(args).map(|position| position.key);
-        let mut slot = plain_slot(&plane.view, keys.clone());
         if slot.is_none() {
-            let route = plane.route_in(self.state.db, spec, &request, keys.clone());
+            let flags = plane.clients.flags_of(self.state.client);
+            let request = RouteRequest {
+                kind: kind_of(spec, spec.flags),
+                readonly_client: flags.contains(Flags::READONLY),
+                asking: self.state.rights.asking,
+                is_migrate: false,
+            };
+            let route = plane.route_in(self.state.db, spec, &request, keys());
             if let Some(text) = route.script_error_text() {
                 return Err(text);
             }
-            slot = plane.slot_of_all(keys);
+            slot = plane.slot_of_all(keys());
         }
         if let (Some(slot), false) = (slot, self.state.rights.may_cross_slots()) {
             let first = *self.state.rights.slot.get_or_insert(slot);
