@@ -499,6 +499,7 @@ impl Cluster {
         let me = self.nodes.me();
         let tls = self.cx.config.tls_cluster;
         let mut builder = ClusterView::builder(view_node(me, tls));
+        builder.reserve(self.nodes.len());
         let myself = builder.myself();
         // In the order of the table, so that a node's place is found as fast as the node.
         let places: Vec<Option<NodeIndex>> = self

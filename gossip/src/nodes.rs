@@ -262,19 +262,9 @@ impl NodeTable {
         places.map(|place| (&self.ids.as_slice()[place], self.standings.is_voter(place)))
     }
 
-    /// The places of the nodes whose lines in nodes.conf may have changed since this was asked last; `None` for all.
+    /// The places of the nodes that may have changed since this was asked last; `None` for all.
     pub(crate) fn take_touched(&mut self) -> Option<Vec<usize>> {
-        // The line of a replica shows the epoch of its primary.
-        for place in self.touched.places().into_iter().flatten() {
-            for replica in &self.peers[place].replicas {
-                if let Ok(place) = self.ids.find(replica) {
-                    self.touched.touch(place);
-                }
-            }
-        }
-        let places = self.touched.places();
-        self.touched.reset(self.len());
-        places
+        self.touched.take(self.len())
     }
 
     pub(crate) const fn last_heard(&self) -> &LastHeard {

@@ -82,22 +82,23 @@ impl Rosters {
             nodes.last_heard_mut().hear(me, now);
             nodes.last_heard_mut().revise(me, revision);
         }
-        let longest = self.longest_silence(&cx.config);
-        let roster = match nodes.len() < LONG || self.count(cx) <= FULL_PER_TICK {
-            true => nodes.last_heard().roster(revision, now, longest),
-            false => nodes.last_heard().bare_roster(revision),
-        };
-        extensions.push(Extension::Roster(roster));
+        extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
-    /// A long roster is due. How many that makes in the time of a tick.
-    fn count(&mut self, cx: &Context) -> u32 {
+    /// With ages, unless there were enough of those lately.
+    fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
+        let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
         let (until, count) = &mut self.counted;
-        if *until <= cx.now.instant {
-            (*until, *count) = (cx.now.instant + cx.config.timing.tick, 0);
+        if *until <= now {
+            (*until, *count) = (now + cx.config.timing.tick, 0);
         }
-        *count = count.saturating_add(1);
-        *count
+        if nodes.len() >= LONG && *count == FULL_PER_TICK {
+            return nodes.last_heard().bare_roster(revision);
+        }
+        *count = FULL_PER_TICK.min(*count + 1);
+        nodes
+            .last_heard()
+            .roster(revision, now, self.longest_silence(&cx.config))
     }
 
     /// A ping was answered. What was long ago is forgotten step by step.
@@ -257,5 +258,33 @@ fn without_time(extension: &Extension) -> Extension {
             ttl_secs: 0,
         },
         other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_slots::Now;
+
+    use super::*;
+    use crate::Gossip;
+
+    #[test]
+    fn only_a_burst_of_long_rosters_goes_without_ages() {
+        for (count, with_ages) in [(LONG - 1, 50), (LONG, FULL_PER_TICK as usize)] {
+            let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
+            let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
+            while nodes.len() < count {
+                let id = NodeId::random(&mut cx.rng);
+                nodes.insert(cx.blank_peer(id));
+            }
+            for _tick in 0..2 {
+                let rosters = (0..50).map(|_| cluster.rosters.next_roster(nodes, cx));
+                assert_eq!(
+                    rosters.filter(|it| it.ages().len() == count).count(),
+                    with_ages
+                );
+                cx.now.instant += cx.config.timing.tick;
+            }
+        }
     }
 }

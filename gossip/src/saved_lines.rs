@@ -7,7 +7,10 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
 
+use shoal_slots::Epoch;
+
 use crate::cluster::Cluster;
+use crate::nodes::NodeTable;
 use crate::nodes_conf::{LineForm, NodeLine, Vars, Writer};
 use crate::peer::Peer;
 use crate::persist;
@@ -19,6 +22,8 @@ pub(crate) struct SavedLines {
     text: String,
     /// Where the line of each place in the table ends. That of this node, and that of a handshake, is empty.
     ends: Vec<usize>,
+    /// The configEpoch of each place.
+    epochs: Vec<Epoch>,
     /// The dialect, and whether the cluster speaks TLS.
     form: Option<(Dialect, bool)>,
 }
@@ -36,9 +41,11 @@ impl SavedLines {
         let form = Some((dialect, cluster.cx.config.tls_cluster));
         let touched = touched.filter(|_| self.form == form).unwrap_or_else(|| {
             (self.form, self.ends) = (form, vec![0; nodes.len()]);
+            self.epochs = nodes.iter().map(|peer| peer.config_epoch).collect();
             self.text.clear();
             (0..nodes.len()).collect()
         });
+        let touched = self.with_replicas(nodes, touched);
         let mut lines = Lines::new(cluster, dialect);
         let mut file = String::with_capacity(self.text.len() + 200 * touched.len() + 512);
         file.push_str(lines.of(nodes.me()));
@@ -67,6 +74,23 @@ impl SavedLines {
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
         file + &vars.to_string() + "\n"
+    }
+
+    /// Adds the replicas of nodes with a new configEpoch: their lines show it, too.
+    fn with_replicas(&mut self, nodes: &NodeTable, mut touched: Vec<usize>) -> Vec<usize> {
+        let mut replicas = Vec::new();
+        for (place, peer) in touched
+            .iter()
+            .filter_map(|place| Some((*place, nodes.at(*place)?)))
+        {
+            if core::mem::replace(&mut self.epochs[place], peer.config_epoch) != peer.config_epoch {
+                replicas.extend(peer.replicas.iter().filter_map(|id| nodes.place(id)));
+            }
+        }
+        touched.append(&mut replicas);
+        touched.sort_unstable();
+        touched.dedup();
+        touched
     }
 }
 

@@ -18,18 +18,13 @@ impl Touched {
         self.0.clear();
     }
 
-    /// The places that were touched, in their order; `None` for all.
-    pub(crate) fn places(&self) -> Option<Vec<usize>> {
-        let places = self
-            .0
+    /// The places that were touched, in their order; `None` for all. Then none of so many nodes is.
+    pub(crate) fn take(&mut self, nodes: usize) -> Option<Vec<usize>> {
+        let rows = core::mem::replace(&mut self.0, vec![false; nodes]);
+        let places = rows
             .iter()
             .zip(0..)
             .filter_map(|(row, place)| row.then_some(place));
-        (!self.0.is_empty()).then(|| places.collect())
-    }
-
-    /// None of so many nodes was touched.
-    pub(crate) fn reset(&mut self, nodes: usize) {
-        self.0 = vec![false; nodes];
+        (!rows.is_empty()).then(|| places.collect())
     }
 }

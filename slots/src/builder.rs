@@ -38,6 +38,11 @@ impl ViewBuilder {
         MYSELF
     }
 
+    /// Makes room for so many more nodes.
+    pub fn reserve(&mut self, nodes: usize) {
+        self.nodes.reserve(nodes);
+    }
+
     /// Adds another node; its place, or `None` when there are 65535 already.
     pub fn add(&mut self, node: ViewNode) -> Option<NodeIndex> {
         let index = NodeIndex::new(self.nodes.len())?;

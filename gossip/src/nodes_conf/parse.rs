@@ -20,9 +20,8 @@ impl NodesConf {
     /// [`NodesConfError`] tells the first line that is wrong. An empty file is an error too
     /// ([`Kind::Empty`]): only the caller knows whether this node has lived before.
     pub fn parse(text: &str) -> Result<Self, NodesConfError> {
-        let last_line = text.lines().count().max(1);
         let whole_file = |kind| NodesConfError {
-            line: last_line,
+            line: text.lines().count().max(1),
             column: None,
             kind,
         };
