@@ -33,6 +33,8 @@ enum Runner {
     Ours,
     /// One that uses the [stack](crate::stack) itself. Nothing would catch an error, whatever the limit is.
     Unguarded,
+    /// The same, after it has got more than the limit allows.
+    OverLimit,
 }
 
 thread_local! {
@@ -54,6 +56,11 @@ impl Running {
     pub(crate) fn unguarded() -> Self {
         Self(RUNNER.replace(Runner::Unguarded))
     }
+}
+
+/// Whether the unguarded function that runs has got more than the limit allows. It has to fail by itself.
+pub(crate) fn is_over_limit() -> bool {
+    RUNNER.get() == Runner::OverLimit
 }
 
 impl Drop for Running {
@@ -167,7 +174,7 @@ impl Books {
         match RUNNER.get() {
             Runner::Lua => true,
             Runner::Ours => self.limit.get() > 0,
-            Runner::Unguarded => false,
+            Runner::Unguarded | Runner::OverLimit => false,
         }
     }
 
@@ -179,7 +186,14 @@ impl Books {
     /// Whether a block may grow from `old` to `new` bytes while `others` are in use.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
         let limit = self.limit.get();
-        if limit > 0 && new > limit.saturating_sub(others) && self.may_fail() || self.is_over() {
+        if limit > 0 && new > limit.saturating_sub(others) {
+            if self.may_fail() {
+                return false;
+            }
+            RUNNER.set(Runner::OverLimit);
+            self.short.set(true);
+        }
+        if self.is_over() {
             return false;
         }
         if (others + new) / STEP == (others + old) / STEP || has_room(new - old + LEFT) {

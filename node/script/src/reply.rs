@@ -1,6 +1,6 @@
 //! From the reply of a command to what a script gets.
 
-use crate::memory::has_room;
+use crate::memory::{has_room, is_over_limit};
 use crate::raise::with_code;
 use crate::stack::{Stack, TABLE_LEN_MAX};
 
@@ -58,7 +58,7 @@ impl<'a> Replies<'a> {
             }
             _ => self.stack.push_nil(),
         }
-        Ok(())
+        (!is_over_limit()).then_some(()).ok_or(NoMemory)
     }
 
     fn string(&mut self, len: usize) -> Result<(), NoMemory> {

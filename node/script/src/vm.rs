@@ -13,7 +13,7 @@ use crate::api;
 use crate::execution::{Execution, Finished, StartError, Workers};
 use crate::invoke::with_host;
 use crate::libs;
-use crate::memory::{Memory, Running};
+use crate::memory::{Memory, Running, is_over_limit};
 use crate::raise::fail_reply;
 use crate::reach::Reach;
 use crate::register::Registering;
@@ -264,12 +264,16 @@ impl Vm {
             }
             words.move_to(stack);
             self.words.replace(words);
+            if is_over_limit() {
+                return Err(mlua::Error::MemoryError("not enough memory".to_owned()));
+            }
             let has_ended = stack.call(2);
             self.ending(stack, has_ended)
         });
         self.shared.host.replace(None);
         if self.memory.was_short() {
-            // It is all garbage now, and others need it.
+            // It is all garbage now, and others need it. To collect it takes a little, also beyond the limit.
+            let _running = Running::unguarded();
             self.lua.gc_collect()?;
         }
         ending

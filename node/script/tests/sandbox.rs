@@ -277,3 +277,55 @@ fn a_script_that_outlives_its_state_leaves_nothing_to_the_next() {
     let mut new = scripts.start(&sha, &run).unwrap().unwrap();
     assert_eq!(new.resume(&mut host).unwrap().reply, b"+OK\r\n");
 }
+
+#[test]
+fn replies_and_arguments_count_for_the_memory_limit() {
+    let mut scripts = Scripts::new("7.2.4");
+    scripts.limit_memory(1 << 20);
+    let mut run = |text, argv: &[&[u8]]| {
+        let version = Version::Resp2;
+        run_in(&mut scripts, &mut Host::default(), (version, text), argv)
+    };
+    let reply = format!("*1\r\n*20000\r\n{}", ":1\r\n".repeat(20_000));
+    // Lua itself wants no memory in the loop.
+    let keeps = "local kept = {1, 2, 3, 4} for i = 1, 4 do kept[i] = redis.call('raw', ARGV[1]) end return 1";
+    let large = vec![b'x'; 2 << 20];
+    for (text, argument) in [(keeps, reply.as_bytes()), ("return 1", &large)] {
+        let reply = run(text, &[argument]);
+        assert!(
+            reply.contains("not enough memory") && !reply.contains("compiling"),
+            "{reply}"
+        );
+    }
+    assert_eq!(run("return 2 - 1", &[]), ":1|");
+}
+
+#[test]
+fn a_command_may_have_as_many_arguments_as_lua_can_pass() {
+    let text = "local words = {} for i = 1, 7990 do words[i] = i end \
+                return redis.call('raw', '*1\\r\\n*1\\r\\n:7\\r\\n', unpack(words))";
+    assert_eq!(run(text), "*1|*1|:7|");
+}
+
+#[test]
+fn a_function_that_keeps_the_way_to_a_host_that_is_gone_gets_an_error() {
+    let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
+    let library = "#!lua name=l\nlocal kept\n\
+                   redis.register_function('f', function() kept = kept or redis.call return kept('ping') end)";
+    libraries
+        .load(&mut host, library.as_bytes(), false)
+        .unwrap();
+    let run = Run {
+        keys: &[],
+        argv: &[],
+        version: Version::Resp2,
+    };
+    // What the first call ran on is not kept for the second.
+    let [first, second] =
+        [(); 2].map(|()| reply_of(libraries.start(b"f", &run).unwrap().unwrap(), &mut host));
+    assert_eq!(first, "+OK|");
+    assert!(
+        second.contains("only be called inside a script"),
+        "{second}"
+    );
+}
