@@ -199,18 +199,16 @@ fn output_that_waits_in_a_thread_counts_for_its_client() {
         rest.split(' ').next().unwrap().parse().unwrap()
     };
     let list = ["CLIENT", "LIST", "TYPE", "pubsub"];
-    let mut published = 0;
-    while field(&other.text(&list), " omem=") == 0 {
+    let confirmation = other.wait_until(&list, |line| field(line, " omem=") == 0);
+    let (mut published, mut sent) = (0, field(&confirmation, " tot-net-out="));
+    // What waits in a thread counts as sent, and as unread too.
+    wait_for("output to be counted twice", || {
         other.ask(&["PUBLISH", "news", &message]);
         published += 1;
-    }
-    // All of it has left the plane: none waits there for room in the window.
-    let line = other.text(&list);
-    assert!(field(&line, " omem=") < 4 * message.len(), "{line}");
-    assert!(
-        field(&line, " tot-net-out=") >= published * message.len(),
-        "{line}"
-    );
+        sent += request(&[b"message", b"news", message.as_bytes()]).len();
+        let line = other.text(&list);
+        (field(&line, " tot-net-out=") + field(&line, " omem=") > sent).then_some(())
+    });
     for _ in 0..published {
         slow.receive();
     }
