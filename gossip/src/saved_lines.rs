@@ -1,6 +1,6 @@
 //! The text of nodes.conf, kept from one save to the next.
 //!
-//! Every vote waits for a save. To describe a thousand nodes takes ten times as long as to copy their lines, so only the lines
+//! Every vote waits for a save. To describe a thousand nodes takes several times as long as to copy their lines, so only the lines
 //! of nodes are written anew that were touched since.
 
 use alloc::string::{String, ToString};

@@ -1,5 +1,7 @@
 //! The roster: when each node was last heard of, in three bytes for each.
 //!
+//! One without rows is bare: it tells only which nodes the sender knows, and its revision.
+//!
 //! The reference servers spread this by gossip entries of 104 bytes, a tenth of the table in every heartbeat. Where both
 //! sides have the same table, names and addresses need no repeating. The extension is our own: only nodes that say that
 //! they understand it ([`Abilities::ROSTER`](super::Abilities::ROSTER)) get one.

@@ -1,7 +1,8 @@
 //! Errors that functions of ours raise in a script.
 //!
 //! The bridge to Lua turns an error of a Rust function into an object that only we can read. The prelude shows it to
-//! scripts as what the reference server would have raised: a text, or a table whose `err` holds one.
+//! scripts as what the reference server would have raised: a text, or a table whose `err` holds one. The function that reaches
+//! the host does not pass the bridge, and raises such a table itself.
 
 use core::fmt;
 

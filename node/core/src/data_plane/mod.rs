@@ -150,9 +150,10 @@ enum Visit {
 ///
 /// - **Inputs** say what happened, and when. Of clients: [`connect`](Self::connect), [`handle_input`](Self::handle_input) or, for
 ///   several at once, [`handle_inputs`](Self::handle_inputs), [`output_written`](Self::output_written),
-///   [`output_waits`](Self::output_waits), [`handle_closed`](Self::handle_closed). Of other connections: [`handle_primary_link`](Self::handle_primary_link),
-///   [`handle_link`](Self::handle_link). Of the control plane: [`handle_control`](Self::handle_control). Of the clock:
-///   [`handle_timeout`](Self::handle_timeout). Of a signal: [`request_shutdown`](Self::request_shutdown).
+///   [`output_waits`](Self::output_waits), [`handle_closed`](Self::handle_closed). Of other connections:
+///   [`handle_primary_link`](Self::handle_primary_link), [`handle_link`](Self::handle_link). Of the control plane:
+///   [`handle_control`](Self::handle_control). Of the clock: [`handle_timeout`](Self::handle_timeout). Of a signal:
+///   [`request_shutdown`](Self::request_shutdown).
 /// - **Answers** say what became of a [`DataEvent`]: [`disk_answered`](Self::disk_answered),
 ///   [`options_applied`](Self::options_applied), [`config_rewritten`](Self::config_rewritten),
 ///   [`allocator_answered`](Self::allocator_answered).
