@@ -7,6 +7,7 @@
 
 mod value;
 
+use shoal_prefetch::prefetch;
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
@@ -14,7 +15,6 @@ use crate::command::{CommandSpec, Group};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace};
-use crate::prefetch::prefetch;
 use crate::table::Table;
 
 /// How many keys of a pipeline are looked at together.

@@ -33,7 +33,6 @@ mod numbers;
 mod options;
 mod parcel;
 mod pieces;
-mod prefetch;
 mod refusal;
 mod reload;
 mod signals;

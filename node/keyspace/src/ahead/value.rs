@@ -1,12 +1,13 @@
 //! The way to the elements of a collection that does not fit its entry: over several pieces of memory, each of which
 //! tells where the next one is.
 
+use shoal_prefetch::{prefetch, prefetch_all};
+
 use crate::encodings::hash::Hash;
 use crate::encodings::list::ListRef;
 use crate::encodings::set::Set;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, View};
-use crate::prefetch::{prefetch, prefetch_all};
 use crate::table::Table;
 use crate::value::Value;
 

@@ -17,8 +17,9 @@ use core::ptr::{self, NonNull};
 use core::slice;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 
+use shoal_prefetch::prefetch;
+
 use super::{PackKind, Repr, Shape, View};
-use crate::prefetch::prefetch;
 use crate::value::Value;
 
 const _: () = assert!(

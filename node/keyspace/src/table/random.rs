@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 
 use rand_core::Rng;
+use shoal_prefetch::prefetch;
 
 use super::segment::CELLS_MAX;
 use super::{Position, Table};
 use crate::encodings::choice::{below, draw_some};
 use crate::entry::Entry;
-use crate::prefetch::prefetch;
 
 impl Table {
     /// An entry.

@@ -5,8 +5,9 @@
 //! fit the home group goes to the next one with room. A removal closes the hole it leaves in such a run,
 //! so there are no tombstones and lookups never degrade.
 
+use shoal_prefetch::prefetch;
+
 use crate::entry::Entry;
-use crate::prefetch::prefetch;
 
 /// Cells per group.
 const GROUP: usize = 8;

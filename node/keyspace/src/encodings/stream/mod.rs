@@ -19,6 +19,7 @@ mod trim;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use shoal_prefetch::prefetch_all;
 use shoal_rdb::listpack::ListpackFull;
 
 pub(crate) use entry::Entry;
@@ -33,7 +34,6 @@ use nodes::Nodes;
 
 use super::collection::Collection;
 use crate::entry::{Entry as KeyEntry, View};
-use crate::prefetch::prefetch_all;
 use crate::value::Value;
 
 /// The fields and values of an entry may not be longer than this together: they must fit a listpack.

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, btree_map};
 use std::option;
 
+use shoal_prefetch::prefetch;
 use shoal_rdb::listpack::ListpackFull;
 
 use super::id::StreamId;
 use super::node::Node;
-use crate::prefetch::prefetch;
 
 /// How large a node may become.
 #[derive(Clone, Copy, Debug)]

@@ -9,8 +9,9 @@ mod segment;
 
 use segment::{Cell, Segment};
 
+use shoal_prefetch::prefetch;
+
 use super::members::Handle;
-use crate::prefetch::prefetch;
 
 /// The directory never looks at more bits than this. A segment at that depth grows beyond its usual size.
 const MAX_DEPTH: u32 = 24;

@@ -12,8 +12,9 @@ use core::cmp::Ordering;
 
 pub(crate) use index::END;
 
+use shoal_prefetch::prefetch_all;
+
 use crate::hashing::KeyHasher;
-use crate::prefetch::prefetch_all;
 use index::Index;
 use members::{Handle, Members};
 use order::{Item, Order, Walk};

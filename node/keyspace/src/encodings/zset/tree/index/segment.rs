@@ -4,8 +4,9 @@
 //! stands a little further on, but never before one with a smaller hash. So a search ends at the first larger
 //! hash, a removal closes its gap by moving the cells behind it one back, and a scan just walks.
 
+use shoal_prefetch::prefetch;
+
 use crate::encodings::zset::tree::members::Handle;
-use crate::prefetch::prefetch;
 
 /// The most cells of a segment, the margin included: two pages of memory.
 const CELLS_MAX: usize = 1024;

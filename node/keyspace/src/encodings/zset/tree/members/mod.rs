@@ -152,7 +152,7 @@ impl Members {
     #[inline]
     pub(super) fn prefetch(&self, handle: Handle) {
         if let Some(slot) = self.slot(handle) {
-            crate::prefetch::prefetch(slot.as_ptr());
+            shoal_prefetch::prefetch(slot.as_ptr());
         }
     }
 

@@ -1,9 +1,10 @@
 //! A branch: for each of its children the first member and how many there are.
 
+use shoal_prefetch::prefetch;
+
 use super::row::Row;
 use super::{Edge, Grown, Item, Node};
 use crate::encodings::zset::tree::members::Handle;
-use crate::prefetch::prefetch;
 
 /// So many children make a branch of a few cache lines for each kind of knowledge.
 pub(super) const CAPACITY: usize = 64;

@@ -17,8 +17,9 @@ use branch::Branch;
 use leaf::Leaf;
 pub(super) use walk::Walk;
 
+use shoal_prefetch::prefetch_all;
+
 use super::members::Handle;
-use crate::prefetch::prefetch_all;
 
 /// A member as the order knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

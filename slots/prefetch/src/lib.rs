@@ -1,4 +1,7 @@
 //! Asking the processor to fetch memory that will be needed soon.
+//!
+//! The hint needs `unsafe`, and has a crate of its own so that those which use it can do without.
+#![no_std]
 #![allow(unsafe_code)]
 
 /// The bytes of a cache line.
@@ -6,17 +9,18 @@ const LINE: usize = 64;
 
 /// Starts to fetch all of a thing.
 #[inline]
-pub(crate) fn prefetch_all<T: ?Sized>(thing: &T) {
+pub fn prefetch_all<T: ?Sized>(thing: &T) {
     let start = core::ptr::from_ref(thing).cast::<u8>();
-    for at in (0..size_of_val(thing)).step_by(LINE) {
-        prefetch(start.wrapping_add(at));
+    let before = start.addr() % LINE;
+    for at in (0..before + size_of_val(thing)).step_by(LINE) {
+        prefetch(start.wrapping_sub(before).wrapping_add(at));
     }
 }
 
 /// Starts to fetch the cache line at an address. Only a hint: nothing is read, nothing waits, and the
 /// address need not even exist.
 #[inline(always)]
-pub(crate) fn prefetch<T>(place: *const T) {
+pub fn prefetch<T>(place: *const T) {
     #[cfg(target_arch = "x86_64")]
     {
         use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
