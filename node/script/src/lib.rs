@@ -4,6 +4,7 @@
 mod answer;
 mod api;
 mod arguments;
+mod entry;
 mod execution;
 mod host;
 mod invoke;

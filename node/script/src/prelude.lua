@@ -495,17 +495,12 @@ share(begin)
 local entries = {
     environment = environment,
     next = next,
-    -- A script: its keys and arguments are globals.
-    eval = function(host, script, keys, argv)
+    -- Scripts are called without an entry, which would take as long as a short one does. This is what they need.
+    globals = globals,
+    report = report,
+    attach = function(host)
         invoke = host
         redis.call = host
-        globals.KEYS = keys
-        globals.ARGV = argv
-        -- Whatever it did to itself when it ran before: the next caller may be another user.
-        setfenv(script, environment)
-        local ok, value = xpcall(script, report)
-        invoke = nil
-        return ok, value
     end,
     -- A function of a library.
     fcall = function(host, called, keys, argv)

@@ -47,7 +47,7 @@ impl Stack {
     }
 
     /// The values, from the lowest on.
-    pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> {
+    pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
         (self.base + 1..unsafe { ffi::lua_gettop(self.state) } + 1).map(|index| self.item(index))
     }
 
@@ -151,6 +151,20 @@ impl Stack {
     pub(crate) fn keep(&mut self, key: &RegistryKey) {
         assert!(self.len() > 0 && key.id() > 0);
         unsafe { ffi::lua_rawseti_(self.state, ffi::LUA_REGISTRYINDEX, key.id()) }
+    }
+
+    /// Moves the top value, a table, into the function below it as its environment.
+    pub(crate) fn set_environment(&mut self) {
+        assert!(self.len() > 1 && unsafe { ffi::lua_type(self.state, -1) } == ffi::LUA_TTABLE);
+        unsafe { ffi::lua_setfenv(self.state, -2) };
+    }
+
+    /// Calls the top value, with the one below it as the handler of errors. Then there is its result or, with false, what the
+    /// handler has made of its error.
+    pub(crate) fn call_with_handler(&mut self) -> bool {
+        assert!(self.len() > 1);
+        let _running = Running::lua();
+        unsafe { ffi::lua_pcall(self.state, 0, 1, -2) == ffi::LUA_OK }
     }
 
     /// Calls the lowest value with the others. Then there are so many results or, with false, an error.

@@ -10,6 +10,7 @@ use mlua::{
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::api;
+use crate::entry::{Entry, ScriptEntry, no_memory};
 use crate::execution::{Execution, Finished, StartError, Workers};
 use crate::invoke::with_host;
 use crate::libs;
@@ -93,9 +94,9 @@ pub(crate) struct Vm {
     shared: Rc<Shared>,
     environment: Table,
     next: Function,
-    /// What the prelude runs scripts, or functions, with.
-    call: RegistryKey,
-    load: RegistryKey,
+    /// How scripts, or functions, are called.
+    call: Entry,
+    load: Entry,
     /// Where the value of a script waits for the bridge.
     result: RegistryKey,
     stack: MainStack,
@@ -144,14 +145,14 @@ impl Vm {
         Ok(Self {
             memory,
             next: entries.get("next")?,
-            call: entries.get(match purpose {
-                Purpose::Scripts => "eval",
-                Purpose::Functions => "fcall",
-            })?,
+            call: match purpose {
+                Purpose::Scripts => Entry::Script(ScriptEntry::of(&entries)?),
+                Purpose::Functions => Entry::Prelude(entries.get("fcall")?),
+            },
             result: lua.create_registry_value(false)?,
             stack: MainStack::of(&lua)?,
             words: RefCell::default(),
-            load: entries.get("load")?,
+            load: Entry::Prelude(entries.get("load")?),
             environment,
             shared,
             lua,
@@ -245,10 +246,10 @@ impl Vm {
         &self.shared
     }
 
-    /// Calls an entry of the prelude.
+    /// Calls a script, a function or a library.
     fn run(
         &self,
-        entry: &RegistryKey,
+        entry: &Entry,
         reach: &Rc<RegistryKey>,
         called: &RegistryKey,
         mut words: Words,
@@ -259,31 +260,31 @@ impl Vm {
         // What happened before is not its fault.
         self.memory.was_short();
         let ending = self.stack.with(|stack| {
-            for kept in [entry, reach, called] {
-                stack.push_kept(kept);
-            }
-            words.move_to(stack);
+            entry.prepare(stack, reach, called, &mut words)?;
             self.words.replace(words);
             if is_over_limit() {
-                return Err(mlua::Error::MemoryError("not enough memory".to_owned()));
+                return Err(no_memory());
             }
-            let has_ended = stack.call(2);
-            self.ending(stack, has_ended)
+            let went_well = entry.call(stack);
+            self.ending(stack, went_well)
         });
         self.shared.host.replace(None);
         if self.memory.was_short() {
             // It is all garbage now, and others need it. To collect it takes a little, also beyond the limit.
+            self.stack.with(|stack| entry.forget_words(stack));
             let _running = Running::unguarded();
             self.lua.gc_collect()?;
         }
         ending
     }
 
-    /// An entry leaves whether the script went well, and its value. If the entry itself has failed, there is only an error.
-    fn ending(&self, stack: &mut Stack, has_ended: bool) -> Result<Ending> {
-        let mut items = stack.items();
-        let went_well = has_ended && items.next() == Some(Item::Boolean(true));
-        let plain = match items.next().filter(|_| went_well) {
+    /// Takes the value on top of the stack. `went_well` is what [`Entry::call`] has said.
+    fn ending(&self, stack: &mut Stack, went_well: Option<bool>) -> Result<Ending> {
+        let plain = match stack
+            .items()
+            .next_back()
+            .filter(|_| went_well == Some(true))
+        {
             Some(Item::Text(text)) => {
                 let mut reply = Vec::with_capacity(text.len() + BULK_FRAME_MAX);
                 ReplyWriter::new(&mut reply, Version::Resp2).bulk(text);
@@ -294,7 +295,6 @@ impl Vm {
             Some(Item::Nil) => Some(Value::Nil),
             _ => None,
         };
-        drop(items);
         if let Some(value) = plain {
             return Ok(Ending::Returned(value));
         }
@@ -302,11 +302,11 @@ impl Vm {
         let value = self.lua.registry_value(&self.result);
         stack.push_boolean(false);
         stack.keep(&self.result);
-        match (has_ended, went_well, value?) {
-            (true, true, value) => Ok(Ending::Returned(value)),
-            (true, false, error) => Ok(Ending::Failed(error)),
-            (false, _, Value::Error(error)) => Err(*error),
-            (false, _, error) => match error.to_string()? {
+        match (went_well, value?) {
+            (Some(true), value) => Ok(Ending::Returned(value)),
+            (Some(false), error) => Ok(Ending::Failed(error)),
+            (None, Value::Error(error)) => Err(*error),
+            (None, error) => match error.to_string()? {
                 text if text == "not enough memory" => Err(mlua::Error::MemoryError(text)),
                 text => Err(mlua::Error::RuntimeError(text)),
             },

@@ -24,15 +24,17 @@ impl Words {
         }
     }
 
-    /// Moves them to the stack, as two tables.
-    pub(crate) fn move_to(&mut self, stack: &mut Stack) {
+    /// Moves them to the stack, as two tables. `place` is called after each, with the name that scripts know it by.
+    pub(crate) fn move_to(&mut self, stack: &mut Stack, mut place: impl FnMut(&mut Stack, &str)) {
         let mut rest = self.bytes.as_slice();
-        for lens in <[_; 2]>::from(self.lens.split_at(self.keys)) {
+        let (keys, argv) = self.lens.split_at(self.keys);
+        for (name, lens) in [("KEYS", keys), ("ARGV", argv)] {
             stack.push_table(lens.len(), 0);
             for (len, position) in lens.iter().zip(1..) {
                 stack.push_text(rest.split_off(..*len).unwrap_or_default());
                 stack.set_element(position);
             }
+            place(stack, name);
         }
         self.keys = 0;
         self.bytes.clear();
