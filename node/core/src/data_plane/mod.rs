@@ -569,7 +569,6 @@ impl DataPlane {
     pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
         self.begin_turn(now);
         self.clients.output_waits(client, len, &mut self.outbox);
-        self.settle_clients();
         self.finish_turn();
     }
 

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use shoal_resp::Version;
 use shoal_script::{Execution, Run, ScriptFlags, StartError, sha1_hex};
 use shoal_slots::Slot;
+use smallvec::SmallVec;
 
 use super::busy::Suspended;
 use super::host::{Rights, State};
@@ -107,7 +108,7 @@ fn execute(
         Some(session) => (session.version, session.flags, session.db),
         None => (Version::Resp2, Flags::empty(), plane.scripts.applied_in),
     };
-    let words: Vec<&[u8]> = call.args.iter().skip(3).collect();
+    let words: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
     let (keys, argv) = words.split_at_checked(keys).unwrap_or((&words, &[]));
     let mut rights = Rights {
         read_only,
@@ -142,10 +143,11 @@ fn execute(
         offset: plane.primary.offset(),
         now: call.now,
     });
-    if plane.scripts.is_suspended()
-        && let Some(running) = &mut plane.scripts.running
-    {
-        running.describe(call, name);
+    if plane.scripts.is_suspended() {
+        let user = plane.user_of(call.client).cloned();
+        if let Some(running) = &mut plane.scripts.running {
+            running.describe(call, name, user);
+        }
     }
     flow
 }

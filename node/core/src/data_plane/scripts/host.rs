@@ -224,7 +224,10 @@ impl<'a> Host<'a> {
                 writer,
             );
         }
-        let began = plane.timing.begin_alone(plane.outbox.now.instant);
+        let guess = plane.timing.guess(spec);
+        let began = guess
+            .is_none()
+            .then(|| plane.timing.begin_alone(plane.outbox.now.instant));
         let caller = plane.clients.get(self.state.client);
         let user = plane.user_of(self.state.client);
         let databases = plane.databases_from(self.state.db);
@@ -259,7 +262,11 @@ impl<'a> Host<'a> {
         plane.track_reads(self.state.client, Some(self.state.db), spec, call.args);
         plane.stream.tell(Told::default());
         let failed = reply.first() == Some(&b'-');
-        plane.end_timing(self.state.client, spec, call.args, began, failed);
+        if let Some(began) = began {
+            plane.end_timing(self.state.client, spec, call.args, began, failed);
+        } else if let Some(nanos) = guess {
+            plane.timing.count_guessed(spec, nanos, failed);
+        }
     }
 
     fn run_on_node(

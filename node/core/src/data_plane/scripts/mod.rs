@@ -96,7 +96,7 @@ pub(crate) struct Running {
     pub(crate) wrote: bool,
     /// Its caller is to be obeyed: our primary.
     pub(crate) obeyed: bool,
-    /// Its caller's user: the script keeps these rights if the caller leaves. None for our primary.
+    /// Its caller's user: the script keeps these rights if the caller leaves. Known as the name is; none for our primary.
     user: Option<Arc<User>>,
 }
 
@@ -130,12 +130,13 @@ impl Running {
             wrote: false,
             obeyed: call.client.is_nobody()
                 || plane.clients.flags_of(call.client).contains(Flags::REPLICA),
-            user: plane.user_of(call.client).map(Arc::clone),
+            user: None,
         }
     }
 
     /// Notes what others may ask for.
-    fn describe(&mut self, call: &Call<'_>, name: &[u8]) {
+    fn describe(&mut self, call: &Call<'_>, name: &[u8], user: Option<Arc<User>>) {
+        self.user = user;
         self.name = name.to_vec();
         self.command = call.args.iter().map(<[u8]>::to_vec).collect();
     }
@@ -261,6 +262,7 @@ fn with_declared(flags: CommandFlags, declared: ScriptFlags) -> CommandFlags {
 
 /// A SHA1 as clients may write it.
 fn sha_of(text: &[u8]) -> Option<Sha> {
-    let sha: Sha = text.try_into().ok()?;
-    Some(sha.map(|byte| byte.to_ascii_lowercase()))
+    let mut sha: Sha = text.try_into().ok()?;
+    sha.make_ascii_lowercase();
+    Some(sha)
 }

@@ -15,6 +15,8 @@ pub(crate) struct CommandStat {
     pub(crate) nanos: u64,
     /// Calls whose time is not known yet.
     undivided: u64,
+    /// How often its time was guessed since it was last measured.
+    guesses: u8,
     pub(crate) durations: Option<Box<Durations>>,
 }
 
@@ -36,6 +38,11 @@ impl CommandStat {
         if is_new { durations.memory() } else { 0 }
     }
 }
+
+/// After so many calls the mean time of a command stands for most of its calls from scripts.
+const WELL_KNOWN: u64 = 100;
+/// One in so many of them is still timed. A prime, so that it is not always the same one of a script's calls.
+const TIMED_ONE_IN: u8 = 7;
 
 /// Places in the table; a power of two, several times the number of commands and subcommands.
 const PLACES: usize = 2048;
@@ -76,6 +83,13 @@ impl CommandStats {
             let grown = stat.took(nanos, 1, distributions);
             self.memory += grown;
         }
+    }
+
+    /// The mean time of a command that is well known; `None` now and then, so that it stays so.
+    pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
+        let stat = self.stat(spec)?;
+        stat.guesses = (stat.guesses + 1) % TIMED_ONE_IN;
+        (stat.calls >= WELL_KNOWN && stat.guesses > 0).then(|| stat.nanos / stat.calls)
     }
 
     /// What the distributions take, in bytes.
@@ -189,5 +203,17 @@ mod tests {
         );
         let durations = all["get"].durations.as_deref();
         assert_eq!(durations.map(Durations::calls), Some(2));
+    }
+
+    #[test]
+    fn most_calls_of_a_well_known_command_are_guessed() {
+        let get = shoal_keyspace::command::lookup(b"get").unwrap();
+        let mut stats = CommandStats::default();
+        for _ in 0..WELL_KNOWN {
+            assert_eq!(stats.guess(get), None);
+            stats.count(get, false, 300, false);
+        }
+        let guesses = (0..10 * TIMED_ONE_IN).filter_map(|_| stats.guess(get));
+        assert_eq!(guesses.collect::<Vec<_>>(), [300; 60]);
     }
 }

@@ -241,6 +241,19 @@ impl Timing {
         (self.is_slow(nanos) && logged).then_some(Slow(nanos))
     }
 
+    /// What a command of a script is taken to need, in nanoseconds, if it need not be timed this time. Quick ones cannot share a
+    /// reading there, since Lua runs between them.
+    pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
+        (!self.each && is_quick(spec)).then(|| self.commands.guess(spec))?
+    }
+
+    /// Counts a command with what [`Self::guess`] has said.
+    pub(crate) fn count_guessed(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
+        self.turns.command_nanos += nanos;
+        self.commands
+            .count(spec, failed, nanos, self.thresholds.distributions);
+    }
+
     /// Counts a command that was not timed, outside of a client's session.
     pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
         self.commands.count_quick(spec, failed);
