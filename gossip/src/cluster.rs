@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
+use shoal_prefetch::prefetch_all;
 use shoal_slots::{
     ClusterAuth, ClusterState, ClusterView, Epoch, Instant, NodeId, NodeIndex, Now, ReplOffset,
     Role, RouteOptions, ShardId, Slot, SlotSet, ViewNode,
@@ -28,6 +29,7 @@ use crate::open_slots::SetSlot;
 use crate::own_address::OwnAddress;
 use crate::peer::{Address, Peer};
 use crate::persist;
+use crate::redial::RedialQueue;
 use crate::roles::Roles;
 use crate::rosters::Rosters;
 use crate::saved_lines::SavedLines;
@@ -56,6 +58,7 @@ pub struct Cluster {
     pub(crate) cx: Context,
     pub(crate) nodes: NodeTable,
     pub(crate) links: LinkTable,
+    pub(crate) redials: RedialQueue,
     pub(crate) slots: SlotTable,
     pub(crate) epochs: Epochs,
     pub(crate) roles: Roles,
@@ -76,6 +79,7 @@ impl Cluster {
             cx: Context::new(config, rng, now),
             nodes: NodeTable::new(me),
             links: LinkTable::default(),
+            redials: RedialQueue::default(),
             slots: SlotTable::new(),
             epochs: Epochs::default(),
             roles: Roles::default(),
@@ -123,12 +127,13 @@ impl Cluster {
 
     /// Stores a node's new address; the old connection is of no use any more.
     pub(crate) fn set_address(&mut self, id: &NodeId, address: Address) {
+        let is_new = |peer: &Peer| peer.address != address || peer.noaddr;
+        if !self.nodes.get(id).is_some_and(is_new) {
+            return;
+        }
         let Some(peer) = self.nodes.get_mut(id) else {
             return;
         };
-        if peer.address == address && !peer.noaddr {
-            return;
-        }
         peer.address = address;
         peer.noaddr = false;
         peer.redial.reset();
@@ -201,7 +206,7 @@ impl Cluster {
     /// The primary that this node copies, if it is a replica of a node that it knows.
     #[must_use]
     pub fn my_primary(&self) -> Option<&Peer> {
-        self.nodes.get(&self.nodes.me().primary?)
+        self.nodes.my_primary()
     }
 
     /// The other replicas of our primary.
@@ -265,6 +270,12 @@ impl Cluster {
     /// The same for FAIL.
     pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
         self.nodes.ids_standing(Standing::Failed).map(|(id, _)| id)
+    }
+
+    /// A number that two nodes of one process share if they have the same nodes in PFAIL and in FAIL, and else by chance only.
+    #[must_use]
+    pub const fn unwell_digest(&self) -> u64 {
+        self.nodes.standings().digest()
     }
 
     /// The ids of the voters in PFAIL, and then of those in FAIL.
@@ -483,7 +494,7 @@ impl Cluster {
     /// The same as the text of the file.
     #[must_use]
     pub fn nodes_conf_text(&self, dialect: Dialect) -> String {
-        SavedLines::default().text(self, dialect, None)
+        SavedLines::default().text(self, dialect, None).concat()
     }
 
     /// A node as a line of nodes.conf or CLUSTER NODES.
@@ -501,6 +512,7 @@ impl Cluster {
         let mut builder = ClusterView::builder(view_node(me, tls));
         builder.reserve(self.nodes.len());
         let myself = builder.myself();
+        self.nodes.iter().for_each(prefetch_all);
         // In the order of the table, so that a node's place is found as fast as the node.
         let places: Vec<Option<NodeIndex>> = self
             .nodes

@@ -100,7 +100,7 @@ impl Epochs {
         }
         self.see(header.current_epoch);
         let follows = nodes.me().primary == Some(sender);
-        let Some(peer) = nodes.get_mut(&sender) else {
+        let Some(peer) = nodes.contact_mut(&sender) else {
             return false;
         };
         peer.repl_offset = header.offset;
@@ -113,6 +113,7 @@ impl Epochs {
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
+            nodes.touch(&sender);
         }
         if follows && header.mflags.contains(MessageFlags::PAUSED) {
             cx.out.event(Event::PrimaryPaused {

@@ -15,6 +15,7 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
         cx: _,
         nodes,
         links,
+        redials: _,
         slots,
         epochs,
         roles,

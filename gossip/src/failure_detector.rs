@@ -92,7 +92,7 @@ pub(crate) fn take_report(
     entry: &GossipEntry,
 ) -> bool {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
-    let Some(peer) = nodes.get_mut(&entry.node) else {
+    let Some(peer) = nodes.contact_mut(&entry.node) else {
         return false;
     };
     let before = match failing {
@@ -127,7 +127,7 @@ pub(crate) fn count_reports(
     id: &NodeId,
 ) -> usize {
     let validity = cx.config.report_validity();
-    let Some(peer) = nodes.get_mut(id) else {
+    let Some(peer) = nodes.contact_mut(id) else {
         return 0;
     };
     peer.reports.retain(|_, at| cx.since(*at) <= validity);
@@ -188,7 +188,7 @@ pub(crate) fn take_pong(
     id: &NodeId,
 ) -> Option<Duration> {
     nodes.set_pong(id, cx.now.instant);
-    let peer = nodes.get_mut(id)?;
+    let peer = nodes.contact_mut(id)?;
     let asked = peer.ping_sent.take();
     match peer.liveness {
         Liveness::Alive => {}
@@ -221,7 +221,7 @@ fn begin_doubts_anew(nodes: &mut NodeTable, now: Instant) {
     let doubted = nodes.ids_standing(Standing::Doubted).map(|(id, _)| *id);
     for id in doubted.collect::<Vec<_>>() {
         nodes.set_liveness(&id, Liveness::Alive);
-        if let Some(peer) = nodes.get_mut(&id) {
+        if let Some(peer) = nodes.contact_mut(&id) {
             peer.ping_sent = Some(now);
             peer.reports.clear();
         }

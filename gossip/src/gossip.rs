@@ -26,9 +26,10 @@ use crate::event::{Event, LinkChange, LinkId, Output, VoteRequest};
 use crate::failure_detector as detector;
 use crate::handshake::{self, Admission};
 use crate::news;
-use crate::nodes_conf::NodesConf;
+use crate::nodes_conf::{NodesConf, NodesConfText};
 use crate::peer::Peer;
 use crate::persist;
+use crate::prefetch::Depth;
 use crate::redial::Refusals;
 use crate::roles;
 use crate::saved_lines::{self, SavedLines};
@@ -129,14 +130,19 @@ impl Gossip {
     pub fn handle_link(&mut self, now: Now, link: LinkId, change: LinkChange) {
         self.begin(now);
         let Cluster {
-            cx, nodes, links, ..
+            cx,
+            nodes,
+            links,
+            redials,
+            ..
         } = &mut self.cluster;
         let now = cx.now.instant;
         match change {
             LinkChange::Accepted { peer_ip, local_ip } => links.accept(cx, link, peer_ip, local_ip),
             LinkChange::Connected { local_ip } => {
                 let peer = links.establish(link, local_ip);
-                if let Some(peer) = peer.and_then(|peer| nodes.get_mut(&peer)) {
+                if let Some(peer) = peer.and_then(|peer| nodes.contact_mut(&peer)) {
+                    redials.reached(peer);
                     peer.refusals = Refusals::default();
                     let (id, waiting) = (peer.id, peer.ping_sent);
                     // The first message goes out at once, MEET or PING.
@@ -144,14 +150,14 @@ impl Gossip {
                     self.sender.request_late(&mut self.cluster, link);
                     // If a ping was outstanding before the reconnection its old time counts, so that reconnecting does not
                     // hide a silent node.
-                    if let Some(peer) = self.cluster.nodes.get_mut(&id) {
+                    if let Some(peer) = self.cluster.nodes.contact_mut(&id) {
                         peer.ping_sent = waiting.or(peer.ping_sent);
                     }
                 }
             }
             LinkChange::ConnectFailed | LinkChange::ConnectRefused => {
                 let owner = links.forget(nodes, now, link).and_then(|link| link.peer());
-                if let Some(peer) = owner.and_then(|id| nodes.get_mut(&id)) {
+                if let Some(peer) = owner.and_then(|id| nodes.contact_mut(&id)) {
                     // Without an outstanding ping the failure would go unnoticed, so the attempt counts as one.
                     peer.ping_sent.get_or_insert(now);
                     match change == LinkChange::ConnectRefused {
@@ -165,7 +171,7 @@ impl Gossip {
                 let ended = links.forget(nodes, now, link);
                 let ended = ended.filter(|_| !link.is_inbound());
                 if let Some(ended) = ended
-                    && let Some(peer) = ended.peer().and_then(|peer| nodes.get_mut(&peer))
+                    && let Some(peer) = ended.peer().and_then(|peer| nodes.contact_mut(&peer))
                     && peer.data_received.is_none_or(|at| at < ended.created())
                 {
                     // A connection on which nothing ever came was no better than none.
@@ -202,7 +208,8 @@ impl Gossip {
         let is_restless = self.options_touched
             || self.cluster.health.is_failing()
             || self.cluster.roles.is_paused()
-            || slots.open.is_waiting();
+            || slots.open.is_waiting()
+            || !self.cluster.redials.is_empty();
         if is_restless {
             return Some(soonest);
         }
@@ -220,14 +227,20 @@ impl Gossip {
     }
 
     /// As [`Cluster::nodes_conf_text`], and much quicker from the second time on: the line of a node that has not changed is kept,
-    /// with the time of the last pong as it was then.
+    /// with its last pong and the state of its connection as they were then.
     #[must_use]
     pub fn text_to_save(&mut self, dialect: Dialect) -> String {
+        self.parts_to_save(dialect).concat()
+    }
+
+    /// The same without a copy of the lines that are kept.
+    #[must_use]
+    pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
         let touched = self.cluster.nodes.take_touched();
         let text = self.saved.text(&self.cluster, dialect, touched);
         debug_assert!(
-            saved_lines::say_the_same(&text, &self.nodes_conf_text(dialect)),
-            "a line is outdated: {text}"
+            saved_lines::say_the_same(&text.concat(), &self.nodes_conf_text(dialect)),
+            "a line is outdated: {text:?}"
         );
         text
     }
@@ -459,7 +472,7 @@ impl Gossip {
             own_address,
             ..
         } = &mut self.cluster;
-        if let Some(peer) = sender.and_then(|sender| nodes.get_mut(&sender)) {
+        if let Some(peer) = sender.and_then(|sender| nodes.contact_mut(&sender)) {
             // Before the answer, which depends on it.
             peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
             peer.reads_extensions = reads_extensions(header, news);
@@ -472,7 +485,7 @@ impl Gossip {
             self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
         }
         let goes_on = handshake::settle_identity(&mut self.cluster, kind, link, sender, header);
-        let Some(peer) = self.cluster.nodes.get_mut(&header.sender) else {
+        let Some(peer) = self.cluster.nodes.contact_mut(&header.sender) else {
             return;
         };
         if !goes_on {
@@ -482,13 +495,15 @@ impl Gossip {
         }
         let Some(sender) = sender else { return };
         let nofailover = header.flags.contains(NodeFlags::NOFAILOVER);
-        if core::mem::replace(&mut peer.nofailover, nofailover) != nofailover {
-            self.cluster.cx.out.save();
-        }
+        let is_changed = core::mem::replace(&mut peer.nofailover, nofailover) != nofailover;
         peer.light_supported = header.flags.contains(NodeFlags::LIGHT_HEADER);
         peer.extensions_supported |= header.mflags.contains(MessageFlags::EXT_DATA);
         peer.send_meet &= !link.is_inbound();
         let outbound = peer.outbound == Some(link);
+        if is_changed {
+            self.cluster.nodes.touch(&sender);
+            self.cluster.cx.out.save();
+        }
         if kind == kind::PING && !outbound {
             handshake::update_address(&mut self.cluster, link, header);
         }
@@ -520,6 +535,10 @@ impl Gossip {
             cx, nodes, epochs, ..
         } = &mut self.cluster;
         epochs.resolve_collision(nodes, &mut cx.out, header);
+        for depth in [Depth::Bucket, Depth::Ids, Depth::Rows] {
+            let ids = news.gossip.iter().map(|entry| &entry.node);
+            ids.for_each(|id| nodes.prefetch(id, depth));
+        }
         for entry in &news.gossip {
             self.take_entry(&sender, entry);
         }
@@ -594,6 +613,7 @@ impl Gossip {
         let Cluster {
             cx,
             nodes,
+            redials,
             blacklist,
             rosters,
             ..
@@ -603,6 +623,7 @@ impl Gossip {
         if self.sender.is_silent() {
             return;
         }
+        redials.call_next(nodes, cx);
         let mut due = nodes.take_due(now, cx.config.ping_interval());
         if core::mem::take(&mut self.options_touched) {
             due = nodes.ids();

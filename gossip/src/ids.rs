@@ -1,29 +1,47 @@
 //! A sorted list of ids in which one is found without touching much memory: a table of a thousand nodes is searched many
 //! times for every packet, and seldom is any of it in the processor's cache then.
 
+use alloc::vec;
 use alloc::vec::Vec;
+use core::hash::BuildHasher;
+use core::ops::Range;
 
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::NodeId;
 
 /// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
     ids: Vec<NodeId>,
-    /// Ids are random, so their first digits divide them evenly into buckets of about one. This is where each bucket ends.
+    /// Ids are random, so their first digits divide them evenly into buckets, few of which have more than one. This is where each bucket ends.
     ends: Vec<u32>,
 }
 
 /// The first four digits as a number, which never falls from one id to the next.
+#[inline]
 fn prefix(id: &NodeId) -> usize {
-    let mut value = 0;
-    for (digit, shift) in id.as_bytes().iter().zip([12, 8, 4, 0]) {
-        if *digit > b'f' {
-            return value | ((16 << shift) - 1);
-        }
-        // Without a branch: the processor cannot guess between digits and letters.
-        value |= usize::from((digit & 15) + 9 * (digit >> 6)) << shift;
-    }
-    value
+    let [first, second, third, fourth, ..] = *id.as_bytes();
+    let text = u32::from_be_bytes([first, second, third, fourth]);
+    // All four at once: the processor cannot guess between digits and letters.
+    let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
+    // A letter beyond `f` counts as `f`, and so does all behind it.
+    let beyond = (text + 0x1919_1919) & 0x8080_8080;
+    let values = values | u32::MAX.checked_shr(beyond.leading_zeros()).unwrap_or(0);
+    let pairs = values & 0x0f0f_0f0f;
+    let pairs = pairs | pairs >> 4;
+    (pairs >> 8 & 0xff00 | pairs & 0xff) as usize
+}
+
+/// As `==`, which calls the C library for so many bytes.
+#[inline]
+pub(crate) fn same(one: &NodeId, other: &NodeId) -> bool {
+    let pairs = one.as_bytes().iter().zip(other.as_bytes());
+    pairs.fold(0, |differs, (one, other)| differs | (one ^ other)) == 0
+}
+
+/// A number that two ids share by chance only. It never leaves the process.
+pub(crate) fn quick_digest(id: &NodeId) -> u64 {
+    foldhash::quality::FixedState::default().hash_one(id)
 }
 
 impl Ids {
@@ -39,27 +57,47 @@ impl Ids {
         (prefix(id) * self.ends.len()) >> 16
     }
 
-    /// Its place, or where it belongs.
-    pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
+    /// The places at which an id can be.
+    #[inline]
+    fn candidates(&self, id: &NodeId) -> Range<usize> {
         let bucket = self.bucket(id);
         let end_of = |bucket| self.ends.get(bucket).map_or(0, |end: &u32| *end as usize);
-        let start = bucket.checked_sub(1).map_or(0, end_of);
-        let bucket = &self.ids[start..end_of(bucket)];
+        bucket.checked_sub(1).map_or(0, end_of)..end_of(bucket)
+    }
+
+    pub(crate) fn prefetch_bucket(&self, id: &NodeId) {
+        prefetch(self.ends.as_ptr().wrapping_add(self.bucket(id)));
+    }
+
+    /// The place of the first id that is fetched.
+    pub(crate) fn prefetch_ids(&self, id: &NodeId) -> usize {
+        let Range { start, end } = self.candidates(id);
+        prefetch_all(&self.ids[start..end.min(start + 4)]);
+        start
+    }
+
+    /// Its place, or where it belongs.
+    #[inline]
+    pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
+        let places = self.candidates(id);
+        let (start, bucket) = (places.start, &self.ids[places]);
         // The processor guesses that it is the first, and fetches what the caller wants of it meanwhile.
-        if bucket.first().is_some_and(|first| first.cmp(id).is_eq()) {
+        if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }
-        let found = bucket.binary_search(id);
-        found.map(|at| start + at).map_err(|at| start + at)
+        search(bucket, start, id)
     }
 
     /// Adds an id where [`Self::find`] said.
     pub(crate) fn insert(&mut self, place: usize, id: NodeId) {
-        if self.ends.len() <= self.ids.len() {
-            self.ends.resize((2 * self.ids.len()).max(1), 0);
-            for bucket in 0..self.ends.len() {
-                let end = self.ids.partition_point(|id| self.bucket(id) <= bucket);
-                self.ends[bucket] = u32::try_from(end).unwrap_or(u32::MAX);
+        if self.ends.len() <= 2 * self.ids.len() {
+            self.ends = vec![0; (4 * self.ids.len()).max(1)];
+            for (id, end) in self.ids.iter().zip(1..) {
+                let bucket = self.bucket(id);
+                self.ends[bucket] = end;
+            }
+            for bucket in 1..self.ends.len() {
+                self.ends[bucket] = self.ends[bucket].max(self.ends[bucket - 1]);
             }
         }
         let bucket = self.bucket(&id);
@@ -72,6 +110,17 @@ impl Ids {
         let bucket = self.bucket(&id);
         self.ends[bucket..].iter_mut().for_each(|end| *end -= 1);
     }
+}
+
+/// In a bucket that begins at `start`.
+#[inline(never)]
+fn search(bucket: &[NodeId], start: usize, id: &NodeId) -> Result<usize, usize> {
+    let found = match bucket {
+        [] => Err(0),
+        [_, second, ..] if same(second, id) => Ok(1),
+        _ => bucket.binary_search(id),
+    };
+    found.map(|at| start + at).map_err(|at| start + at)
 }
 
 #[cfg(test)]
@@ -114,5 +163,21 @@ mod tests {
             let stranger = NodeId::random(&mut rng);
             assert_eq!(ids.find(&stranger), ids.as_slice().binary_search(&stranger));
         }
+    }
+
+    #[test]
+    fn a_prefix_never_falls_from_one_id_to_the_next() {
+        let digits = b"09afgz";
+        let prefixes = (0..digits.len().pow(4)).map(|number| {
+            let mut text = [b'0'; 40];
+            for (digit, power) in text.iter_mut().zip([3, 2, 1, 0]) {
+                *digit = digits[number / digits.len().pow(power) % digits.len()];
+            }
+            prefix(&NodeId::parse(&text).unwrap())
+        });
+        let prefixes: Vec<usize> = prefixes.collect();
+        assert!(prefixes.is_sorted());
+        assert_eq!(prefixes[..7], [0, 9, 0xa, 0xf, 0xf, 0xf, 0x90]);
+        assert_eq!(prefixes.last(), Some(&0xffff));
     }
 }

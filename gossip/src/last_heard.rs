@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use sha2::{Digest, Sha256};
+use shoal_prefetch::prefetch;
 use shoal_slots::{Instant, NodeId};
 
 use crate::wire::{NO_REVISION, Revision, Roster, TOO_OLD, Unit};
@@ -49,6 +50,12 @@ pub(crate) fn digest(id: &NodeId) -> u64 {
         .map_or(0, |head| u64::from_be_bytes(*head))
 }
 
+/// Every x86-64 processor compares signed numbers four at a time, but not unsigned ones. No time in a column is beyond
+/// [`ORIGIN_AGE_MAX`], so all fit.
+fn signed(millis: Millis) -> i32 {
+    i32::try_from(millis).unwrap_or(i32::MAX)
+}
+
 impl LastHeard {
     pub(crate) fn insert(&mut self, place: usize, id: &NodeId) {
         self.members = self.members.wrapping_add(digest(id));
@@ -65,6 +72,11 @@ impl LastHeard {
         self.revise(place, NO_REVISION);
         self.revisions.remove(place);
         self.resting.remove(place);
+    }
+
+    pub(crate) fn prefetch(&self, place: usize) {
+        prefetch(self.heard.as_ptr().wrapping_add(place));
+        prefetch(self.revisions.as_ptr().wrapping_add(place));
     }
 
     fn millis(&self, at: Instant) -> Millis {
@@ -168,11 +180,11 @@ impl LastHeard {
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
-        let now = self.millis(now);
+        let now = signed(self.millis(now));
         let age = |heard: &Millis| {
-            let age = now.saturating_sub(*heard) >> unit.shift();
-            let told = (*heard > 0) & (age < u32::from(TOO_OLD));
-            if told { age as u8 } else { TOO_OLD }
+            let age = now.wrapping_sub(heard.cast_signed()) >> unit.shift();
+            let age = if *heard == 0 { TOO_OLD.into() } else { age };
+            age.clamp(0, TOO_OLD.into()) as u8
         };
         let ages: Vec<u8> = self.heard.iter().map(age).collect();
         Roster::new(self.members, mine, unit, &ages, &self.revisions)
@@ -197,15 +209,17 @@ impl LastHeard {
         if roster.members != self.members || roster.ages().len() != self.heard.len() {
             return false;
         }
-        let sent = self.millis(sent);
+        let sent = signed(self.millis(sent));
         let unit = roster.unit.shift();
         let theirs = roster.ages().iter().zip(roster.revisions());
         let ours = self.heard.iter_mut().zip(&self.revisions);
         for ((heard, known), (age, revision)) in ours.zip(theirs) {
-            let counts = (*age != TOO_OLD) & (revision == known) & (*known != NO_REVISION);
+            let [revision, known, none] = [*revision, *known, NO_REVISION].map(u16::from_ne_bytes);
+            let counts = (*age != TOO_OLD) & (revision == known) & (known != none);
             // Ages are rounded down.
-            let at = sent.saturating_sub((u32::from(*age) + 1) << unit);
-            *heard = if counts { at.max(*heard) } else { *heard };
+            let at = sent.wrapping_sub((i32::from(*age) + 1) << unit);
+            let is_later = counts & (at > heard.cast_signed());
+            *heard = if is_later { at.cast_unsigned() } else { *heard };
         }
         true
     }

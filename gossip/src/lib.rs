@@ -32,6 +32,7 @@ mod outbox;
 mod own_address;
 mod peer;
 mod persist;
+mod prefetch;
 mod redial;
 mod roles;
 mod rosters;
@@ -61,6 +62,7 @@ pub use links::{LinkDirection, LinkInfo};
 pub use notice::{NodeLabel, Notice};
 pub use open_slots::SetSlot;
 pub use peer::{Address, Liveness, Peer};
+pub use prefetch::Prefetch;
 /// The former name of [`ClusterAuth`].
 pub use shoal_slots::ClusterAuth as AuthMode;
 pub use shoal_slots::{ClusterAuth, NamedPlace};

@@ -6,10 +6,12 @@
 use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::hash::BuildHasher;
 
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
+use shoal_prefetch::prefetch;
 use shoal_slots::{ClusterAuth, Instant, NodeId, Now, UnixMillis};
 
 use crate::auth::{Acquaintance, Belief};
@@ -79,12 +81,19 @@ struct Reported {
 }
 
 /// By what we say first we know ourselves, if a connection that we open leads back to us.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 enum FirstWord {
     #[default]
     Unsaid,
-    Said(Bytes),
+    /// A digest of the packet.
+    Said(u64),
     Answered,
+}
+
+impl FirstWord {
+    fn of(packet: &[u8]) -> Self {
+        Self::Said(foldhash::quality::FixedState::default().hash_one(packet))
+    }
 }
 
 impl Link {
@@ -105,6 +114,12 @@ impl Link {
 
     pub(crate) const fn peer(&self) -> Option<NodeId> {
         self.peer
+    }
+
+    pub(crate) fn prefetch_addresses(&self) {
+        if !self.peer_ip.is_empty() {
+            prefetch(self.peer_ip.as_ptr());
+        }
     }
 
     pub(crate) const fn created(&self) -> Instant {
@@ -154,7 +169,7 @@ impl LinkTable {
 
     /// Asks for a connection to a node; its id was never used before.
     pub(crate) fn connect(&mut self, nodes: &mut NodeTable, cx: &mut Context, node: &NodeId) {
-        let Some(peer) = nodes.get_mut(node) else {
+        let Some(peer) = nodes.contact_mut(node) else {
             return;
         };
         self.last = (self.last + 1) & !LinkId::INBOUND;
@@ -162,6 +177,7 @@ impl LinkTable {
         let entry = Link::new(Some(*node), cx.now);
         self.links.insert(link, Box::new(entry));
         peer.outbound = Some(link);
+        peer.redial.take_turn();
         let (ip, port) = (peer.address.ip.clone(), peer.address.bus_port);
         cx.out.event(Event::Connect { link, ip, port });
     }
@@ -216,7 +232,7 @@ impl LinkTable {
         id: LinkId,
     ) -> Option<Link> {
         let link = self.remove(id)?;
-        if let Some(peer) = link.peer.and_then(|peer| nodes.get_mut(&peer)) {
+        if let Some(peer) = link.peer.and_then(|peer| nodes.contact_mut(&peer)) {
             let named = match id.is_inbound() {
                 true => &mut peer.inbound,
                 false => &mut peer.outbound,
@@ -276,10 +292,10 @@ impl LinkTable {
             return;
         };
         let before = link.peer.replace(sender);
-        if let Some(before) = before.and_then(|before| nodes.get_mut(&before)) {
+        if let Some(before) = before.and_then(|before| nodes.contact_mut(&before)) {
             before.inbound = None;
         }
-        let peer = nodes.get_mut(&sender);
+        let peer = nodes.contact_mut(&sender);
         if let Some(old) = peer.and_then(|peer| peer.inbound.replace(id)) {
             self.remove(old);
             cx.out.event(Event::Close { link: old });
@@ -333,8 +349,8 @@ impl LinkTable {
             return packet;
         };
         let packet = link.acquaintance.seal(cx, id, &link.local_ip, packet);
-        if matches!(link.first_word, FirstWord::Unsaid) {
-            link.first_word = FirstWord::Said(packet.clone());
+        if link.first_word == FirstWord::Unsaid {
+            link.first_word = FirstWord::of(&packet);
         }
         packet
     }
@@ -383,9 +399,11 @@ impl LinkTable {
             return None;
         }
         Header::speaker(packet).filter(|(sender, _)| *sender == me)?;
-        let is_said =
-            |link: &Link| matches!(&link.first_word, FirstWord::Said(word) if word == packet);
-        let links = self.links.iter().filter(|(_, link)| is_said(link));
+        let word = FirstWord::of(packet);
+        let links = self
+            .links
+            .iter()
+            .filter(|(_, link)| link.first_word == word);
         links.map(|(id, _)| *id).min()
     }
 

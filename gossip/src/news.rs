@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use shoal_prefetch::prefetch_all;
 use shoal_slots::NodeId;
 
 use crate::blacklist::Blacklist;
@@ -14,7 +15,8 @@ use crate::context::Context;
 use crate::handshake::role_of;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
-use crate::peer::{Address, Liveness, Peer};
+use crate::peer::{Address, Liveness, Peer, is_same_name};
+use crate::rosters::LONG;
 use crate::slot_table::SlotTable;
 use crate::standings::Standing;
 use crate::wire::{Extension, GossipEntry, Header, IpText, NodeFlags};
@@ -44,6 +46,7 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
     // all ask all.
     let unheard = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
     let wanted = match brief {
+        false if unheard && total >= LONG => 0,
         false if unheard => NEWS_MIN,
         // Voters that have believed us in a doubt must hear when it is over.
         true if cluster.detector.has_doubted_lately(nodes, cx) => NEWS_MIN,
@@ -85,6 +88,8 @@ fn add_doubted(nodes: &NodeTable, cx: &mut Context, news: &mut Vec<GossipEntry>)
         false => nodes.me().id,
     };
     let doubted = nodes.standing(Standing::Doubted, &start);
+    doubted.take(most).for_each(prefetch_all);
+    let doubted = nodes.standing(Standing::Doubted, &start);
     let named = doubted.filter(|peer| !peer.handshake && !peer.noaddr);
     news.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
@@ -97,7 +102,7 @@ fn set_right(
     receiver: Option<NodeId>,
     news: &mut Vec<GossipEntry>,
 ) {
-    let receiver = receiver.and_then(|id| nodes.get_mut(&id));
+    let receiver = receiver.and_then(|id| nodes.contact_mut(&id));
     let missed = receiver.and_then(|peer| peer.misled.take());
     let missed = missed.and_then(|id| nodes.get(&id));
     if let Some(peer) = missed.filter(|peer| peer.is_alive() && is_newsworthy(slots, peer)) {
@@ -133,7 +138,7 @@ pub(crate) fn note_misled(nodes: &mut NodeTable, sender: &NodeId, entry: &Gossip
     let elsewhere = found.is_some_and(|peer| {
         peer.is_alive() && !peer.noaddr && peer.address.ip != entry.ip.as_str()
     });
-    if elsewhere && let Some(sender) = nodes.get_mut(sender) {
+    if elsewhere && let Some(sender) = nodes.contact_mut(sender) {
         sender.misled = Some(entry.node);
     }
 }
@@ -253,12 +258,11 @@ fn take_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensio
     }
     // A peer that does not know yet what we understand tells its host name only.
     let names = if told.is_some() { &names } else { &names[..1] };
-    let primary = nodes.get(sender).and_then(|peer| peer.primary);
-    let primary = primary.and_then(|primary| nodes.get(&primary));
-    let shard = told.or(primary.map(|primary| primary.shard));
-    let Some(peer) = nodes.get_mut(sender) else {
+    let shard = told.or_else(|| Some(nodes.get(&nodes.get(sender)?.primary?)?.shard));
+    let Some(peer) = nodes.contact_mut(sender) else {
         return;
     };
+    let mut is_changed = false;
     let fields = [
         &mut peer.hostname,
         &mut peer.human_name,
@@ -266,31 +270,35 @@ fn take_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensio
         &mut peer.client_ipv6,
     ];
     for (field, name) in fields.into_iter().zip(names) {
-        if field != name {
+        if !is_same_name(field, name) {
             *field = String::from(*name);
-            cx.out.save();
+            is_changed = true;
             cx.out.view();
         }
     }
+    let was_told = peer.shard_told;
     peer.shard_told |= told.is_some();
     if let Some(shard) = shard.filter(|shard| *shard != peer.shard) {
         peer.shard = shard;
-        cx.out.save();
+        is_changed = true;
     }
     let (shard, primary) = (peer.shard, peer.primary);
+    if is_changed {
+        nodes.touch(sender);
+        cx.out.save();
+    }
     // A primary that never told its shard is of that of its replicas: it may be gone for good. The first of them counts, until it speaks
     // itself.
-    let primary = primary.filter(|_| told.is_some());
-    if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary))
-        && !primary.shard_told
-    {
+    let primary = primary.filter(|_| told.is_some() && (is_changed || !was_told));
+    let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_told));
+    if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary)) {
         (primary.shard, primary.shard_told) = (shard, true);
         cx.out.save();
     }
     // A replica is of its primary's shard, whatever it said before it became one. The same goes for us.
-    let me = nodes.me_mut();
+    let me = nodes.me();
     if me.primary == Some(*sender) && me.shard != shard {
-        me.shard = shard;
+        nodes.me_mut().shard = shard;
         cx.out.save();
     }
 }

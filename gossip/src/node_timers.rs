@@ -5,15 +5,21 @@
 
 use alloc::vec::Vec;
 
+use shoal_prefetch::prefetch;
 use shoal_slots::Instant;
 
 const NEVER: Instant = Instant::from_micros(u64::MAX);
+
+/// So many neighbours are gone through when one of them is due.
+const BLOCK: usize = 32;
 
 /// See the module.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTimers {
     times: Vec<Instant>,
-    /// The earliest of them, so that nothing is gone through before it has come.
+    /// The earliest of each block, so that nothing is gone through before it has come.
+    blocks: Vec<Instant>,
+    /// The earliest of all.
     next: Instant,
 }
 
@@ -21,6 +27,7 @@ impl Default for NodeTimers {
     fn default() -> Self {
         Self {
             times: Vec::new(),
+            blocks: Vec::new(),
             next: NEVER,
         }
     }
@@ -30,18 +37,33 @@ impl NodeTimers {
     /// A node without a timer takes this place in the table.
     pub(crate) fn insert(&mut self, place: usize) {
         self.times.insert(place, NEVER);
+        self.find_earliest(place);
     }
 
     pub(crate) fn remove(&mut self, place: usize) {
-        if self.times.remove(place) == self.next {
-            self.next = self.times.iter().copied().min().unwrap_or(NEVER);
-        }
+        self.times.remove(place);
+        self.find_earliest(place);
+        self.next = earliest(&self.blocks);
+    }
+
+    /// The timers have moved from this place on.
+    fn find_earliest(&mut self, place: usize) {
+        let first = place / BLOCK;
+        self.blocks.truncate(first);
+        self.blocks
+            .extend(self.times[first * BLOCK..].chunks(BLOCK).map(earliest));
+    }
+
+    pub(crate) fn prefetch(&self, place: usize) {
+        prefetch(self.times.as_ptr().wrapping_add(place));
+        prefetch(self.blocks.as_ptr().wrapping_add(place / BLOCK));
     }
 
     /// A tick looks at the node by then. An earlier time stays.
     pub(crate) fn set(&mut self, place: usize, at: Instant) {
         if let Some(time) = self.times.get_mut(place) {
             *time = at.min(*time);
+            self.blocks[place / BLOCK] = at.min(self.blocks[place / BLOCK]);
             self.next = at.min(self.next);
         }
     }
@@ -56,16 +78,23 @@ impl NodeTimers {
         if self.next > now {
             return due;
         }
-        self.next = NEVER;
-        for (place, time) in self.times.iter_mut().enumerate() {
-            if *time <= now {
-                *time = NEVER;
-                due.push(place);
+        let blocks = self.blocks.iter_mut().zip(self.times.chunks_mut(BLOCK));
+        for (block, (next, times)) in blocks.enumerate().filter(|(_, (next, _))| **next <= now) {
+            for (time, place) in times.iter_mut().zip(block * BLOCK..) {
+                if *time <= now {
+                    *time = NEVER;
+                    due.push(place);
+                }
             }
-            self.next = self.next.min(*time);
+            *next = earliest(times);
         }
+        self.next = earliest(&self.blocks);
         due
     }
+}
+
+fn earliest(times: &[Instant]) -> Instant {
+    times.iter().copied().min().unwrap_or(NEVER)
 }
 
 #[cfg(test)]
@@ -90,6 +119,20 @@ mod tests {
         timers.remove(0);
         assert_eq!(timers.next(), Some(at(12)));
         assert_eq!(timers.take_due(at(99)), [1]);
+        assert_eq!(timers.next(), None);
+    }
+
+    #[test]
+    fn timers_that_move_into_another_block_are_still_due() {
+        let mut timers = NodeTimers::default();
+        (0..3 * BLOCK).for_each(|place| timers.insert(place));
+        let now = Instant::from_micros(5);
+        timers.set(BLOCK - 1, now);
+        timers.insert(0);
+        assert_eq!(timers.take_due(now), [BLOCK]);
+        timers.set(2 * BLOCK, now);
+        timers.remove(0);
+        assert_eq!(timers.take_due(now), [2 * BLOCK - 1]);
         assert_eq!(timers.next(), None);
     }
 }

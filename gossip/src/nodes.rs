@@ -6,15 +6,17 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use rand_core::Rng;
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::{Instant, NodeId, Role};
 
 use crate::config::Config;
 use crate::context::Context;
 use crate::event::LinkId;
-use crate::ids::Ids;
+use crate::ids::{Ids, same};
 use crate::last_heard::{LastHeard, Millis};
 use crate::node_timers::NodeTimers;
 use crate::peer::{Liveness, Peer};
+use crate::prefetch::Depth;
 use crate::standings::{Standing, Standings};
 use crate::touched::Touched;
 
@@ -30,6 +32,8 @@ pub(crate) struct NodeTable {
     touched: Touched,
     /// The place of this node, which is always there.
     me: usize,
+    /// Where its primary was when the node began to copy it. It may have moved since.
+    my_primary: usize,
     /// The place of the node that is dealt with: the sender of a packet, or the node that a tick looks at. Most look-ups are about
     /// it.
     recent: usize,
@@ -43,6 +47,7 @@ impl NodeTable {
             timers: NodeTimers::default(),
             last_heard: LastHeard::default(),
             me: 0,
+            my_primary: 0,
             recent: 0,
             standings: Standings::default(),
             touched: Touched::default(),
@@ -50,7 +55,7 @@ impl NodeTable {
         table.ids.insert(0, me.id);
         table.timers.insert(0);
         table.last_heard.insert(0, &me.id);
-        table.standings.insert(0, me.liveness.into());
+        table.standings.insert(0, &me.id, me.liveness.into());
         table.peers.push(me);
         table
     }
@@ -62,6 +67,15 @@ impl NodeTable {
     pub(crate) fn me_mut(&mut self) -> &mut Peer {
         self.touched.touch(self.me);
         &mut self.peers[self.me]
+    }
+
+    /// The primary that this node copies. Every call asks for it several times.
+    pub(crate) fn my_primary(&self) -> Option<&Peer> {
+        let id = self.me().primary.as_ref()?;
+        let before = self.peers.get(self.my_primary);
+        before
+            .filter(|peer| same(&peer.id, id))
+            .or_else(|| self.get(id))
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -78,8 +92,39 @@ impl NodeTable {
         self.peers.get_mut(place)
     }
 
+    /// The same to change only how we are in touch with it: connections, times, reports. nodes.conf is not written anew for that.
+    pub(crate) fn contact_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
+        let place = self.place(id)?;
+        self.peers.get_mut(place)
+    }
+
+    /// More than that was changed after all.
+    pub(crate) fn touch(&mut self, id: &NodeId) {
+        self.get_mut(id);
+    }
+
     pub(crate) fn at(&self, place: usize) -> Option<&Peer> {
         self.peers.get(place)
+    }
+
+    /// See [`crate::prefetch`].
+    pub(crate) fn prefetch(&self, id: &NodeId, depth: Depth) {
+        match depth {
+            Depth::Bucket => self.ids.prefetch_bucket(id),
+            Depth::Ids => _ = self.ids.prefetch_ids(id),
+            Depth::Rows => {
+                if let Ok(place) = self.ids.find(id) {
+                    prefetch_all(&self.peers[place]);
+                    self.timers.prefetch(place);
+                    self.last_heard.prefetch(place);
+                }
+            }
+            Depth::Heap => {
+                if let Ok(place) = self.ids.find(id) {
+                    prefetch(self.peers[place].address.ip.as_ptr());
+                }
+            }
+        }
     }
 
     /// The next look-ups are about this node.
@@ -93,9 +138,8 @@ impl NodeTable {
 
     /// The place of a node, in all columns.
     pub(crate) fn place(&self, id: &NodeId) -> Option<usize> {
-        // `cmp` is inlined, and ends at the first word that differs.
         let recent = self.ids.as_slice().get(self.recent);
-        match recent.is_some_and(|recent| recent.cmp(id).is_eq()) {
+        match recent.is_some_and(|recent| same(recent, id)) {
             true => Some(self.recent),
             false => self.ids.find(id).ok(),
         }
@@ -152,12 +196,17 @@ impl NodeTable {
         links.next()
     }
 
+    /// So many more nodes are going to be added.
+    pub(crate) fn reserve(&mut self, nodes: usize) {
+        self.peers.reserve_exact(nodes);
+    }
+
     /// Adds a node, unless its id is taken. A tick looks at it soon.
     pub(crate) fn insert(&mut self, peer: Peer) -> bool {
         let Err(place) = self.ids.find(&peer.id) else {
             return false;
         };
-        self.standings.insert(place, peer.liveness.into());
+        self.standings.insert(place, &peer.id, peer.liveness.into());
         self.touched.touch_all();
         self.timers.insert(place);
         self.timers.set(place, Instant::ORIGIN);
@@ -214,7 +263,7 @@ impl NodeTable {
 
     fn take_out(&mut self, place: usize) -> Peer {
         let peer = self.peers.remove(place);
-        self.standings.remove(place);
+        self.standings.remove(place, &peer.id);
         self.touched.touch_all();
         self.timers.remove(place);
         self.last_heard.remove(place, &peer.id);
@@ -227,7 +276,7 @@ impl NodeTable {
     pub(crate) fn set_liveness(&mut self, id: &NodeId, liveness: Liveness) {
         if let Some(place) = self.place(id) {
             self.peers[place].liveness = liveness;
-            self.standings.set(place, liveness.into());
+            self.standings.set(place, id, liveness.into());
             self.touched.touch(place);
         }
     }
@@ -281,7 +330,6 @@ impl NodeTable {
             return;
         };
         self.last_heard.set_pong(place, Some(at));
-        self.touched.touch(place);
         if let Some(peer) = self.peers.get_mut(place) {
             peer.pong_received = Some(at);
         }
@@ -348,7 +396,8 @@ impl NodeTable {
             self.timers.set(place, now);
         }
         let due = self.timers.take_due(now).into_iter();
-        due.filter_map(|place| self.ids.as_slice().get(place).copied())
+        due.inspect(|place| prefetch_all(&self.peers[*place]))
+            .filter_map(|place| self.ids.as_slice().get(place).copied())
             .collect()
     }
 
@@ -374,6 +423,9 @@ impl NodeTable {
         }
         if let Some(peer) = self.get_mut(id) {
             peer.primary = target;
+        }
+        if *id == self.me().id {
+            self.my_primary = target.and_then(|it| self.place(&it)).unwrap_or(0);
         }
         self.look_at_new_mates(id, target);
     }

@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::event::LinkId;
 use crate::links::LinkTable;
 use crate::nodes::NodeTable;
-use crate::peer::Address;
+use crate::peer::{Address, is_same_name};
 use crate::wire::kind;
 
 /// Where our address in the table comes from.
@@ -60,11 +60,11 @@ impl OwnAddress {
         let me = nodes.me();
         let ip = announce.ip.as_deref().unwrap_or(&me.address.ip);
         let address = &me.address;
-        let is_same = address.ip == ip
+        let is_same = (!announces || address.ip == ip)
             && (address.port, address.other_port) == (port, other_port)
             && address.bus_port == announce.bus_port
-            && me.hostname == announce.hostname
-            && me.human_name == announce.human_name
+            && is_same_name(&me.hostname, &announce.hostname)
+            && is_same_name(&me.human_name, &announce.human_name)
             && me.nofailover == nofailover;
         if is_same {
             return;

@@ -270,3 +270,9 @@ impl Peer {
         self.address = Address::default();
     }
 }
+
+/// Most names are empty. An empty string points nowhere, and the C library compares it a hundred times as slowly as a short one
+/// on processors with AVX-512: it reads there with a mask.
+pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
+    one.len() == other.len() && one.bytes().eq(other.bytes())
+}

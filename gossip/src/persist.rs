@@ -34,6 +34,7 @@ pub(crate) fn restore(
     // The table is sorted: in any other order each node would push others aside.
     let mut others: Vec<&NodeLine> = conf.nodes.iter().filter(|line| line.id != mine).collect();
     others.sort_by_key(|line| line.id);
+    cluster.nodes.reserve(others.len());
     for line in others {
         let cx = &mut cluster.cx;
         let peer = restored_peer(line, cx.config.tls_cluster, &mut cx.rng, now);
@@ -62,10 +63,8 @@ fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
         }
     }
     for line in conf.nodes.iter().filter(of_role(Role::Primary)) {
-        cluster.nodes.focus(&line.id);
-        for slot in &line.slots {
-            cluster.slots.give(&mut cluster.nodes, slot, &line.id);
-        }
+        let slots = line.slots.iter();
+        cluster.slots.give_all(&mut cluster.nodes, slots, &line.id);
     }
     // A replica belongs to its primary's shard, whatever the file says.
     for id in cluster.nodes.ids() {

@@ -3,13 +3,18 @@
 //! The reference servers dial ten times a second. Where half of a large cluster is gone, that is most of what the other
 //! half does, so here the pauses double, up to a part of the node timeout, and no two nodes keep the same time. A peer
 //! that is heard of is dialled at once: a process that comes back dials us first.
+//!
+//! Where many peers cannot be reached they take turns ([`RedialQueue`]).
 
+use alloc::collections::BTreeSet;
 use core::time::Duration;
 
 use rand_core::Rng;
-use shoal_slots::Instant;
+use shoal_slots::{Instant, NodeId};
 
 use crate::context::Context;
+use crate::nodes::NodeTable;
+use crate::peer::Peer;
 
 /// Beyond that many doublings every pause is at its limit.
 const DOUBLINGS_MAX: u32 = 16;
@@ -17,11 +22,31 @@ const DOUBLINGS_MAX: u32 = 16;
 /// One refusal may be a listener that is being replaced.
 const REFUSALS_MIN: u32 = 2;
 
+/// So many peers that could not be reached are dialled with one tick, as long as none of them answers.
+pub(crate) const TURNS_PER_TICK: usize = 4;
+
+/// So many more for each that does: after a partition, all are reached within a few ticks.
+const TURNS_PER_SUCCESS: usize = 4;
+
+/// A peer that was dialled in vain less often than this goes before the others.
+const FAILURES_RANKED: u32 = 5;
+
 /// How often a peer was dialled in vain, and when it may be dialled again.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Redial {
     failures: u32,
     not_before: Option<Instant>,
+    turn: Turn,
+}
+
+/// Where a peer is in the [`RedialQueue`].
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+enum Turn {
+    #[default]
+    Outside,
+    Waiting,
+    /// The next dial need not wait.
+    Come,
 }
 
 impl Redial {
@@ -34,14 +59,24 @@ impl Redial {
         self.not_before.is_none_or(|at| at <= now)
     }
 
-    /// The peer is there. Whether it was dialled in vain before.
-    pub(crate) const fn reset(&mut self) -> bool {
-        let failed = self.failures > 0;
-        if failed {
-            self.failures = 0;
-            self.not_before = None;
-        }
-        failed
+    /// Whether the peer waits in the queue.
+    pub(crate) fn waits(&self) -> bool {
+        self.turn == Turn::Waiting
+    }
+
+    /// The peer is there. Whether it was held back until now.
+    pub(crate) fn reset(&mut self) -> bool {
+        let was_held = self.failures > 0 || self.waits();
+        *self = Self {
+            turn: Turn::Come,
+            ..Self::default()
+        };
+        was_held
+    }
+
+    /// The peer is dialled now.
+    pub(crate) const fn take_turn(&mut self) {
+        self.turn = Turn::Outside;
     }
 
     /// Nothing came of a connection to this peer.
@@ -55,6 +90,70 @@ impl Redial {
         let micros = u64::try_from(half.as_micros()).unwrap_or(u64::MAX);
         let jitter = cx.rng.next_u64().checked_rem(micros).unwrap_or(0);
         self.not_before = Some(cx.now.instant + half + Duration::from_micros(jitter));
+    }
+}
+
+/// The peers that could not be reached, and whose pause is over.
+///
+/// Of five hundred dead nodes each would be dialled three times a second by five hundred others. Here a node dials few of them with
+/// a tick, and more only when one answers. Some node still reaches a peer that is back at once, and that peer then dials all.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RedialQueue {
+    /// By failures, then by the end of the pause. A peer that was heard meanwhile does not wait any more, and is skipped.
+    waiting: BTreeSet<(u32, Option<Instant>, NodeId)>,
+    /// How many may be dialled until the next tick.
+    turns: usize,
+    /// How many more with the next one.
+    earned: usize,
+}
+
+impl RedialQueue {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// A tick begins: it is to look at the peers whose turn has come.
+    pub(crate) fn call_next(&mut self, nodes: &mut NodeTable, cx: &Context) {
+        let earned = core::mem::take(&mut self.earned);
+        self.turns = match cx.config.timing.redial_parts {
+            0 => usize::MAX,
+            _ => TURNS_PER_TICK + earned,
+        };
+        while self.turns > 0
+            && let Some((.., id)) = self.waiting.pop_first()
+        {
+            if let Some(peer) = nodes.contact_mut(&id).filter(|peer| peer.redial.waits()) {
+                peer.redial.turn = Turn::Come;
+                nodes.look_at(&id, cx.now.instant);
+                self.turns -= 1;
+            }
+        }
+    }
+
+    /// Whether a peer whose pause is over may be dialled. If not, it waits here.
+    pub(crate) fn admit(&mut self, peer: &mut Peer) -> bool {
+        let is_lost = !peer.is_alive() || peer.redial.failures >= REFUSALS_MIN;
+        let redial = &mut peer.redial;
+        match redial.turn {
+            Turn::Outside if is_lost && self.turns == 0 => {
+                let rank = redial.failures.min(FAILURES_RANKED);
+                self.waiting.insert((rank, redial.not_before, peer.id));
+                redial.turn = Turn::Waiting;
+            }
+            Turn::Outside if is_lost => {
+                self.turns -= 1;
+                redial.turn = Turn::Come;
+            }
+            Turn::Outside | Turn::Waiting | Turn::Come => {}
+        }
+        !redial.waits()
+    }
+
+    /// A connection to a peer stands.
+    pub(crate) fn reached(&mut self, peer: &Peer) {
+        if !peer.is_alive() || peer.redial.failures > 0 {
+            self.earned += TURNS_PER_SUCCESS;
+        }
     }
 }
 

@@ -78,13 +78,17 @@ impl Roles {
         id: &NodeId,
         primary: NodeId,
     ) {
+        let is_as_before = |peer: &Peer| peer.is_replica() && peer.primary == Some(primary);
+        if nodes.get(id).is_some_and(is_as_before) {
+            return;
+        }
         let known = nodes.known(&primary);
         let known = known.map(|primary| (primary.id, primary.shard));
-        let Some(peer) = nodes.get_mut(id) else {
+        let Some(peer) = nodes.get(id) else {
             return;
         };
         let (was_primary, before) = (peer.is_primary(), peer.primary);
-        if was_primary {
+        if was_primary && let Some(peer) = nodes.get_mut(id) {
             peer.role = Role::Replica;
             peer.migrate_to = false;
             slots.unassign_all(nodes, id);

@@ -28,7 +28,7 @@ const DIGITS_MAX: usize = 16;
 const FULL_PER_TICK: u32 = 16;
 
 /// A roster of so many nodes is long.
-const LONG: usize = 100;
+pub(crate) const LONG: usize = 100;
 
 /// What we have said about ourselves, how often that has changed, and what is known of the rosters of others.
 #[derive(Clone, Debug)]

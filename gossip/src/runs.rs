@@ -57,14 +57,12 @@ impl Runs {
         &self.0
     }
 
-    pub(crate) fn to_set(&self) -> SlotSet {
-        let mut set = SlotSet::new();
+    pub(crate) fn add_to(&self, set: &mut SlotSet) {
         for (first, last) in &self.0 {
             if let (Some(first), Some(last)) = (Slot::new(*first), Slot::new(*last)) {
                 set.insert_range(first..=last);
             }
         }
-        set
     }
 }
 
@@ -90,7 +88,9 @@ mod tests {
                 runs.remove(slot);
                 set.remove(slot);
             }
-            assert_eq!(runs.to_set(), set);
+            let mut held = SlotSet::new();
+            runs.add_to(&mut held);
+            assert_eq!(held, set);
             assert!(runs.0.windows(2).all(|pair| pair[0].1 + 1 < pair[1].0));
         }
     }

@@ -1,27 +1,31 @@
 //! The text of nodes.conf, kept from one save to the next.
 //!
-//! Every vote waits for a save. To describe a thousand nodes takes several times as long as to copy their lines, so only the lines
+//! Every vote waits for a save. To describe a thousand nodes takes longer than the disk does, so only the lines
 //! of nodes are written anew that were touched since.
 
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::Epoch;
 
 use crate::cluster::Cluster;
 use crate::nodes::NodeTable;
-use crate::nodes_conf::{LineForm, NodeLine, Vars, Writer};
+use crate::nodes_conf::{LineForm, NodeLine, NodesConfText, Vars, Writer};
 use crate::peer::Peer;
 use crate::persist;
 use crate::wire::Dialect;
 
+/// A line that grows moves so many others at most.
+const PAGE_LINES: usize = 32;
+
 /// The lines of all other nodes, as they were saved last.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedLines {
-    text: String,
-    /// Where the line of each place in the table ends. That of this node, and that of a handshake, is empty.
-    ends: Vec<usize>,
+    /// A line for each place in the table. That of this node, and that of a handshake, is empty.
+    pages: Vec<Page>,
     /// The configEpoch of each place.
     epochs: Vec<Epoch>,
     /// The dialect, and whether the cluster speaks TLS.
@@ -36,44 +40,44 @@ impl SavedLines {
         cluster: &Cluster,
         dialect: Dialect,
         touched: Option<Vec<usize>>,
-    ) -> String {
+    ) -> NodesConfText {
         let nodes = &cluster.nodes;
         let form = Some((dialect, cluster.cx.config.tls_cluster));
         let touched = touched.filter(|_| self.form == form).unwrap_or_else(|| {
-            (self.form, self.ends) = (form, vec![0; nodes.len()]);
+            self.form = form;
+            self.pages = vec![Page::default(); nodes.len().div_ceil(PAGE_LINES)];
             self.epochs = nodes.iter().map(|peer| peer.config_epoch).collect();
-            self.text.clear();
             (0..nodes.len()).collect()
         });
-        let touched = self.with_replicas(nodes, touched);
         let mut lines = Lines::new(cluster, dialect);
-        let mut file = String::with_capacity(self.text.len() + 200 * touched.len() + 512);
-        file.push_str(lines.of(nodes.me()));
-        let start = file.len();
-        // How far the old text, and the places, are done with.
-        let (mut done, mut next) = (0, 0);
-        for place in touched.into_iter().chain([nodes.len()]) {
-            let kept = &mut self.ends[next..place];
-            let end = kept.last().copied().unwrap_or(done);
-            let moved = file.len() - start;
-            kept.iter_mut().for_each(|end| *end = *end - done + moved);
-            file.push_str(&self.text[done..end]);
-            if let Some(peer) = nodes.at(place) {
-                if !core::ptr::eq(peer, nodes.me()) && !peer.handshake {
-                    file.push_str(lines.of(peer));
-                }
-                done = core::mem::replace(&mut self.ends[place], file.len() - start);
-                next = place + 1;
-            }
+        touched
+            .iter()
+            .filter_map(|place| nodes.at(*place))
+            .for_each(prefetch_all);
+        for place in self.with_replicas(nodes, touched) {
+            let peer = nodes.at(place);
+            let peer = peer.filter(|peer| !core::ptr::eq(*peer, nodes.me()) && !peer.handshake);
+            let line = peer.map_or("", |peer| lines.of(peer));
+            self.pages[place / PAGE_LINES].set(place % PAGE_LINES, line);
         }
-        self.text.clear();
-        self.text.push_str(&file[start..]);
         let vars = Vars {
             current_epoch: cluster.epochs.current(),
             last_vote_epoch: cluster.epochs.last_vote(),
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
-        file + &vars.to_string() + "\n"
+        let (own, vars) = (lines.of(nodes.me()).to_string(), vars.to_string());
+        // A count is raised by an atomic instruction, which would wait for each page by itself.
+        self.pages
+            .iter()
+            .for_each(|page| prefetch(Arc::as_ptr(&page.text)));
+        let pages = self.pages.iter().map(|page| Arc::clone(&page.text));
+        NodesConfText::new(
+            [own.into()]
+                .into_iter()
+                .chain(pages)
+                .chain([vars.into()])
+                .collect(),
+        )
     }
 
     /// Adds the replicas of nodes with a new configEpoch: their lines show it, too.
@@ -91,6 +95,35 @@ impl SavedLines {
         touched.sort_unstable();
         touched.dedup();
         touched
+    }
+}
+
+/// The lines of neighbours in the table.
+#[derive(Clone, Debug, Default)]
+struct Page {
+    text: Arc<String>,
+    ends: Vec<usize>,
+}
+
+impl Page {
+    fn set(&mut self, row: usize, line: &str) {
+        self.ends.resize(PAGE_LINES, 0);
+        let start = row.checked_sub(1).map_or(0, |before| self.ends[before]);
+        let old = start..self.ends[row];
+        if self.text[old.clone()].bytes().eq(line.bytes()) {
+            return;
+        }
+        for end in &mut self.ends[row..] {
+            *end = *end - old.len() + line.len();
+        }
+        match Arc::get_mut(&mut self.text) {
+            Some(text) => text.replace_range(old, line),
+            None => {
+                self.text = [&self.text[..old.start], line, &self.text[old.end..]]
+                    .concat()
+                    .into()
+            }
+        }
     }
 }
 
@@ -117,12 +150,12 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Whether two texts say the same but for the times of pings and pongs, of which a kept line has older ones.
+/// Whether two texts say the same but for pings, pongs and connections, which a kept line shows as they were.
 pub(crate) fn say_the_same(one: &str, other: &str) -> bool {
     fn lasting(line: &str) -> impl Iterator<Item = &str> {
         let is_vars = line.starts_with("vars ");
         let fields = line.split(' ').zip(0..);
-        fields.filter_map(move |(field, at)| (is_vars || !matches!(at, 4 | 5)).then_some(field))
+        fields.filter_map(move |(field, at)| (is_vars || !matches!(at, 4 | 5 | 7)).then_some(field))
     }
     let [one, other] = [one, other].map(|text| text.lines().flat_map(lasting));
     one.eq(other)

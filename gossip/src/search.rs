@@ -50,7 +50,7 @@ impl Seeds {
     ) {
         let now = cx.now.instant;
         let first = cx.config.timing.search_delay;
-        let Some(peer) = nodes.get_mut(id).filter(|peer| !peer.handshake) else {
+        let Some(peer) = nodes.contact_mut(id).filter(|peer| !peer.handshake) else {
             return;
         };
         if peer.hostname.is_empty() && cx.config.seeds.is_empty() {

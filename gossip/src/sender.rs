@@ -4,7 +4,6 @@
 //! question, and so do votes and UPDATE where we have none. A broadcast to a node without an established connection is
 //! dropped, as the reference servers drop it: whatever matters is repeated by heartbeats.
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -90,7 +89,7 @@ impl Sender {
         };
         if kind == kind::PING
             && !link.is_inbound()
-            && let Some(peer) = receiver.and_then(|receiver| cluster.nodes.get_mut(&receiver))
+            && let Some(peer) = receiver.and_then(|receiver| cluster.nodes.contact_mut(&receiver))
         {
             let now = cluster.cx.now.instant;
             peer.ping_sent = Some(now);
@@ -255,7 +254,7 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
         config_epoch: shown.config_epoch,
         offset: me.repl_offset,
         sender: me.id,
-        slots: Box::new(cluster.slots.slots_of(&shown.id)),
+        slots: cluster.slots.boxed_slots_of(&shown.id),
         primary: me.primary,
         ip: ip.unwrap_or(IpText::EMPTY),
         flags: me.flags() | NodeFlags::MYSELF,

@@ -11,6 +11,7 @@ use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::{Epoch, Instant, NodeId, SLOT_COUNT, Slot, SlotSet};
 
 use crate::context::Context;
@@ -21,6 +22,7 @@ use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::open_slots::{OpenSlots, SetSlot};
 use crate::peer::Peer;
+use crate::prefetch::Depth;
 use crate::runs::Runs;
 use crate::wire::{Header, Update};
 
@@ -81,6 +83,8 @@ pub(crate) struct SlotTable {
     by_slot: Vec<u16>,
     /// Owners by index; `None` is a free place.
     owners: Vec<Option<Owner>>,
+    /// The free places.
+    vacant: Vec<u16>,
     index: Ids,
     /// In the order of `index`.
     places: Vec<u16>,
@@ -102,6 +106,7 @@ impl SlotTable {
         Self {
             by_slot: vec![FREE; usize::from(SLOT_COUNT)],
             owners: Vec::new(),
+            vacant: Vec::new(),
             index: Ids::default(),
             places: Vec::new(),
             assigned: 0,
@@ -121,8 +126,16 @@ impl SlotTable {
 
     /// The slots of a node; the empty set for a node without.
     pub(crate) fn slots_of(&self, id: &NodeId) -> SlotSet {
-        let slots = self.entry(id).map(|owner| owner.slots.to_set());
-        slots.unwrap_or_default()
+        let mut set = SlotSet::new();
+        self.entry(id).inspect(|owner| owner.slots.add_to(&mut set));
+        set
+    }
+
+    /// The same without a copy of the bitmap, which every packet would pay for.
+    pub(crate) fn boxed_slots_of(&self, id: &NodeId) -> Box<SlotSet> {
+        let mut set = Box::<SlotSet>::default();
+        self.entry(id).inspect(|owner| owner.slots.add_to(&mut set));
+        set
     }
 
     /// The same as the first and last slot of each run.
@@ -182,30 +195,44 @@ impl SlotTable {
         self.owner_count() / 2 + 1
     }
 
-    /// Gives a slot to a node, whichever had it. A primary that gets its first slot may receive migrating
-    /// replicas if there are replicas at all.
+    /// Gives a slot to a node, whichever had it.
     pub(crate) fn give(&mut self, nodes: &mut NodeTable, slot: Slot, id: &NodeId) {
-        if self.owner(slot) == Some(*id) {
+        self.give_all(nodes, [slot], id);
+    }
+
+    /// The same for several. A primary that gets its first slot may receive migrating replicas if there are replicas at all.
+    pub(crate) fn give_all(
+        &mut self,
+        nodes: &mut NodeTable,
+        slots: impl IntoIterator<Item = Slot>,
+        id: &NodeId,
+    ) {
+        let is_first = !self.has_slots(id);
+        let mut place = None;
+        for slot in slots {
+            if self.owner(slot) != Some(*id) {
+                self.unassign(nodes, slot);
+                let place = *place.get_or_insert_with(|| self.place_of(id));
+                self.assign(slot, place);
+            }
+        }
+        if place.is_none() {
             return;
         }
-        self.unassign(nodes, slot);
-        let count = self.assign(slot, id);
         nodes.note_slots(id, true);
-        if count > 1 {
-            return;
-        }
         let has_replica = |peer: &Peer| peer.is_primary() && !peer.replicas.is_empty();
-        let replicas_exist = nodes.iter().any(has_replica);
-        if let Some(peer) = nodes.get_mut(id).filter(|_| replicas_exist) {
+        if is_first
+            && nodes.iter().any(has_replica)
+            && let Some(peer) = nodes.get_mut(id)
+        {
             peer.migrate_to = true;
         }
     }
 
-    /// Gives away a slot that is free. How many the node has then.
-    fn assign(&mut self, slot: Slot, id: &NodeId) -> usize {
-        let place = self.place_of(id);
+    /// Gives a slot that is free to the owner at this place.
+    fn assign(&mut self, slot: Slot, place: u16) {
         let Some(Some(owner)) = self.owners.get_mut(usize::from(place)) else {
-            return 0;
+            return;
         };
         owner.slots.insert(slot);
         owner.count += 1;
@@ -216,7 +243,6 @@ impl SlotTable {
         if let Some(entry) = self.by_slot.get_mut(slot.index()) {
             *entry = place;
         }
-        owner.count
     }
 
     /// Takes a slot from its owner.
@@ -242,6 +268,7 @@ impl SlotTable {
         if owner.count == 0 {
             let at = self.index.find(&owner.id);
             *spot = None;
+            self.vacant.push(place);
             if let Ok(at) = at {
                 self.index.remove(at);
                 self.places.remove(at);
@@ -256,9 +283,30 @@ impl SlotTable {
         }
     }
 
+    /// See [`crate::prefetch`].
+    pub(crate) fn prefetch(&self, id: &NodeId, depth: Depth) {
+        match depth {
+            Depth::Bucket => self.index.prefetch_bucket(id),
+            Depth::Ids => prefetch(
+                self.places
+                    .as_ptr()
+                    .wrapping_add(self.index.prefetch_ids(id)),
+            ),
+            Depth::Rows => self.spot(id).into_iter().for_each(prefetch_all),
+            Depth::Heap => self
+                .entry(id)
+                .into_iter()
+                .for_each(|it| prefetch(it.slots.as_slice().as_ptr())),
+        }
+    }
+
     fn entry(&self, id: &NodeId) -> Option<&Owner> {
+        self.spot(id)?.as_ref()
+    }
+
+    fn spot(&self, id: &NodeId) -> Option<&Option<Owner>> {
         let place = *self.places.get(self.index.find(id).ok()?)?;
-        self.owners.get(usize::from(place))?.as_ref()
+        self.owners.get(usize::from(place))
     }
 
     /// The index of a node that is about to own a slot. There are at most 16384 owners at a time, one per
@@ -268,8 +316,7 @@ impl SlotTable {
             Ok(at) => return self.places.get(at).copied().unwrap_or(FREE),
             Err(at) => at,
         };
-        let free = self.owners.iter().position(Option::is_none);
-        let place = free.unwrap_or(self.owners.len());
+        let place = self.vacant.pop().map_or(self.owners.len(), usize::from);
         let owner = Owner {
             id: *id,
             digest: last_heard::digest(id),

@@ -5,6 +5,9 @@
 
 use alloc::vec::Vec;
 
+use shoal_slots::NodeId;
+
+use crate::ids::quick_digest;
 use crate::peer::Liveness;
 
 /// [`Liveness`] without its time.
@@ -13,6 +16,17 @@ pub(crate) enum Standing {
     Alive,
     Doubted,
     Failed,
+}
+
+impl Standing {
+    /// What a node that stands so adds to the digest.
+    fn mark(self, id: &NodeId) -> u64 {
+        match self {
+            Self::Alive => 0,
+            Self::Doubted => quick_digest(id),
+            Self::Failed => quick_digest(id).rotate_left(32),
+        }
+    }
 }
 
 impl From<Liveness> for Standing {
@@ -32,21 +46,27 @@ pub(crate) struct Standings {
     rows: Vec<(Standing, bool)>,
     /// How many there are of each row.
     counts: [[usize; 2]; 3],
+    /// The sum of all marks.
+    digest: u64,
 }
 
 impl Standings {
     /// A node without a vote takes this place in the table.
-    pub(crate) fn insert(&mut self, place: usize, standing: Standing) {
+    pub(crate) fn insert(&mut self, place: usize, id: &NodeId, standing: Standing) {
+        self.digest = self.digest.wrapping_add(standing.mark(id));
         self.rows.insert(place, (standing, false));
         *self.count_mut((standing, false)) += 1;
     }
 
-    pub(crate) fn remove(&mut self, place: usize) {
+    pub(crate) fn remove(&mut self, place: usize, id: &NodeId) {
+        self.set(place, id, Standing::Alive);
         let row = self.rows.remove(place);
         *self.count_mut(row) -= 1;
     }
 
-    pub(crate) fn set(&mut self, place: usize, standing: Standing) {
+    pub(crate) fn set(&mut self, place: usize, id: &NodeId, standing: Standing) {
+        let change = standing.mark(id).wrapping_sub(self.of(place).mark(id));
+        self.digest = self.digest.wrapping_add(change);
         self.replace(place, (standing, self.is_voter(place)));
     }
 
@@ -72,6 +92,11 @@ impl Standings {
         self.rows[place].1
     }
 
+    /// The same for tables that doubt the same nodes, and hold the same for failed.
+    pub(crate) const fn digest(&self) -> u64 {
+        self.digest
+    }
+
     /// How many nodes stand so.
     pub(crate) fn count(&self, standing: Standing) -> usize {
         self.counts[standing as usize].iter().sum()
@@ -87,5 +112,29 @@ impl Standings {
         let round = (start..self.rows.len()).chain(0..start);
         let places = round.filter(move |place| self.of(*place) == standing);
         places.take(self.count(standing))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_digest_tells_who_is_unwell_and_how() {
+        let [one, other] = [b'a', b'b'].map(|letter| NodeId::parse(&[letter; 40]).unwrap());
+        let mut standings = Standings::default();
+        standings.insert(0, &one, Standing::Alive);
+        standings.insert(1, &other, Standing::Doubted);
+        let doubted = standings.digest();
+        standings.set(1, &other, Standing::Failed);
+        let failed = standings.digest();
+        standings.set(0, &one, Standing::Failed);
+        standings.remove(1, &other);
+        let mut all = Vec::from([0, doubted, failed, standings.digest()]);
+        all.sort_unstable();
+        all.dedup();
+        assert_eq!(all.len(), 4);
+        standings.set(0, &one, Standing::Alive);
+        assert_eq!(standings.digest(), 0);
     }
 }

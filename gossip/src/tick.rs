@@ -22,9 +22,6 @@ const BEYOND: Duration = Duration::from_micros(1);
 /// they are not all made at the same time everywhere.
 const DIALS_MAX: usize = 100;
 
-/// So many of them go to nodes that are doubted or have failed. Such a node dials us when it comes back.
-const REDIALS_MAX: usize = 20;
-
 /// What there is to do about a node whose connection is in order.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Care {
@@ -47,36 +44,30 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         false => 0,
     };
     let (last, first) = due.split_at(first);
-    let mut wanted: Vec<(Option<Instant>, bool, &NodeId)> = Vec::new();
+    let mut wanted: Vec<(Option<Instant>, &NodeId)> = Vec::new();
     for id in first.iter().chain(last) {
         cluster.nodes.focus(id);
         if needs_connection(cluster, id)
-            && let Some(peer) = cluster.nodes.get(id)
+            && let Some(peer) = cluster.nodes.contact_mut(id)
+            && cluster.redials.admit(peer)
         {
-            wanted.push((peer.redial.not_before(), peer.is_alive(), id));
+            wanted.push((peer.redial.not_before(), id));
         }
     }
-    if wanted.len() > REDIALS_MAX {
+    if wanted.len() > DIALS_MAX {
         // The one that has waited longest comes first. A node that is never dialled would never be doubted.
-        wanted.sort_by_key(|(since, ..)| *since);
+        wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
         cx, nodes, links, ..
     } = cluster;
-    let (mut dials, mut redials) = (0, 0);
-    for (_, is_alive, id) in wanted {
-        let ticks_to_wait = match is_alive {
-            true => dials / DIALS_MAX,
-            false => (dials / DIALS_MAX).max(redials / REDIALS_MAX),
-        };
-        dials += usize::from(is_alive || ticks_to_wait == 0);
-        redials += usize::from(!is_alive);
-        match ticks_to_wait.checked_sub(1) {
-            None => links.connect(nodes, cx, id),
-            Some(more) => {
-                let more = u32::try_from(more).unwrap_or(u32::MAX);
-                nodes.look_at(id, next_tick + cx.config.timing.tick.saturating_mul(more));
-            }
+    let mut ticks = wanted.chunks(DIALS_MAX);
+    for (_, id) in ticks.next().unwrap_or_default() {
+        links.connect(nodes, cx, id);
+    }
+    for (later, ticks) in ticks.zip(0..) {
+        for (_, id) in later {
+            nodes.look_at(id, next_tick + cx.config.timing.tick.saturating_mul(ticks));
         }
     }
 }
@@ -135,7 +126,7 @@ pub(crate) fn care_for(cluster: &mut Cluster, id: &NodeId) -> Care {
     let peer = cluster.nodes.get(id);
     let care = peer.map_or(Care::Nothing, |peer| care_needed(cluster, peer));
     if care == Care::Await
-        && let Some(peer) = cluster.nodes.get_mut(id)
+        && let Some(peer) = cluster.nodes.contact_mut(id)
     {
         peer.ping_sent = Some(cluster.cx.now.instant);
     }
@@ -188,7 +179,8 @@ fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Sets the timer of a node that a tick has looked at. One about which nothing is open needs none while others hear of it.
+/// Sets the timer of a node that a tick has looked at. One about which nothing is open needs none while others hear of it, and
+/// a lost one none while it waits for its turn to be dialled.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
@@ -197,7 +189,7 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let in_order = is_connected && peer.ping_sent.is_none() && peer.is_alive();
     if in_order && cluster.nodes.is_vouched_for(peer, &cluster.cx.config) {
         cluster.nodes.rest(id);
-    } else {
+    } else if peer.is_alive() || !peer.redial.waits() || peer.search.is_some() {
         let next = next_look(cluster, peer);
         cluster.nodes.look_at(id, next);
     }
@@ -220,7 +212,10 @@ fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
     let last = waits.and_then(|_| nodes.last_pong(peer, config));
     let pong = peer.pong_received.unwrap_or(now);
     let gone = peer.refusals.since().zip(config.refused_timeout);
-    let others_decide = peer.is_alive() && proven_silence(nodes, cx, peer).is_some();
+    let longest_silence = cluster.rosters.longest_silence(config);
+    let others_decide = peer.is_alive()
+        && last.is_none_or(|at| cx.since(at) >= longest_silence)
+        && proven_silence(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
         peer.redial.not_before(),
@@ -228,7 +223,7 @@ fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
         link.map(|link| link.created() + timeout),
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
-        last.map(|at| at + cluster.rosters.longest_silence(config)),
+        last.map(|at| at + longest_silence),
         // What others say next may decide.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
@@ -253,6 +248,7 @@ mod tests {
     use crate::failure_detector::take_pong;
     use crate::gossip::Gossip;
     use crate::peer::Address;
+    use crate::redial::TURNS_PER_TICK;
 
     /// All nodes answer at once.
     fn answer(gossip: &mut Gossip, now: Now) {
@@ -296,33 +292,81 @@ mod tests {
         gossip
     }
 
-    #[test]
-    fn all_of_hundreds_of_dead_nodes_are_doubted_and_dialled_in_turn() {
+    /// Runs for so many milliseconds, in which only some ports can be reached. Returns those that were dialled.
+    fn dial_for(
+        gossip: &mut Gossip,
+        now: &mut Now,
+        millis: u64,
+        is_open: fn(u16) -> bool,
+    ) -> Vec<u16> {
+        let end = now.instant + Duration::from_millis(millis);
+        let mut dialled = Vec::new();
+        while now.instant < end {
+            gossip.handle_timeout(*now);
+            while let Some(output) = gossip.poll_output() {
+                if let Output::Event(Event::Connect { link, port, .. }) = output {
+                    let local_ip = "10.0.0.1".into();
+                    let change = match is_open(port) {
+                        true => LinkChange::Connected { local_ip },
+                        false => LinkChange::ConnectFailed,
+                    };
+                    gossip.handle_link(*now, link, change);
+                    dialled.push(port);
+                }
+            }
+            now.instant = gossip.poll_timeout().unwrap();
+        }
+        dialled
+    }
+
+    /// A node that has found out that so many others are dead.
+    fn among_dead(count: u16) -> (Gossip, Now) {
         let mut config = Config::new(1, 2);
         config.node_timeout = Duration::from_secs(2);
-        let mut gossip = among(600, config);
-        let mut now = Now::default();
-        let mut run_until = |gossip: &mut Gossip, seconds| {
-            let mut dialled = Vec::new();
-            while now.instant < Instant::ORIGIN + Duration::from_secs(seconds) {
-                gossip.handle_timeout(now);
-                while let Some(output) = gossip.poll_output() {
-                    if let Output::Event(Event::Connect { link, port, .. }) = output {
-                        gossip.handle_link(now, link, LinkChange::ConnectFailed);
-                        dialled.push(port);
-                    }
-                }
-                now.instant = gossip.poll_timeout().unwrap();
-            }
-            dialled
-        };
-        run_until(&mut gossip, 3);
-        assert_eq!(gossip.nodes().filter(|it| it.is_suspected()).count(), 600);
-        let mut dialled = run_until(&mut gossip, 9);
-        assert!(dialled.len() <= 60 * REDIALS_MAX, "{}", dialled.len());
+        let (mut gossip, mut now) = (among(count, config), Now::default());
+        dial_for(&mut gossip, &mut now, 3000, |_| false);
+        assert_eq!(gossip.suspected_ids().count(), usize::from(count));
+        (gossip, now)
+    }
+
+    #[test]
+    fn all_of_many_dead_nodes_are_doubted_and_dialled_in_turn() {
+        let (mut gossip, mut now) = among_dead(200);
+        let mut dialled = dial_for(&mut gossip, &mut now, 6000, |_| false);
+        assert_eq!(dialled.len(), 60 * TURNS_PER_TICK);
         dialled.sort_unstable();
         dialled.dedup();
-        assert_eq!(dialled.len(), 600);
+        assert_eq!(dialled.len(), 200);
+    }
+
+    #[test]
+    fn all_are_dialled_within_a_few_ticks_when_they_answer_again() {
+        let (mut gossip, mut now) = among_dead(200);
+        assert_eq!(dial_for(&mut gossip, &mut now, 500, |_| true).len(), 200);
+    }
+
+    #[test]
+    fn a_node_that_is_heard_does_not_wait_for_its_turn() {
+        let (mut gossip, mut now) = among_dead(200);
+        let waiting = gossip.nodes().filter(|peer| peer.redial.waits());
+        let waiting: Vec<_> = waiting
+            .map(|it| (it.id, it.address.bus_port))
+            .take(50)
+            .collect();
+        for (id, _) in &waiting {
+            gossip.cluster.nodes.hear(id, now.instant);
+        }
+        let dialled = dial_for(&mut gossip, &mut now, 1, |_| false);
+        assert_eq!(waiting.len(), 50);
+        assert!(waiting.iter().all(|(_, port)| dialled.contains(port)));
+    }
+
+    #[test]
+    fn without_pauses_every_dead_node_is_dialled_with_every_tick() {
+        let (mut gossip, mut now) = among_dead(50);
+        gossip.config_mut().timing.redial_parts = 0;
+        dial_for(&mut gossip, &mut now, 1000, |_| false);
+        assert_eq!(dial_for(&mut gossip, &mut now, 1000, |_| false).len(), 500);
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub struct Timing {
     /// `cluster-ping-interval`: a pong older than this calls for a ping; `None` is half a node timeout.
     pub ping_interval: Option<Duration>,
     /// A peer that cannot be reached is dialled again after a pause, which grows up to this part of a node timeout: 4 is
-    /// a quarter. Zero: with every tick.
+    /// a quarter. Zero: with every tick, however many there are.
     pub redial_parts: u32,
     /// Where a peer that is out of touch might be is asked for after this time, and then more and more seldom, up to once in a node timeout.
     pub search_delay: Duration,

@@ -41,11 +41,13 @@ macro_rules! forty_characters {
             ///
             /// # Errors
             /// [`ParseIdError`] if the length is not 40 or another character occurs.
+            #[inline]
             pub fn parse(text: &[u8]) -> Result<Self, ParseIdError> {
                 let bytes: [u8; 40] = text.try_into().map_err(|_| ParseIdError)?;
                 // Without branches, which random digits and letters would defeat.
-                let valid = bytes.iter().fold(true, |valid, b| valid & (b.is_ascii_digit() | b.is_ascii_lowercase()));
-                if valid { Ok(Self(bytes)) } else { Err(ParseIdError) }
+                let is_wrong = |b: &u8| (b.wrapping_sub(b'0') > 9) & (b.wrapping_sub(b'a') > b'z' - b'a');
+                let wrong = bytes.iter().fold(0, |wrong, b| wrong | u8::from(is_wrong(b)));
+                if wrong == 0 { Ok(Self(bytes)) } else { Err(ParseIdError) }
             }
 
             /// Draws a new id: 40 hexadecimal digits.

@@ -98,7 +98,9 @@ impl SlotSet {
     /// How many slots are in the set.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.words().map(|word| word.count_ones() as usize).sum()
+        // Most words are empty, and not every processor has an instruction to count bits.
+        let words = self.words().filter(|word| *word != 0);
+        words.map(|word| word.count_ones() as usize).sum()
     }
 
     /// Whether the set has no slots.
@@ -156,7 +158,9 @@ impl SlotSet {
     /// Whether some slot is in both sets.
     #[must_use]
     pub fn intersects(&self, other: &Self) -> bool {
-        self.words().zip(other.words()).any(|(a, b)| a & b != 0)
+        // Without a branch for each word.
+        let common = self.words().zip(other.words()).map(|(a, b)| a & b);
+        common.fold(0, |any, word| any | word) != 0
     }
 
     /// Whether every slot of this set is in `other`.

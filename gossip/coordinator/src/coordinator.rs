@@ -5,6 +5,7 @@ use alloc::collections::VecDeque;
 use alloc::string::String;
 
 use bytes::Bytes;
+use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::wire::{Dialect, PacketError};
 use shoal_gossip::{Bump, EventHandler, Gossip, LinkId, NamedPlace, Peer, VoteRequest};
 use shoal_replication::{
@@ -85,6 +86,12 @@ impl Coordinator {
     #[must_use]
     pub fn text_to_save(&mut self, dialect: Dialect) -> String {
         self.gossip.text_to_save(dialect)
+    }
+
+    /// The same in parts: [`Gossip::parts_to_save`].
+    #[must_use]
+    pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
+        self.gossip.parts_to_save(dialect)
     }
 
     /// Why this replica last did not stand for election, or did not win.
@@ -371,7 +378,11 @@ impl Coordinator {
             return;
         }
         let before = self.election.last_refusal();
-        let facts = self.election_facts();
+        let mut facts = self.election_facts();
+        if facts.primary_failed {
+            // Primaries in doubt will be marked FAIL in a moment: shards that fail together take turns from the first one on.
+            facts.failed_primaries.extend(self.gossip.unwell_voters());
+        }
         self.election.handle_timeout(self.now, &facts);
         let refusal = self
             .election

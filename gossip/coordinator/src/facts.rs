@@ -1,5 +1,7 @@
 //! What the machines of a failover have to know, read from the membership. Facts only; nothing is decided here.
 
+use alloc::vec::Vec;
+
 use shoal_gossip::{Gossip, Liveness, VoteRequest};
 use shoal_replication::{
     Candidate, ElectionFacts, ManualFacts, MigrationFacts, PauseFacts, PrimaryFacts, PrimaryLink,
@@ -7,7 +9,8 @@ use shoal_replication::{
 };
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
-/// `link` and `offset` are those of our copy, `manual` says whether a manual failover may start.
+/// `link` and `offset` are those of our copy, `manual` says whether a manual failover may start. The failed primaries are
+/// left to the caller: there may be hundreds, and only a candidate that still waits for its turn needs them.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,
@@ -16,8 +19,6 @@ pub(crate) fn election(
 ) -> ElectionFacts {
     let primary = gossip.my_primary();
     let primary_failed = primary.is_some_and(|primary| primary.is_failed());
-    // Primaries in doubt will be marked FAIL in a moment: shards that fail together take turns from the first one on.
-    let failed_primaries = gossip.unwell_voters().take_while(|_| primary_failed);
     let siblings = gossip.siblings().map(|sibling| Sibling {
         id: sibling.id,
         offset: sibling.repl_offset,
@@ -44,7 +45,7 @@ pub(crate) fn election(
             false => link,
         },
         siblings: siblings.collect(),
-        failed_primaries: failed_primaries.copied().collect(),
+        failed_primaries: Vec::new(),
     }
 }
 

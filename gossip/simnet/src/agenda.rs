@@ -50,6 +50,12 @@ impl<T> Agenda<T> {
         self.moments.first_key_value().map(|(at, _)| *at)
     }
 
+    /// What happens at the same time as the next thing, so many places behind it.
+    pub(crate) fn behind(&self, places: usize) -> Option<&T> {
+        let (_, moment) = self.moments.first_key_value()?;
+        moment.things.get(places).map(|(_, thing)| thing)
+    }
+
     /// The next thing that has happened by now, and when.
     pub(crate) fn take(&mut self, now: Instant) -> Option<(Instant, T)> {
         let mut first = self.moments.first_entry().filter(|it| *it.key() <= now)?;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
+use shoal_prefetch::prefetch_all;
 use shoal_slots::Instant;
 
 use crate::agenda::Agenda;
@@ -13,6 +14,9 @@ use crate::faults::Faults;
 use crate::host::HostId;
 use crate::links::Links;
 use crate::table::ConnTable;
+
+/// So many arrivals before its own a connection is fetched.
+const PREFETCH_AHEAD: usize = 16;
 
 /// Something that happens to a host.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -58,6 +62,30 @@ pub enum Arrival<P> {
         /// The connection.
         conn: ConnId,
     },
+}
+
+impl<P> Arrival<P> {
+    /// Who is told.
+    #[must_use]
+    pub const fn host(&self) -> HostId {
+        let (Self::Accepted { host, .. }
+        | Self::Connected { host, .. }
+        | Self::Refused { host, .. }
+        | Self::Closed { host, .. }
+        | Self::Delivered { host, .. }) = self;
+        *host
+    }
+
+    /// The connection.
+    #[must_use]
+    pub const fn conn(&self) -> ConnId {
+        let (Self::Accepted { conn, .. }
+        | Self::Connected { conn, .. }
+        | Self::Refused { conn, .. }
+        | Self::Closed { conn, .. }
+        | Self::Delivered { conn, .. }) = self;
+        *conn
+    }
 }
 
 #[derive(Debug)]
@@ -283,6 +311,7 @@ impl<P> Network<P> {
     /// The next thing that has happened by now.
     pub fn poll(&mut self, now: Instant) -> Option<Arrival<P>> {
         while let Some((at, (conn, step))) = self.agenda.take(now) {
+            self.prefetch();
             if let Some(arrival) = self.happen(at, conn, step) {
                 return Some(arrival);
             }
@@ -302,6 +331,17 @@ impl<P> Network<P> {
     #[must_use]
     pub fn connections(&self) -> usize {
         self.conns.len()
+    }
+
+    /// Of a million connections none is in the processor's cache when its turn comes.
+    fn prefetch(&self) {
+        let Some((soon, _)) = self.agenda.behind(PREFETCH_AHEAD) else {
+            return;
+        };
+        self.conns.get(*soon).into_iter().for_each(prefetch_all);
+        if let Some((later, _)) = self.agenda.behind(2 * PREFETCH_AHEAD) {
+            self.conns.prefetch_place(*later);
+        }
     }
 
     fn schedule(&mut self, at: Instant, conn: ConnId, step: Step<P>) {

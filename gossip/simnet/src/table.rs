@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use shoal_prefetch::prefetch;
+
 use crate::conn::{Conn, ConnId, End};
 use crate::host::HostId;
 
@@ -46,6 +48,11 @@ impl<P> ConnTable<P> {
 
     pub(crate) fn get(&self, id: ConnId) -> Option<&Conn<P>> {
         self.conns.get(place(id)?)?.as_deref()
+    }
+
+    /// Fetches the pointer to a connection.
+    pub(crate) fn prefetch_place(&self, id: ConnId) {
+        prefetch(self.conns.as_ptr().wrapping_add(place(id).unwrap_or(0)));
     }
 
     pub(crate) fn get_mut(&mut self, id: ConnId) -> Option<&mut Conn<P>> {

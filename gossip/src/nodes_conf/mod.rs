@@ -8,6 +8,7 @@
 mod error;
 mod line;
 mod parse;
+mod text;
 mod tokens;
 mod write;
 
@@ -19,6 +20,7 @@ use crate::wire::{IpText, Name, NodeFlags};
 
 pub use error::{NodesConfError, NodesConfErrorKind};
 pub use parse::parse_nodes;
+pub use text::NodesConfText;
 pub use write::{LineForm, NodeLineText};
 pub(crate) use write::{Vars, Writer};
 

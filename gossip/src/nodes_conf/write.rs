@@ -38,11 +38,11 @@ impl NodesConf {
         for node in &self.nodes {
             file.line(node, runs_of(node));
         }
-        file.finish(vars)
+        file.into_text() + &vars.to_string()
     }
 }
 
-/// What the file says behind its nodes.
+/// What the file says behind its nodes. It writes itself as a line, with its end.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Vars {
     pub(crate) current_epoch: Epoch,
@@ -55,8 +55,8 @@ impl Display for Vars {
         let (current, last_vote) = (self.current_epoch, self.last_vote_epoch);
         write!(f, "vars currentEpoch {current} lastVoteEpoch {last_vote}")?;
         match self.has_foreign_data {
-            true => f.write_str(" foreignData 1"),
-            false => Ok(()),
+            true => f.write_str(" foreignData 1\n"),
+            false => f.write_str("\n"),
         }
     }
 }
@@ -152,12 +152,6 @@ impl Writer {
         core::str::from_utf8(&self.text).unwrap_or_default()
     }
 
-    /// The whole file.
-    pub(crate) fn finish(mut self, vars: Vars) -> String {
-        self.word(&vars.to_string(), "\n");
-        self.into_text()
-    }
-
     fn into_text(self) -> String {
         let text = String::from_utf8(self.text);
         // Only text was written, so nothing is ever replaced.
@@ -217,7 +211,14 @@ impl Writer {
 
 /// Whether a named field may have this value: nothing that separates fields or is reserved by the format.
 pub(super) fn fits_the_file(value: &str) -> bool {
-    !value.bytes().any(|b| {
-        b.is_ascii_whitespace() || b.is_ascii_control() || b"!#$%&()*+;<>?@[]^{|}~,\"'".contains(&b)
-    })
+    const FITS: [bool; 256] = {
+        let mut fits = [true; 256];
+        let mut byte = 0;
+        while byte < 128 {
+            fits[byte] = !matches!(byte as u8, 0..=b',' | b';' | b'<' | b'>'..=b'@' | b'[' | b']' | b'^' | b'{'..);
+            byte += 1;
+        }
+        fits
+    };
+    value.bytes().all(|byte| FITS[usize::from(byte)])
 }

@@ -173,6 +173,12 @@ impl Header {
         Some((sender, Abilities::from_bits_retain(ABILITIES.get(raw))))
     }
 
+    /// The sender and its primary. Nothing else of the packet is looked at.
+    pub(crate) fn names(packet: &[u8]) -> Option<[Option<NodeId>; 2]> {
+        let raw = packet.first_chunk::<HEADER_LEN>()?;
+        Some([SENDER.read(raw), PRIMARY.read(raw)].map(|id| NodeId::parse(&id).ok()))
+    }
+
     /// Says where the sender is, if the packet leaves that to the connection.
     pub(crate) fn place_sender(packet: &mut [u8], ip: IpText) {
         let raw = packet.first_chunk_mut::<HEADER_LEN>();

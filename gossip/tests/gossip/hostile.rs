@@ -14,7 +14,7 @@ use shoal_gossip::wire::{
     Abilities, Body, ClusterTag, Extension, Framer, GossipEntry, Header, Heartbeat, IpText,
     MessageFlags, NodeFlags, Packet, Update,
 };
-use shoal_gossip::{ClusterAuth, Event, LinkChange, LinkId, Notice, Output};
+use shoal_gossip::{ClusterAuth, Event, LinkChange, LinkId, Notice, Output, Prefetch};
 use shoal_simnet::Faults;
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, Role, Slot, SlotSet};
 
@@ -67,6 +67,33 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
         outputs.push(output);
     }
     outputs
+}
+
+#[test]
+fn anything_may_be_fetched_ahead() {
+    let mut cluster = three(1);
+    let honest = Packet {
+        header: header(&cluster, 1),
+        body: ping(),
+    };
+    let mut strange = honest.clone();
+    strange.header.sender = stranger();
+    strange.header.primary = Some(NodeId::parse(&[b'z'; 40]).unwrap());
+    let (honest, strange) = (honest.encode(), strange.encode());
+    let gossip = cluster.gossip(0);
+    let before = format!("{gossip:?}");
+    let known = gossip.links().next().unwrap().link;
+    let mut fetches = vec![Prefetch::own(gossip)];
+    for packet in [&honest[..], &strange, &honest[..100], &[0xff; 3000], &[]] {
+        fetches.extend([known, LINK].map(|link| Prefetch::link(gossip, link, packet)));
+    }
+    // Too many steps do no harm.
+    for _ in 0..300 {
+        fetches.iter_mut().for_each(Prefetch::step);
+    }
+    assert_eq!(format!("{gossip:?}"), before);
+    cluster.run_for(T);
+    assert_eq!(cluster.gossip(0).state(), ClusterState::Ok);
 }
 
 fn events(outputs: &[Output]) -> Vec<&Event> {

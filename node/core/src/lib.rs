@@ -11,7 +11,7 @@ mod slot_migration;
 
 pub use cluster_request::{ClusterCall, ClusterRequest};
 pub use control_plane::{
-    ControlEvent, ControlEventHandler, ControlPlane, Generation, Lookup, StartError,
+    ControlEvent, ControlEventHandler, ControlPlane, Generation, Lookup, Save, StartError,
 };
 pub use data_plane::{
     AllocatorAnswer, AllocatorRequest, ClientId, ClientInput, Concern, DataEvent, DataEventHandler,

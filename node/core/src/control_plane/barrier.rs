@@ -226,6 +226,24 @@ mod tests {
     }
 
     #[test]
+    fn the_pause_between_saves_grows_with_the_file() {
+        for (nodes, pauses) in [(1, 1), (100, 1), (101, 2), (1000, 10)] {
+            let mut barrier = Barrier::default();
+            let first = barrier.ask(false);
+            assert!(barrier.take_request(Instant::ORIGIN, nodes).is_some());
+            barrier.saved(first);
+            barrier.ask(false);
+            assert_eq!(
+                barrier.next_request(),
+                Some(Instant::ORIGIN + PAUSE * pauses)
+            );
+            barrier.ask(true);
+            let durable = barrier.take_request(Instant::ORIGIN, nodes);
+            assert!(durable.is_some(), "a vote does not wait");
+        }
+    }
+
+    #[test]
     fn a_save_that_a_client_relies_on_does_not_wait() {
         let mut barrier = Barrier::default();
         let first = barrier.ask(false);

@@ -1,6 +1,7 @@
 //! What the control plane asks of the shell.
 
 use shoal_gossip::LinkId;
+use shoal_gossip::nodes_conf::NodesConfText;
 
 use super::names::Lookup;
 use crate::data_plane::LogLevel;
@@ -80,6 +81,28 @@ impl ControlEvent {
             } => handler.save(generation, text, fsync),
             Self::Log { level, text } => handler.log(level, text),
             Self::Fatal(reason) => handler.fatal(reason),
+        }
+    }
+}
+
+/// A [`ControlEvent::Save`] whose text is still in parts.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Save {
+    /// To be echoed.
+    pub generation: Generation,
+    /// The whole file.
+    pub text: NodesConfText,
+    /// Whether others may learn of it only once it is on disk.
+    pub fsync: bool,
+}
+
+impl From<Save> for ControlEvent {
+    fn from(save: Save) -> Self {
+        Self::Save {
+            generation: save.generation,
+            text: save.text.concat(),
+            fsync: save.fsync,
         }
     }
 }

@@ -17,6 +17,7 @@ mod options;
 mod views;
 
 use std::collections::VecDeque;
+use std::fmt::Write;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -32,8 +33,11 @@ use crate::data_plane::LogLevel;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
 use barrier::Barrier;
 use chronicle::Chronicle;
-pub use event::{ControlEvent, ControlEventHandler, Generation};
+pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 pub use names::Lookup;
+
+/// Few lines of the log are longer.
+const USUAL_LINE_LEN: usize = 192;
 
 /// Why a node cannot start from its nodes.conf.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -280,17 +284,23 @@ impl ControlPlane {
     /// The next thing for the shell to do.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<ControlEvent> {
+        let save = self.poll_save().map(ControlEvent::from);
+        save.or_else(|| self.events.pop_front())
+    }
+
+    /// What the next event would be if that is [`ControlEvent::Save`], and then is not. For a shell that does not need the text in one
+    /// piece.
+    #[must_use]
+    pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
-        if let Some((generation, fsync)) = self.barrier.take_request(self.now.instant, nodes) {
-            // The text is made here and not when the change happened, so that a burst of changes is one text.
-            let text = self.coordinator.text_to_save(options::DIALECT);
-            return Some(ControlEvent::Save {
-                generation,
-                text,
-                fsync,
-            });
-        }
-        self.events.pop_front()
+        let (generation, fsync) = self.barrier.take_request(self.now.instant, nodes)?;
+        // The text is made here and not when the change happened, so that a burst of changes is one text.
+        let text = self.coordinator.parts_to_save(options::DIALECT);
+        Some(Save {
+            generation,
+            text,
+            fsync,
+        })
     }
 
     fn take_status(&mut self, status: ReplicationStatus) {
@@ -437,7 +447,10 @@ impl ControlPlane {
                 }),
                 Output::Notice(notice) => {
                     self.chronicle.note(self.now, &notice);
-                    self.log(level(&notice), notice.to_string());
+                    // Hundreds of nodes that fail are as many lines, each of which would grow five times.
+                    let mut text = String::with_capacity(USUAL_LINE_LEN);
+                    let _ = write!(text, "{notice}");
+                    self.log(level(&notice), text);
                 }
             }
         }
