@@ -5,6 +5,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use shoal_gossip::Gossip;
+use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_simnet::HostId;
 use shoal_slots::{Epoch, NodeId, Slot};
 
@@ -101,10 +102,10 @@ impl Claim {
 /// Remembers what the rules need.
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
-    claims: BTreeMap<HostId, Claim>,
+    /// By the number of the host.
+    claims: Vec<Option<Claim>>,
     /// For whom each voter voted in an epoch.
-    votes: BTreeMap<(NodeId, Epoch), Option<HostId>>,
-    incarnations: BTreeMap<HostId, u64>,
+    votes: BTreeMap<(NodeId, Epoch), HostId>,
     /// An operator moves slots, and gives nodes new epochs by that without asking the others: the same one may be given on
     /// both sides of a broken link. It is settled when they hear of each other.
     pub(crate) operated: bool,
@@ -113,8 +114,15 @@ pub(crate) struct Checker {
 impl Checker {
     /// The process ended: a new one may start from an older file.
     pub(crate) fn forget(&mut self, host: HostId) {
-        self.claims.remove(&host);
-        *self.incarnations.entry(host).or_default() += 1;
+        *self.claim_of(host) = None;
+    }
+
+    fn claim_of(&mut self, host: HostId) -> &mut Option<Claim> {
+        let place = host.0 as usize;
+        if self.claims.len() <= place {
+            self.claims.resize(place + 1, None);
+        }
+        &mut self.claims[place]
     }
 
     /// Looks at a node after something happened to it, and at the others if it claims something new; whether it does.
@@ -128,13 +136,17 @@ impl Checker {
         let claim = Claim {
             id: me.id,
             primary: me.is_primary(),
-            slots: gossip.slots_digest_of(&me.id),
+            slots: if me.is_primary() {
+                gossip.slots_digest_of(&me.id)
+            } else {
+                0
+            },
             config_epoch: me.config_epoch,
             current_epoch: gossip.current_epoch(),
         };
-        let before = match self.claims.get(&host) {
+        let before = match self.claim_of(host) {
             Some(before) if *before == claim => return Ok(false),
-            _ => self.claims.insert(host, claim.clone()),
+            before => before.replace(claim.clone()),
         };
         if !self.operated && before.as_ref().is_none_or(|before| claim.differs(before)) {
             check_owners(host, gossip, others)?;
@@ -156,7 +168,7 @@ impl Checker {
     pub(crate) fn vote(
         &mut self,
         host: HostId,
-        candidate: Option<HostId>,
+        candidate: HostId,
         packet: &Bytes,
         disk: &Disk,
     ) -> Result<(), Violation> {
@@ -207,8 +219,8 @@ fn check_owners<'a>(
 }
 
 /// What the last line of nodes.conf says. To read all of it for every vote would take longer than all elections.
-fn last_vote(text: &str) -> Option<Epoch> {
-    let (_, epoch) = text.rsplit_once(" lastVoteEpoch ")?;
+fn last_vote(text: &NodesConfText) -> Option<Epoch> {
+    let (_, epoch) = text.parts().next_back()?.rsplit_once(" lastVoteEpoch ")?;
     epoch.trim_end().parse().ok().map(Epoch)
 }
 

@@ -7,6 +7,7 @@ mod days;
 mod disk;
 mod log;
 mod node;
+mod packed;
 mod scenario;
 mod tales;
 mod wires;

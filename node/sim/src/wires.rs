@@ -24,6 +24,8 @@ pub(crate) struct Wires {
     primary: Option<ConnId>,
     data: HashMap<DataLinkId, ConnId>,
     accepted: u64,
+    /// The link on which something has come last: that is where the answer goes.
+    recent: Option<(LinkId, ConnId)>,
 }
 
 impl Wires {
@@ -47,11 +49,21 @@ impl Wires {
         self.wires.get(&conn).copied()
     }
 
+    /// The same for a connection on which something comes.
+    pub(crate) fn receive(&mut self, conn: ConnId) -> Option<Wire> {
+        let wire = self.get(conn)?;
+        if let Wire::Bus(link) = wire {
+            self.recent = Some((link, conn));
+        }
+        Some(wire)
+    }
+
     pub(crate) fn remove(&mut self, conn: ConnId) -> Option<Wire> {
         let wire = self.wires.remove(&conn)?;
         match wire {
             Wire::Bus(link) => {
                 self.links.remove(&link);
+                self.recent = None;
             }
             Wire::Client(client) => {
                 self.clients.remove(&client);
@@ -65,7 +77,10 @@ impl Wires {
     }
 
     pub(crate) fn link(&self, link: LinkId) -> Option<ConnId> {
-        self.links.get(&link).copied()
+        match self.recent {
+            Some((recent, conn)) if recent == link => Some(conn),
+            _ => self.links.get(&link).copied(),
+        }
     }
 
     pub(crate) fn client(&self, client: ClientId) -> Option<ConnId> {

@@ -41,6 +41,22 @@ fn every_trouble_is_survived() {
     }
 }
 
+/// Beyond a hundred nodes a world takes arrivals in batches and packs packets, and the nodes take turns to dial the dead.
+#[test]
+fn a_large_cluster_survives_the_loss_of_half_of_its_nodes() {
+    let mut cluster = Scenario::default();
+    (cluster.options.nodes, cluster.shards, cluster.quiet) = (102, 51, Duration::ZERO);
+    let report = cluster.with(Trouble::KillHalf).run(&mut |_| ());
+    assert_eq!(report.outcome.result, Ok(()));
+    assert!(
+        report
+            .outage
+            .is_some_and(|outage| outage < Duration::from_secs(6)),
+        "{:?}",
+        report.outage
+    );
+}
+
 #[test]
 fn who_is_away_for_less_than_the_node_timeout_is_not_failed() {
     let (report, moments) = run(2, 8, Trouble::Flapping);

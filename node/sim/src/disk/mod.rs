@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use rand_core::Rng;
 use shoal_core::{DiskAnswer, DiskOperation, DiskRequest, Generation, Lane, MemoryDisk};
+use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_slots::Instant;
 
 mod fault;
@@ -31,7 +32,7 @@ pub enum Loss {
 struct Write {
     done: Instant,
     generation: Generation,
-    text: Arc<String>,
+    text: Arc<NodesConfText>,
     fsync: bool,
 }
 
@@ -39,9 +40,9 @@ struct Write {
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
     /// On the platter.
-    durable: Option<Arc<String>>,
+    durable: Option<Arc<NodesConfText>>,
     /// In the cache: what a reader sees now.
-    visible: Option<Arc<String>>,
+    visible: Option<Arc<NodesConfText>>,
     /// On their way, in order.
     writes: VecDeque<Write>,
     /// All other files.
@@ -80,7 +81,7 @@ impl Disk {
         &mut self,
         done: Instant,
         generation: Generation,
-        text: String,
+        text: NodesConfText,
         fsync: bool,
     ) {
         let done = self.writes.back().map_or(done, |last| last.done.max(done));
@@ -191,8 +192,8 @@ impl Disk {
     }
 
     /// What is certain to be there after a crash.
-    pub(crate) fn durable(&self) -> Option<&str> {
-        self.durable.as_deref().map(String::as_str)
+    pub(crate) fn durable(&self) -> Option<&NodesConfText> {
+        self.durable.as_deref()
     }
 
     /// The process ends, or the machine loses power: what is on the disk afterwards.
@@ -236,13 +237,13 @@ impl Disk {
 
     /// The file is there from the beginning.
     pub(crate) fn put(&mut self, nodes_conf: String) {
-        self.durable = Some(nodes_conf.into());
+        self.durable = Some(Arc::new(nodes_conf.into()));
         self.visible.clone_from(&self.durable);
     }
 
     /// What a starting process reads.
-    pub(crate) fn read(&self) -> Option<&str> {
-        self.visible.as_deref().map(String::as_str)
+    pub(crate) fn read(&self) -> Option<String> {
+        self.visible.as_deref().map(NodesConfText::concat)
     }
 }
 
@@ -263,20 +264,20 @@ mod tests {
     #[test]
     fn a_crash_takes_what_was_not_synced() {
         let (mut disk, now) = (Disk::default(), Instant::ORIGIN);
-        disk.write(now, Generation(1), "synced".into(), true);
-        disk.write(now, Generation(2), "cached".into(), false);
+        disk.write(now, Generation(1), String::from("synced").into(), true);
+        disk.write(now, Generation(2), String::from("cached").into(), false);
         assert_eq!(disk.poll_write(now), Some(Done::Saved(Generation(1))));
         assert_eq!(disk.poll_write(now), Some(Done::Saved(Generation(2))));
-        assert_eq!(disk.read(), Some("cached"));
+        assert_eq!(disk.read().as_deref(), Some("cached"));
         disk.crash(Loss::Unsynced, &mut Pcg64Mcg::new(1));
-        assert_eq!(disk.read(), Some("synced"));
+        assert_eq!(disk.read().as_deref(), Some("synced"));
     }
 
     #[test]
     fn a_kind_crash_takes_nothing() {
         let (mut disk, now) = (Disk::default(), Instant::ORIGIN);
-        disk.write(now, Generation(1), "on its way".into(), true);
+        disk.write(now, Generation(1), String::from("on its way").into(), true);
         disk.crash(Loss::Nothing, &mut Pcg64Mcg::new(1));
-        assert_eq!(disk.read(), Some("on its way"));
+        assert_eq!(disk.read().as_deref(), Some("on its way"));
     }
 }

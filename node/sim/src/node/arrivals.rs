@@ -5,6 +5,7 @@ use shoal_gossip::LinkChange;
 use shoal_simnet::{ConnId, HostId};
 
 use super::{BUS_PORT, Node, Surroundings};
+use crate::packed::unpack;
 use crate::wires::Wire;
 
 impl Node {
@@ -44,7 +45,7 @@ impl Node {
         let Some(process) = &mut self.process else {
             return;
         };
-        match process.wires.get(conn) {
+        match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
                 let change = LinkChange::Connected {
                     local_ip: self.ip.clone(),
@@ -69,8 +70,11 @@ impl Node {
         let Some(process) = &mut self.process else {
             return;
         };
-        match process.wires.get(conn) {
+        match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
+                // A connection may have been accepted since the world has unpacked what comes next.
+                let unpacked = unpack(payload);
+                let payload = unpacked.as_deref().unwrap_or(payload);
                 let fatal = process
                     .control
                     .handle_packet(world.now, link, payload)

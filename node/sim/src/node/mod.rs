@@ -33,15 +33,18 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) now: Now,
     pub(crate) disk_delay: Duration,
     pub(crate) sabotage: Sabotage,
+    /// Packets of the bus are [packed](crate::packed).
+    pub(crate) packs: bool,
     /// Votes that left this node in this turn: for whom, and the packet as it was sent.
-    pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
+    pub(crate) sent_votes: &'a mut Vec<(HostId, Bytes)>,
 }
 
 /// A running process on a machine.
 pub(crate) struct Process {
-    pub(crate) data: DataPlane,
+    /// Apart from the rest, which every packet needs.
+    pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
-    wires: Wires,
+    pub(crate) wires: Wires,
     /// DEBUG SLEEP: the data plane does nothing until then.
     stalled_until: Instant,
     /// When the data plane wants to be woken, as it was when it was last asked to do something.
@@ -112,9 +115,10 @@ impl Node {
             .seed
             .wrapping_add(self.starts.wrapping_mul(0x9E37_79B9));
         let config = config::config(node_timeout, &self.conf)?;
-        let control = ControlPlane::new(config.clone(), self.disk.read(), seed, world.now)
-            .map_err(|error| error.to_string())?;
-        let data = DataPlane::from_disk(config, seed, world.now);
+        let control =
+            ControlPlane::new(config.clone(), self.disk.read().as_deref(), seed, world.now)
+                .map_err(|error| error.to_string())?;
+        let data = Box::new(DataPlane::from_disk(config, seed, world.now));
         self.process = Some(Process {
             data,
             control,
@@ -185,9 +189,7 @@ impl Node {
         let Some(mut shell) = self.shell(world) else {
             return;
         };
-        while let Some(event) = shell.process.control.poll_event() {
-            event.dispatch(&mut shell);
-        }
+        shell.serve_control();
         if shell.process.control.has_news_for_data() {
             return self.settle(world);
         }
@@ -208,10 +210,7 @@ impl Node {
                 shell.process.control.handle_data(now, message);
                 busy = true;
             }
-            while let Some(event) = shell.process.control.poll_event() {
-                event.dispatch(&mut shell);
-                busy = true;
-            }
+            busy |= shell.serve_control();
             while let Some(message) = shell.process.control.poll_to_data() {
                 *shell.world.views += u64::from(matches!(message, ToData::View(_)));
                 let now = shell.world.now;

@@ -9,11 +9,13 @@ use shoal_core::{
     Generation, Graveyard, Lane, LinkInput, LogLevel, Lookup, PrimaryLinkInput, ShellOption,
     ShutdownRequest, Ticket,
 };
+use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_simnet::{ConnId, HostId, Transport};
 
 use super::{Process, Surroundings};
 use crate::disk::Disk;
+use crate::packed::pack;
 use crate::scenario::Happening;
 use crate::wires::Wire;
 use crate::world::Sabotage;
@@ -32,6 +34,30 @@ pub(super) struct Shell<'a, 'w> {
 }
 
 impl Shell<'_, '_> {
+    /// Does what the control plane wants done; whether there was anything.
+    pub(super) fn serve_control(&mut self) -> bool {
+        let mut busy = false;
+        loop {
+            if let Some(save) = self.process.control.poll_save() {
+                self.write_nodes_conf(save.generation, save.text, save.fsync);
+            } else if let Some(event) = self.process.control.poll_event() {
+                event.dispatch(self);
+            } else {
+                return busy;
+            }
+            busy = true;
+        }
+    }
+
+    fn write_nodes_conf(&mut self, generation: Generation, text: NodesConfText, fsync: bool) {
+        let now = self.world.now;
+        if self.world.sabotage == Sabotage::ForgetToWaitForTheDisk {
+            self.process.control.saved(now, generation);
+        }
+        let done = now.instant + self.world.disk_delay;
+        self.disk.write(done, generation, text, fsync);
+    }
+
     pub(super) fn transmit(&mut self, Transmit { link, packet }: Transmit) {
         let Some(conn) = self.process.wires.link(link) else {
             return;
@@ -39,9 +65,9 @@ impl Shell<'_, '_> {
         let now = self.world.now.instant;
         match packet.get(12..14) {
             Some(AUTH_ACK) => {
-                let to = self.world.network.peer(conn, self.host);
-                self.world.sent_votes.push((to, packet.clone()));
-                if let Some(to) = to {
+                // On a connection that is gone it reaches no candidate.
+                if let Some(to) = self.world.network.peer(conn, self.host) {
+                    self.world.sent_votes.push((to, packet.clone()));
                     let voted = || Happening::Voted([self.host, to]);
                     self.world.log.tell(now, voted);
                 }
@@ -54,7 +80,10 @@ impl Shell<'_, '_> {
             _ => {}
         }
         self.world.traffic.add(packet.len());
-        self.send(conn, packet);
+        match self.world.packs {
+            true => self.send(conn, pack(packet)),
+            false => self.send(conn, packet),
+        }
     }
 
     /// Writes what there is for a client.
@@ -240,12 +269,7 @@ impl ControlEventHandler for Shell<'_, '_> {
     }
 
     fn save(&mut self, generation: Generation, text: String, fsync: bool) {
-        let now = self.world.now;
-        if self.world.sabotage == Sabotage::ForgetToWaitForTheDisk {
-            self.process.control.saved(now, generation);
-        }
-        let done = now.instant + self.world.disk_delay;
-        self.disk.write(done, generation, text, fsync);
+        self.write_nodes_conf(generation, text.into(), fsync);
     }
 
     fn log(&mut self, level: LogLevel, text: String) {

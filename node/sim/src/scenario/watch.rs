@@ -283,6 +283,7 @@ impl<'a> Watch<'a> {
             .extend(running.iter().map(|(host, gossip)| (gossip.my_id(), *host)));
         running.sort_by_key(|(_, gossip)| Reverse(gossip.myself().config_epoch));
         let mut taken = SlotSet::new();
+        let mut opinions = BTreeSet::new();
         for (host, gossip) in running {
             let slots = gossip.slots_of(&gossip.my_id());
             if gossip.myself().is_primary() && !slots.is_subset(&taken) {
@@ -293,8 +294,11 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            self.note(host, gossip.suspected_ids(), &mut suspected, &mut picture);
-            self.note(host, gossip.failed_ids(), &mut failed, &mut picture);
+            // Most nodes think what another one thinks, and only a portrait shows who does.
+            if opinions.insert(gossip.unwell_digest()) || self.portrait.is_some() {
+                self.note(host, gossip.suspected_ids(), &mut suspected, &mut picture);
+                self.note(host, gossip.failed_ids(), &mut failed, &mut picture);
+            }
         }
         let marked = |marks: Vec<bool>| {
             (0..)

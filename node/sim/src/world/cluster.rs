@@ -34,10 +34,11 @@ impl World {
             last_vote_epoch: Epoch(0),
             has_foreign_data: false,
         };
+        texts.push(vars.to_string());
         for ((node, mut line), own) in world.nodes.iter_mut().zip(lines).zip(0..) {
             line.flags.insert(NodeFlags::MYSELF);
             let for_others = core::mem::replace(&mut texts[own], text_of(&line));
-            node.disk.put(texts.concat() + &vars.to_string());
+            node.disk.put(texts.concat());
             texts[own] = for_others;
         }
         for host in world.hosts() {

@@ -1,5 +1,6 @@
 //! The world: nodes, network, clients, time. One step at a time, always the earliest.
 
+mod ahead;
 mod cluster;
 mod look;
 mod options;
@@ -380,23 +381,50 @@ impl World {
         if self.steps_at_now > STEPS_AT_ONE_TIME {
             return Err(Stuck::Spins);
         }
-        while let Some(arrival) = self.network.poll(self.now) {
-            self.deliver(arrival)?;
-        }
-        for host in self.schedule.due(self.now) {
-            // What woke the others may have put it off.
-            if self.schedule.is_due(host, self.now) {
-                self.turn(host, |node, world| node.handle_timeout(world))?;
-            }
-        }
+        self.deliver_all()?;
+        self.wake_all()?;
         let (clients, mut reach) = self.clients_and_reach();
         clients.handle_timeout(&mut reach);
         Ok(())
     }
 
+    const fn is_large(&self) -> bool {
+        self.options.nodes > MANY_NODES
+    }
+
+    fn deliver_all(&mut self) -> Result<(), Stuck> {
+        let mut arrivals = Vec::new();
+        while let Some(first) = self.network.poll(self.now) {
+            if !self.is_large() {
+                self.deliver(first)?;
+                continue;
+            }
+            let more = core::iter::from_fn(|| self.network.poll(self.now));
+            arrivals.extend([first].into_iter().chain(more).take(ahead::AHEAD));
+            ahead::arrivals(&self.nodes, &mut arrivals);
+            arrivals.drain(..).try_for_each(|it| self.deliver(it))?;
+        }
+        Ok(())
+    }
+
+    fn wake_all(&mut self) -> Result<(), Stuck> {
+        for hosts in self.schedule.due(self.now).chunks(ahead::AHEAD) {
+            if self.is_large() {
+                ahead::wakes(&self.nodes, hosts);
+            }
+            for host in hosts {
+                // What woke the others may have put it off.
+                if self.schedule.is_due(*host, self.now) {
+                    self.turn(*host, |node, world| node.handle_timeout(world))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), Stuck> {
-        if let Some(client) = client_of(&arrival) {
-            self.client_hears(client, arrival);
+        if arrival.host().0 >= FIRST_CLIENT {
+            self.client_hears(arrival.host(), arrival);
             return Ok(());
         }
         match arrival {
@@ -509,12 +537,13 @@ impl World {
     fn with_votes<T>(
         &mut self,
         host: HostId,
-        sent_votes: &mut Vec<(Option<HostId>, Bytes)>,
+        sent_votes: &mut Vec<(HostId, Bytes)>,
         act: impl FnOnce(&mut Node, &mut Surroundings<'_>) -> T,
     ) -> Option<T> {
         let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
         let unix_micros = (BEGINNING + self.now.as_micros()).saturating_add_signed(clock);
         let mut surroundings = Surroundings {
+            packs: self.is_large(),
             network: &mut self.network,
             log: &mut self.log,
             traffic: &mut self.traffic,
@@ -532,14 +561,4 @@ impl World {
         self.schedule.set(host, node.next_timeout());
         Some(result)
     }
-}
-
-/// The client that something happens to, if it is one.
-fn client_of(arrival: &Arrival<Bytes>) -> Option<HostId> {
-    let (Arrival::Accepted { host, .. }
-    | Arrival::Connected { host, .. }
-    | Arrival::Refused { host, .. }
-    | Arrival::Closed { host, .. }
-    | Arrival::Delivered { host, .. }) = arrival;
-    (host.0 >= FIRST_CLIENT).then_some(*host)
 }
