@@ -105,8 +105,9 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        let is_complete = || is_heartbeat || slots.slots_of(&sender) == *header.slots;
-        if header.config_epoch > peer.config_epoch && is_complete() {
+        // A primary that was replaced shows the slots that we know as its own, and the epoch of its successor.
+        let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
+        if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.renewed = Some(cx.now.instant);
             // The line of a replica shows the epoch of its primary.

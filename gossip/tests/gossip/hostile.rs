@@ -70,6 +70,22 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
 }
 
 #[test]
+fn a_replaced_primary_does_not_keep_its_slots_with_the_epoch_of_its_successor() {
+    let mut cluster = three(1);
+    let (mut replaced, mut successor) = (header(&cluster, 1), header(&cluster, 2));
+    let (id, slot) = (successor.sender, replaced.slots.first().unwrap());
+    replaced.primary = Some(id);
+    successor.slots.union_with(&replaced.slots);
+    for header in [&mut replaced, &mut successor] {
+        (header.current_epoch, header.config_epoch) = (Epoch(50), Epoch(50));
+    }
+    // Not a heartbeat, so its role does not count.
+    deliver(&mut cluster, replaced, Body::Fail(stranger()));
+    deliver(&mut cluster, successor, ping());
+    assert_eq!(cluster.gossip(0).slot_owner(slot), Some(id));
+}
+
+#[test]
 fn anything_may_be_fetched_ahead() {
     let mut cluster = three(1);
     let honest = Packet {
