@@ -141,7 +141,7 @@ impl Gossip {
             LinkChange::Accepted { peer_ip, local_ip } => links.accept(cx, link, peer_ip, local_ip),
             LinkChange::Connected { local_ip } => {
                 let peer = links.establish(link, local_ip);
-                if let Some(peer) = peer.and_then(|peer| nodes.contact_mut(&peer)) {
+                if let Some(peer) = peer.and_then(|peer| nodes.get_mut(&peer)) {
                     redials.reached(peer);
                     peer.refusals = Refusals::default();
                     let (id, waiting) = (peer.id, peer.ping_sent);
@@ -227,7 +227,7 @@ impl Gossip {
     }
 
     /// As [`Cluster::nodes_conf_text`], and much quicker from the second time on: the line of a node that has not changed is kept,
-    /// with its last pong and the state of its connection as they were then.
+    /// with its last pong, and a dial that was under way, as they were then.
     #[must_use]
     pub fn text_to_save(&mut self, dialect: Dialect) -> String {
         self.parts_to_save(dialect).concat()

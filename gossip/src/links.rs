@@ -240,6 +240,9 @@ impl LinkTable {
             named.take_if(|named| *named == id);
             let node = peer.id;
             nodes.look_at(&node, now);
+            if link.connected && !id.is_inbound() {
+                nodes.touch(&node);
+            }
         }
         Some(link)
     }

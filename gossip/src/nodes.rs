@@ -92,7 +92,7 @@ impl NodeTable {
         self.peers.get_mut(place)
     }
 
-    /// The same to change only how we are in touch with it: connections, times, reports. nodes.conf is not written anew for that.
+    /// The same to change only how we are in touch with it: dials, times, reports. Its line of nodes.conf is not written anew for that.
     pub(crate) fn contact_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
         let place = self.place(id)?;
         self.peers.get_mut(place)

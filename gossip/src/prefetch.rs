@@ -94,7 +94,8 @@ impl<'a> Prefetch<'a> {
         match self.input {
             None => prefetch_all(self.cluster.nodes.me()),
             Some((link, _)) => {
-                self.link = self.cluster.links.get(link).inspect(|it| prefetch_all(*it))
+                self.link = self.cluster.links.get(link);
+                self.link.into_iter().for_each(prefetch_all);
             }
         }
     }

@@ -50,10 +50,8 @@ impl SavedLines {
             (0..nodes.len()).collect()
         });
         let mut lines = Lines::new(cluster, dialect);
-        touched
-            .iter()
-            .filter_map(|place| nodes.at(*place))
-            .for_each(prefetch_all);
+        let peers = touched.iter().filter_map(|place| nodes.at(*place));
+        peers.for_each(prefetch_all);
         for place in self.with_replicas(nodes, touched) {
             let peer = nodes.at(place);
             let peer = peer.filter(|peer| !core::ptr::eq(*peer, nodes.me()) && !peer.handshake);
@@ -65,19 +63,14 @@ impl SavedLines {
             last_vote_epoch: cluster.epochs.last_vote(),
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
-        let (own, vars) = (lines.of(nodes.me()).to_string(), vars.to_string());
+        let pages = self.pages.iter().map(|page| &page.text);
         // A count is raised by an atomic instruction, which would wait for each page by itself.
-        self.pages
-            .iter()
-            .for_each(|page| prefetch(Arc::as_ptr(&page.text)));
-        let pages = self.pages.iter().map(|page| Arc::clone(&page.text));
-        NodesConfText::new(
-            [own.into()]
-                .into_iter()
-                .chain(pages)
-                .chain([vars.into()])
-                .collect(),
-        )
+        pages.clone().map(Arc::as_ptr).for_each(prefetch);
+        let mut parts = Vec::with_capacity(self.pages.len() + 2);
+        parts.push(lines.of(nodes.me()).to_string().into());
+        parts.extend(pages.cloned());
+        parts.push(vars.to_string().into());
+        NodesConfText::new(parts)
     }
 
     /// Adds the replicas of nodes with a new configEpoch: their lines show it, too.
@@ -101,7 +94,9 @@ impl SavedLines {
 /// The lines of neighbours in the table.
 #[derive(Clone, Debug, Default)]
 struct Page {
+    /// Shared with the texts that were saved, as long as it is the same.
     text: Arc<String>,
+    /// Where each line ends.
     ends: Vec<usize>,
 }
 
@@ -119,9 +114,8 @@ impl Page {
         match Arc::get_mut(&mut self.text) {
             Some(text) => text.replace_range(old, line),
             None => {
-                self.text = [&self.text[..old.start], line, &self.text[old.end..]]
-                    .concat()
-                    .into()
+                let parts = [&self.text[..old.start], line, &self.text[old.end..]];
+                self.text = parts.concat().into();
             }
         }
     }
@@ -150,7 +144,7 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Whether two texts say the same but for pings, pongs and connections, which a kept line shows as they were.
+/// Whether two texts say the same but for pings, pongs and dials, which a kept line shows as they were.
 pub(crate) fn say_the_same(one: &str, other: &str) -> bool {
     fn lasting(line: &str) -> impl Iterator<Item = &str> {
         let is_vars = line.starts_with("vars ");

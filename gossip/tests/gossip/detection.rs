@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use common::{Cluster, T, lossy};
 use shoal_gossip::Event;
+use shoal_gossip::wire::Dialect;
 use shoal_simnet::Faults;
 use shoal_slots::{ClusterState, Epoch, Instant};
 
@@ -216,6 +217,24 @@ fn who_is_gone_is_dialled_less_and_less_and_not_by_all_at_once() {
     cluster.restart(0);
     let took = cluster.run_until("connected", |c| c.all(|c, n| n == 0 || c.knows_all(n)));
     assert!(took < Duration::from_millis(400), "{took:?}");
+}
+
+#[test]
+fn the_saved_text_shows_whether_a_node_is_connected() {
+    let mut cluster = Cluster::of_primaries(9, 3, Faults::default());
+    let disconnected = |cluster: &mut Cluster| {
+        let text = cluster.nodes[1].gossip.text_to_save(Dialect::Redis72);
+        text.matches(" disconnected").count()
+    };
+    assert_eq!(disconnected(&mut cluster), 0);
+    let id = cluster.id(0);
+    let is_linked = |cluster: &Cluster| cluster.gossip(1).node(&id).unwrap().outbound.is_some();
+    cluster.kill(0);
+    cluster.run_until("closed", |cluster| !is_linked(cluster));
+    assert_eq!(disconnected(&mut cluster), 1);
+    cluster.restart(0);
+    cluster.run_for(T);
+    assert_eq!(disconnected(&mut cluster), 0);
 }
 
 /// Otherwise its own replicas would stand against it at once, and whoever holds it for failed would refuse to serve.
