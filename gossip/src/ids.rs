@@ -13,7 +13,8 @@ use shoal_slots::NodeId;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
     ids: Vec<NodeId>,
-    /// Ids are random, so their first digits divide them evenly into buckets, few of which have more than one. This is where each bucket ends.
+    /// Ids are random, so their first digits divide them evenly into buckets, few of which have more than one.
+    /// This is where each bucket ends.
     ends: Vec<u32>,
 }
 

@@ -271,7 +271,7 @@ impl Peer {
     }
 }
 
-/// Most names are empty. An empty string points nowhere, and the C library compares it a hundred times as slowly as a short one
+/// Most names are empty. An empty string points nowhere, and the C library compares it much more slowly than a short one
 /// on processors with AVX-512: it reads there with a mask.
 pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
     one.len() == other.len() && one.bytes().eq(other.bytes())

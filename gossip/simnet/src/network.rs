@@ -65,7 +65,7 @@ pub enum Arrival<P> {
 }
 
 impl<P> Arrival<P> {
-    /// Who is told.
+    /// The host that it happens to.
     #[must_use]
     pub const fn host(&self) -> HostId {
         let (Self::Accepted { host, .. }

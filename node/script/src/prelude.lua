@@ -495,7 +495,7 @@ share(begin)
 local entries = {
     environment = environment,
     next = next,
-    -- Scripts are called without an entry, which would take as long as a short one does. This is what they need.
+    -- Scripts are called directly (entry.rs): a function here would cost as much as a short script. They need these.
     globals = globals,
     report = report,
     attach = function(host)

@@ -288,8 +288,8 @@ impl ControlPlane {
         save.or_else(|| self.events.pop_front())
     }
 
-    /// What the next event would be if that is [`ControlEvent::Save`], and then is not. For a shell that does not need the text in one
-    /// piece.
+    /// Takes the save that is due, which [`Self::poll_event`] would else give as [`ControlEvent::Save`]. For a shell that does not
+    /// need the text in one piece.
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();

@@ -294,7 +294,7 @@ impl<'a> Watch<'a> {
                 }
                 taken.union_with(&slots);
             }
-            // Most nodes think what another one thinks, and only a portrait shows who does.
+            // Most nodes doubt the same peers as another node, and only a portrait names the doubting nodes.
             if opinions.insert(gossip.unwell_digest()) || self.portrait.is_some() {
                 self.note(host, gossip.suspected_ids(), &mut suspected, &mut picture);
                 self.note(host, gossip.failed_ids(), &mut failed, &mut picture);
