@@ -164,18 +164,21 @@ impl Checker {
         Ok(before.is_none_or(|before| claim.differs(&before)))
     }
 
-    /// Looks at a vote that leaves a node. The same vote may be sent again.
+    /// Looks at a vote that leaves a node. The same vote may be sent again. On a connection that is gone it has no candidate, and
+    /// has to be on disk all the same.
     pub(crate) fn vote(
         &mut self,
         host: HostId,
-        candidate: HostId,
+        candidate: Option<HostId>,
         packet: &Bytes,
         disk: &Disk,
     ) -> Result<(), Violation> {
         let Some((voter, epoch)) = voter_and_epoch(packet) else {
             return Ok(());
         };
-        if *self.votes.entry((voter, epoch)).or_insert(candidate) != candidate {
+        if let Some(candidate) = candidate
+            && *self.votes.entry((voter, epoch)).or_insert(candidate) != candidate
+        {
             return Err(Violation::TwoVotes { voter, epoch });
         }
         let durable = disk.durable().and_then(last_vote).unwrap_or(Epoch(0));

@@ -36,7 +36,7 @@ pub(crate) struct Surroundings<'a> {
     /// Packets of the bus are [packed](crate::packed).
     pub(crate) packs: bool,
     /// Votes that left this node in this turn: for whom, and the packet as it was sent.
-    pub(crate) sent_votes: &'a mut Vec<(HostId, Bytes)>,
+    pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
 }
 
 /// A running process on a machine.

@@ -65,9 +65,9 @@ impl Shell<'_, '_> {
         let now = self.world.now.instant;
         match packet.get(12..14) {
             Some(AUTH_ACK) => {
-                // On a connection that is gone it reaches no candidate.
-                if let Some(to) = self.world.network.peer(conn, self.host) {
-                    self.world.sent_votes.push((to, packet.clone()));
+                let to = self.world.network.peer(conn, self.host);
+                self.world.sent_votes.push((to, packet.clone()));
+                if let Some(to) = to {
                     let voted = || Happening::Voted([self.host, to]);
                     self.world.log.tell(now, voted);
                 }

@@ -537,7 +537,7 @@ impl World {
     fn with_votes<T>(
         &mut self,
         host: HostId,
-        sent_votes: &mut Vec<(HostId, Bytes)>,
+        sent_votes: &mut Vec<(Option<HostId>, Bytes)>,
         act: impl FnOnce(&mut Node, &mut Surroundings<'_>) -> T,
     ) -> Option<T> {
         let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
