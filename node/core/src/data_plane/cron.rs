@@ -234,6 +234,7 @@ impl DataPlane {
                 self.update_slow_path();
                 let executed = self.stats.executed_at_once();
                 self.run_pending(client);
+                self.clients.count_memory_of(client);
                 let executed = self.stats.executed_at_once().saturating_sub(executed);
                 if let Some(session) = self.clients.get_mut(client) {
                     session.traffic.commands += executed;

@@ -96,8 +96,11 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.hold_output(client);
         self.clients.count_memory_of(client);
-        // Clients that speak next in this turn already find the others gone.
-        self.clients.evict(&mut self.outbox);
+        // Clients that speak next in this turn already find the others gone. What a visitor has left is executed first: without
+        // threads it would never have waited.
+        if self.visit != Visit::Over {
+            self.clients.evict(&mut self.outbox);
+        }
         self.settle_clients();
     }
 

@@ -240,6 +240,24 @@ fn a_visitor_lets_a_client_that_waits_go_first() {
 }
 
 #[test]
+fn no_client_is_evicted_for_what_a_visitor_has_left() {
+    for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
+        let mut rig = Rig::standalone("maxmemory-clients 200000");
+        let client = rig.client();
+        assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
+        let said = [encode("PING").repeat(20_000), rest.into()].concat();
+        let input = ClientInput {
+            client,
+            range: 0..said.len(),
+        };
+        assert!(rig.plane.handle_inputs_as_visitor(rig.now, &said, &[input]));
+        rig.plane.catch_up(rig.now);
+        rig.drain();
+        assert_eq!(rig.closed.contains(&client), is_evicted, "{rest:?}");
+    }
+}
+
+#[test]
 fn nothing_overtakes_what_a_visitor_has_left() {
     let visit = |rig: &mut Rig, said: &[(ClientId, &str)]| {
         let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
