@@ -130,13 +130,22 @@ impl Disk {
         }
         let ready = |lane: &mut VecDeque<Asked>| lane.pop_front_if(|asked| asked.done <= now);
         let asked = self.requests.values_mut().find_map(ready)?;
+        self.forget_idle_lanes();
         Some(Done::Answer(self.carry_out(asked.request, asked.takes)))
     }
 
     /// The data plane's files are there at once: a process that starts reads them before anything happens.
     pub(crate) fn answer_now(&mut self) -> Option<DiskAnswer> {
         let asked = self.requests.values_mut().find_map(VecDeque::pop_front)?;
+        self.forget_idle_lanes();
         Some(self.carry_out(asked.request, asked.takes))
+    }
+
+    /// Every turn of a node asks when its disk is done next, and an idle disk should say so without a search.
+    fn forget_idle_lanes(&mut self) {
+        if self.requests.values().all(VecDeque::is_empty) {
+            self.requests.clear();
+        }
     }
 
     /// From now on the disk does something wrong.

@@ -58,6 +58,11 @@ pub(crate) struct Process {
 }
 
 impl Process {
+    /// Whether the data plane wants to be woken by now.
+    pub(crate) fn is_data_due(&self, now: Instant) -> bool {
+        self.data_due.is_some_and(|at| at <= now) && self.stalled_until <= now
+    }
+
     fn hear_disk(&mut self, now: Now, done: Done) {
         match done {
             Done::Saved(generation) => self.control.saved(now, generation),
@@ -157,21 +162,22 @@ impl Node {
     /// Lets time pass.
     pub(crate) fn handle_timeout(&mut self, world: &mut Surroundings<'_>) {
         let now = world.now;
-        if let Some(process) = &mut self.process {
-            while let Some(done) = self.disk.poll(now.instant) {
-                process.hear_disk(now, done);
-            }
-            if process
-                .control
-                .poll_timeout()
-                .is_some_and(|at| at <= now.instant)
-            {
-                process.control.handle_timeout(now);
-            }
-            let due = process.data_due.is_some_and(|at| at <= now.instant);
-            if due && process.stalled_until <= now.instant {
-                process.data.handle_timeout(now);
-            }
+        let Some(process) = &mut self.process else {
+            return;
+        };
+        let mut has_data_heard = false;
+        while let Some(done) = self.disk.poll(now.instant) {
+            has_data_heard |= matches!(done, Done::Answer(_));
+            process.hear_disk(now, done);
+        }
+        let control_due = process.control.poll_timeout();
+        if control_due.is_some_and(|at| at <= now.instant) {
+            process.control.handle_timeout(now);
+        }
+        if process.is_data_due(now.instant) {
+            process.data.handle_timeout(now);
+        } else if !has_data_heard {
+            return self.settle_control(world);
         }
         self.settle(world);
     }

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use shoal_gossip::{Gossip, LinkId, Prefetch};
 use shoal_prefetch::prefetch_all;
 use shoal_simnet::{Arrival, HostId};
+use shoal_slots::Instant;
 
-use crate::node::Node;
+use crate::node::{Node, Process};
 use crate::packed::unpack;
 use crate::wires::Wire;
 
@@ -43,8 +44,12 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
 }
 
 /// Fetches what these machines need when they are woken.
-pub(super) fn wakes(nodes: &[Node], hosts: &[HostId]) {
+pub(super) fn wakes(nodes: &[Node], hosts: &[HostId], now: Instant) {
     finish(own_parts(nodes, hosts.iter().copied()));
+    let processes = hosts.iter().filter_map(|host| process_at(nodes, *host));
+    for process in processes.filter(|process| process.is_data_due(now)) {
+        prefetch_all(&*process.data);
+    }
 }
 
 fn own_parts(nodes: &[Node], hosts: impl Iterator<Item = HostId>) -> Vec<Prefetch<'_>> {
@@ -67,9 +72,13 @@ fn finish(mut fetches: Vec<Prefetch<'_>>) {
 
 /// The link of the bus that something happens to, if its node knows it.
 fn link_of<'a>(nodes: &'a [Node], arrival: &Arrival<Bytes>) -> Option<(&'a Gossip, LinkId)> {
-    let process = nodes.get(arrival.host().0 as usize)?.process.as_ref()?;
+    let process = process_at(nodes, arrival.host())?;
     match process.wires.get(arrival.conn())? {
         Wire::Bus(link) => Some((process.control.gossip(), link)),
         _ => None,
     }
+}
+
+fn process_at(nodes: &[Node], host: HostId) -> Option<&Process> {
+    nodes.get(host.0 as usize)?.process.as_ref()
 }

@@ -410,7 +410,7 @@ impl World {
     fn wake_all(&mut self) -> Result<(), Stuck> {
         for hosts in self.schedule.due(self.now).chunks(ahead::AHEAD) {
             if self.is_large() {
-                ahead::wakes(&self.nodes, hosts);
+                ahead::wakes(&self.nodes, hosts, self.now);
             }
             for host in hosts {
                 // What woke the others may have put it off.
