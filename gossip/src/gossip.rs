@@ -25,6 +25,7 @@ use crate::error::RestoreError;
 use crate::event::{Event, LinkChange, LinkId, Output, VoteRequest};
 use crate::failure_detector as detector;
 use crate::handshake::{self, Admission};
+use crate::last_heard;
 use crate::news;
 use crate::nodes_conf::{NodesConf, NodesConfText};
 use crate::peer::Peer;
@@ -97,8 +98,9 @@ impl Gossip {
     }
 
     fn with(cluster: Cluster) -> Self {
+        let phase = last_heard::digest(&cluster.my_id()) as u16;
         Self {
-            beat: Beat::new(cluster.cx.now.instant),
+            beat: Beat::new(cluster.cx.now.instant, phase),
             cluster,
             sender: Sender::default(),
             saved: SavedLines::default(),
@@ -515,10 +517,8 @@ impl Gossip {
             rosters,
             ..
         } = &mut self.cluster;
-        if kind == kind::PONG
-            && outbound
-            && let Some(took) = detector::take_pong(nodes, slots, cx, &sender)
-        {
+        let is_answer = kind == kind::PONG && outbound;
+        if is_answer && let Some(took) = detector::take_pong(nodes, slots, cx, &sender) {
             rosters.note_round_trip(&cx.config, took);
         }
         if epochs::is_outdated(nodes, slots, cx, header) {
@@ -543,6 +543,9 @@ impl Gossip {
             self.take_entry(&sender, entry);
         }
         news::take_extensions(&mut self.cluster, header, &news.extensions);
+        if is_answer {
+            tick::end_wait(&mut self.cluster, &sender);
+        }
     }
 
     /// What a known node says about another one.
@@ -613,12 +616,14 @@ impl Gossip {
         let Cluster {
             cx,
             nodes,
+            slots,
             redials,
             blacklist,
             rosters,
             ..
         } = &mut self.cluster;
         let now = cx.now.instant;
+        slots.note_ours(&nodes.me().primary.unwrap_or(nodes.me().id));
         blacklist.remove_expired(now);
         if self.sender.is_silent() {
             return;

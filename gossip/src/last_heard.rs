@@ -21,6 +21,9 @@ const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 /// As far back it is then: a node that was heard before was heard at the origin.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
+/// In this last part of the time for which a node may rest, any tick looks whether it was heard meanwhile.
+const EARLY_PART: Millis = 7;
+
 /// One row for each node, in the order of the table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastHeard {
@@ -147,7 +150,10 @@ impl LastHeard {
     pub(crate) fn wake(&mut self, now: Instant, patience: Duration) -> Vec<usize> {
         let patience = Millis::try_from(patience.as_millis()).unwrap_or(Millis::MAX);
         let limit = self.millis(now).saturating_sub(patience);
-        // Nearly always there is none, and that is known without looking at all.
+        // The one that rested longest has nearly always been heard since. Found out a little early, that needs no tick of its own.
+        if self.rests_since < limit.saturating_add(patience / EARLY_PART) {
+            self.rests_since = self.longest_rest();
+        }
         if self.rests_since >= limit {
             return Vec::new();
         }
@@ -172,8 +178,14 @@ impl LastHeard {
 
     fn longest_rest(&self) -> Millis {
         let rows = self.heard.iter().zip(&self.resting);
-        let resting = rows.map(|(heard, resting)| if *resting { *heard } else { Millis::MAX });
-        resting.min().unwrap_or(Millis::MAX)
+        let since = |(heard, resting): (&Millis, &bool)| match resting {
+            true => heard.cast_signed(),
+            false => i32::MAX,
+        };
+        match rows.map(since).fold(i32::MAX, i32::min) {
+            i32::MAX => Millis::MAX,
+            since => since.cast_unsigned(),
+        }
     }
 
     /// What we tell others. No peer asks whether an age beyond `longest` is right.
@@ -186,14 +198,14 @@ impl LastHeard {
             let age = if *heard == 0 { TOO_OLD.into() } else { age };
             age.clamp(0, TOO_OLD.into()) as u8
         };
-        let ages: Vec<u8> = self.heard.iter().map(age).collect();
-        Roster::new(self.members, mine, unit, &ages, &self.revisions)
+        let ages = self.heard.iter().map(age);
+        Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
     /// A roster without ages: it tells only which nodes we know, and our revision. A release that does not expect one takes it for
     /// that of other nodes, and gossips more for a moment.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
-        Roster::new(self.members, mine, Unit::default(), &[], &[])
+        Roster::new(self.members, mine, Unit::default(), [], &[])
     }
 
     /// Whether it is such a one, of a node that knows the same nodes as we.
@@ -288,6 +300,16 @@ mod tests {
         assert_eq!(table.rest_until(), Some(at(1001)));
         assert_eq!(table.wake(at(1451), patience), [1]);
         assert_eq!(table.wake(at(1452), patience), []);
+    }
+
+    #[test]
+    fn a_tick_shortly_before_a_rest_ends_finds_that_it_goes_on() {
+        let mut table = heard(b"a");
+        table.hear(0, at(1000));
+        table.rest(0);
+        table.hear(0, at(1500));
+        assert_eq!(table.wake(at(1650), Duration::from_millis(700)), []);
+        assert_eq!(table.rest_until(), Some(at(1501)));
     }
 
     #[test]

@@ -68,6 +68,18 @@ impl NodeTimers {
         }
     }
 
+    /// Takes a timer back. One that is due stays: it was set because something has happened.
+    pub(crate) fn cancel(&mut self, place: usize, now: Instant) {
+        let Some(time) = self.times.get_mut(place).filter(|time| **time > now) else {
+            return;
+        };
+        let block = place / BLOCK;
+        if core::mem::replace(time, NEVER) == self.blocks[block] {
+            self.blocks[block] = self.times.chunks(BLOCK).nth(block).map_or(NEVER, earliest);
+            self.next = earliest(&self.blocks);
+        }
+    }
+
     pub(crate) fn next(&self) -> Option<Instant> {
         (self.next != NEVER).then_some(self.next)
     }
@@ -134,5 +146,22 @@ mod tests {
         timers.remove(0);
         assert_eq!(timers.take_due(now), [2 * BLOCK - 1]);
         assert_eq!(timers.next(), None);
+    }
+
+    #[test]
+    fn only_a_timer_that_is_not_due_is_taken_back() {
+        let at = Instant::from_micros;
+        let mut timers = NodeTimers::default();
+        (0..2 * BLOCK).for_each(|place| timers.insert(place));
+        for (place, time) in [(0, 5), (BLOCK, 7), (BLOCK + 1, 9)] {
+            timers.set(place, at(time));
+        }
+        timers.cancel(0, at(5));
+        assert_eq!(timers.next(), Some(at(5)));
+        timers.cancel(0, at(4));
+        assert_eq!(timers.next(), Some(at(7)));
+        timers.cancel(BLOCK, at(4));
+        assert_eq!(timers.next(), Some(at(9)));
+        assert_eq!(timers.take_due(at(99)), [BLOCK + 1]);
     }
 }

@@ -32,8 +32,8 @@ pub(crate) struct NodeTable {
     touched: Touched,
     /// The place of this node, which is always there.
     me: usize,
-    /// Where its primary was when the node began to copy it. It may have moved since.
-    my_primary: usize,
+    /// Where to look for its primary first.
+    my_primary: Option<usize>,
     /// The place of the node that is dealt with: the sender of a packet, or the node that a tick looks at. Most look-ups are about
     /// it.
     recent: usize,
@@ -47,7 +47,7 @@ impl NodeTable {
             timers: NodeTimers::default(),
             last_heard: LastHeard::default(),
             me: 0,
-            my_primary: 0,
+            my_primary: None,
             recent: 0,
             standings: Standings::default(),
             touched: Touched::default(),
@@ -64,6 +64,10 @@ impl NodeTable {
         &self.peers[self.me]
     }
 
+    pub(crate) const fn my_place(&self) -> usize {
+        self.me
+    }
+
     pub(crate) fn me_mut(&mut self) -> &mut Peer {
         self.touched.touch(self.me);
         &mut self.peers[self.me]
@@ -72,7 +76,7 @@ impl NodeTable {
     /// The primary that this node copies. Every call asks for it several times.
     pub(crate) fn my_primary(&self) -> Option<&Peer> {
         let id = self.me().primary.as_ref()?;
-        let before = self.peers.get(self.my_primary);
+        let before = self.my_primary.and_then(|place| self.peers.get(place));
         before
             .filter(|peer| same(&peer.id, id))
             .or_else(|| self.get(id))
@@ -127,6 +131,13 @@ impl NodeTable {
         }
     }
 
+    /// The rows of this node and its primary.
+    pub(crate) fn prefetch_own(&self) {
+        prefetch_all(self.me());
+        let primary = self.my_primary.and_then(|place| self.peers.get(place));
+        primary.into_iter().for_each(prefetch_all);
+    }
+
     /// The next look-ups are about this node.
     pub(crate) fn focus(&mut self, id: &NodeId) {
         self.recent = self.place(id).unwrap_or(self.recent);
@@ -138,8 +149,8 @@ impl NodeTable {
 
     /// The place of a node, in all columns.
     pub(crate) fn place(&self, id: &NodeId) -> Option<usize> {
-        let recent = self.ids.as_slice().get(self.recent);
-        match recent.is_some_and(|recent| same(recent, id)) {
+        let recent = self.peers.get(self.recent);
+        match recent.is_some_and(|recent| same(&recent.id, id)) {
             true => Some(self.recent),
             false => self.ids.find(id).ok(),
         }
@@ -179,8 +190,8 @@ impl NodeTable {
         usize::try_from(place).ok()
     }
 
-    /// Draws a few nodes, and gives the connection to the one whose last pong is oldest.
-    pub(crate) fn draw_for_ping(&self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
+    /// Draws a few nodes, and gives the connection to the one whose last pong is oldest. The next look-ups are about it.
+    pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
         // Drawn are places in columns: of the nodes themselves only one is looked at, nearly always.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
         for _ in 0..draws {
@@ -189,11 +200,12 @@ impl NodeTable {
             }
         }
         drawn.sort_by_key(|(pong, _)| *pong);
-        let candidates = drawn.iter().filter_map(|(_, place)| self.peers.get(*place));
-        let mut links = candidates
-            .filter(|peer| peer.ping_sent.is_none() && !peer.handshake)
-            .filter_map(|peer| peer.outbound);
-        links.next()
+        drawn.into_iter().find_map(|(_, place)| {
+            self.recent = place;
+            let peer = self.peers.get(place);
+            peer.filter(|peer| peer.ping_sent.is_none() && !peer.handshake)?
+                .outbound
+        })
     }
 
     /// So many more nodes are going to be added.
@@ -214,7 +226,9 @@ impl NodeTable {
         self.last_heard.set_pong(place, peer.pong_received);
         self.ids.insert(place, peer.id);
         self.peers.insert(place, peer);
-        self.me += usize::from(place <= self.me);
+        for own in self.own_places() {
+            *own += usize::from(place <= *own);
+        }
         true
     }
 
@@ -268,8 +282,14 @@ impl NodeTable {
         self.timers.remove(place);
         self.last_heard.remove(place, &peer.id);
         self.ids.remove(place);
-        self.me -= usize::from(place < self.me);
+        for own in self.own_places() {
+            *own -= usize::from(place < *own);
+        }
         peer
+    }
+
+    fn own_places(&mut self) -> impl Iterator<Item = &mut usize> {
+        self.my_primary.iter_mut().chain([&mut self.me])
     }
 
     /// Says how a node is. Nothing else may write that.
@@ -376,9 +396,10 @@ impl NodeTable {
         }
     }
 
-    /// A tick looks at the node when no node has heard of it for a while.
-    pub(crate) fn rest(&mut self, id: &NodeId) {
+    /// A tick looks at the node only when no node has heard of it for a while.
+    pub(crate) fn rest(&mut self, id: &NodeId, now: Instant) {
         if let Some(place) = self.place(id) {
+            self.timers.cancel(place, now);
             self.last_heard.rest(place);
         }
     }
@@ -425,7 +446,7 @@ impl NodeTable {
             peer.primary = target;
         }
         if *id == self.me().id {
-            self.my_primary = target.and_then(|it| self.place(&it)).unwrap_or(0);
+            self.my_primary = target.and_then(|it| self.place(&it));
         }
         self.look_at_new_mates(id, target);
     }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::mem::{Discriminant, discriminant, take};
 
 use bytes::Bytes;
+use shoal_prefetch::prefetch;
 
 use crate::event::{Event, LinkId, Output, Transmit};
 use crate::notice::Notice;
@@ -94,6 +95,12 @@ impl Outbox {
             self.ready.push_back(Output::Event(Event::ViewChanged));
         }
         self.ready.extend(self.round.drain(..));
+    }
+
+    /// See [`crate::prefetch`].
+    pub(crate) fn prefetch(&self) {
+        prefetch(self.round.as_ptr());
+        prefetch(self.ready.as_slices().0.as_ptr());
     }
 
     pub(crate) fn poll(&mut self) -> Option<Output> {

@@ -4,7 +4,7 @@
 //! and in a large cluster none is in the processor's cache. A driver that has several inputs at hand lets them wait for memory
 //! together instead of one after the other.
 
-use shoal_prefetch::prefetch_all;
+use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::NodeId;
 
 use crate::cluster::Cluster;
@@ -67,10 +67,48 @@ impl<'a> Prefetch<'a> {
     /// Asks for the memory that can be found by what the last step has asked for.
     pub fn step(&mut self) {
         self.steps = self.steps.saturating_add(1);
-        let depth = match self.steps {
-            1 => return self.begin(),
+        match self.input {
+            None => self.step_own(),
+            Some((link, packet)) => self.step_link(link, packet),
+        }
+    }
+
+    fn step_own(&self) {
+        let Cluster {
+            cx, nodes, slots, ..
+        } = self.cluster;
+        match self.steps {
+            1 => {
+                nodes.prefetch_own();
+                slots.prefetch_ours();
+                cx.out.prefetch();
+            }
             2 => {
-                self.nodes = self.names();
+                if let Some(primary) = nodes.my_primary() {
+                    prefetch(primary.address.ip.as_ptr());
+                    prefetch(primary.replicas.as_ptr());
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn step_link(&mut self, link: LinkId, packet: &[u8]) {
+        let Cluster {
+            nodes,
+            links,
+            slots,
+            ..
+        } = self.cluster;
+        let depth = match self.steps {
+            1 => {
+                self.link = links.get(link);
+                return self.link.into_iter().for_each(prefetch_all);
+            }
+            2 => {
+                self.link.inspect(|link| link.prefetch_addresses());
+                let owner = || [self.link.and_then(Link::peer), None];
+                self.nodes = Header::names(packet).unwrap_or_else(owner);
                 Depth::Bucket
             }
             3 => Depth::Ids,
@@ -78,34 +116,11 @@ impl<'a> Prefetch<'a> {
             5 => Depth::Heap,
             _ => return,
         };
-        let Cluster { nodes, slots, .. } = self.cluster;
-        let [node, primary] = &self.nodes;
-        // Of another node's primary only the slots are looked at.
-        let own_primary = primary.as_ref().filter(|_| self.input.is_none());
-        for id in node.iter().chain(own_primary) {
-            nodes.prefetch(id, depth);
-        }
-        if let Some(owner) = primary.as_ref().or(node.as_ref()) {
-            slots.prefetch(owner, depth);
-        }
-    }
-
-    fn begin(&mut self) {
-        match self.input {
-            None => prefetch_all(self.cluster.nodes.me()),
-            Some((link, _)) => {
-                self.link = self.cluster.links.get(link);
-                self.link.into_iter().for_each(prefetch_all);
-            }
-        }
-    }
-
-    fn names(&self) -> [Option<NodeId>; 2] {
-        let Some((_, packet)) = self.input else {
-            let me = self.cluster.nodes.me();
-            return [Some(me.id), me.primary];
+        let [Some(node), primary] = &self.nodes else {
+            return;
         };
-        self.link.inspect(|link| link.prefetch_addresses());
-        Header::names(packet).unwrap_or_else(|| [self.link.and_then(Link::peer), None])
+        nodes.prefetch(node, depth);
+        // Of its primary only the slots are looked at.
+        slots.prefetch(primary.as_ref().unwrap_or(node), depth);
     }
 }

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use shoal_slots::{Epoch, Instant, NodeId};
+use smallvec::SmallVec;
 
 use crate::config::Config;
 use crate::context::Context;
@@ -22,6 +23,9 @@ use crate::wire::{
 
 /// No cluster has more nodes than this many binary digits can count.
 const DIGITS_MAX: usize = 16;
+
+/// In so many rounds news get from most nodes to all.
+const LAST_ROUNDS: usize = 2;
 
 /// So many rosters tell ages in the time of a tick, if they are long. That is several times what a quiet node sends. When all
 /// nodes connect at once, or hear of a failover, each hears the others itself, and ages would be half of all that is sent.
@@ -78,10 +82,9 @@ impl Rosters {
         }
         let revision = self.revision.to_be_bytes();
         let now = cx.now.instant;
-        if let Some(me) = nodes.place(&header.sender) {
-            nodes.last_heard_mut().hear(me, now);
-            nodes.last_heard_mut().revise(me, revision);
-        }
+        let me = nodes.my_place();
+        nodes.last_heard_mut().hear(me, now);
+        nodes.last_heard_mut().revise(me, revision);
         extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
@@ -155,7 +158,7 @@ impl Rosters {
         };
         let learnt = self.learnt.iter().rev();
         let told = learnt.take_while(|at| cx.since(**at) <= silence).count();
-        cx.since(last) > self.longest_silence(&cx.config) && told >= rounds(nodes, &cx.config)
+        cx.since(last) > self.longest_silence(&cx.config) && told >= exchanges(nodes, &cx.config)
     }
 
     /// A living node says something with each of its random pings, so it owes a word only when the next one is due. It has
@@ -210,12 +213,19 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
 
 /// What one node hears all know after about as many exchanges as their number has binary digits.
 /// Without rosters news go round by themselves.
-fn rounds(nodes: &NodeTable, config: &Config) -> usize {
+fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
     }
     let digits = nodes.last_heard().readers().checked_ilog2();
     digits.map_or(0, |digits| digits as usize + 1)
+}
+
+/// How often every node has to ping another until then. Each is pinged once in such a round, too, so that makes two exchanges; the
+/// last nodes need a few rounds more. One that is missed all the same asks for itself.
+fn rounds(nodes: &NodeTable, config: &Config) -> usize {
+    let exchanges = exchanges(nodes, config);
+    exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
 }
 
 /// What a node says about itself, without what changes all the time: that is no news.
@@ -231,7 +241,8 @@ struct Said {
     flags: NodeFlags,
     cluster: ClusterTag,
     abilities: Abilities,
-    extensions: Vec<Extension>,
+    /// Mostly the shard alone.
+    extensions: SmallVec<[Extension; 1]>,
 }
 
 impl Said {
@@ -266,17 +277,36 @@ mod tests {
     use shoal_slots::Now;
 
     use super::*;
-    use crate::Gossip;
+    use crate::{Cluster, Gossip};
+
+    /// So many nodes that write rosters, as one of them sees them.
+    fn cluster_of(count: usize) -> Cluster {
+        let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
+        let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
+        while nodes.len() < count {
+            let id = NodeId::random(&mut cx.rng);
+            nodes.insert(cx.blank_peer(id));
+        }
+        (0..count).for_each(|place| nodes.last_heard_mut().revise(place, [1, 1]));
+        cluster
+    }
+
+    #[test]
+    fn a_thousand_nodes_ping_once_a_second_unless_their_timeout_is_short() {
+        for (count, seconds, ticks) in [(6, 15, 10), (1000, 15, 10), (6, 2, 3), (1000, 2, 1)] {
+            let mut cluster = cluster_of(count);
+            let config = &mut cluster.cx.config;
+            config.node_timeout = Duration::from_secs(seconds);
+            cluster.rosters.update_ping_ticks(&cluster.nodes, config);
+            assert_eq!(cluster.rosters.ping_ticks(), ticks, "{count}, {seconds} s");
+        }
+    }
 
     #[test]
     fn only_a_burst_of_long_rosters_goes_without_ages() {
         for (count, with_ages) in [(LONG - 1, 50), (LONG, FULL_PER_TICK as usize)] {
-            let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
+            let mut cluster = cluster_of(count);
             let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
-            while nodes.len() < count {
-                let id = NodeId::random(&mut cx.rng);
-                nodes.insert(cx.blank_peer(id));
-            }
             for _tick in 0..2 {
                 let rosters = (0..50).map(|_| cluster.rosters.next_roster(nodes, cx));
                 assert_eq!(

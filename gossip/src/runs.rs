@@ -1,13 +1,12 @@
 //! The slots of one node as runs of neighbours. A bitmap takes 2 KiB for each owner, which in a large cluster is most of what a
 //! node remembers of the others, and slots are nearly always given out in runs.
 
-use alloc::vec::Vec;
-
 use shoal_slots::{Slot, SlotSet};
+use smallvec::SmallVec;
 
 /// First and last slot of each run, ascending; between two runs a slot is missing.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Runs(Vec<(u16, u16)>);
+pub(crate) struct Runs(SmallVec<[(u16, u16); 4]>);
 
 impl Runs {
     /// The run that has the slot, or the first one behind it.

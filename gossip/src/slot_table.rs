@@ -16,7 +16,7 @@ use shoal_slots::{Epoch, Instant, NodeId, SLOT_COUNT, Slot, SlotSet};
 
 use crate::context::Context;
 use crate::error::{ImportError, SetSlotError};
-use crate::ids::Ids;
+use crate::ids::{Ids, same};
 use crate::last_heard;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
@@ -88,6 +88,8 @@ pub(crate) struct SlotTable {
     index: Ids,
     /// In the order of `index`.
     places: Vec<u16>,
+    /// Where the owner of this node's shard was at the last tick: every packet that we send shows its slots.
+    ours: u16,
     assigned: usize,
     /// Of every slot with its owner, combined so that each can be taken out again.
     digest: u64,
@@ -109,6 +111,7 @@ impl SlotTable {
             vacant: Vec::new(),
             index: Ids::default(),
             places: Vec::new(),
+            ours: FREE,
             assigned: 0,
             digest: 0,
             unclaimed: Box::default(),
@@ -293,20 +296,38 @@ impl SlotTable {
                     .wrapping_add(self.index.prefetch_ids(id)),
             ),
             Depth::Rows => self.spot(id).into_iter().for_each(prefetch_all),
-            Depth::Heap => self
-                .entry(id)
-                .into_iter()
-                .for_each(|it| prefetch(it.slots.as_slice().as_ptr())),
+            Depth::Heap => {}
         }
     }
 
+    /// See [`crate::prefetch`].
+    pub(crate) fn prefetch_ours(&self) {
+        let ours = self.owners.get(usize::from(self.ours));
+        ours.into_iter().for_each(prefetch_all);
+    }
+
+    /// This node is the primary of our shard. Its slots are found without a search from now on.
+    pub(crate) fn note_ours(&mut self, primary: &NodeId) {
+        if self.ours(primary).is_none() {
+            self.ours = self.find(primary).unwrap_or(FREE);
+        }
+    }
+
+    fn ours(&self, id: &NodeId) -> Option<&Owner> {
+        let ours = self.owners.get(usize::from(self.ours))?.as_ref();
+        ours.filter(|owner| same(&owner.id, id))
+    }
+
     fn entry(&self, id: &NodeId) -> Option<&Owner> {
-        self.spot(id)?.as_ref()
+        self.ours(id).or_else(|| self.spot(id)?.as_ref())
+    }
+
+    fn find(&self, id: &NodeId) -> Option<u16> {
+        self.places.get(self.index.find(id).ok()?).copied()
     }
 
     fn spot(&self, id: &NodeId) -> Option<&Option<Owner>> {
-        let place = *self.places.get(self.index.find(id).ok()?)?;
-        self.owners.get(usize::from(place))
+        self.owners.get(usize::from(self.find(id)?))
     }
 
     /// The index of a node that is about to own a slot. There are at most 16384 owners at a time, one per
@@ -610,5 +631,17 @@ mod tests {
         assert_eq!(one.digest(), other.digest());
         one.unassign_all(nodes, &a);
         assert_eq!(one.digest(), SlotTable::new().digest());
+    }
+
+    #[test]
+    fn another_owner_in_the_place_of_ours_is_not_taken_for_it() {
+        let mut table = SlotTable::new();
+        let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
+        table.give(nodes, slot(1), &a);
+        table.note_ours(&a);
+        table.give(nodes, slot(1), &b);
+        assert_eq!((table.count_of(&a), table.count_of(&b)), (0, 1));
+        table.give(nodes, slot(7), &a);
+        assert_eq!(table.runs_of(&a), [(7, 7)]);
     }
 }

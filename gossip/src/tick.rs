@@ -185,14 +185,28 @@ pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
     };
-    let is_connected = cluster.links.connected_to(peer).is_some();
-    let in_order = is_connected && peer.ping_sent.is_none() && peer.is_alive();
-    if in_order && cluster.nodes.is_vouched_for(peer, &cluster.cx.config) {
-        cluster.nodes.rest(id);
+    if may_rest(cluster, peer) {
+        cluster.nodes.rest(id, cluster.cx.now.instant);
     } else if peer.is_alive() || !peer.redial.waits() || peer.search.is_some() {
         let next = next_look(cluster, peer);
         cluster.nodes.look_at(id, next);
     }
+}
+
+/// A node has answered our ping. The timer of that ping would wake us for nothing.
+pub(crate) fn end_wait(cluster: &mut Cluster, id: &NodeId) {
+    // A search is ended by a tick.
+    let peer = cluster.nodes.get(id).filter(|peer| peer.search.is_none());
+    if peer.is_some_and(|peer| may_rest(cluster, peer)) {
+        cluster.nodes.rest(id, cluster.cx.now.instant);
+    }
+}
+
+fn may_rest(cluster: &Cluster, peer: &Peer) -> bool {
+    cluster.links.connected_to(peer).is_some()
+        && peer.ping_sent.is_none()
+        && peer.is_alive()
+        && cluster.nodes.is_vouched_for(peer, &cluster.cx.config)
 }
 
 /// When something may be due for a node, whatever happens until then: an answer may call for the next ping.

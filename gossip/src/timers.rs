@@ -79,11 +79,12 @@ pub(crate) struct Beat {
 }
 
 impl Beat {
-    pub(crate) const fn new(now: Instant) -> Self {
+    /// It begins as if `phase` periods had passed, so that nodes which start together do not all ping with the same tick.
+    pub(crate) fn new(now: Instant, phase: u16) -> Self {
         Self {
             next: now,
-            count: 0,
-            before: 0,
+            count: phase.into(),
+            before: phase.into(),
         }
     }
 
@@ -130,7 +131,7 @@ mod tests {
     fn a_late_call_ticks_once_and_an_early_one_never() {
         let period = Duration::from_millis(100);
         let at = Instant::from_micros;
-        let mut beat = Beat::new(Instant::ORIGIN);
+        let mut beat = Beat::new(Instant::ORIGIN, 0);
         assert!(beat.due(Instant::ORIGIN, period));
         assert!(!beat.due(at(99_999), period));
         assert!(beat.due(at(5_030_000), period));
@@ -144,7 +145,7 @@ mod tests {
     #[test]
     fn it_is_known_when_every_tenth_tick_is_due() {
         let period = Duration::from_millis(100);
-        let mut beat = Beat::new(Instant::ORIGIN);
+        let mut beat = Beat::new(Instant::ORIGIN, 0);
         for _ in 0..3 {
             let tenth = beat.next_of(10, period);
             assert!(beat.due(tenth, period) && beat.every(10));

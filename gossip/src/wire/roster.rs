@@ -6,6 +6,8 @@
 //! sides have the same table, names and addresses need no repeating. The extension is our own: only nodes that say that
 //! they understand it ([`Abilities::ROSTER`](super::Abilities::ROSTER)) get one.
 
+use alloc::vec::Vec;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::field::Field;
@@ -75,18 +77,18 @@ impl Roster {
         members: u64,
         revision: Revision,
         unit: Unit,
-        ages: &[u8],
+        ages: impl IntoIterator<Item = u8>,
         revisions: &[Revision],
     ) -> Self {
-        let mut columns = BytesMut::with_capacity(ages.len() * 3);
-        columns.put(ages);
-        columns.put(revisions.as_flattened());
+        let mut columns = Vec::with_capacity(revisions.len() * 3);
+        columns.extend(ages);
+        columns.extend_from_slice(revisions.as_flattened());
         Self {
             members,
             revision,
             unit,
-            count: u32::try_from(ages.len()).unwrap_or(u32::MAX),
-            columns: columns.freeze(),
+            count: u32::try_from(revisions.len()).unwrap_or(u32::MAX),
+            columns: columns.into(),
         }
     }
 
@@ -141,7 +143,7 @@ mod tests {
     #[test]
     fn what_is_written_is_read_and_a_wrong_count_is_not() {
         let (unit, revisions) = (Unit::for_ages_up_to(3000), [[1, 2], [3, 4], NO_REVISION]);
-        let roster = Roster::new(77, [1, 2], unit, &[0, 9, TOO_OLD], &revisions);
+        let roster = Roster::new(77, [1, 2], unit, [0, 9, TOO_OLD], &revisions);
         let mut data = BytesMut::new();
         roster.write(&mut data);
         data.resize(roster.len(), 0);

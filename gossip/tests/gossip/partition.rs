@@ -24,7 +24,9 @@ fn a_minority_stops_after_a_timeout_and_heals() {
         let mut cluster = Cluster::of_primaries(seed, 5, lossy(2));
         cluster.net.partition(&[&hosts(0..2), &hosts(2..5)]);
         let took = cluster.run_until("stopped", |c| c.state(0) == Fail && c.state(1) == Fail);
-        assert!(took > T && took < 2 * T, "{took:?}, seed {seed}");
+        // Silence counts from the last word, which was said before the partition.
+        let soonest = T * 9 / 10;
+        assert!(took > soonest && took < 2 * T, "{took:?}, seed {seed}");
         cluster.run_for(T);
         assert!(
             (2..5).all(|n| cluster.state(n) == Fail),

@@ -34,6 +34,34 @@ fn a_quiet_cluster_says_little() {
 }
 
 #[test]
+fn a_quiet_node_wakes_only_to_ping() {
+    let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
+    let timeout = Duration::from_secs(15);
+    for node in &mut cluster.nodes {
+        node.gossip.config_mut().node_timeout = timeout;
+    }
+    cluster.run_for(2 * timeout);
+    let wakes = |cluster: &Cluster| cluster.nodes.iter().map(|node| node.wakes).sum::<u64>();
+    let before = (wakes(&cluster), sent(&cluster));
+    cluster.run_for(Duration::from_secs(60));
+    // A ping a second, and its pong.
+    assert_eq!(sent(&cluster) - before.1, 24 * 60 * 2);
+    assert_eq!(wakes(&cluster) - before.0, 24 * 60);
+}
+
+#[test]
+fn nodes_that_start_together_ping_with_different_ticks() {
+    let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
+    cluster.run_for(3 * T);
+    for _ in 0..10 {
+        let before = sent(&cluster);
+        cluster.run_for(Duration::from_millis(100));
+        let pings = (sent(&cluster) - before) / 2;
+        assert!((1..24).contains(&pings), "{pings}");
+    }
+}
+
+#[test]
 fn a_node_with_news_is_asked_by_everybody_in_time() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 12, Faults::default());

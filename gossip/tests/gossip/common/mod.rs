@@ -40,6 +40,8 @@ pub struct Node {
     /// What was saved last.
     pub saved: String,
     pub events: Vec<(Instant, Event)>,
+    /// How often its timer has woken it.
+    pub wakes: u64,
     conns: BTreeMap<LinkId, ConnId>,
     links: BTreeMap<ConnId, LinkId>,
     votes: usize,
@@ -334,6 +336,7 @@ impl Cluster {
     }
 
     fn wake(&mut self, n: usize) {
+        self.nodes[n].wakes += 1;
         self.call(n, |g, now| g.handle_timeout(now));
         let Some((at, epoch)) = self.nodes[n].standing else {
             return;
@@ -571,6 +574,7 @@ impl Node {
             alive: true,
             saved: String::new(),
             events: Vec::new(),
+            wakes: 0,
             conns: BTreeMap::new(),
             links: BTreeMap::new(),
             votes: 0,
