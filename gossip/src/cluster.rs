@@ -23,6 +23,7 @@ use crate::event::{Event, LinkId};
 use crate::failure_detector::FailureDetector;
 use crate::health::Health;
 use crate::links::{LinkInfo, LinkTable};
+use crate::lost::LostMembers;
 use crate::nodes::NodeTable;
 use crate::nodes_conf::{NodeLine, NodesConf};
 use crate::open_slots::SetSlot;
@@ -68,6 +69,7 @@ pub struct Cluster {
     pub(crate) blacklist: Blacklist,
     pub(crate) own_address: OwnAddress,
     pub(crate) seeds: Seeds,
+    pub(crate) lost: LostMembers,
     pub(crate) stats: Stats,
 }
 
@@ -89,6 +91,7 @@ impl Cluster {
             blacklist: Blacklist::default(),
             own_address: OwnAddress::default(),
             seeds: Seeds::default(),
+            lost: LostMembers::default(),
             stats: Stats::default(),
         };
         cluster.refresh_myself();

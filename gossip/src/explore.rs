@@ -25,6 +25,7 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
         blacklist: _,
         own_address: _,
         seeds: _,
+        lost: _,
         stats: _,
     } = cluster;
     nodes.me().id.hash(state);

@@ -478,6 +478,7 @@ impl Gossip {
             // Before the answer, which depends on it.
             peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
             peer.reads_extensions = reads_extensions(header, news);
+            news::note_question(nodes, &header.sender, &news.gossip);
         }
         if kind != kind::PONG {
             own_address.learn(nodes, links, cx, kind, link);

@@ -22,6 +22,7 @@ mod health;
 mod ids;
 mod last_heard;
 mod links;
+mod lost;
 mod news;
 mod node_timers;
 mod nodes;

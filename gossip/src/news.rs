@@ -76,6 +76,9 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
         }
     }
     add_doubted(nodes, cx, &mut news);
+    if brief && let Some(lost) = cluster.lost.next(nodes) {
+        news.push(entry_about(nodes, cx, lost));
+    }
     set_right(nodes, slots, cx, receiver, &mut news);
     news
 }
@@ -126,6 +129,19 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
         cport: peer.address.bus_port,
         flags: peer.flags(),
         pport: peer.address.other_port,
+    }
+}
+
+/// Another node asks where one is ([`crate::lost`]). Our next packet tells, if that one answers us.
+pub(crate) fn note_question(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
+    let is_question = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
+    let asked = gossip.iter().find(is_question);
+    let found = asked.and_then(|entry| nodes.known(&entry.node));
+    let found = found.filter(|peer| peer.outbound.is_some() && peer.ping_sent.is_none());
+    if let Some(found) = found.map(|peer| peer.id)
+        && let Some(sender) = nodes.contact_mut(sender)
+    {
+        sender.misled = Some(found);
     }
 }
 
@@ -330,4 +346,27 @@ fn take_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_sec
         node: *node,
         told_by: *sender,
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use shoal_slots::Now;
+
+    use super::*;
+    use crate::{Config, Gossip};
+
+    #[test]
+    fn a_first_ping_names_other_nodes_in_small_clusters_only() {
+        for (count, named) in [(LONG - 1, NEWS_MIN), (LONG, 0)] {
+            let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
+            let mut receiver = None;
+            while cluster.nodes.len() < count {
+                let id = NodeId::random(&mut cluster.cx.rng);
+                cluster.nodes.insert(cluster.cx.blank_peer(id));
+                (cluster.links).connect(&mut cluster.nodes, &mut cluster.cx, &id);
+                receiver = Some(id);
+            }
+            assert_eq!(select(&mut cluster, receiver).len(), named);
+        }
+    }
 }

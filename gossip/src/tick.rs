@@ -81,6 +81,7 @@ fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
         nodes,
         links,
         seeds,
+        lost,
         ..
     } = cluster;
     let Some(peer) = nodes.get(id) else {
@@ -90,6 +91,7 @@ fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
         handshake::expire(cluster, id);
         return false;
     }
+    lost.note(peer);
     seeds.search_for(nodes, links, cx, id);
     nodes.get(id).is_some_and(|peer| {
         let reachable = !peer.noaddr && peer.address.is_dialable();

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use shoal_gossip::wire::{IpText, NodeFlags};
 use shoal_gossip::{ClusterAuth, Event, NamedPlace};
 use shoal_simnet::{Faults, HostId};
 use shoal_slots::ClusterState;
@@ -113,10 +114,30 @@ fn a_name_that_stands_for_all_members_is_enough() {
 
 #[test]
 fn members_that_change_places_need_no_names() {
-    for seed in 0..20 {
+    for seed in 0..200 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         move_all(&mut cluster, |n| (n as u32 + 1) % COUNT as u32);
         serves(&mut cluster);
+    }
+}
+
+#[test]
+fn two_members_that_have_lost_each_other_ask_the_rest() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
+        for (n, other) in [(0, 1), (1, 0)] {
+            cluster.kill(n);
+            let mut conf = cluster.gossip(n).nodes_conf();
+            let id = cluster.id(other);
+            for line in conf.nodes.iter_mut().filter(|line| line.id == id) {
+                (line.ip, line.port, line.cport) = (IpText::EMPTY, 0, 0);
+                line.flags.insert(NodeFlags::NOADDR);
+            }
+            cluster.nodes[n].saved = conf.to_string();
+        }
+        (0..2).for_each(|n| cluster.restart(n));
+        let took = serves(&mut cluster);
+        assert!(took < 2 * T, "{took:?}, seed {seed}");
     }
 }
 
