@@ -21,7 +21,8 @@ const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 /// As far back it is then: a node that was heard before was heard at the origin.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// In this last part of the time for which a node may rest, any tick looks whether it was heard meanwhile.
+/// In the last seventh of a rest any tick looks whether the node was heard meanwhile. Of the usual 7.5 seconds that is more than the
+/// second between two random pings.
 const EARLY_PART: Millis = 7;
 
 /// One row for each node, in the order of the table.
@@ -178,6 +179,7 @@ impl LastHeard {
 
     fn longest_rest(&self) -> Millis {
         let rows = self.heard.iter().zip(&self.resting);
+        // See `signed`.
         let since = |(heard, resting): (&Millis, &bool)| match resting {
             true => heard.cast_signed(),
             false => i32::MAX,
