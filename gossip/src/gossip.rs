@@ -624,7 +624,7 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         let now = cx.now.instant;
-        slots.note_ours(&nodes.me().primary.unwrap_or(nodes.me().id));
+        slots.note_ours(&nodes.me().head());
         blacklist.remove_expired(now);
         if self.sender.is_silent() {
             return;

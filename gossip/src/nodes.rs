@@ -370,8 +370,7 @@ impl NodeTable {
 
     /// Whether a node has the same primary as we, or is it.
     pub(crate) fn is_mate(&self, peer: &Peer) -> bool {
-        let me = self.me();
-        let head = me.primary.unwrap_or(me.id);
+        let head = self.me().head();
         peer.id == head || peer.primary == Some(head)
     }
 

@@ -259,6 +259,11 @@ impl Peer {
         heard.is_none_or(|at| now.since(at) >= patience) && self.refusals.last(now, patience)
     }
 
+    /// The primary of its shard: the one that it copies, or itself.
+    pub(crate) fn head(&self) -> NodeId {
+        self.primary.unwrap_or(self.id)
+    }
+
     /// Its connections, ours first.
     pub(crate) fn links(&self) -> impl Iterator<Item = LinkId> + use<> {
         [self.outbound, self.inbound].into_iter().flatten()

@@ -207,8 +207,7 @@ fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
     };
-    let claimant = peer.primary.unwrap_or(peer.id);
-    peer.primary == header.primary && slots.slots_of(&claimant) == *header.slots
+    peer.primary == header.primary && slots.slots_of(&peer.head()) == *header.slots
 }
 
 /// What one node hears all know after about as many exchanges as their number has binary digits.

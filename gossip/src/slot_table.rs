@@ -362,7 +362,7 @@ impl SlotTable {
             return true;
         };
         self.open.note_admission(&peer.id, &header.slots);
-        let owner = peer.primary.unwrap_or(peer.id);
+        let owner = peer.head();
         if self.slots_of(&owner) != *header.slots {
             return false;
         }
@@ -383,7 +383,7 @@ impl SlotTable {
         claimed: &SlotSet,
     ) -> Taken {
         let me = nodes.me().id;
-        let my_head = nodes.me().primary.unwrap_or(me);
+        let my_head = nodes.me().head();
         let held = self.slots_of(claimant);
         self.unclaimed.subtract(&held.intersection(claimed));
         let dropped = held.difference(claimed);
