@@ -1,7 +1,7 @@
 //! When each node was last heard of, by us or by others, in columns beside the table of nodes.
 //!
-//! It is what [`Roster`]s are made from and what they are entered into. Two passes over it are made all the time, one for
-//! every heartbeat and one with every tick, so it is laid out for them: a thousand nodes take less than a microsecond.
+//! It is what [`Roster`]s are made from and what they are entered into. Passes over it are made all the time, for
+//! every heartbeat and with many ticks, so it is laid out for them: a thousand nodes take less than a microsecond.
 
 use alloc::vec::Vec;
 use core::time::Duration;

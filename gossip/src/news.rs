@@ -97,7 +97,7 @@ fn add_doubted(nodes: &NodeTable, cx: &mut Context, news: &mut Vec<GossipEntry>)
     news.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 
-/// Tells the receiver where a node is that it looks for in the wrong place.
+/// Tells the receiver where a node is that it looks for in the wrong place, or has asked for.
 fn set_right(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -132,7 +132,7 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
     }
 }
 
-/// Another node asks where one is ([`crate::lost`]). Our next packet tells, if that one answers us.
+/// The sender asks where a member is ([`crate::lost`]). If that member answers our pings, our next packet tells its address.
 pub(crate) fn note_question(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
     let is_question = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
     let asked = gossip.iter().find(is_question);

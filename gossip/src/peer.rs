@@ -115,7 +115,7 @@ pub struct Peer {
     pub(crate) redial: Redial,
     /// How we look for it.
     pub(crate) search: Option<Search>,
-    /// A node that it misses at an address where that node is not.
+    /// A node that it misses at an address where that node is not, or whose address it has lost.
     pub(crate) misled: Option<NodeId>,
     /// How far its replication is.
     pub repl_offset: ReplOffset,

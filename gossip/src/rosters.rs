@@ -220,8 +220,8 @@ fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// How often every node has to ping another until then. Each is pinged once in such a round, too, so that makes two exchanges; the
-/// last nodes need a few rounds more. One that is missed all the same asks for itself.
+/// How often every node has to ping another until news are everywhere. In a round each is also pinged once, which makes two
+/// exchanges; the last nodes need a few rounds more. A node that is missed all the same asks for itself.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)

@@ -4,7 +4,8 @@
 use shoal_slots::{Slot, SlotSet};
 use smallvec::SmallVec;
 
-/// First and last slot of each run, ascending; between two runs a slot is missing.
+/// First and last slot of each run, ascending; between two runs a slot is missing. The usual few stand in the owner itself,
+/// so that a heartbeat follows no pointer to them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Runs(SmallVec<[(u16, u16); 4]>);
 

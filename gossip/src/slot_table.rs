@@ -306,7 +306,7 @@ impl SlotTable {
         ours.into_iter().for_each(prefetch_all);
     }
 
-    /// This node is the primary of our shard. Its slots are found without a search from now on.
+    /// Remembers where the primary of our shard is, so that its slots are found without a search.
     pub(crate) fn note_ours(&mut self, primary: &NodeId) {
         if self.ours(primary).is_none() {
             self.ours = self.find(primary).unwrap_or(FREE);

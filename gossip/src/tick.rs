@@ -182,7 +182,7 @@ fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
 }
 
 /// Sets the timer of a node that a tick has looked at. One about which nothing is open needs none while others hear of it, and
-/// a lost one none while it waits for its turn to be dialled.
+/// one that cannot be reached needs none while it waits for its turn to be dialled.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;

@@ -165,9 +165,9 @@ impl Node {
         let Some(process) = &mut self.process else {
             return;
         };
-        let mut has_data_heard = false;
+        let mut disk_answered_data = false;
         while let Some(done) = self.disk.poll(now.instant) {
-            has_data_heard |= matches!(done, Done::Answer(_));
+            disk_answered_data |= matches!(done, Done::Answer(_));
             process.hear_disk(now, done);
         }
         let control_due = process.control.poll_timeout();
@@ -176,7 +176,7 @@ impl Node {
         }
         if process.is_data_due(now.instant) {
             process.data.handle_timeout(now);
-        } else if !has_data_heard {
+        } else if !disk_answered_data {
             return self.settle_control(world);
         }
         self.settle(world);
