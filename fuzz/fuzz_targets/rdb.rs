@@ -1,12 +1,21 @@
 //! RDB streams and DUMP payloads: however the bytes are cut, the same items and the same error come out; memory
 //! follows what arrived; and a value that was read, written and read again is the same value.
 //!
-//! The first byte chooses: a stream, a body behind a right header, one of a newer server of which the unknown is left out, or a payload
-//! with a right footer.
+//! The low two bits of the first byte select a whole file, a body after a valid header, a payload
+//! body before a valid footer, or a raw payload. The high three bits select the version of that
+//! header or footer. Values are written back in every version that the writer produces.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use shoal_rdb::{Item, Limits, RdbError, Reader, Value, Writer, WriterConfig, dump};
+use shoal_rdb::{
+    Attributes, Header, Item, Limits, RdbError, Reader, Value, Writer, WriterConfig, dump,
+};
+
+/// The versions of generated headers and footers.
+const READ_VERSIONS: [u16; 8] = [11, 9, 10, 12, 13, 80, 81, 17];
+const WRITTEN_VERSIONS: [u16; 4] = [10, 11, 12, 80];
+/// The opcode that defines field names shared by later hashes.
+const TEMPLATE: u8 = 0xf2;
 
 type Items = (Vec<Item>, Result<(), RdbError>, u64);
 
@@ -107,27 +116,63 @@ fn entries(items: &[Item]) -> Vec<Item> {
     entries
 }
 
-/// Writes the entries again and reads them back.
-fn again(items: &[Item]) {
-    // A value of which the rest is missing ends in an error, and cannot be written.
-    let entries = entries(items);
+/// Asserts that `copy` is `value` after a round trip through `version`.
+fn assert_same(copy: &Value, value: &Value, version: u16) {
+    // Version 10 has neither set listpacks nor the active times of consumers.
+    if version == 10 && matches!(value, Value::SetListpack(_) | Value::Stream(_)) {
+        assert!(copy.holds_same(value), "{copy:?} is not {value:?}");
+    } else {
+        assert_eq!(copy, value);
+    }
+}
+
+/// Writes the entries of a complete file in `version` and reads them back.
+fn again(entries: &[Item], version: u16) {
     let mut writer = Writer::new(WriterConfig {
-        version: 11,
+        version,
         ..WriterConfig::default()
     });
-    for item in &entries {
-        if let Item::Entry {
+    let mut expected_version = version;
+    for (key, attributes, value) in entries.iter().filter_map(parts) {
+        writer.entry(attributes, key).value(value);
+        if matches!(value, Value::TimedHash(_)) {
+            expected_version = version.max(12);
+        }
+    }
+    assert_eq!(writer.check_version(), Ok(()));
+    let file = writer.finish();
+    let header = Header::read(&file).ok().flatten();
+    assert_eq!(header.map(|header| header.version), Some(expected_version));
+    // Converting an old encoding can produce a string that exceeds the limit for the input.
+    let (found, result, _) = items_of(Reader::new(Limits::default()), &file, 4096);
+    assert_eq!(result, Ok(()));
+    let found = self::entries(&found);
+    assert_eq!(found.len(), entries.len());
+    let copies = found.iter().filter_map(parts);
+    for (copy, entry) in copies.zip(entries.iter().filter_map(parts)) {
+        assert_eq!((copy.0, copy.1), (entry.0, entry.1));
+        assert_same(copy.2, entry.2, version);
+    }
+}
+
+fn parts(item: &Item) -> Option<(&[u8], &Attributes, &Value)> {
+    match item {
+        Item::Entry {
             key,
             value,
             attributes,
-        } = item
-        {
-            writer.entry(attributes, key).value(value);
-        }
+        } => Some((key, attributes, value)),
+        _ => None,
     }
-    let (found, result, _) = self::items(&writer.finish(), 16);
-    assert_eq!(result, Ok(()));
-    assert_eq!(self::entries(&found), entries);
+}
+
+fn with_header(version: u16, body: &[u8]) -> Vec<u8> {
+    let header = if version < 80 {
+        format!("REDIS{version:04}")
+    } else {
+        format!("VALKEY{version:03}")
+    };
+    [header.as_bytes(), body].concat()
 }
 
 fn stream(data: &[u8], piece: usize) {
@@ -140,13 +185,22 @@ fn stream(data: &[u8], piece: usize) {
         _ => None,
     });
     let total: usize = values.sum();
+    // The field names of a template count again for every hash that uses them.
+    let repeats = if data.contains(&TEMPLATE) {
+        whole.0.len().max(1)
+    } else {
+        1
+    };
     assert!(
-        total <= data.len() * 88 * 3,
+        total <= data.len() * 88 * 3 * repeats,
         "{total} bytes out of {}",
         data.len()
     );
     if whole.1.is_ok() {
-        again(&whole.0);
+        let entries = entries(&whole.0);
+        for version in WRITTEN_VERSIONS {
+            again(&entries, version);
+        }
     }
 }
 
@@ -162,17 +216,20 @@ fn newer(data: &[u8], piece: usize) {
     assert_eq!(whole, read(piece));
 }
 
-fn payload(body: &[u8]) {
+fn payload(body: &[u8], version: u16) {
     let limits = Limits {
         string_len_max: 1 << 20,
         ..Limits::default()
     };
-    let Ok(value) = dump::read(&dump::seal(body.to_vec(), 11), &limits) else {
+    let Ok(value) = dump::read(&dump::seal(body.to_vec(), version), &limits) else {
         return;
     };
     assert!(weight(&value) <= body.len() * 88 * 3);
-    let copy = dump::write(11, true, |writer| writer.value(&value));
-    assert_eq!(dump::read(&copy, &limits), Ok(value));
+    for version in WRITTEN_VERSIONS {
+        let copy = dump::write(version, true, |writer| writer.value(&value));
+        let copy = dump::read(&copy, &Limits::default()).expect("a written payload is readable");
+        assert_same(&copy, &value, version);
+    }
 }
 
 fuzz_target!(|data: &[u8]| {
@@ -180,11 +237,15 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     let piece = usize::from(choice >> 2) + 2;
+    let version = READ_VERSIONS[usize::from(choice >> 5)];
     match choice & 3 {
         0 => stream(input, piece),
-        1 if choice > 0xf0 => newer(&[b"REDIS0017", input].concat(), piece),
-        1 => stream(&[b"REDIS0011", input].concat(), piece),
-        2 => payload(input),
+        1 if choice > 0xf0 => {
+            newer(&with_header(17, input), piece);
+            newer(&with_header(81, input), piece);
+        }
+        1 => stream(&with_header(version, input), piece),
+        2 => payload(input, version),
         _ => {
             let _ = dump::read(input, &Limits::default());
         }

@@ -16,7 +16,7 @@ use crate::item::Limits;
 use crate::types::{VERSION_MAX, ValueType};
 use crate::value::Value;
 use crate::value_writer::ValueWriter;
-use crate::writer::{Writer, WriterConfig};
+use crate::writer::{VERSION_VALKEY, Writer, WriterConfig};
 
 const FOOTER: usize = 10;
 
@@ -61,7 +61,9 @@ impl DumpError {
     }
 }
 
-/// The payload of a value that `write` writes.
+/// Returns the payload of the value that `write` writes.
+///
+/// The footer names `version`, except that a hash with field TTLs raises versions below 12 to 12.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -81,7 +83,10 @@ pub fn write(version: u16, compress: bool, write: impl FnOnce(ValueWriter<'_>)) 
         compress,
         checksum: false,
     });
+    let initial = writer.version();
     write(ValueWriter::new(&mut writer, None));
+    let raised = writer.version() > initial;
+    let version = if raised { writer.version() } else { version };
     seal(writer.take(), version)
 }
 
@@ -159,13 +164,15 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
         .ok_or(DumpError::VersionOrChecksum)
 }
 
-/// A payload for a reader that knows the versions of Redis up to this one, which may be the payload itself.
+/// Converts a payload for a server that reads RDB versions up to `version`. Versions from 80 select
+/// Valkey's format. Returns the payload itself if it needs no conversion.
 ///
 /// # Errors
 /// [`DumpError`]: also for what that version cannot hold.
 pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpError> {
     let (header, _) = body_of(payload, true)?;
-    if header.family == Family::Redis && header.version <= version {
+    let same_family = (header.family == Family::Valkey) == (version >= VERSION_VALKEY);
+    if header.version <= version && (same_family || header.version <= VERSION_MAX) {
         return Ok(Cow::Borrowed(payload));
     }
     let value = read(payload, &Limits::default())?;

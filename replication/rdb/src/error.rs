@@ -45,6 +45,16 @@ impl RdbError {
     }
 }
 
+/// The header that a [`Writer`](crate::Writer) has handed out names an RDB version without hash
+/// field TTLs.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[error("RDB version {version} cannot encode hash field TTLs; write version 12 or 80")]
+#[non_exhaustive]
+pub struct VersionTooOld {
+    /// The version in the header.
+    pub version: u16,
+}
+
 /// What is wrong with a stream of RDB. All of these are final: what follows cannot be understood.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]

@@ -38,7 +38,7 @@ mod ziplist;
 mod zipmap;
 
 pub use crc64::Crc64;
-pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError};
+pub use error::{DamagedValue, ModuleName, RdbError, RdbErrorKind, StreamError, VersionTooOld};
 pub use header::{Family, Header};
 pub use item::{Attributes, Checksum, Item, Limits};
 pub use reader::Reader;

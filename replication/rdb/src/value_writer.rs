@@ -83,9 +83,11 @@ impl<'a> ValueWriter<'a> {
         pairs.for_each(|(field, value)| hash.pair(field, value));
     }
 
-    /// A hash of so many fields, some of which have a time to live; follow with [`RowWriter::timed`]. Only versions 12 and 80
-    /// have a form for it, each its own.
+    /// Begins a hash of `len` fields with TTLs; follow with [`RowWriter::timed`].
+    ///
+    /// Raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
     pub fn timed_hash(self, len: usize) -> RowWriter<'a> {
+        self.writer.require_field_ttls();
         let writer = match self.writer.version() >= VERSION_VALKEY {
             true => self.begin(ValueType::HashTimedValkey),
             false => {
@@ -160,7 +162,9 @@ impl<'a> ValueWriter<'a> {
         StreamWriter::resume(writer)
     }
 
-    /// A value as it was read. The parts of a large one cannot be written one by one.
+    /// Writes a complete value. The parts of a large value must be [joined](Value::joined) first.
+    ///
+    /// A [`Value::TimedHash`] raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
     pub fn value(self, value: &Value) {
         match value {
             Value::String(text) => self.string(text),

@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 
 use crate::crc64::Crc64;
 use crate::encode;
+use crate::error::VersionTooOld;
+use crate::header::Header;
 use crate::item::Attributes;
 use crate::types::{VERSION_WITH_TIMED_FIELDS, ValueType, opcode};
 use crate::value_writer::{RowWriter, StreamWriter, ValueWriter};
@@ -18,8 +20,10 @@ pub(crate) const VERSION_VALKEY: u16 = 80;
 /// How a stream is written.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct WriterConfig {
-    /// 10, which Redis 7.0 can load, or 11, as 7.2 writes; for hashes whose fields have times to live 12, which Redis 7.4 can load,
-    /// or 80, which Valkey 9 can.
+    /// The RDB version: 10 (Redis 7.0), 11 (Redis 7.2, Valkey 8), 12 (Redis 7.4) or 80 (Valkey 9).
+    /// Any other number selects the next lower of these, or 10.
+    ///
+    /// Versions 10 and 11 are raised to 12 for hash field TTLs; see [`Writer::allow_field_ttls`].
     pub version: u16,
     /// Whether long strings are compressed (`rdbcompression`).
     pub compress: bool,
@@ -49,6 +53,20 @@ pub struct Writer {
     /// How much of `out` the checksum has seen.
     summed: usize,
     crc: Crc64,
+    label: Label,
+}
+
+/// The state of the version number that labels the output.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Label {
+    /// There is no header: the output is a DUMP payload or will be appended to another writer.
+    Absent,
+    /// The header is at the start of the buffer and can still be changed.
+    Buffered,
+    /// The header has been handed out.
+    Final,
+    /// The header has been handed out, and a later value needed a newer version.
+    TooOld,
 }
 
 /// Where chunks go that are large enough.
@@ -68,14 +86,8 @@ impl Writer {
     #[must_use]
     pub fn new(config: WriterConfig) -> Self {
         let mut writer = Self::headless(config);
-        let version = writer.version();
-        writer.raw(if version < VERSION_VALKEY {
-            b"REDIS00"
-        } else {
-            b"VALKEY0"
-        });
-        let digits = [version / 10, version % 10];
-        writer.raw(&digits.map(|digit| b'0' + (digit & 0x0f) as u8));
+        writer.raw(&header(writer.version()));
+        writer.label = Label::Buffered;
         writer
     }
 
@@ -106,6 +118,7 @@ impl Writer {
             out: Vec::new(),
             summed: 0,
             crc: Crc64::new(),
+            label: Label::Absent,
         }
     }
 
@@ -113,6 +126,52 @@ impl Writer {
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.config.version
+    }
+
+    /// Raises versions 10 and 11, which cannot encode hash field TTLs, to version 12.
+    ///
+    /// The writer does this itself at the first such hash, but only while the header is still
+    /// buffered. A caller that streams the output must call this before any output is taken.
+    ///
+    /// # Errors
+    /// Returns [`VersionTooOld`] if a header with version 10 or 11 has already been handed out.
+    pub fn allow_field_ttls(&mut self) -> Result<(), VersionTooOld> {
+        let version = self.version();
+        if version >= VERSION_WITH_TIMED_FIELDS {
+            return Ok(());
+        }
+        match self.label {
+            Label::Absent => {}
+            Label::Buffered => {
+                if let Some(start) = self.out.first_chunk_mut() {
+                    *start = header(VERSION_WITH_TIMED_FIELDS);
+                }
+            }
+            Label::Final | Label::TooOld => return Err(VersionTooOld { version }),
+        }
+        self.config.version = VERSION_WITH_TIMED_FIELDS;
+        Ok(())
+    }
+
+    /// Checks that the version in the header covers every value written so far.
+    ///
+    /// # Errors
+    /// Returns [`VersionTooOld`] if a hash with field TTLs was written after a header with version
+    /// 10 or 11 had been handed out. [`Reader`](crate::Reader) and Redis 8 still read such a file;
+    /// older Redis versions and Valkey fail at that hash.
+    pub fn check_version(&self) -> Result<(), VersionTooOld> {
+        if self.label == Label::TooOld {
+            let version = self.version();
+            return Err(VersionTooOld { version });
+        }
+        Ok(())
+    }
+
+    /// Raises the version for a hash with field TTLs, or records that it is too late for that.
+    pub(crate) fn require_field_ttls(&mut self) {
+        if self.allow_field_ttls().is_err() {
+            self.label = Label::TooOld;
+        }
     }
 
     /// Something about the stream, such as `redis-ver`.
@@ -164,6 +223,9 @@ impl Writer {
 
     /// Adds what was written [aside](Self::aside).
     pub fn append(&mut self, mut aside: Self) {
+        if aside.version() > self.version() {
+            self.require_field_ttls();
+        }
         self.out.append(&mut aside.out);
     }
 
@@ -206,7 +268,9 @@ impl Writer {
         target.append(&mut self.out);
     }
 
-    /// Writes the end, and gives what was not taken before.
+    /// Writes the EOF marker and the checksum, and returns the output that has not been taken.
+    ///
+    /// If output was taken earlier, call [`Self::check_version`] first.
     #[must_use]
     pub fn finish(mut self) -> Vec<u8> {
         self.out.push(opcode::EOF);
@@ -263,11 +327,28 @@ impl Writer {
         }
     }
 
+    /// Adds the buffer to the checksum before it is handed out.
     fn sum(&mut self) {
+        if self.label == Label::Buffered {
+            self.label = Label::Final;
+        }
         if self.config.checksum {
             self.crc
                 .update(self.out.get(self.summed..).unwrap_or_default());
         }
         self.summed = self.out.len();
     }
+}
+
+/// Returns the file header for one of the versions that are written.
+fn header(version: u16) -> [u8; Header::LEN] {
+    let mut header = if version < VERSION_VALKEY {
+        *b"REDIS0000"
+    } else {
+        *b"VALKEY000"
+    };
+    let [.., tens, ones] = &mut header;
+    *tens += (version / 10 % 10) as u8;
+    *ones += (version % 10) as u8;
+    header
 }

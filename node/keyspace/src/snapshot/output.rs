@@ -5,6 +5,7 @@ use shoal_slots::UnixMillis;
 
 use super::writer::OpenValue;
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
+use crate::census::Among;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::keyspace::is_expired;
@@ -58,11 +59,14 @@ pub(crate) struct Output {
 
 impl Output {
     pub(crate) fn new(
-        writer: SnapshotWriter,
+        mut writer: SnapshotWriter,
         options: SnapshotOptions,
         keyspace: &Options,
         databases: &[Database],
     ) -> Self {
+        if databases.iter().any(|db| db.count(Among::Timed) > 0) {
+            writer.allow_field_ttls();
+        }
         let usage = match (options.with_usage, keyspace.policy.counts_uses()) {
             (false, _) => Usage::Nothing,
             (true, false) => Usage::Idle,

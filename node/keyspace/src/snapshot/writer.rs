@@ -10,13 +10,25 @@ use crate::stored::{self, Bookmark, PartWriter, Whole};
 /// What a snapshot is written with.
 #[derive(Debug)]
 pub enum SnapshotWriter {
-    /// RDB. What stands before the data (header, fields about the file, functions) is the caller's.
+    /// RDB. The caller writes AUX fields and functions first.
+    ///
+    /// If any hash has field TTLs when the snapshot begins, versions 10 and 11 are raised to 12.
+    /// That changes the header, so take no output from the writer beforehand.
     Rdb(Writer),
     /// Commands. What stands before the data (the time, functions) is the caller's.
     Commands(CommandWriter),
 }
 
 impl SnapshotWriter {
+    /// Selects an RDB version that can encode hash field TTLs.
+    pub(super) fn allow_field_ttls(&mut self) {
+        if let Self::Rdb(writer) = self {
+            // If the caller has taken the header, the version stays. The file is still readable;
+            // see `Writer::check_version`.
+            let _ = writer.allow_field_ttls();
+        }
+    }
+
     /// The keys that follow belong to this database.
     pub(super) fn select_db(&mut self, db: usize) {
         match self {

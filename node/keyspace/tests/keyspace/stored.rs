@@ -52,6 +52,30 @@ fn files_of_all_versions_come_back() {
 }
 
 #[test]
+fn snapshot_with_field_ttls_raises_rdb_version() {
+    let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 7));
+    node.words("HSET h a 1", NOW.0);
+    node.words("HEXPIRE h 1000 FIELDS 1 a", NOW.0);
+    let writer = SnapshotWriter::Rdb(Writer::new(WriterConfig::default()));
+    let source = &mut node.keyspace;
+    source
+        .begin_snapshot(writer, SnapshotOptions::new(NOW))
+        .unwrap();
+    // The header leaves before the walk reaches the hash.
+    let mut file = source.take_snapshot_bytes();
+    assert_eq!(file, b"REDIS0012");
+    while source.advance_snapshot(NOW, 1) {}
+    file.extend(source.finish_snapshot().unwrap());
+
+    let mut copy = keyspace();
+    load(&mut copy, &file);
+    assert!(copy.has_timed_fields());
+    assert_eq!(copy.digest(), source.digest());
+    source.reload(NOW).unwrap();
+    assert_eq!(copy.digest(), source.digest());
+}
+
+#[test]
 fn large_values_come_back_from_their_parts() {
     let mut node = Node::new(keyspace());
     for chunk in 0..50 {

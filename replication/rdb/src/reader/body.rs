@@ -71,6 +71,9 @@ impl Reader {
                 Ok(Step::Silent)
             }
             opcode::FUNCTION_PRE_RELEASE => Err(Stop::bad(RdbErrorKind::OldFunction, 0)),
+            // A streaming writer may have sent its header before it met this type; see
+            // `Writer::check_version`. Redis 8 accepts such files too.
+            _ if code == ValueType::HashTimed.id() && is_redis => self.entry(ValueType::HashTimed),
             _ => match ValueType::known_by(self.header, code) {
                 Some(ValueType::Module) if self.leaves_out => {
                     cursor.string()?;
@@ -346,6 +349,8 @@ impl Reader {
         };
         let (value, ended) = match partial.assembly.step(&mut self.input)? {
             Assembled::Nothing => return Ok(Step::Silent),
+            // Empty list nodes are dropped, and only the end shows whether the whole list is empty.
+            Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Silent),
             Assembled::Part(value) => (value, false),
             Assembled::End(value) => (value, true),
         };

@@ -10,3 +10,4 @@ mod newer;
 mod real_server;
 mod real_types;
 mod roundtrip;
+mod versions;
