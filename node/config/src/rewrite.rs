@@ -4,20 +4,19 @@
 //! appended under a mark; lines of options that no longer need one become empty, and runs of empty lines
 //! become one. Lines that cannot be read are kept as comments.
 
-use std::borrow::Cow;
-
 use crate::config::{Config, default_value};
 use crate::line::{quote, split_words};
 use crate::number::show_memory;
 use crate::option::{Kind, OptionSpec};
 use crate::rewrite_lines::State;
 use crate::table::TABLE;
-use crate::text::read_text;
+use crate::text::{read_text, with_plain_lines};
 use crate::value::{BufferLimit, Value, show};
 
 /// See [`Config::rewrite`].
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    let old = read_text(old).unwrap_or(Cow::Borrowed(old));
+    // Undecodable text is kept as comments, split into the lines that the next read will find.
+    let old = read_text(old).unwrap_or_else(|_| with_plain_lines(old).into());
     let mut state = State::read(&old);
     for spec in TABLE {
         rewrite_option(config, spec, &mut state);
@@ -207,6 +206,25 @@ mod tests {
             new.starts_with("# ??? nonsense 1\n# ??? port \"1\ninclude x.conf\n"),
             "{new}"
         );
+    }
+
+    #[test]
+    fn rewrite_of_misencoded_file_is_loadable_and_stable() {
+        let files: [&[u8]; 6] = [
+            b"\x14\0\x05\0\0\0\r,.b c\nc\n",
+            b"\xff\xfe\0\0a\rb\r\n\xef\xbb\xbf# c",
+            b"#\0a\0\rb",
+            b" #\0a\0 \0\nport 1",
+            b"\xef\xbb\xbf#\0a\0\nport 1",
+            b"\xff\xfe#\0\0\0a\0\0\0",
+        ];
+        let config = Config::new();
+        for file in files {
+            let once = config.rewrite(file, None);
+            assert!(load(&once).is_some(), "{}", file.escape_ascii());
+            let twice = config.rewrite(once.trim_ascii_end(), None);
+            assert_eq!(twice, once, "{}", file.escape_ascii());
+        }
     }
 
     #[test]

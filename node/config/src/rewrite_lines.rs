@@ -52,14 +52,13 @@ impl State {
 
     fn read_line(&mut self, index: usize, line: &[u8]) {
         if matches!(line.first(), None | Some(b'#')) {
-            self.marked |= line == MARK;
-            self.lines.push(line.to_vec());
+            self.keep_comment(line);
             return;
         }
         let found =
             Words::of(line).and_then(|line| Some((known_name(line.words.first()?)?, line.comment)));
         let Some((name, comment)) = found else {
-            self.lines.push([b"# ??? ", line].concat());
+            self.keep_comment(&[b"# ??? ", line].concat());
             return;
         };
         self.lines.push(line.to_vec());
@@ -67,6 +66,15 @@ impl State {
             .entry(name)
             .or_default()
             .push_back(Place { index, comment });
+    }
+
+    /// Keeps a comment or an empty line. Drops NUL bytes, because at the start of the new file they
+    /// would make the next read decode it as UTF-16.
+    fn keep_comment(&mut self, line: &[u8]) {
+        let line: Vec<u8> = line.iter().copied().filter(|byte| *byte != 0).collect();
+        let line = trim(&line);
+        self.marked |= line == MARK;
+        self.lines.push(line.to_vec());
     }
 
     /// Writes a line of an option: in the place of an old one, or at the end if `force` demands it.

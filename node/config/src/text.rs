@@ -62,7 +62,7 @@ fn is_plain(text: &[u8]) -> bool {
 }
 
 /// Ends every line with a line feed, however it ended.
-fn with_plain_lines(text: &[u8]) -> Vec<u8> {
+pub(crate) fn with_plain_lines(text: &[u8]) -> Vec<u8> {
     let (mut plain, mut rest) = (Vec::with_capacity(text.len()), text);
     loop {
         rest = rest.strip_prefix(MARK).unwrap_or(rest);
