@@ -113,7 +113,7 @@ fn read_line(
     complaints: &mut Complaints<'_>,
 ) {
     let line = line.trim_ascii();
-    if line.is_empty() {
+    if matches!(line.first(), None | Some(b'#')) {
         return;
     }
     let mut words = line.split(|&byte| byte == b' ');
@@ -194,6 +194,17 @@ mod tests {
             .load(&users.save(), "users.acl")
             .expect("our own text");
         assert!(users.iter().eq(again.iter()), "{}", lossy(&again.save()));
+    }
+
+    #[test]
+    fn load_skips_comment_lines_and_counts_them() {
+        let text = "# Users\n  #user bob on\n\t#\r\nuser alice on nopass\n";
+        let mut users = Users::new(Policy::default());
+        users.load(text.as_bytes(), "users.acl").expect("comments");
+        let names: Vec<_> = users.iter().map(|user| lossy(user.name())).collect();
+        assert_eq!(names, ["alice", "default"]);
+        let error = users.load(format!("{text}nonsense").as_bytes(), "users.acl");
+        assert!(error.is_err_and(|error| error.starts_with("users.acl:5 ")));
     }
 
     #[test]

@@ -55,6 +55,9 @@ use Lack::{Missed, Said, Unseen};
 const LACKING: &[(&str, Lack)] = &[
     ("active-defrag-cycle-us", Unseen),
     ("aof-load-corrupt-tail-max-size", Unseen),
+    ("array-slice-size", Unseen),
+    ("array-sparse-kmax", Unseen),
+    ("array-sparse-kmin", Unseen),
     (
         "availability-zone",
         Said(&[""], "clients are not told which nodes are near"),
@@ -74,7 +77,9 @@ const LACKING: &[(&str, Lack)] = &[
     ("cluster-slot-migration-max-archived-tasks", Unseen),
     ("cluster-slot-migration-sync-buffer-drain-timeout", Unseen),
     ("cluster-slot-migration-write-pause-timeout", Unseen),
+    ("debug-context", Unseen),
     ("dual-channel-replication-enabled", Unseen),
+    ("enable-debug-assert", Unseen),
     ("events-per-io-thread", Unseen),
     ("extended-redis-compatibility", Unseen),
     (
@@ -124,6 +129,14 @@ const LACKING: &[(&str, Lack)] = &[
     ("repl-rdb-channel", Unseen),
     ("replica-full-sync-buffer-limit", Unseen),
     ("slot-migration-max-failover-repl-bytes", Unseen),
+    (
+        "slowlog-entry-max-argc",
+        Said(&["32"], "slow log entries keep 32 arguments"),
+    ),
+    (
+        "slowlog-entry-max-string-len",
+        Said(&["128"], "slow log entries keep 128 bytes of each argument"),
+    ),
     ("stream-idmp-duration", Unseen),
     ("stream-idmp-maxsize", Unseen),
     (

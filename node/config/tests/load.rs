@@ -401,6 +401,19 @@ fn files_of_newer_servers_are_read() {
 }
 
 #[test]
+fn options_of_redis_8_8_and_hidden_options_of_valkey_load() {
+    let text = "array-slice-size 8192\narray-sparse-kmax 12\narray-sparse-kmin 6\n\
+                slowlog-entry-max-argc 32\nslowlog-entry-max-string-len 128\n\
+                enable-debug-assert no\ndebug-context \"\"\n";
+    let (config, warnings) = load(text).unwrap();
+    assert_eq!(warnings, [""; 0]);
+    let rewritten = config.rewrite(text.as_bytes(), None);
+    assert!(rewritten.starts_with(text.as_bytes()));
+    let (_, warnings) = load("slowlog-entry-max-argc 64").unwrap();
+    assert!(matches!(&warnings[..], [one] if one.contains("keep 32 arguments")));
+}
+
+#[test]
 fn new_names_are_those_of_old_options() {
     let text = "primaryauth secret\nprimaryuser me\nbio-cpulist 0-1\n";
     let old = "masterauth secret\nmasteruser me\nbio_cpulist 0-1\n";
