@@ -1,8 +1,10 @@
 //! Where a node may be found: a name to be looked up, and ports.
 
 use alloc::string::String;
+use core::net::Ipv4Addr;
 
-/// A node by the name of its host. In text, ports may be left out: `db`, `db:7000`, `db:7000@17000`, `[::1]:7000`.
+/// The host and ports of a node: `db`, `db:7000`, `db:7000@17000`, `[::1]:7000`, or `7000` for a
+/// port of the local machine.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct NamedPlace {
     /// A host name, or an address.
@@ -32,6 +34,12 @@ impl NamedPlace {
             }
             None => match text.split_once(':') {
                 Some((host, ports)) => (host, Some(ports)),
+                None if text
+                    .bytes()
+                    .all(|byte| byte.is_ascii_digit() || byte == b'@') =>
+                {
+                    ("127.0.0.1", Some(text))
+                }
                 None => (text, None),
             },
         };
@@ -45,18 +53,51 @@ impl NamedPlace {
             }
         };
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:%".contains(&byte);
-        let named = !host.is_empty() && host.bytes().all(is_name);
+        let named = !host.is_empty() && host.bytes().all(is_name) && !Self::is_malformed_ip(host);
         named.then(|| Self {
             host: host.into(),
             port,
             bus_port,
         })
     }
+
+    /// Returns whether `host` consists of numbers but is not a dotted-decimal IPv4 address.
+    ///
+    /// Resolvers turn such text into an unexpected address: `7100` into 0.0.27.188, `10.1` into
+    /// 10.0.0.1 and `010.0.0.1` into 8.0.0.1.
+    #[must_use]
+    pub fn is_malformed_ip(host: &str) -> bool {
+        let is_number = |label: &str| match label.as_bytes() {
+            [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
+            digits => digits.iter().all(u8::is_ascii_digit),
+        };
+        // `inet_aton` ignores everything from the first whitespace on.
+        let word = host.split_ascii_whitespace().next();
+        word.is_some_and(|word| word.split('.').all(is_number)) && host.parse::<Ipv4Addr>().is_err()
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bare_port_parses_as_local_port() {
+        for (word, explicit) in [
+            ("7000", "127.0.0.1:7000"),
+            ("7000@7001", "127.0.0.1:7000@7001"),
+        ] {
+            let expected = NamedPlace::parse(explicit.as_bytes()).unwrap();
+            assert_eq!(NamedPlace::parse(word.as_bytes()), Some(expected));
+        }
+    }
+
+    #[test]
+    fn numeric_host_that_is_not_an_ip_is_rejected() {
+        for word in ["0", "70000", "7000:7000", "10.1", "010.0.0.1", "0x7f.1"] {
+            assert_eq!(NamedPlace::parse(word.as_bytes()), None, "{word}");
+        }
+    }
 
     #[test]
     fn a_place_is_a_host_with_or_without_ports() {
