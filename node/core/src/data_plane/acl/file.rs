@@ -1,9 +1,10 @@
 //! `ACL LOAD` and `ACL SAVE`: the file is read, or replaced, on the disk's own thread, and the client waits.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use shoal_acl::Changed;
+use shoal_acl::User;
 use shoal_resp::{ReplyWriter, Version};
 
 use super::{Access, users_removed};
@@ -12,6 +13,7 @@ use crate::data_plane::clients::Clients;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::files::{DiskPurpose, DiskResult};
 use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::session::Session;
 use crate::disk::{DiskDone, DiskError, DiskOperation, FileKey, Lane};
 use crate::messages::Ticket;
 
@@ -122,10 +124,11 @@ impl AclFile {
         }
     }
 
-    /// All users but `default` are new ones, even those that look the same: their clients must authenticate again.
+    /// Replaces all users with those of the file. Clients of a user that still exists get its new
+    /// rules, and clients of a removed user are closed.
     fn loaded(&self, text: &[u8], access: &mut Access, clients: &mut Clients, outbox: &mut Outbox) {
-        let names = access.users.iter().map(|user| user.name().to_vec());
-        let old: Vec<Vec<u8>> = names.filter(|name| name != b"default").collect();
+        let by_name = |user: &Arc<User>| (user.name().to_vec(), Arc::clone(user));
+        let old: BTreeMap<_, _> = access.users.iter().map(by_name).collect();
         if let Err(why) = access.load(text, &self.path) {
             return self.answer(Err(&format!("ERR {why}")), outbox);
         }
@@ -133,15 +136,18 @@ impl AclFile {
             .waiting()
             .holder(self.ticket)
             .unwrap_or(ClientId::NOBODY);
-        // The subscribers of `default` stay: the reference server forgets to look at them.
-        let changed = Changed {
-            before: None,
-            after: Arc::clone(access.users.default_user()),
+        let replacement = |session: &Session| {
+            let name = session.user.name();
+            // A closing client of a deleted user must not inherit a later user of the same name.
+            let is_current = name == b"default" || Arc::ptr_eq(old.get(name)?, &session.user);
+            access.users.get(name).filter(|_| is_current)
         };
-        access.user_changed(&changed, ClientId::NOBODY, clients, outbox);
-        let doomed = users_removed(&old, issuer, clients, outbox);
+        let lost_channel = access.update_sessions(replacement, issuer, clients, outbox);
+        let is_removed = |name: &Vec<u8>| access.users.get(name).is_none();
+        let removed: Vec<_> = old.into_keys().filter(is_removed).collect();
+        let lost_user = users_removed(&removed, issuer, clients, outbox);
         self.answer(Ok(()), outbox);
-        if doomed {
+        if lost_channel || lost_user {
             outbox.then(Followup::CloseAfterReply(issuer));
         }
     }

@@ -151,11 +151,25 @@ impl Access {
         self.user_changed(&changed, ClientId::NOBODY, clients, outbox);
     }
 
-    /// Clients of a changed user get the new one; subscribers that may not hear any more what they listen to are
-    /// closed. Returns whether `issuer` is among them: that one is to be closed after its reply.
+    /// Applies a changed user to its clients. Returns the same as [`Self::update_sessions`].
     fn user_changed(
         &self,
         changed: &Changed,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let replacement = |session: &Session| is_of(session, changed).then_some(&changed.after);
+        self.update_sessions(replacement, issuer, clients, outbox)
+    }
+
+    /// Gives each session the user that `replacement` returns for it, and closes the sessions that
+    /// lose access to a channel to which they are subscribed.
+    ///
+    /// Returns whether `issuer` is one of those. The caller must then close it after its reply.
+    fn update_sessions<'u>(
+        &self,
+        replacement: impl Fn(&Session) -> Option<&'u Arc<User>>,
         issuer: ClientId,
         clients: &mut Clients,
         outbox: &mut Outbox,
@@ -167,12 +181,11 @@ impl Access {
             let Some(session) = clients.get_mut(id) else {
                 continue;
             };
-            if is_of(session, changed) {
-                session.become_user(&changed.after);
-                let before = changed.before.as_deref();
-                if before.is_some_and(|before| loses(session, before, &changed.after)) {
+            if let Some(user) = replacement(session) {
+                if loses(session, &session.user, user) {
                     doomed.push(id);
                 }
+                session.become_user(user);
             }
             if open {
                 session.flags.remove(Flags::UNAUTHENTICATED);

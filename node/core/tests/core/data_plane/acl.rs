@@ -278,20 +278,83 @@ fn the_file_is_saved_and_loaded_on_the_disk() {
     assert_eq!(rig.ask(admin, "ACL SAVE"), "+OK\r\n");
     rig.ask(admin, "ACL SETUSER alice off");
     assert_eq!(rig.ask(admin, "ACL LOAD"), "+OK\r\n");
-    assert!(rig.closed.contains(&alice), "the user is a new one");
+    assert_eq!(rig.ask(alice, "ACL WHOAMI"), "$5\r\nalice\r\n");
     assert!(rig.ask(admin, "ACL LIST").contains("user alice on nopass"));
 }
 
+/// Replaces the ACL file and loads it.
+#[track_caller]
+fn load_file(rig: &mut Rig, client: shoal_core::ClientId, text: &str) {
+    rig.disk.put("users.acl", text.as_bytes());
+    assert_eq!(rig.ask(client, "ACL LOAD"), "+OK\r\n");
+}
+
+/// Creates an unrestricted user and returns a client that is authenticated as that user.
+fn log_in(rig: &mut Rig, name: &str) -> shoal_core::ClientId {
+    let client = rig.client();
+    rig.ask(client, &format!("ACL SETUSER {name} on nopass ~* &* +@all"));
+    assert_eq!(rig.ask(client, &format!("AUTH {name} x")), "+OK\r\n");
+    client
+}
+
 #[test]
-fn a_user_that_loads_the_file_is_answered_before_it_is_closed() {
+fn acl_load_keeps_clients_of_remaining_users_and_applies_new_rules() {
     let mut rig = Rig::standalone("aclfile users.acl\n");
-    let admin = rig.client();
-    rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
-    assert_eq!(rig.ask(admin, "ACL SAVE"), "+OK\r\n");
-    let alice = rig.client();
-    rig.ask(alice, "AUTH alice x");
-    assert_eq!(rig.ask(alice, "ACL LOAD"), "+OK\r\n");
-    assert!(rig.closed.contains(&alice), "the user is a new one");
+    let [same, limited, queued, blocked, disabled, removed] =
+        ["same", "app", "app", "app", "disabled", "removed"].map(|name| log_in(&mut rig, name));
+    rig.ask(queued, "MULTI");
+    rig.ask(queued, "SET k v");
+    rig.ask(blocked, "BLPOP list 0");
+    let file = "user same on nopass ~* &* +@all\n\
+                user app on >other ~* +@all -@write\n\
+                user disabled off ~* +@all\n";
+    load_file(&mut rig, same, file);
+    assert_eq!(rig.closed, [removed].into());
+    assert_eq!(rig.ask(disabled, "PING"), "+PONG\r\n");
+    assert_eq!(rig.ask(limited, "GET k"), "$-1\r\n");
+    assert!(rig.ask(limited, "SET k v").starts_with("-NOPERM "));
+    assert!(rig.ask(queued, "EXEC").starts_with("*1\r\n-NOPERM "));
+    assert_eq!(rig.ask(same, "RPUSH list x"), ":1\r\n");
+    assert!(rig.read(blocked).starts_with("-NOPERM "));
+
+    // Later changes still reach these clients.
+    load_file(&mut rig, same, file);
+    rig.ask(same, "ACL SETUSER app +set");
+    assert_eq!(rig.ask(limited, "SET k v"), "+OK\r\n");
+    rig.ask(same, "ACL DELUSER app");
+    assert!(rig.closed.contains(&limited));
+}
+
+#[test]
+fn acl_load_closes_only_subscribers_of_denied_channels() {
+    for user in ["app", "default"] {
+        let mut rig = Rig::standalone("aclfile users.acl\n");
+        let admin = rig.client();
+        let mut subscribe = |command: &str| {
+            let client = log_in(&mut rig, user);
+            rig.ask(client, command);
+            client
+        };
+        let denied = ["SUBSCRIBE a1 b", "PSUBSCRIBE *", "SSUBSCRIBE b"].map(&mut subscribe);
+        let [allowed, ..] = ["SUBSCRIBE a1", "PSUBSCRIBE a*", "SSUBSCRIBE a1"].map(subscribe);
+        let file = format!("user {user} on nopass ~* &a* +@all\n");
+        load_file(&mut rig, admin, &file);
+        assert_eq!(rig.closed, denied.into(), "{user}");
+        rig.ask(admin, "PUBLISH a1 hello");
+        assert!(rig.read(allowed).contains("hello"));
+    }
+}
+
+#[test]
+fn acl_load_answers_issuer_before_closing_it() {
+    for file in ["user bob on nopass\n", "user alice on nopass +@all\n"] {
+        let mut rig = Rig::standalone("aclfile users.acl\n");
+        let alice = log_in(&mut rig, "alice");
+        rig.ask(alice, "HELLO 3");
+        rig.ask(alice, "SUBSCRIBE news");
+        load_file(&mut rig, alice, file);
+        assert!(rig.closed.contains(&alice), "{file}");
+    }
 }
 
 #[test]
