@@ -45,15 +45,18 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// The same, for a client that is closed when its output holds more than `limit` bytes: replies of any
-    /// length may end there. Nothing is cut off otherwise.
+    /// Stops writing once the output holds more than `limit` bytes.
+    ///
+    /// The value that crosses the limit is written in full, and later values are discarded. If
+    /// [`is_full`](Self::is_full) returns `true` afterwards, the reply may be incomplete and the
+    /// caller must close the connection instead of sending it.
     #[inline]
     #[must_use]
     pub fn limited(self, limit: usize) -> Self {
         Self { limit, ..self }
     }
 
-    /// Whether the output is beyond its limit, so that the client will not read the rest of a reply.
+    /// Returns whether the output exceeds its [limit](Self::limited), so that writes are discarded.
     #[inline]
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -118,7 +121,7 @@ impl<'a> ReplyWriter<'a> {
     /// `+OK`.
     #[inline]
     pub fn ok(&mut self) {
-        self.out.extend_from_slice(b"+OK\r\n");
+        self.raw(b"+OK\r\n");
     }
 
     /// A simple string. A CR or LF in it becomes a space.
@@ -147,51 +150,53 @@ impl<'a> ReplyWriter<'a> {
     pub fn bulk_error(&mut self, text: &[u8]) {
         match self.version {
             Version::Resp2 => self.line(b'-', text),
-            Version::Resp3 => {
-                push_header(self.out, b'!', text.len());
-                self.out.extend_from_slice(text);
-                self.out.extend_from_slice(b"\r\n");
-            }
+            Version::Resp3 => self.append(|out| {
+                push_header(out, b'!', text.len());
+                out.extend_from_slice(text);
+                out.extend_from_slice(b"\r\n");
+            }),
         }
     }
 
     /// A bulk string.
     #[inline]
     pub fn bulk(&mut self, payload: &[u8]) {
-        push_bulk(self.out, payload);
+        self.append(|out| push_bulk(out, payload));
     }
 
     /// A bulk string that lies in several pieces.
     pub fn bulk_of(&mut self, pieces: &[&[u8]]) {
         let len = pieces.iter().map(|piece| piece.len()).sum();
-        self.out.reserve(len + 32);
-        push_header(self.out, b'$', len);
-        for piece in pieces {
-            self.out.extend_from_slice(piece);
-        }
-        self.out.extend_from_slice(b"\r\n");
+        self.append(|out| {
+            out.reserve(len + 32);
+            push_header(out, b'$', len);
+            for piece in pieces {
+                out.extend_from_slice(piece);
+            }
+            out.extend_from_slice(b"\r\n");
+        });
     }
 
     /// An integer.
     #[inline]
     pub fn integer(&mut self, value: i64) {
-        match value {
-            0 => self.out.extend_from_slice(b":0\r\n"),
-            1 => self.out.extend_from_slice(b":1\r\n"),
-            _ => push_number(self.out, b':', value),
-        }
+        self.append(|out| match value {
+            0 => out.extend_from_slice(b":0\r\n"),
+            1 => out.extend_from_slice(b":1\r\n"),
+            _ => push_number(out, b':', value),
+        });
     }
 
     /// An integer in the form of a bulk string.
     #[inline]
     pub fn bulk_integer(&mut self, value: i64) {
-        push_bulk(self.out, itoa::Buffer::new().format(value).as_bytes());
+        self.bulk(itoa::Buffer::new().format(value).as_bytes());
     }
 
     /// The absence of a value.
     #[inline]
     pub fn null(&mut self) {
-        self.out.extend_from_slice(match self.version {
+        self.raw(match self.version {
             Version::Resp2 => b"$-1\r\n",
             Version::Resp3 => b"_\r\n",
         });
@@ -200,7 +205,7 @@ impl<'a> ReplyWriter<'a> {
     /// The absence of an array; RESP3 has one null for both.
     #[inline]
     pub fn null_array(&mut self) {
-        self.out.extend_from_slice(match self.version {
+        self.raw(match self.version {
             Version::Resp2 => b"*-1\r\n",
             Version::Resp3 => b"_\r\n",
         });
@@ -209,15 +214,15 @@ impl<'a> ReplyWriter<'a> {
     /// The header of an array; its `len` elements follow.
     #[inline]
     pub fn array(&mut self, len: usize) {
-        push_header(self.out, b'*', len);
+        self.header(b'*', len);
     }
 
     /// The header of a map; `pairs` keys and values follow.
     #[inline]
     pub fn map(&mut self, pairs: usize) {
         match self.version {
-            Version::Resp2 => push_header(self.out, b'*', pairs.saturating_mul(2)),
-            Version::Resp3 => push_header(self.out, b'%', pairs),
+            Version::Resp2 => self.header(b'*', pairs.saturating_mul(2)),
+            Version::Resp3 => self.header(b'%', pairs),
         }
     }
 
@@ -239,7 +244,7 @@ impl<'a> ReplyWriter<'a> {
     pub fn attribute(&mut self, pairs: usize) -> bool {
         let known = self.version == Version::Resp3;
         if known {
-            push_header(self.out, b'|', pairs);
+            self.header(b'|', pairs);
         }
         known
     }
@@ -247,7 +252,7 @@ impl<'a> ReplyWriter<'a> {
     /// A boolean.
     #[inline]
     pub fn boolean(&mut self, value: bool) {
-        self.out.extend_from_slice(match (self.version, value) {
+        self.raw(match (self.version, value) {
             (Version::Resp2, false) => b":0\r\n",
             (Version::Resp2, true) => b":1\r\n",
             (Version::Resp3, false) => b"#f\r\n",
@@ -264,19 +269,19 @@ impl<'a> ReplyWriter<'a> {
             Version::Resp2 => {
                 let mut text = Vec::with_capacity(32);
                 push_double(&mut text, value);
-                push_bulk(self.out, &text);
+                self.bulk(&text);
             }
-            Version::Resp3 => {
-                self.out.push(b',');
-                push_double(self.out, value);
-                self.out.extend_from_slice(b"\r\n");
-            }
+            Version::Resp3 => self.append(|out| {
+                out.push(b',');
+                push_double(out, value);
+                out.extend_from_slice(b"\r\n");
+            }),
         }
     }
 
     fn double_text(&mut self, text: &[u8]) {
         match self.version {
-            Version::Resp2 => push_bulk(self.out, text),
+            Version::Resp2 => self.bulk(text),
             Version::Resp3 => self.line(b',', text),
         }
     }
@@ -284,7 +289,7 @@ impl<'a> ReplyWriter<'a> {
     /// A number of any length, in decimal digits. A CR or LF in it becomes a space.
     pub fn big_number(&mut self, digits: &str) {
         match self.version {
-            Version::Resp2 => push_bulk(self.out, digits.as_bytes()),
+            Version::Resp2 => self.bulk(digits.as_bytes()),
             Version::Resp3 => self.line(b'(', digits.as_bytes()),
         }
     }
@@ -292,21 +297,21 @@ impl<'a> ReplyWriter<'a> {
     /// A text and its format, `txt` or `mkd`.
     pub fn verbatim(&mut self, format: &[u8; 3], text: &[u8]) {
         match self.version {
-            Version::Resp2 => push_bulk(self.out, text),
-            Version::Resp3 => {
-                push_header(self.out, b'=', text.len().saturating_add(4));
-                self.out.extend_from_slice(format);
-                self.out.push(b':');
-                self.out.extend_from_slice(text);
-                self.out.extend_from_slice(b"\r\n");
-            }
+            Version::Resp2 => self.bulk(text),
+            Version::Resp3 => self.append(|out| {
+                push_header(out, b'=', text.len().saturating_add(4));
+                out.extend_from_slice(format);
+                out.push(b':');
+                out.extend_from_slice(text);
+                out.extend_from_slice(b"\r\n");
+            }),
         }
     }
 
     /// Bytes that are RESP already.
     #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
-        self.out.extend_from_slice(encoded);
+        self.append(|out| out.extend_from_slice(encoded));
     }
 
     /// Puts the header of an array in front of what was written since `mark`, for lists whose length is known
@@ -338,16 +343,31 @@ impl<'a> ReplyWriter<'a> {
     #[inline]
     fn aggregate(&mut self, kind: u8, len: usize) {
         match self.version {
-            Version::Resp2 => push_header(self.out, b'*', len),
-            Version::Resp3 => push_header(self.out, kind, len),
+            Version::Resp2 => self.header(b'*', len),
+            Version::Resp3 => self.header(kind, len),
         }
     }
 
     fn line(&mut self, kind: u8, text: &[u8]) {
-        self.out.reserve(text.len() + 3);
-        self.out.push(kind);
-        push_one_line(self.out, text);
-        self.out.extend_from_slice(b"\r\n");
+        self.append(|out| {
+            out.reserve(text.len() + 3);
+            out.push(kind);
+            push_one_line(out, text);
+            out.extend_from_slice(b"\r\n");
+        });
+    }
+
+    #[inline]
+    fn header(&mut self, kind: u8, len: usize) {
+        self.append(|out| push_header(out, kind, len));
+    }
+
+    /// Writes one value unless the output is full. Every write goes through this check.
+    #[inline(always)]
+    fn append(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        if !self.is_full() {
+            write(self.out);
+        }
     }
 }
 

@@ -6,8 +6,8 @@
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use shoal_resp::{
-    Attributed, BigNumber, DecodeError, Decoder, Frame, Items, Limits, Pairs, SimpleStr, Version,
-    encode,
+    Attributed, BigNumber, DecodeError, Decoder, Frame, Items, Limits, Pairs, ReplyWriter,
+    SimpleStr, Version, encode,
 };
 
 type Decoded = (Vec<Frame>, Option<DecodeError>);
@@ -461,6 +461,27 @@ fn any_frame() -> impl Strategy<Value = Frame> {
 }
 
 proptest! {
+    #[test]
+    fn writer_over_limit_discards_every_value(number: i64, text in ".*", resp3: bool) {
+        let mut out = Vec::new();
+        let version = if resp3 { Version::Resp3 } else { Version::Resp2 };
+        let mut writer = ReplyWriter::new(&mut out, version).limited(4);
+        let mark = writer.mark();
+        writer.ok();
+        prop_assert!(writer.is_full());
+        writer.bulk(text.as_bytes());
+        writer.bulk_of(&[text.as_bytes()]);
+        writer.bulk_error(text.as_bytes());
+        writer.verbatim(b"txt", text.as_bytes());
+        writer.simple(&text);
+        writer.integer(number);
+        writer.double(0.5);
+        writer.null();
+        writer.map(1);
+        writer.array_since(mark, 9);
+        prop_assert_eq!(out, b"+OK\r\n");
+    }
+
     #[test]
     fn what_is_written_reads_back(frames in prop::collection::vec(any_frame(), 0..4), step in 1usize..50) {
         let input: Vec<u8> = frames.iter().flat_map(|frame| written(frame, Version::Resp3)).collect();
