@@ -1,12 +1,17 @@
 //! The order of the elements.
 
 use core::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use super::Request;
 use super::elements::{Elements, Texts};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::refusal::Refusal;
+
+/// Weights longer than this many bytes are stored once for equal elements.
+const SHARED_WEIGHT_LEN: usize = 256;
 
 /// What elements are compared by.
 enum Weights {
@@ -15,7 +20,7 @@ enum Weights {
     /// The elements.
     Texts,
     /// Other texts. An element without one comes first.
-    Others(Vec<Option<Vec<u8>>>),
+    Others(Vec<Option<Rc<[u8]>>>),
 }
 
 /// The indices of the elements in the order that is asked for.
@@ -45,9 +50,20 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
     let all = (0..texts.len()).map(|index| texts.get(index));
     match (request.by, request.alpha) {
         (None, true) => Ok(Weights::Texts),
-        (Some(by), true) => Ok(Weights::Others(
-            all.map(|text| by.value(ctx, text)).collect(),
-        )),
+        (Some(by), true) => {
+            // A list can repeat an element, so copies of its weight could exceed any limit.
+            let mut shared = BTreeMap::new();
+            let weight = |text| {
+                let value = by.value(ctx, text)?;
+                if value.len() <= SHARED_WEIGHT_LEN {
+                    return Some(Rc::from(value));
+                }
+                Some(Rc::clone(
+                    shared.entry(text).or_insert_with(|| Rc::from(value)),
+                ))
+            };
+            Ok(Weights::Others(all.map(weight).collect()))
+        }
         (None, false) => all
             .map(number)
             .collect::<Result<_, _>>()
