@@ -10,6 +10,8 @@ use crate::api::plain_number;
 
 /// How deep tables may nest; the reference server's stack ends near there.
 const DEPTH_MAX: usize = 7_900;
+/// The length of the shortest aggregate header, such as `*0\r\n`.
+const HEADER_LEN_MIN: usize = 4;
 
 /// What a script answers.
 pub(crate) struct Answers<'a> {
@@ -60,10 +62,13 @@ impl<'a> Answers<'a> {
         }
     }
 
-    /// Appends the reply to `out`. Whether it is an error that was counted already.
-    pub(crate) fn write(mut self, value: Value, out: &mut Vec<u8>) -> Result<bool> {
+    /// Appends the reply to `out`, stopping once it is longer than `limit` bytes. Returns whether
+    /// the reply is an error that was already counted.
+    pub(crate) fn write(mut self, value: Value, limit: usize, out: &mut Vec<u8>) -> Result<bool> {
         let counted = self.put(value)?;
-        while let Some(value) = self.advance()? {
+        while self.body.len() + self.headers.len() * HEADER_LEN_MIN <= limit
+            && let Some(value) = self.advance()?
+        {
             self.put(value)?;
         }
         self.join(out);

@@ -145,12 +145,21 @@ impl Execution {
             Some(worker) => worker,
             None => Worker::new(lua.clone(), Rc::clone(shared))?,
         };
+        shared.reply_limit.set(None);
         Ok(Self {
             worker: Some(worker),
             waiting: Answer::Run(job),
             is_under_way: false,
             shared: Rc::clone(shared),
         })
+    }
+
+    /// Stops encoding the script's return value once the reply exceeds `limit` bytes.
+    ///
+    /// A small table can encode to a reply of any size by repeating a string or another table. A
+    /// [`Finished::reply`] longer than `limit` may be incomplete and must not be sent.
+    pub fn limit_reply(&mut self, limit: usize) {
+        self.shared.reply_limit.set(Some(limit));
     }
 
     /// Goes on until the script ends (then here is its reply), or the host pauses it.

@@ -41,7 +41,8 @@ pub(crate) fn finish(
             Ok(false)
         }
         Ending::Returned(value) => {
-            Answers::new(version, vm.run_state().version, vm.next()).write(value, out)
+            let limit = vm.shared().reply_limit.get().unwrap_or(usize::MAX);
+            Answers::new(version, vm.run_state().version, vm.next()).write(value, limit, out)
         }
         Ending::Failed(Value::Table(table)) => failed(name, &table, version, out),
         Ending::Failed(other) => {

@@ -69,6 +69,8 @@ pub(crate) struct Shared {
     killed: Cell<Option<&'static str>>,
     /// Functions that the library at hand registers.
     pub(crate) registering: RefCell<Option<Registering>>,
+    /// See [`Execution::limit_reply`].
+    pub(crate) reply_limit: Cell<Option<usize>>,
 }
 
 impl Shared {

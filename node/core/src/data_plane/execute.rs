@@ -199,6 +199,10 @@ impl DataPlane {
         }
         self.stats.commands += 1;
         if let Some(start) = self.run_on_keyspace(client, spec, run, request, keys) {
+            if self.clients.flags_of(client).contains(Flags::CLOSING) {
+                self.serve_ready();
+                return Some(Flow::Stop);
+            }
             self.clients.count_error_at(client, start);
         }
         if caller.contains(Flags::TRACKING) {
@@ -433,13 +437,15 @@ impl DataPlane {
         }
         session.forget_caching();
         self.clients.send_pending(client, &mut self.outbox);
-        let closed = self.clients.enforce_output_limit(client, &mut self.outbox);
+        let closed = self.clients.enforce_output_limit(client, &mut self.outbox)
+            || self.clients.flags_of(client).contains(Flags::CUT_OFF);
         self.settle_clients();
         closed
     }
 
-    /// Runs a handler of the keyspace for a client, and repeats its effects where a replica or the log takes them. Returns where
-    /// its reply begins, if that is an error.
+    /// Runs a keyspace handler for a client and propagates its effects to replicas and the AOF.
+    ///
+    /// Returns the start of the reply if the reply is an error or exceeded the client's limit.
     #[inline]
     pub(crate) fn run_on_keyspace(
         &mut self,
@@ -456,9 +462,13 @@ impl DataPlane {
         let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
         run(&mut ctx);
         let failed = ctx.reply.since(mark).first() == Some(&b'-');
+        let full = ctx.reply.is_full();
         self.after_handler(client, spec, request, db);
         self.end_timing(client, spec, request.args, began, failed);
-        failed.then_some(start)
+        if full {
+            self.enforce_reply_limit(client, start);
+        }
+        (failed || full).then_some(start)
     }
 
     /// As `run_on_keyspace`, for a command that may wait for data.
@@ -476,7 +486,7 @@ impl DataPlane {
         let Some(mut ctx) = self.context(client, spec, request, KnownKeys::default()) else {
             return Flow::Stop;
         };
-        let (mark, db) = (ctx.reply.mark(), ctx.db);
+        let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
         ctx.blocking = Blocking::Allowed;
         run(&mut ctx);
         let failed = ctx.reply.since(mark).first() == Some(&b'-');
@@ -497,6 +507,7 @@ impl DataPlane {
             return Flow::Stop;
         }
         self.end_timing(client, spec, request.args, began, failed);
+        self.enforce_reply_limit(client, start);
         Flow::Next
     }
 
@@ -519,12 +530,13 @@ impl DataPlane {
         };
         let untouched = session.flags.contains(Flags::NO_TOUCH) && spec.name != "touch";
         self.keyspace.set_untouched(untouched);
+        let limit = self.settings.reply_limits.of_buffer(session);
         Some(Ctx {
             keyspace: &mut self.keyspace,
             args: request.args,
             db: session.db,
             reply: ReplyWriter::new(&mut session.output, session.version)
-                .limited(self.settings.output_len_max(session.sent))
+                .limited(limit)
                 .with_seventeen_digits(as_7_0),
             slot: keys.slot,
             hash: keys.hash,

@@ -6,6 +6,7 @@
 use core::time::Duration;
 
 use super::clients::memory;
+use super::clients::reply_limit::ReplyLimits;
 use super::hot_keys;
 use super::pubsub::Notifications;
 use super::timing::Thresholds;
@@ -34,6 +35,7 @@ pub(crate) struct Settings {
     pub(crate) query_buffer_max: usize,
     /// Normal clients, replicas, subscribers.
     pub(crate) output_limits: [BufferLimit; 3],
+    pub(crate) reply_limits: ReplyLimits,
     pub(crate) replica_read_only: bool,
     pub(crate) replica_serve_stale_data: bool,
     pub(crate) min_replicas: usize,
@@ -67,15 +69,6 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
-    /// How long the output of a normal client may be of which so much is sent already; a longer one closes it.
-    pub(crate) fn output_len_max(&self, sent: usize) -> usize {
-        let [normal, ..] = self.output_limits;
-        match usize::try_from(normal.hard) {
-            Ok(hard) if hard > 0 => sent.saturating_add(hard),
-            _ => usize::MAX,
-        }
-    }
-
     /// Whether writes need replicas. Without a number, or without a greatest lag, they do not.
     pub(crate) const fn wants_replicas(&self) -> bool {
         self.min_replicas > 0 && !self.min_replicas_lag.is_zero()
@@ -92,6 +85,10 @@ impl Settings {
         limits.bulk_len_max = config.proto_max_bulk_len();
         // Arguments that are here as a whole do not count for it, however many: they count as memory of their client.
         limits.query_buffer_max = usize::MAX;
+        let clients_memory_max = memory::limit(
+            config.number(OptionId::MaxmemoryClients),
+            config.maxmemory(),
+        );
         Self {
             cluster_enabled,
             query_buffer_max: usize::try_from(config.client_query_buffer_limit())
@@ -105,6 +102,7 @@ impl Settings {
             protected_mode: config.is_on(OptionId::ProtectedMode),
             limits,
             output_limits: config.output_buffer_limits(),
+            reply_limits: ReplyLimits::new(config.output_buffer_limits(), clients_memory_max),
             replica_read_only: config.replica_read_only(),
             replica_serve_stale_data: config.replica_serve_stale_data(),
             min_replicas: config.min_replicas_to_write() as usize,
@@ -115,10 +113,7 @@ impl Settings {
             tracking_keys_max: config.size(OptionId::TrackingTableMaxKeys) as usize,
             maxmemory: config.maxmemory(),
             syncs_always: config.append_only().fsync == AppendFsync::Always,
-            clients_memory_max: memory::limit(
-                config.number(OptionId::MaxmemoryClients),
-                config.maxmemory(),
-            ),
+            clients_memory_max,
             busy_reply_threshold: Duration::from_millis(config.size(OptionId::BusyReplyThreshold)),
             eviction_tenacity: u32::try_from(config.size(OptionId::MaxmemoryEvictionTenacity))
                 .unwrap_or(10),

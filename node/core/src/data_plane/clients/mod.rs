@@ -14,6 +14,7 @@ pub(crate) mod line;
 pub(crate) mod memory;
 pub(crate) mod pending;
 mod pending_push;
+pub(crate) mod reply_limit;
 pub(crate) mod session;
 mod sessions;
 mod shared_output;

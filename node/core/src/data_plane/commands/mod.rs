@@ -22,6 +22,7 @@ use shoal_keyspace::command::{
 
 use super::DataPlane;
 use super::call::{Call, Flow};
+use super::clients::reply_limit::REPLY_TOO_LARGE;
 use super::slot_stats::slot_stats;
 use super::{acl, hot_keys, monitor, pubsub, scripts, timing, tracking, transactions, waits};
 
@@ -136,7 +137,17 @@ fn run_cluster(plane: &mut DataPlane, call: &Call<'_>, command: ClusterCommand) 
 
 /// The table describes itself.
 fn run_command(plane: &mut DataPlane, call: &Call<'_>, sub: CommandCommand) -> Flow {
-    reply::command(sub, call.args, &mut plane.reply(call.client));
+    let (client, in_script) = (call.client, plane.scripts.is_running());
+    let session = plane.clients.get(client);
+    let limit = session.map_or(usize::MAX, |it| plane.settings.reply_limits.of_buffer(it));
+    let mut writer = plane.reply(client).limited(limit);
+    let start = writer.len();
+    reply::command(sub, call.args, &mut writer);
+    if in_script && writer.is_full() {
+        writer.truncate(start);
+        return plane.error(client, REPLY_TOO_LARGE);
+    }
+    plane.enforce_reply_limit(client, start);
     Flow::Next
 }
 

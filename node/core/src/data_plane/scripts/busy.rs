@@ -56,10 +56,17 @@ impl DataPlane {
         if script.opens_unit {
             self.stream.begin_unit();
         }
+        if let Some(session) = self.clients.get(client) {
+            let limit = self.settings.reply_limits.of_reply(session.flags);
+            script.execution.limit_reply(limit);
+        }
         match script.run_slice(self) {
             Some(finished) => {
                 self.end_script(script, finished.outcome.error_counted);
-                self.reply(client).raw(&finished.reply);
+                let mut reply = self.reply(client);
+                let start = reply.len();
+                reply.raw(&finished.reply);
+                self.enforce_reply_limit(client, start);
                 Flow::Next
             }
             None => {
@@ -115,7 +122,9 @@ impl DataPlane {
         if client.is_nobody() {
             applied_script_ended(&mut self.outbox, &finished.reply);
         } else {
+            let start = self.clients.get(client).map_or(0, |it| it.output.len());
             self.reply_late(client, |reply| reply.raw(&finished.reply));
+            self.enforce_reply_limit(client, start);
             self.clients.unblock(client, self.outbox.now.instant);
         }
         self.release_held();

@@ -17,6 +17,7 @@ use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot, plain_slot};
 
 use crate::data_plane::blocked::Blocked;
+use crate::data_plane::clients::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::execute::{Request, kind_of, only_key, reads_all_keys};
 use crate::data_plane::monitor::Actor;
 use crate::data_plane::session::Flags;
@@ -234,10 +235,13 @@ impl<'a> Host<'a> {
         let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH));
         plane.keyspace.set_untouched(untouched);
+        let limit = plane.reply_limit_in_script(self.state.client);
         run(&mut Ctx {
             keyspace: &mut plane.keyspace,
             args: call.args,
-            reply: ReplyWriter::new(reply, call.version).with_seventeen_digits(as_7_0),
+            reply: ReplyWriter::new(reply, call.version)
+                .limited(limit)
+                .with_seventeen_digits(as_7_0),
             db: self.state.db,
             slot,
             hash: None,
@@ -247,6 +251,10 @@ impl<'a> Host<'a> {
             blocking: Blocking::Scripted,
             effects: &mut plane.effects,
         });
+        if reply.len() > limit {
+            reply.clear();
+            ReplyWriter::new(reply, call.version).error(REPLY_TOO_LARGE);
+        }
         if !call.to_replicas && !call.to_log {
             plane.effects.propagation = Propagation::Nothing;
         }

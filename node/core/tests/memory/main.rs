@@ -1,0 +1,10 @@
+//! Bounds on the memory of a data plane, measured with a counting allocator.
+//!
+//! These tests are a separate program because they replace the global allocator.
+
+mod allocator;
+mod replies;
+#[path = "../core/support/mod.rs"]
+mod support;
+
+const MIB: usize = 1024 * 1024;
