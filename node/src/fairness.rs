@@ -1,8 +1,10 @@
 //! How those who have much to do leave room for others: connections on a thread, and threads on a processor.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::pin::pin;
 use std::task::Context;
+use std::time::{Duration, Instant};
 
 use tokio::task::yield_now;
 
@@ -21,10 +23,49 @@ pub(crate) async fn others_first() {
     yield_now().await;
 }
 
-/// A client on this machine that was just answered may have been woken on this very processor, and would see the answer only
-/// when this thread has used up its time, some milliseconds later.
+/// Yields the CPU, unless a recent yield was expensive.
+///
+/// A local client that was just answered may have been woken on this CPU. Without a yield it would
+/// read the reply only after this thread's time slice, several milliseconds later.
 fn leave_the_processor() {
-    std::thread::yield_now();
+    thread_local! {
+        static BACKOFF: Cell<YieldBackoff> = const { Cell::new(YieldBackoff { until: None }) };
+    }
+    let (mut backoff, start) = (BACKOFF.get(), Instant::now());
+    if backoff.allows(start) {
+        std::thread::yield_now();
+        backoff.record(start, Instant::now());
+        BACKOFF.set(backoff);
+    }
+}
+
+/// Limits the CPU time that a thread gives away by yielding.
+///
+/// Next to a CPU-bound process each yield costs a whole time slice, so yielding after every short
+/// step would starve the server.
+#[derive(Clone, Copy, Debug, Default)]
+struct YieldBackoff {
+    until: Option<Instant>,
+}
+
+impl YieldBackoff {
+    /// A yield that takes longer has run a CPU-bound task, not a client that waited for a reply.
+    const CHEAP: Duration = Duration::from_micros(250);
+    /// Length of the backoff, as a multiple of the time that the yield took.
+    const FACTOR: u32 = 32;
+    /// Upper bound of the backoff, for a yield during which the process was stopped.
+    const MAX: Duration = Duration::from_secs(1);
+
+    fn allows(self, now: Instant) -> bool {
+        self.until.is_none_or(|until| now >= until)
+    }
+
+    fn record(&mut self, start: Instant, end: Instant) {
+        let cost = end - start;
+        if cost > Self::CHEAP {
+            self.until = Some(end + (cost * Self::FACTOR).min(Self::MAX));
+        }
+    }
 }
 
 /// How much this thread steps back, of 19.
@@ -44,7 +85,6 @@ pub(crate) fn work_in_background() {}
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
     use std::future::poll_fn;
     use std::io::Write;
     use std::rc::Rc;
@@ -56,6 +96,33 @@ mod tests {
     use tokio::task::{LocalSet, spawn_local};
 
     use super::*;
+
+    /// Runs 10,000 steps of 100 µs in virtual time. Returns the number of yields.
+    fn yields_per_second_of_work(cost: Duration) -> u32 {
+        let (mut backoff, mut now, mut yields) = (YieldBackoff::default(), Instant::now(), 0);
+        for _ in 0..10_000 {
+            now += Duration::from_micros(100);
+            if backoff.allows(now) {
+                backoff.record(now, now + cost);
+                now += cost;
+                yields += 1;
+            }
+        }
+        yields
+    }
+
+    #[test]
+    fn cheap_yields_are_never_skipped() {
+        assert_eq!(yields_per_second_of_work(Duration::from_micros(30)), 10_000);
+    }
+
+    #[test]
+    fn yields_to_a_busy_process_cost_under_four_percent() {
+        for slice in [700, 3_000, 12_000].map(Duration::from_micros) {
+            let lost = slice * yields_per_second_of_work(slice);
+            assert!(lost < Duration::from_millis(40), "{lost:?} at {slice:?}");
+        }
+    }
 
     #[test]
     fn who_always_has_more_to_say_lets_others_speak() {
