@@ -60,8 +60,8 @@ pub(super) struct Appender {
     no_fsync_on_rewrite: bool,
     writer: LogWriter,
     output: Output,
-    /// The second of the last sync.
-    synced_at: i64,
+    /// When the last sync was requested.
+    synced_at: Instant,
     ages: Ages,
     stream: StreamMarks,
     /// What the plane was last told: whether there is a log, and how far it is synced.
@@ -212,7 +212,8 @@ impl Appender {
     }
 
     fn is_sync_due(&self, now: Now) -> bool {
-        let next_second = now.unix().secs() > self.synced_at;
+        let second = |at: Instant| at.since(Instant::ORIGIN).as_secs();
+        let next_second = second(now.instant) > second(self.synced_at);
         match self.fsync {
             AppendFsync::Always => true,
             AppendFsync::Everysec => next_second,
@@ -228,7 +229,7 @@ impl Appender {
         };
         let small = self.output.written() - self.output.synced() <= AT_ONCE_MAX as u64;
         let target = self.output.begin_sync();
-        self.synced_at = outbox.now.unix().secs();
+        self.synced_at = outbox.now.instant;
         self.group.sync_began();
         let lane = match self.fsync == AppendFsync::Always && small && self.group.is_quick() {
             true => Lane::Now,
@@ -553,7 +554,7 @@ impl Appender {
     pub(super) fn open(&mut self, file: FileKey, len: u64, now: Now) {
         self.state = State::On;
         self.output.switch_to(file, len);
-        self.synced_at = now.unix().secs();
+        self.synced_at = now.instant;
     }
 
     /// There is to be a log, as soon as it has a base. What was wrong with an earlier one is forgotten.

@@ -127,8 +127,10 @@ pub(crate) struct Ended {
 pub(crate) struct SaveStatus {
     /// Seconds of the Unix epoch. At the start everything counts as saved.
     pub(crate) last_save: u64,
-    /// When one was last begun in the background, in the same.
-    last_try: u64,
+    /// The same moment on the monotonic clock, from which save points are measured.
+    saved_at: Instant,
+    /// When the last background save started.
+    tried_at: Instant,
     /// Whether the last one in the background failed.
     pub(crate) failed: bool,
     /// How long the last one in the background took.
@@ -210,6 +212,7 @@ impl Snapshots {
             stride: Stride::default(),
             status: SaveStatus {
                 last_save: seconds(now),
+                saved_at: now.instant,
                 ..SaveStatus::default()
             },
         }
@@ -293,13 +296,13 @@ impl Snapshots {
         saving: &Saving,
         outbox: &mut Outbox,
     ) -> bool {
-        let now = seconds(outbox.now);
+        let elapsed = |at| outbox.now.instant.since(at).as_secs();
         let soon_after_failure =
-            self.status.failed && now.saturating_sub(self.status.last_try) <= RETRY_DELAY_SECS;
+            self.status.failed && elapsed(self.status.tried_at) <= RETRY_DELAY_SECS;
         if self.is_busy() || soon_after_failure {
             return false;
         }
-        let since = now.saturating_sub(self.status.last_save);
+        let since = elapsed(self.status.saved_at);
         let mut points = saving.points.iter();
         let reached = points.find(|(seconds, least)| changes >= *least && since > *seconds);
         if let Some((seconds, least)) = reached {
@@ -362,7 +365,7 @@ impl Snapshots {
         let what = match purpose {
             Purpose::Background | Purpose::SyncByFile(_) => {
                 self.status.saves += 1;
-                self.status.last_try = seconds(now);
+                self.status.tried_at = now.instant;
                 "saving"
             }
             Purpose::Sync(_) => "RDB transfer",
@@ -462,6 +465,7 @@ impl Snapshots {
         if saved {
             outbox.log(LogLevel::Notice, "DB saved on disk");
             status.last_save = seconds(outbox.now);
+            status.saved_at = outbox.now.instant;
             status.failed = false;
         }
         if purpose == Purpose::Rewrite {

@@ -42,4 +42,5 @@ mod timing;
 mod tracking;
 mod transactions;
 mod waits;
+mod wall_clock;
 mod watch;

@@ -1,0 +1,60 @@
+//! Steps of the wall clock do not affect intervals.
+
+use shoal_core::MemoryDisk;
+
+use crate::support::Rig;
+use crate::support::files::{ask, full, info};
+
+const HOUR_MICROS: u64 = 3_600_000_000;
+
+fn start(config: &str) -> Rig {
+    let mut rig = Rig::from_disk(config, MemoryDisk::default());
+    rig.settle();
+    rig
+}
+
+#[test]
+fn everysec_keeps_syncing_after_a_step_back() {
+    let mut rig = start("appendonly yes\nappendfsync everysec");
+    let client = rig.client();
+    rig.now.unix_micros -= HOUR_MICROS;
+    for count in 1..=50 {
+        assert_eq!(rig.ask(client, "INCR n"), format!(":{count}\r\n"));
+        rig.advance_ms(200);
+    }
+    assert_eq!(info(&mut rig, "aof_delayed_fsync"), "0");
+}
+
+#[test]
+fn save_point_is_reached_after_a_step_back() {
+    let mut rig = start("save 10 1");
+    let client = rig.client();
+    rig.ask(client, "SET a 1");
+    rig.now.unix_micros -= HOUR_MICROS;
+    rig.advance_ms(12_000);
+    assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "0");
+}
+
+#[test]
+fn save_point_is_not_reached_by_a_step_forward() {
+    let mut rig = start("save 10 1");
+    let client = rig.client();
+    rig.ask(client, "SET a 1");
+    rig.now.unix_micros += HOUR_MICROS;
+    rig.advance_ms(2_000);
+    assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "1");
+}
+
+#[test]
+fn failed_save_is_retried_after_a_step_back() {
+    let mut rig = start("save 1 1");
+    let client = rig.client();
+    rig.ask(client, "SET a 1");
+    rig.disk.fail_after(0, full());
+    ask(&mut rig, client, "BGSAVE");
+    assert!(rig.ask(client, "SET a 2").starts_with("-MISCONF"));
+
+    rig.now.unix_micros -= HOUR_MICROS;
+    rig.advance_ms(7_000);
+    assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
+}
