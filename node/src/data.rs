@@ -159,9 +159,13 @@ impl Data {
         }
     }
 
-    /// Takes output of clients from the plane. Whatever waited for that goes on.
-    pub(crate) fn take_output<R>(&self, take: impl FnOnce(&mut DataPlane) -> R) -> R {
+    /// Takes client output from the plane, after any work that I/O threads have deferred.
+    pub(crate) fn take_output<R>(self: &Rc<Self>, take: impl FnOnce(&mut DataPlane) -> R) -> R {
         let mut plane = self.plane.lock();
+        if plane.needs_catch_up() {
+            plane.catch_up(self.clock.now());
+            self.settle(&mut plane);
+        }
         let result = take(&mut plane);
         if plane.has_become_due() {
             self.set_timer_anew();
@@ -242,7 +246,12 @@ struct Handler<'a> {
 impl DataEventHandler for Handler<'_> {
     fn output(&mut self, client: ClientId) {
         let shell = &self.data.shell;
-        shell.connections.borrow_mut().announce(client);
+        let mut connections = shell.connections.borrow_mut();
+        if self.plane.is_replica_client(client) {
+            connections.announce_first(client);
+        } else {
+            connections.announce(client);
+        }
         shell.io_threads.borrow_mut().announce(client);
     }
 

@@ -102,6 +102,12 @@ impl<P: Plane> Driver<P> {
     pub(crate) fn call_quietly<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
         let mut plane = self.plane.lock();
         let result = call(&mut plane);
+        self.settle(&mut plane);
+        result
+    }
+
+    /// Handles the plane's events, and re-arms the timer if the next deadline is now earlier.
+    pub(crate) fn settle(self: &Rc<Self>, plane: &mut P) {
         plane.settle(self);
         if plane
             .deadline()
@@ -109,7 +115,6 @@ impl<P: Plane> Driver<P> {
         {
             self.set_timer_anew();
         }
-        result
     }
 
     /// The plane wants to be called earlier than it said.

@@ -126,6 +126,14 @@ impl Connections {
         }
     }
 
+    /// Queues a replica's output ahead of all replies, which may acknowledge the writes in it.
+    pub(crate) fn announce_first(&mut self, client: ClientId) {
+        self.announce(client);
+        if let Some(index) = self.to_write.iter().rposition(|queued| *queued == client) {
+            self.to_write[..=index].rotate_right(1);
+        }
+    }
+
     /// Nothing more is read from the client. [`Self::next_closed`] tells when its connection has ended.
     pub(crate) fn close(&mut self, client: ClientId, close: Close) {
         if let Some(connection) = self.table.get_mut(client) {

@@ -19,4 +19,4 @@ pub(crate) use batch::Batch;
 pub(crate) use connections::{Close, Connections, Outputs};
 pub(crate) use stream::ClientStream;
 pub(crate) use table::ClientTable;
-pub(crate) use turn::{serve, take_turns};
+pub(crate) use turn::{serve, take_turns, write};

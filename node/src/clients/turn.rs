@@ -45,7 +45,7 @@ pub(crate) fn take_turns(data: &Rc<Data>) {
 }
 
 /// Writes all that is announced. The end of one connection may give other clients more.
-fn write(data: &Rc<Data>) {
+pub(crate) fn write(data: &Rc<Data>) {
     let connections = &data.shell.connections;
     while connections.borrow().has_writes() {
         data.take_output(|plane| connections.borrow_mut().write(plane));

@@ -8,6 +8,10 @@
 //!
 //! Only as many workers serve as the load needs (the [`crew`]). A connection moves to its home in the crew when it is next answered:
 //! its worker reports that it is astray, the data thread holds its output back and lets it leave, and then gives it to the other.
+//!
+//! Replica connections move to the data thread in the same way. That thread writes the AOF and the
+//! replication stream before it sends replies to the workers, so a write is never acknowledged
+//! earlier than it would be without I/O threads.
 
 mod backlog;
 mod crew;
@@ -69,6 +73,8 @@ enum Part {
     MergeWrites,
     /// Its connection is to go to the worker of this runtime.
     Leave(Handle),
+    /// Its connection is to go to the data thread, which has no backlog for unwritten output.
+    LeaveWithoutBacklog(Handle),
 }
 
 /// A connection on its way to a worker, whose runtime watches it already.

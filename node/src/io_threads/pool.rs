@@ -16,7 +16,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use super::backlog::{Backlog, Progress};
 use super::crew::{Crew, home_of};
 use super::{Order, Part, Report, Traveller, Visitor, WINDOW, worker};
-use crate::clients::{self, Batch, ClientTable, Close};
+use crate::clients::{self, Batch, ClientTable, Close, Connections};
 use crate::data::Data;
 use crate::fairness::continue_after_others;
 use crate::outbox::Bell;
@@ -72,12 +72,21 @@ struct RemoteClient {
     in_flight: usize,
     /// The system takes no more of its output.
     is_blocked: bool,
-    /// The worker that it is on its way to.
-    moves_to: Option<usize>,
+    /// The thread that the connection is migrating to.
+    moves_to: Option<Destination>,
+    /// The client is a replica, and its migration to the data thread has been attempted.
+    is_replica: bool,
     is_announced: bool,
     /// What its worker is yet to be told.
     close: Option<Close>,
     merges_writes: bool,
+}
+
+/// The target of a connection migration.
+#[derive(Clone, Copy)]
+enum Destination {
+    Worker(usize),
+    DataThread,
 }
 
 impl IoThreads {
@@ -191,6 +200,7 @@ impl IoThreads {
             in_flight: 0,
             is_blocked: false,
             moves_to: None,
+            is_replica: false,
             is_announced: false,
             close: None,
             merges_writes: false,
@@ -251,20 +261,41 @@ impl IoThreads {
             && home != remote.thread
             && remote.moves_to.is_none()
         {
-            remote.moves_to = Some(home);
+            remote.moves_to = Some(Destination::Worker(home));
             let runtime = self.threads[home].runtime.clone();
             self.threads[remote.thread].push(client, Part::Leave(runtime));
         }
     }
 
-    /// A client has left its worker, or stays with it.
-    fn end_move(&mut self, client: ClientId, traveller: Option<Traveller>) {
+    /// Completes a connection migration. Without a `traveller` the client stays with its worker.
+    ///
+    /// `local` holds the data thread's own connections.
+    fn end_move(
+        &mut self,
+        client: ClientId,
+        traveller: Option<Traveller>,
+        local: &mut Connections,
+    ) {
         let Some(remote) = self.clients.get_mut(client) else {
             return;
         };
-        if let Some((home, traveller)) = remote.moves_to.take().zip(traveller) {
-            remote.thread = home;
-            self.threads[home].order(Order::Adopt(client, traveller));
+        match remote.moves_to.take().zip(traveller) {
+            Some((Destination::Worker(home), traveller)) => {
+                remote.thread = home;
+                self.threads[home].order(Order::Adopt(client, traveller));
+            }
+            Some((Destination::DataThread, traveller)) => {
+                local.add(client, traveller.stream);
+                local.announce(client);
+                if remote.merges_writes {
+                    local.merge_writes(client);
+                }
+                if let Some(close) = remote.close {
+                    local.close(client, close);
+                }
+                self.clients.remove(client);
+            }
+            None => {}
         }
         self.queue(client);
     }
@@ -280,6 +311,12 @@ impl IoThreads {
                 continue;
             }
             let thread = &mut self.threads[remote.thread];
+            if !remote.is_replica && remote.close.is_none() && plane.is_replica_client(client) {
+                remote.is_replica = true;
+                remote.moves_to = Some(Destination::DataThread);
+                thread.push(client, Part::LeaveWithoutBacklog(Handle::current()));
+                continue;
+            }
             if std::mem::take(&mut remote.merges_writes) {
                 thread.push(client, Part::MergeWrites);
             }
@@ -312,7 +349,9 @@ impl IoThreads {
     /// A client says nothing more: it is to get what there is, and to be forgotten.
     fn end(&mut self, client: ClientId) {
         // A worker gives no connection away that has ended.
-        self.end_move(client, None);
+        if let Some(remote) = self.clients.get_mut(client) {
+            remote.moves_to = None;
+        }
         self.close(client, Close::Now);
     }
 
@@ -365,7 +404,10 @@ pub(crate) async fn serve(data: Rc<Data>) {
                 }
                 Report::Load(percent) => pool.borrow_mut().note_load(thread, percent),
                 Report::Astray(client) => pool.borrow_mut().send_home(client),
-                Report::Left(client, traveller) => pool.borrow_mut().end_move(client, traveller),
+                Report::Left(client, traveller) => {
+                    let connections = &mut data.shell.connections.borrow_mut();
+                    pool.borrow_mut().end_move(client, traveller, connections);
+                }
                 Report::Secured(stream, peer) => {
                     if let Some((client, stream)) = clients::admit(&data, stream, peer) {
                         let backlog = Backlog::default();
@@ -399,6 +441,8 @@ fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
 
 fn answer(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
     collect(data);
+    // The collected replies may acknowledge writes, which go to the replicas first.
+    clients::write(data);
     data.shell.io_threads.borrow_mut().answer(executed);
 }
 

@@ -62,10 +62,10 @@ pub(crate) struct Visitor {
 }
 
 impl Visitor {
-    /// Executes what clients said, and takes their replies. `unanswered` counts answers that the data thread has taken from the
-    /// plane for clients of this thread: they come before these.
+    /// Executes a batch inline and takes the replies, unless they must wait for the AOF or a replica.
     ///
-    /// Returns false if nothing was done.
+    /// `unanswered` counts the answers in transit from the data thread to this worker, which later
+    /// replies must not overtake. Returns `false` if the batch was not executed.
     pub(super) fn execute(
         &self,
         batch: &Batch,
@@ -87,9 +87,11 @@ impl Visitor {
         }
         let now = self.clock.now();
         let mut is_left = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
+        let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
             // What a slow client does not take, the data thread sends as its window allows.
-            if backlogs.output(client).is_empty()
+            if may_reply
+                && backlogs.output(client).is_empty()
                 && let Some(bytes) = plane.take_output(client, WINDOW)
             {
                 backlogs.push(client, bytes);

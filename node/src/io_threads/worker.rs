@@ -15,7 +15,7 @@ use tokio::task::coop::unconstrained;
 use super::backlog::{Backlog, Backlogs};
 use super::crew::{LoadMeter, home_of};
 use super::{Order, Part, Report, Traveller, Visitor};
-use crate::clients::{Batch, ClientStream, Connections};
+use crate::clients::{Batch, ClientStream, Connections, Outputs};
 use crate::fairness::continue_after_others;
 use crate::tls::Tls;
 
@@ -183,15 +183,25 @@ impl Worker {
             }
             Part::Close(close) => self.connections.close(client, close),
             Part::MergeWrites => self.connections.merge_writes(client),
-            Part::Leave(runtime) => {
-                let stream = self.connections.give_away(client, &runtime);
-                let traveller = stream.map(|stream| Traveller {
-                    stream,
-                    backlog: self.backlogs.remove(client),
-                });
-                self.report(Report::Left(client, traveller));
+            Part::Leave(runtime) => self.give_away(client, &runtime),
+            Part::LeaveWithoutBacklog(runtime) => {
+                self.write();
+                if self.backlogs.output(client).is_empty() {
+                    self.give_away(client, &runtime);
+                } else {
+                    self.report(Report::Left(client, None));
+                }
             }
         }
+    }
+
+    fn give_away(&mut self, client: ClientId, runtime: &Handle) {
+        let stream = self.connections.give_away(client, runtime);
+        let traveller = stream.map(|stream| Traveller {
+            stream,
+            backlog: self.backlogs.remove(client),
+        });
+        self.report(Report::Left(client, traveller));
     }
 
     /// A client has output. Only such clients move to other workers: idle ones cost nothing where they are.

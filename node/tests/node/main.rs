@@ -24,6 +24,7 @@ mod disk_full;
 mod handover;
 mod import;
 mod io_threads;
+mod io_threads_kill;
 mod kill;
 mod local;
 mod manual;

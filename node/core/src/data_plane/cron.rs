@@ -8,17 +8,16 @@ use core::time::Duration;
 
 use shoal_slots::{Instant, Now};
 
+use super::DataPlane;
 use super::aof::LogLoader;
 use super::blocked::Blocked;
 use super::handover::Target;
 use super::large_payloads::LargePayloads;
 use super::outbox::Followup;
+use super::pending_work::PendingWork;
 use super::snapshots::Purpose;
-use super::{DataEvent, DataPlane};
 use crate::messages::ToControl;
 
-/// The most that a buffer keeps between two calls, in bytes.
-const BUFFER_KEPT_MAX: usize = 256 * 1024;
 /// How much of the tables may be moved in a second, in bytes: about a thousandth of a processor's time.
 const MOVED_PER_SECOND: usize = 2 << 20;
 
@@ -214,68 +213,11 @@ impl DataPlane {
 
     /// Every call from outside that may execute commands begins here, and ends with `finish_turn`.
     pub(crate) fn begin_turn(&mut self, now: Now) {
-        if self.has_leftovers {
+        if self.deferred == PendingWork::Execute {
             self.catch_up(now);
         }
         self.outbox.now = now;
         self.update_slow_path();
-    }
-
-    /// Does what the call has left to others, and lets clients go on that wait no more. Called at the end of every call from
-    /// outside.
-    pub(crate) fn finish_turn(&mut self) {
-        loop {
-            if self.outbox.has_followups() {
-                self.follow_up();
-            }
-            self.settle_clients();
-            self.serve_ready();
-            while let Some(client) = self.clients.next_resumed() {
-                self.update_slow_path();
-                let executed = self.stats.executed_at_once();
-                self.run_pending(client);
-                self.clients.count_memory_of(client);
-                let executed = self.stats.executed_at_once().saturating_sub(executed);
-                if let Some(session) = self.clients.get_mut(client) {
-                    session.traffic.commands += executed;
-                    if session.unsent() > 0 {
-                        self.announce(client);
-                    }
-                }
-            }
-            self.serve_replicas();
-            if self.clients.has_resumed() || self.outbox.has_followups() {
-                continue;
-            }
-            self.tracking
-                .send_broadcasts(&mut self.clients, &mut self.outbox);
-            self.evict_clients();
-            self.flush_log();
-            // What is on the disk now may be what a client waited for.
-            if !self.clients.has_resumed() && !self.outbox.has_followups() {
-                break;
-            }
-        }
-        self.hand_out_garbage();
-        self.give_back_buffers();
-        let now = self.outbox.now.instant;
-        self.timing.end_turn(now, self.stats.commands);
-    }
-
-    /// Buffers that every command uses keep what is usual, and not what one large command needed.
-    fn give_back_buffers(&mut self) {
-        self.stream.give_back_buffer(BUFFER_KEPT_MAX);
-        if self.clients.sink.capacity() > BUFFER_KEPT_MAX {
-            self.clients.sink = Vec::new();
-        }
-    }
-
-    /// What was removed is freed outside of this plane. Called in every turn.
-    fn hand_out_garbage(&mut self) {
-        if !self.keyspace.graveyard().is_empty() {
-            let garbage = self.keyspace.graveyard_mut().take();
-            self.outbox.push(DataEvent::Free(garbage));
-        }
     }
 
     /// How long ago this plane was made.

@@ -16,8 +16,8 @@
 //!    are in `shoal_keyspace`, the others in `commands`, or with the part that they are about. What they change goes through
 //!    `stream.rs` to replicas and to the log. Messages of the control plane come in by `control.rs`, commands of our primary by
 //!    `primary_link.rs` and `apply.rs`. What is due stands in the list of timers in `cron.rs`.
-//! 3. `finish_turn` does what one part has left to another (`outbox.rs`), lets clients go on that wait no more, and gives
-//!    replicas and the log what is new for them.
+//! 3. `finish_turn` (`pending_work.rs`) handles requests between components, resumes unblocked
+//!    clients, and propagates new writes to the replicas and the AOF.
 //!
 //! # Parts
 //!
@@ -62,6 +62,7 @@ mod output;
 mod own_keys;
 mod owned_request;
 mod pause;
+mod pending_work;
 mod persistence;
 mod prefetch;
 mod primary_link;
@@ -114,6 +115,7 @@ use expire::Expiry;
 use memory::MemoryWatch;
 use outbox::Outbox;
 use pause::Pause;
+use pending_work::PendingWork;
 use prefetch::Batch;
 use primary_link::PrimaryLink;
 use replication::key_of;
@@ -168,6 +170,14 @@ enum Visit {
 ///   [`acl_path`](Self::acl_path), [`keyspace`](Self::keyspace), [`view`](Self::view),
 ///   [`replication_status`](Self::replication_status), [`clients`](Self::clients), [`has_output`](Self::has_output),
 ///   [`missing_of`](Self::missing_of), [`is_ending`](Self::is_ending), [`unfinished_snapshot`](Self::unfinished_snapshot).
+///
+/// # Ordering of replies
+///
+/// After a call, a driver handles the events first, then writes the output of
+/// [replicas](Self::is_replica_client), and then that of other clients. In this order a process that
+/// is killed has acknowledged no write that it had not yet offered to the AOF and the replicas. A
+/// driver with I/O threads keeps the order with [`may_reply_inline`](Self::may_reply_inline) and
+/// [`needs_catch_up`](Self::needs_catch_up).
 pub struct DataPlane {
     // What a command on the hot path touches.
     keyspace: Keyspace,
@@ -176,8 +186,8 @@ pub struct DataPlane {
     /// Why commands must pass more than the usual checks.
     slow_path: SlowPath,
     visit: Visit,
-    /// A visitor has left clients to be served, and they come before whatever the next call brings.
-    has_leftovers: bool,
+    /// Work that inline execution on an I/O thread has left to the data thread.
+    deferred: PendingWork,
     effects: Effects,
     stats: Stats,
     slot_stats: slot_stats::SlotStats,
@@ -303,7 +313,7 @@ impl DataPlane {
             ),
             slow_path: SlowPath::default(),
             visit: Visit::No,
-            has_leftovers: false,
+            deferred: PendingWork::None,
             effects: Effects::new(false),
             slot_stats: slot_stats::SlotStats::default(),
             stats: Stats::default(),
@@ -467,23 +477,21 @@ impl DataPlane {
         }
     }
 
-    /// Whether a thread that is not the plane's own may call [`Self::handle_inputs_as_visitor`]: nothing is unusual, and replies need
-    /// not wait for the disk.
+    /// Returns `true` if an I/O thread may call [`Self::handle_inputs_as_visitor`] now.
     #[must_use]
     pub fn accepts_visitors(&self) -> bool {
-        !(self.slow_path.intersects(SlowPath::READS)
-            || self.keyspace.has_ready()
-            || self.tracking.prefixes() > 0
-            || self.aof.holds_output()
-            || self.clients.has_resumed()
-            || self.outbox.has_followups())
+        self.pending_work() < PendingWork::Propagate
+            && !self.slow_path.intersects(SlowPath::READS)
+            && !self.aof.holds_output()
     }
 
-    /// As [`Self::handle_inputs`], on another thread than the plane's own: to execute a short command there is faster than to wake
-    /// the plane's thread for it. Plain commands on keys are executed. Where a client says something else, that waits with all that
-    /// follows it, of other clients too.
+    /// Executes input inline on an I/O thread, which is faster than waking the data thread for it.
     ///
-    /// Returns whether the plane's own thread has to call [`Self::catch_up`], and then does what it does after every call.
+    /// Only fast-path commands on keys are executed. Any other command is deferred together with all
+    /// input after it, including that of other clients. The caller may send the replies only if
+    /// [`Self::may_reply_inline`] returns `true`; otherwise it calls [`Self::announce_output`].
+    ///
+    /// Returns `true` if the data thread must call [`Self::catch_up`] and then drain the polls.
     pub fn handle_inputs_as_visitor(
         &mut self,
         now: Now,
@@ -491,22 +499,43 @@ impl DataPlane {
         inputs: &[ClientInput],
     ) -> bool {
         let due = self.next_timer();
-        let had_leftovers = core::mem::take(&mut self.has_leftovers);
-        self.begin_turn(now);
+        // Not `begin_turn`, which would perform deferred work on this thread.
+        self.outbox.now = now;
+        self.update_slow_path();
         self.timing.begin_turn(self.stats.commands);
         self.visit = Visit::Goes;
         self.take_inputs(buffer, inputs);
-        let is_over = core::mem::replace(&mut self.visit, Visit::No) == Visit::Over;
+        self.visit = Visit::No;
         self.settle_clients();
         self.timing.end_turn(now.instant, self.stats.commands);
-        self.has_leftovers = had_leftovers || is_over || self.clients.has_resumed();
-        self.has_leftovers
+        self.deferred = self.pending_work();
+        self.needs_catch_up()
             || self.outbox.has_news()
-            || self.stream.has_grown()
-            || !self.keyspace.graveyard().is_empty()
             || self
                 .next_timer()
                 .is_some_and(|next| due.is_none_or(|due| next < due))
+    }
+
+    /// Returns `true` if an I/O thread may take and send client output now.
+    ///
+    /// Returns `false` while a write has not reached the AOF or a replica's socket. Any reply could
+    /// acknowledge or reveal that write.
+    #[must_use]
+    pub fn may_reply_inline(&self) -> bool {
+        self.deferred < PendingWork::Propagate && self.primary.writable().next().is_none()
+    }
+
+    /// Returns `true` if inline execution has deferred work. The data thread must then call
+    /// [`Self::catch_up`] and drain the polls before it takes any client's output.
+    #[must_use]
+    pub fn needs_catch_up(&self) -> bool {
+        self.deferred != PendingWork::None
+    }
+
+    /// Returns `true` if `client` is a replica, whose output is the replication stream.
+    #[must_use]
+    pub fn is_replica_client(&self, client: ClientId) -> bool {
+        self.clients.flags_of(client).contains(Flags::REPLICA)
     }
 
     /// Asks the plane's own thread for the output that a visitor has left, if there is any.
@@ -520,7 +549,7 @@ impl DataPlane {
 
     /// Does what [`Self::handle_inputs_as_visitor`] has left. Another input that comes first does so itself.
     pub fn catch_up(&mut self, now: Now) {
-        self.has_leftovers = false;
+        self.deferred = PendingWork::None;
         self.begin_turn(now);
         self.timing.begin_turn(self.stats.commands);
         self.finish_turn();

@@ -185,6 +185,11 @@ impl Appender {
         self.write_error.is_some()
     }
 
+    /// Returns `true` if appended commands can be written to the file now.
+    pub(super) fn has_unwritten(&self) -> bool {
+        self.output.ready() > 0
+    }
+
     /// Whether `flush` has something to do.
     #[inline]
     pub(super) const fn wants_flush(&self) -> bool {

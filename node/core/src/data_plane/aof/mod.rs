@@ -262,6 +262,11 @@ impl Aof {
         self.appender.flush(around, outbox);
     }
 
+    /// Returns `true` if appended commands can be written to the file now.
+    pub(crate) fn has_unwritten(&self) -> bool {
+        self.appender.has_unwritten()
+    }
+
     /// Whether `flush` has something to do.
     #[inline]
     pub(crate) const fn wants_flush(&self) -> bool {

@@ -129,6 +129,11 @@ impl Tracking {
         self.prefixes.len()
     }
 
+    /// Returns `true` if [`Self::send_broadcasts`] has invalidations to send.
+    pub(crate) fn has_broadcasts(&self) -> bool {
+        !self.disturbed.is_empty()
+    }
+
     /// A client tracks from now on, or otherwise than before. `prefixes` are new ones.
     fn start(
         &mut self,

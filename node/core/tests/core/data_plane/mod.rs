@@ -18,6 +18,7 @@ mod edges;
 mod handover;
 mod hostile;
 mod hot_keys;
+mod inline;
 mod known_faults;
 mod limits;
 mod loading;

@@ -1,0 +1,175 @@
+//! The work that completes a call into the data plane.
+//!
+//! Commands run on two paths. The data thread performs every [`Step`] before its call returns. An
+//! I/O thread that executes commands inline performs none: it records the pending steps as
+//! [`PendingWork`], and the data thread performs them later. Both paths use the one list of steps in
+//! this file, so a new step must state how to detect it and what it has to precede.
+
+use super::{DataEvent, DataPlane};
+
+/// Capacity, in bytes, that a scratch buffer may keep between calls.
+const BUFFER_KEPT_MAX: usize = 256 * 1024;
+
+/// One kind of work at the end of a call.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Step {
+    /// Handles the requests that components have queued for each other.
+    Followups,
+    /// Serves clients that are blocked on keys which became ready.
+    ReadyKeys,
+    /// Executes the buffered input of clients that are no longer blocked.
+    ResumedClients,
+    /// Announces new replication stream data to the driver.
+    Replicas,
+    /// Sends invalidations to clients in `CLIENT TRACKING ... BCAST` mode.
+    Broadcasts,
+    /// Enforces `maxmemory-clients`.
+    ClientEviction,
+    /// Writes the AOF buffer.
+    Aof,
+    /// Hands removed values to the lazy-free thread.
+    LazyFree,
+    /// Shrinks scratch buffers after a large command.
+    Buffers,
+}
+
+impl Step {
+    /// Steps that may execute commands. No later input may be executed before them.
+    const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
+    /// Steps that propagate the effects of commands. No reply may be sent before them.
+    const PROPAGATE: [Self; 4] = [
+        Self::Replicas,
+        Self::Broadcasts,
+        Self::ClientEviction,
+        Self::Aof,
+    ];
+    /// Steps that only release memory.
+    const CLEAN_UP: [Self; 2] = [Self::LazyFree, Self::Buffers];
+
+    /// Returns `true` if executed commands have left work for this step.
+    #[inline]
+    fn is_pending(self, plane: &DataPlane) -> bool {
+        match self {
+            Self::Followups => plane.outbox.has_followups(),
+            Self::ReadyKeys => plane.keyspace.has_ready(),
+            Self::ResumedClients => plane.clients.has_resumed(),
+            Self::Replicas => plane.stream.has_grown(),
+            Self::Broadcasts => plane.tracking.has_broadcasts(),
+            // The limit is also enforced after each client's input, on either path.
+            Self::ClientEviction => false,
+            Self::Aof => plane.aof.has_unwritten(),
+            Self::LazyFree => !plane.keyspace.graveyard().is_empty(),
+            Self::Buffers => plane.clients.sink.capacity() > BUFFER_KEPT_MAX,
+        }
+    }
+
+    /// Performs the step. Does nothing if there is no work for it.
+    #[inline]
+    fn run(self, plane: &mut DataPlane) {
+        match self {
+            Self::Followups => {
+                if self.is_pending(plane) {
+                    plane.follow_up();
+                }
+                plane.settle_clients();
+            }
+            Self::ReadyKeys => plane.serve_ready(),
+            Self::ResumedClients => plane.run_resumed_clients(),
+            Self::Replicas => plane.serve_replicas(),
+            Self::Broadcasts => {
+                let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+                plane.tracking.send_broadcasts(clients, outbox);
+            }
+            Self::ClientEviction => plane.evict_clients(),
+            Self::Aof => plane.flush_log(),
+            Self::LazyFree => {
+                if self.is_pending(plane) {
+                    let garbage = plane.keyspace.graveyard_mut().take();
+                    plane.outbox.push(DataEvent::Free(garbage));
+                }
+            }
+            Self::Buffers => {
+                plane.stream.give_back_buffer(BUFFER_KEPT_MAX);
+                if self.is_pending(plane) {
+                    plane.clients.sink = Vec::new();
+                }
+            }
+        }
+    }
+}
+
+/// The most urgent work that inline execution has left to the data thread.
+#[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) enum PendingWork {
+    #[default]
+    None,
+    /// Work that neither replies nor later commands have to wait for.
+    CleanUp,
+    /// Work that must precede every reply.
+    Propagate,
+    /// Work that must precede every reply and every later command.
+    Execute,
+}
+
+impl DataPlane {
+    /// Returns the work that [`Self::finish_turn`] would perform now.
+    pub(crate) fn pending_work(&self) -> PendingWork {
+        let any = |steps: &[Step]| steps.iter().any(|step| step.is_pending(self));
+        if any(&Step::EXECUTE) {
+            PendingWork::Execute
+        } else if any(&Step::PROPAGATE) {
+            PendingWork::Propagate
+        } else if any(&Step::CLEAN_UP) {
+            PendingWork::CleanUp
+        } else {
+            PendingWork::None
+        }
+    }
+
+    /// Performs all pending work. Ends every call that the data thread makes into the plane.
+    pub(crate) fn finish_turn(&mut self) {
+        self.deferred = PendingWork::None;
+        loop {
+            self.run_steps(Step::EXECUTE);
+            if self.has_commands_to_resume() {
+                continue;
+            }
+            self.run_steps(Step::PROPAGATE);
+            // A replica's progress or a completed AOF sync may have unblocked clients.
+            if !self.has_commands_to_resume() {
+                break;
+            }
+        }
+        self.run_steps(Step::CLEAN_UP);
+        let now = self.outbox.now.instant;
+        self.timing.end_turn(now, self.stats.commands);
+    }
+
+    #[inline]
+    fn run_steps<const N: usize>(&mut self, steps: [Step; N]) {
+        for step in steps {
+            step.run(self);
+        }
+    }
+
+    /// Excludes ready keys, which stay pending for as long as a script is suspended.
+    fn has_commands_to_resume(&self) -> bool {
+        Step::Followups.is_pending(self) || Step::ResumedClients.is_pending(self)
+    }
+
+    fn run_resumed_clients(&mut self) {
+        while let Some(client) = self.clients.next_resumed() {
+            self.update_slow_path();
+            let executed = self.stats.executed_at_once();
+            self.run_pending(client);
+            self.clients.count_memory_of(client);
+            let executed = self.stats.executed_at_once().saturating_sub(executed);
+            if let Some(session) = self.clients.get_mut(client) {
+                session.traffic.commands += executed;
+                if session.unsent() > 0 {
+                    self.announce(client);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Inline execution on I/O threads: replies wait for the AOF and the replicas.
+
+use shoal_core::{ClientId, ClientInput, MemoryDisk};
+
+use crate::support::{Rig, encode};
+
+/// Executes a command as an I/O thread does. Returns `true` if the data thread must be woken.
+fn execute_inline(rig: &mut Rig, client: ClientId, command: &str) -> bool {
+    assert!(rig.plane.accepts_visitors());
+    let bytes = encode(command);
+    let range = 0..bytes.len();
+    let inputs = [ClientInput { client, range }];
+    rig.plane.handle_inputs_as_visitor(rig.now, &bytes, &inputs)
+}
+
+fn catch_up(rig: &mut Rig) {
+    assert!(rig.plane.needs_catch_up());
+    rig.plane.catch_up(rig.now);
+    rig.drain();
+    rig.messages();
+    assert!(!rig.plane.needs_catch_up());
+}
+
+#[test]
+fn inline_write_without_aof_or_replicas_is_answered_inline() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    assert!(!execute_inline(&mut rig, client, "SET a 1"));
+    assert!(rig.plane.may_reply_inline());
+}
+
+#[test]
+fn inline_write_is_not_answered_before_the_aof_is_written() {
+    for fsync in ["no", "everysec"] {
+        let config = format!("appendonly yes\nappendfsync {fsync}");
+        let mut rig = Rig::from_disk(&config, MemoryDisk::default());
+        rig.settle();
+        let client = rig.client();
+        assert!(execute_inline(&mut rig, client, "SET a 1"));
+        assert!(!rig.plane.may_reply_inline());
+        assert!(!rig.plane.accepts_visitors());
+
+        catch_up(&mut rig);
+        let aof = rig.disk.file("appendonlydir/appendonly.aof.1.incr.aof");
+        assert!(aof.unwrap().ends_with(&encode("SET a 1")));
+
+        // Reads need not wait for the fsync.
+        assert!(!execute_inline(&mut rig, client, "GET a"));
+        assert!(rig.plane.may_reply_inline());
+    }
+}
+
+#[test]
+fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
+    let mut rig = Rig::standalone("repl-diskless-sync-delay 0");
+    let (replica, client) = (rig.client(), rig.client());
+    rig.ask(replica, "PSYNC ? -1");
+    for _ in 0..5 {
+        rig.advance_ms(100);
+        rig.read(replica);
+    }
+    rig.ask(replica, "REPLCONF ACK 0");
+    assert!(rig.plane.is_replica_client(replica) && !rig.plane.is_replica_client(client));
+
+    assert!(execute_inline(&mut rig, client, "SET a 1"));
+    assert!(!rig.plane.may_reply_inline());
+    catch_up(&mut rig);
+
+    // The data thread has released the lock, but has not written to the replica yet.
+    execute_inline(&mut rig, client, "GET a");
+    assert!(!rig.plane.may_reply_inline());
+    assert!(rig.read_bytes(replica).ends_with(&encode("SET a 1")));
+    assert!(rig.plane.may_reply_inline());
+}
+
+#[test]
+fn inline_write_defers_broadcast_invalidations() {
+    let mut rig = Rig::standalone("");
+    let (cache, client) = (rig.client(), rig.client());
+    rig.ask(cache, "HELLO 3");
+    rig.ask(cache, "CLIENT TRACKING ON BCAST");
+    assert!(execute_inline(&mut rig, client, "SET a 1"));
+    assert!(!rig.plane.may_reply_inline());
+    catch_up(&mut rig);
+    assert!(rig.read(cache).contains("invalidate"));
+}

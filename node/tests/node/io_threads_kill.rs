@@ -1,0 +1,105 @@
+//! With `io-threads`, `kill -9` loses no write that was acknowledged.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::harness::{Client, Server, wait_for};
+
+const KILLS: u64 = 30;
+const WRITERS: usize = 6;
+const PIPELINE: usize = 16;
+const THREADS: [&str; 6] = [
+    "--io-threads",
+    "4",
+    "--io-threads-always-active",
+    "yes",
+    "--save",
+    "",
+];
+
+fn key(writer: usize) -> String {
+    format!("counter:{writer}")
+}
+
+/// Increments a counter in pipelines until the connection closes. Returns the last reply.
+fn increment(mut client: Client, writer: usize, replies: &AtomicU64) -> u64 {
+    let mut request = Vec::new();
+    shoal_resp::write_command(&mut request, &[b"INCR", key(writer).as_bytes()]);
+    let request = request.repeat(PIPELINE);
+    let mut acknowledged = 0;
+    while client.try_send(&request) {
+        for _ in 0..PIPELINE {
+            let Some(reply) = client.try_receive() else {
+                return acknowledged;
+            };
+            acknowledged = reply.as_integer().unwrap().try_into().unwrap();
+            replies.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+    acknowledged
+}
+
+/// Kills the server under load. Returns the acknowledged value of each counter.
+fn kill_under_load(server: &mut Server, round: u64) -> Vec<u64> {
+    let replies = &AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        let writers: Vec<_> = (0..WRITERS)
+            .map(|writer| {
+                let client = server.client();
+                scope.spawn(move || increment(client, writer, replies))
+            })
+            .collect();
+        let enough = 500 + 37 * round;
+        wait_for("writes", || {
+            (replies.load(Ordering::Relaxed) > enough).then_some(())
+        });
+        server.kill();
+        writers.into_iter().map(|it| it.join().unwrap()).collect()
+    })
+}
+
+fn assert_nothing_lost(server: &Server, acknowledged: &[u64], round: u64) {
+    let mut client = server.client();
+    for (writer, acknowledged) in acknowledged.iter().enumerate() {
+        let stored = client.number(&["GET", &key(writer)]);
+        assert!(
+            stored >= *acknowledged,
+            "kill {round}: {acknowledged} was acknowledged, {stored} is stored"
+        );
+    }
+}
+
+#[test]
+fn kill_with_io_threads_loses_nothing_from_the_aof() {
+    let aof = ["--appendonly", "yes", "--appendfsync", "no"];
+    let mut server = Server::start(&[&THREADS[..], &aof].concat());
+    for round in 0..KILLS {
+        let acknowledged = kill_under_load(&mut server, round);
+        server.restart();
+        assert_nothing_lost(&server, &acknowledged, round);
+    }
+}
+
+#[test]
+fn kill_with_io_threads_loses_nothing_on_the_promoted_replica() {
+    let options = [&THREADS[..], &["--repl-diskless-sync-delay", "0"]].concat();
+    let (mut primary, mut replica) = (Server::start(&options), Server::start(&options));
+    for round in 0..KILLS {
+        let mut client = replica.client();
+        client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
+        // The stream flows once the primary has an acknowledgement of the snapshot.
+        let mut writer = primary.client();
+        writer.text(&["SET", "round", &round.to_string()]);
+        assert_eq!(writer.patient().number(&["WAIT", "1", "0"]), 1);
+
+        let acknowledged = kill_under_load(&mut primary, round);
+        client.wait_until(&["INFO", "replication"], |info| {
+            info.contains("master_link_status:down")
+        });
+        client.text(&["REPLICAOF", "NO", "ONE"]);
+        assert_nothing_lost(&replica, &acknowledged, round);
+        primary.restart();
+        std::mem::swap(&mut primary, &mut replica);
+    }
+}
