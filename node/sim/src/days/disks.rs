@@ -20,6 +20,10 @@ use crate::world::{Options, Sabotage, Stuck, World};
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
 /// With `everysec`, when only the process ends: what came during a few syncs, each of which takes so many times as long as usual.
 const SYNCS: u32 = 6;
+/// Long enough for a reply to reach its client, so that a crash exposes a reply sent too early.
+const WAKE_DELAY: Duration = Duration::from_millis(3);
+/// Time after a disk's repair within which a failed AOF write has been retried.
+const RETRY_MAX: Duration = Duration::from_secs(1);
 
 /// When the log is on the disk.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -48,7 +52,7 @@ impl Fsync {
 /// or broken for a while, with BGSAVE, BGREWRITEAOF, FLUSHALL and `appendonly` switched meanwhile.
 ///
 /// What holds: with `appendfsync always` everything acknowledged is there after the restart, with `everysec` all but 2.2 s before the last
-/// answer, and when only the process ended all but the time of a few syncs; what was flushed does not come back; no MULTI, MSET or
+/// answer, and when only the process ended all but the time of a few syncs, or everything if the disk was idle; what was flushed does not come back; no MULTI, MSET or
 /// LPUSH is half there; in the end all replicas equal their primary.
 #[derive(Clone, Debug)]
 pub struct DiskDay {
@@ -112,6 +116,7 @@ impl DiskDay {
     fn live(&self, world: &mut World) -> Result<(), Stuck> {
         world.form_cluster(1)?;
         world.sabotage_disks();
+        world.set_wake_delay(WAKE_DELAY);
         fill(world)?;
         world.add_clients(Manners {
             writers: 4,
@@ -124,6 +129,7 @@ impl DiskDay {
             logs: true,
             disk_delay: self.options.disk_delay,
             slow_until: Instant::ORIGIN,
+            retried_by: Instant::ORIGIN,
             rng: Pcg64Mcg::seed_from_u64(self.seed ^ 0x1C1D_E275),
         };
         for _ in 0..self.incidents {
@@ -159,6 +165,8 @@ struct Day {
     disk_delay: Duration,
     /// Until when the primary's disk does what it was asked for while it was slow.
     slow_until: Instant,
+    /// When the AOF writes that failed during the last disk fault have been retried.
+    retried_by: Instant,
     rng: Pcg64Mcg,
 }
 
@@ -226,8 +234,12 @@ impl Day {
     fn promised(&self, world: &World, loss: Loss) -> Instant {
         let usual = world.disk_delay() * SYNCS;
         let quick = world.now() > self.slow_until + usual;
+        let is_disk_idle = world.disk_busy_until(PRIMARY) <= world.now()
+            && !world.has_faulty_disk(PRIMARY)
+            && world.now() > self.retried_by;
         let lost = match (self.fsync, loss) {
             (Fsync::Always, _) => return world.now(),
+            (Fsync::Everysec, Loss::Nothing) if is_disk_idle => return world.now(),
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
@@ -264,6 +276,7 @@ impl Day {
             self.crash_primary(world)?;
         }
         world.set_disk_fault(victim, None);
+        self.retried_by = world.now() + RETRY_MAX;
         world.restart(victim)?;
         // After a snapshot that failed no client writes before one succeeds.
         world.tell(victim, &[&["BGSAVE", "SCHEDULE"]]);

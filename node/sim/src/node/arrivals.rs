@@ -1,6 +1,6 @@
 //! What the network brings to a machine.
 
-use shoal_core::{LinkInput, PeerInfo, PrimaryLinkInput};
+use shoal_core::{ClientId, ClientInput, LinkInput, PeerInfo, PrimaryLinkInput};
 use shoal_gossip::LinkChange;
 use shoal_simnet::{ConnId, HostId};
 
@@ -106,6 +106,11 @@ impl Node {
                     .data
                     .handle_link(world.now, link, LinkInput::Bytes(payload));
             }
+            Some(Wire::Client(client))
+                if process.has_io_threads && process.data.accepts_visitors() =>
+            {
+                return self.execute_inline(world, client, payload);
+            }
             Some(Wire::Client(client)) => {
                 process.data.handle_input(world.now, client, payload);
                 // What is to be done at once is done before any client is answered.
@@ -118,6 +123,28 @@ impl Node {
             None => {}
         }
         self.settle(world);
+    }
+
+    /// Executes client input as an I/O thread does, and leaves the rest to the data thread.
+    fn execute_inline(&mut self, world: &mut Surroundings<'_>, client: ClientId, payload: &[u8]) {
+        let wake_at = world.now.instant + self.wake_delay;
+        let Some(mut shell) = self.shell(world) else {
+            return;
+        };
+        let (now, range) = (shell.world.now, 0..payload.len());
+        let inputs = [ClientInput { client, range }];
+        let data = &mut shell.process.data;
+        let mut is_deferred = data.handle_inputs_as_visitor(now, payload, &inputs);
+        if data.may_reply_inline() {
+            shell.write_output(client);
+        }
+        is_deferred |= shell.process.data.announce_output(client);
+        if is_deferred {
+            shell.process.catch_up_at.get_or_insert(wake_at);
+        }
+        if wake_at == now.instant {
+            self.settle(world);
+        }
     }
 
     /// The other side closed, or refused.

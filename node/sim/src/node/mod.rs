@@ -49,6 +49,10 @@ pub(crate) struct Process {
     stalled_until: Instant,
     /// When the data plane wants to be woken, as it was when it was last asked to do something.
     data_due: Option<Instant>,
+    /// Client input is executed inline where possible, as with `io-threads`.
+    has_io_threads: bool,
+    /// When the data thread wakes up for the work that inline execution has deferred.
+    catch_up_at: Option<Instant>,
     /// Why the process ended itself.
     pub(crate) died: Option<String>,
     /// When it last asked for votes.
@@ -88,6 +92,8 @@ pub(crate) struct Node {
     pub(crate) changed: Instant,
     /// How far its clock is ahead of the others, in microseconds.
     pub(crate) clock: i64,
+    /// How long the data thread takes to wake up after inline execution.
+    pub(crate) wake_delay: Duration,
     /// How often the process was started.
     pub(crate) starts: u64,
     seed: u64,
@@ -103,6 +109,7 @@ impl Node {
             conf: conf.to_owned(),
             changed: Instant::ORIGIN,
             clock: 0,
+            wake_delay: Duration::ZERO,
             starts: 0,
             seed,
         }
@@ -130,6 +137,8 @@ impl Node {
             wires: Wires::default(),
             stalled_until: Instant::ORIGIN,
             data_due: None,
+            has_io_threads: seed % 2 == 1,
+            catch_up_at: None,
             died: None,
             asked_votes: None,
             ended: false,
@@ -153,10 +162,15 @@ impl Node {
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         let process = self.process.as_ref()?;
         let data = process.data_due.map(|at| at.max(process.stalled_until));
-        [data, process.control.poll_timeout(), self.disk.next_done()]
-            .into_iter()
-            .flatten()
-            .min()
+        [
+            data,
+            process.catch_up_at,
+            process.control.poll_timeout(),
+            self.disk.next_done(),
+        ]
+        .into_iter()
+        .flatten()
+        .min()
     }
 
     /// Lets time pass.
@@ -176,7 +190,7 @@ impl Node {
         }
         if process.is_data_due(now.instant) {
             process.data.handle_timeout(now);
-        } else if !disk_answered_data {
+        } else if !disk_answered_data && process.catch_up_at.is_none() {
             return self.settle_control(world);
         }
         self.settle(world);
@@ -208,6 +222,9 @@ impl Node {
         let Some(mut shell) = self.shell(world) else {
             return;
         };
+        if shell.process.catch_up_at.take().is_some() {
+            shell.process.data.catch_up(shell.world.now);
+        }
         // Who has given up does nothing more.
         while shell.process.died.is_none() {
             let mut busy = false;

@@ -206,6 +206,13 @@ impl World {
             .for_each(|node| node.disk.sabotage(sabotage));
     }
 
+    /// Sets how long data threads take to wake up after an I/O thread has executed commands.
+    pub(crate) fn set_wake_delay(&mut self, delay: Duration) {
+        for node in &mut self.nodes {
+            node.wake_delay = delay;
+        }
+    }
+
     /// When the disk of a machine has done all that the data plane has asked for.
     pub(crate) fn disk_busy_until(&self, host: HostId) -> Instant {
         let node = self.nodes.get(host.0 as usize);
