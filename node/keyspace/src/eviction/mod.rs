@@ -8,7 +8,7 @@ mod policy;
 mod pool;
 mod sampling;
 
-use shoal_slots::UnixMillis;
+use shoal_slots::{Slot, SlotSet, UnixMillis};
 
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
@@ -60,9 +60,27 @@ pub(crate) struct Evictor {
     sweep: Sweep,
     /// The policy whose scores are in the pool.
     policy: EvictionPolicy,
+    /// The slots whose keys are not evicted, if there are any.
+    exempt: Option<Box<SlotSet>>,
+}
+
+impl Evictor {
+    fn is_exempt(&self, table: usize) -> bool {
+        self.exempt.as_ref().is_some_and(|slots| {
+            let slot = u16::try_from(table).ok().and_then(Slot::new);
+            slot.is_some_and(|slot| slots.contains(slot))
+        })
+    }
 }
 
 impl Keyspace {
+    /// Excludes the keys of `slots` from [`Keyspace::evict`], replacing the previous set. Has no
+    /// effect outside of cluster mode.
+    pub fn exempt_from_eviction(&mut self, slots: SlotSet) {
+        self.evictor.exempt = (self.cluster && !slots.is_empty()).then(|| Box::new(slots));
+        self.evictor.pool.clear();
+    }
+
     /// Deletes the key that `maxmemory-policy` would rather lose than others. The caller tells replicas.
     pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
         let Some((among, order)) = self.options.policy.rule() else {
@@ -88,6 +106,9 @@ impl Keyspace {
                 return self.evict_candidate(victim, effects);
             }
         }
+        if self.evictor.exempt.is_some() && !self.has_evictable(among) {
+            return Eviction::Nothing;
+        }
         self.sweep(among, order, now);
         match self.best_candidate(among, order, now) {
             Some(victim) => self.evict_candidate(victim, effects),
@@ -95,12 +116,21 @@ impl Keyspace {
         }
     }
 
+    /// Returns `true` if a slot that is not exempt has a key that the policy may evict.
+    fn has_evictable(&self, among: Among) -> bool {
+        self.databases.iter().any(|db| {
+            let next = |table: &usize| db.next_with(table + 1, among);
+            core::iter::successors(db.next_with(0, among), next)
+                .any(|table| !self.evictor.is_exempt(table))
+        })
+    }
+
     fn look_at_random_keys(&mut self, count: usize, among: Among, order: Order, now: UnixMillis) {
         let mut pool = core::mem::take(&mut self.evictor.pool);
         let samples = sampling::sample(&self.databases, among, &mut self.rng, count);
         for found in samples.into_iter().flatten() {
             let score = self.score(found.entry, order, now);
-            if pool.wants(score) {
+            if pool.wants(score) && !self.evictor.is_exempt(found.table) {
                 let key = found.entry.key();
                 pool.add(Candidate {
                     score,
@@ -182,6 +212,14 @@ impl Keyspace {
                 };
                 continue;
             };
+            if self.evictor.is_exempt(next) {
+                self.evictor.sweep = Sweep {
+                    db,
+                    table: next + 1,
+                    position: 0,
+                };
+                continue;
+            }
             let position = if next == table { position } else { 0 };
             let Some(entries) = database.table(next) else {
                 return;
