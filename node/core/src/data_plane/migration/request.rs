@@ -146,8 +146,12 @@ impl SlotRequest {
     }
 }
 
+/// Checks for a keyword. Like Valkey, compares only up to the first NUL byte: valkey-cli 9.1 sends
+/// one after `SLOTSRANGE`.
 fn expect(args: Args<'_>, index: usize, word: &str) -> Result<(), String> {
-    let there = args.get(index).is_some_and(|arg| is_word(arg, word));
+    let arg = args.get(index).unwrap_or_default();
+    let keyword = arg.split(|byte| *byte == 0).next();
+    let there = keyword.is_some_and(|keyword| is_word(keyword, word));
     there.then_some(()).ok_or_else(|| "ERR syntax error".into())
 }
 
