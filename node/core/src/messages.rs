@@ -49,6 +49,14 @@ pub enum ToData {
     AwaitOffset(ReplOffset),
     /// These slots belong to another shard now: delete their keys, and tell the replicas.
     DropSlots(Box<SlotSet>),
+    /// A `CLUSTER SLOTIMPORT` was refused, committed or undone. The view and the deletions that
+    /// result from it precede this message.
+    ImportEnded {
+        /// The name of the migration.
+        name: String,
+        /// The reason, if the import had begun and was undone.
+        failure: Option<String>,
+    },
     /// Say which slots have keys, with [`ToControl::Loaded`]: this node has taken over, and its primary may have been given
     /// keys of slots that it did not have yet, or have given away slots.
     NameSlots,
@@ -153,6 +161,14 @@ pub enum ToControl {
     /// A key of a slot on the move is about to leave, or to come into being elsewhere, and a client waits for
     /// [`ToData::MovesSaved`]. A node that forgot with the power where its keys went would deny that they exist.
     SaveMoves,
+    /// A `CLUSTER SLOTIMPORT` has lost keys or its connection, and must be undone. Ignored if the
+    /// import has already ended.
+    AbortImport {
+        /// The name of the migration.
+        name: String,
+        /// The reason, as `CLUSTER GETSLOTMIGRATIONS` reports it.
+        reason: String,
+    },
     /// All data is a new copy of our primary's, which is about to say which slots are on the move.
     Copied,
     /// The loop of the data plane turned. Sent once per cron tick; a control plane that misses it for a

@@ -1,15 +1,15 @@
 //! Atomic migration on the side that takes the slots.
 //!
-//! The source prepares us (`BEGIN`), brings the keys as any client would that says ASKING, and gives the word
-//! (`COMMIT`), when it holds back writes and we have everything. Until that word, whatever happens is undone here:
-//! the source falls silent, its slots change hands, this node becomes a replica. With the word the slots become ours
-//! in one step, on disk before the source or another node learns of it.
+//! The source sends `BEGIN`, then the keys, and then `COMMIT` once it has paused writes and every
+//! key is acknowledged. Before the commit, the import is undone if the data plane aborts it, the
+//! source times out, the slots change owner, or this node becomes a replica. The commit assigns all
+//! slots in one step, and reaches the disk before the source or another node learns of it.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
 
 use shoal_coordinator::Order;
-use shoal_slots::{Instant, NodeId, SlotSet};
+use shoal_slots::{Instant, NodeId, Slot, SlotSet};
 
 use super::ControlPlane;
 use crate::data_plane::LogLevel;
@@ -18,6 +18,8 @@ use crate::slot_migration::{ENDED_MAX, SlotMigration};
 
 /// A source says at least every second that it is there.
 const PATIENCE: Duration = Duration::from_secs(10);
+/// A healthy source sends `COMMIT` within this time after its last `ALIVE`.
+const COMMIT_DELAY_MAX: Duration = Duration::from_secs(2);
 
 /// Why an import cannot go on.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
@@ -28,6 +30,12 @@ pub(super) enum ImportRefusal {
     /// Another import wants some of them.
     #[error("Slots are already being imported by a different migration")]
     Busy,
+    /// A slot is in the importing state of a key-by-key move.
+    #[error("Slots are being manually imported: slot {0} is open on the target")]
+    Open(Slot),
+    /// The source may have stopped waiting for the commit and resumed writes.
+    #[error("The commit arrived too late")]
+    Late,
     /// There is no such import (any more).
     #[error("No such slot migration")]
     Unknown,
@@ -52,6 +60,12 @@ impl Imports {
         running.chain(&self.ended)
     }
 
+    /// Returns `true` if a running import covers `slot`.
+    pub(super) fn contains(&self, slot: Slot) -> bool {
+        let mut running = self.running.values();
+        running.any(|import| import.row.slots.contains(slot))
+    }
+
     /// When the next one has waited too long.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let heard = self.running.values().map(|import| import.heard).min();
@@ -60,13 +74,30 @@ impl Imports {
 }
 
 impl ControlPlane {
-    /// `BEGIN`: a source wants to give us slots. What is here of their keys is a rest of earlier attempts, and goes.
+    /// Handles `BEGIN`, and reports a refusal to the data plane, which has registered the import.
     pub(super) fn begin_import(
         &mut self,
         name: String,
         source: NodeId,
         slots: SlotSet,
     ) -> Result<(), ImportRefusal> {
+        self.prepare_import(name.clone(), source, slots)
+            .inspect_err(|_| {
+                let failure = None;
+                self.tell(ToData::ImportEnded { name, failure });
+            })
+    }
+
+    fn prepare_import(
+        &mut self,
+        name: String,
+        source: NodeId,
+        slots: SlotSet,
+    ) -> Result<(), ImportRefusal> {
+        let is_requested = |(slot, _): &(Slot, NodeId)| slots.contains(*slot);
+        if let Some((slot, _)) = self.gossip().importing().find(is_requested) {
+            return Err(ImportRefusal::Open(slot));
+        }
         let earlier = self.imports.running.iter();
         let earlier: Vec<(String, bool)> = earlier
             .filter(|(_, import)| import.row.slots.intersects(&slots))
@@ -117,8 +148,15 @@ impl ControlPlane {
     /// `COMMIT`: the source holds back writes, and everything is here.
     pub(super) fn commit_import(&mut self, name: &str) -> Result<(), ImportRefusal> {
         let import = self.imports.running.get(name);
-        let row = &import.ok_or(ImportRefusal::Unknown)?.row;
-        let (slots, source) = (row.slots.clone(), row.source);
+        let import = import.ok_or(ImportRefusal::Unknown)?;
+        let (slots, source) = (import.row.slots.clone(), import.row.source);
+        // The source resumes writes two node timeouts after it sent `COMMIT`, which it did after
+        // the last `ALIVE` was answered. Taking the slots later would lose those writes.
+        let limit = COMMIT_DELAY_MAX.max(2 * self.config.cluster_node_timeout());
+        if self.now.instant.since(import.heard) >= limit {
+            self.undo_import(name, &ImportRefusal::Late.to_string());
+            return Err(ImportRefusal::Late);
+        }
         let order = Order::TakeImport {
             slots: &slots,
             source,
@@ -129,7 +167,8 @@ impl ControlPlane {
                 self.notice(format!(
                     "Slot import {name} from {source} is complete. configEpoch set to {epoch}"
                 ));
-                self.close_import(name, "success", "");
+                self.settle();
+                self.close_import(name, None);
                 Ok(())
             }
             Err(error) => {
@@ -163,8 +202,8 @@ impl ControlPlane {
         }
     }
 
-    /// Nothing of it stays.
-    fn undo_import(&mut self, name: &str, why: &str) {
+    /// Fails an import, if it is still running, and deletes its keys.
+    pub(super) fn undo_import(&mut self, name: &str, why: &str) {
         let Some(import) = self.imports.running.get(name) else {
             return;
         };
@@ -181,16 +220,20 @@ impl ControlPlane {
         if self.gossip().myself().is_primary() {
             self.tell(ToData::DropSlots(Box::new(foreign)));
         }
-        self.close_import(name, "failed", why);
+        self.close_import(name, Some(why));
     }
 
-    fn close_import(&mut self, name: &str, state: &'static str, message: &str) {
+    fn close_import(&mut self, name: &str, failure: Option<&str>) {
         if let Some(Import { mut row, .. }) = self.imports.running.remove(name) {
-            row.state = state;
-            row.message = message.into();
+            row.state = failure.map_or("success", |_| "failed");
+            row.message = failure.unwrap_or_default().into();
             row.updated = self.now.unix();
             self.imports.ended.push_front(row);
             self.imports.ended.truncate(ENDED_MAX);
+            self.tell(ToData::ImportEnded {
+                name: name.to_owned(),
+                failure: failure.map(str::to_owned),
+            });
         }
     }
 }

@@ -194,6 +194,7 @@ impl ControlPlane {
                 self.barrier.ask(true);
                 self.tell(ToData::MovesSaved);
             }
+            ToControl::AbortImport { name, reason } => self.undo_import(&name, &reason),
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
         }

@@ -74,6 +74,10 @@ impl DataPlane {
                 }
             }
             ToData::DropSlots(slots) => self.drop_slots(&slots),
+            ToData::ImportEnded { name, failure } => {
+                let imports = &mut self.migrations.imports;
+                imports.end(&name, failure, &mut self.keyspace);
+            }
             ToData::MovesUnsaved => self.slot_changes.note_saved(false),
             ToData::MovesSaved => {
                 self.slot_changes.note_saved(true);
@@ -110,6 +114,7 @@ impl DataPlane {
 
     /// The answer to a command that waited for something outside of this plane.
     pub(crate) fn finish_ticket(&mut self, ticket: Ticket, reply: &[u8]) {
+        self.slot_changes.note_answered(ticket);
         if self.scripts.awaits(ticket).is_some() {
             return self.answer_script(reply);
         }
@@ -166,7 +171,7 @@ impl DataPlane {
     }
 
     /// These slots were lost: their keys go, here and on the replicas.
-    fn drop_slots(&mut self, slots: &SlotSet) {
+    pub(crate) fn drop_slots(&mut self, slots: &SlotSet) {
         if self.is_recorded() {
             // One `DEL` per key, as the reference server does it.
             for db in 0..self.keyspace.database_count() {

@@ -428,6 +428,9 @@ impl DataPlane {
         let Some(session) = self.clients.get_mut(client) else {
             return true;
         };
+        let reply = session.output.get(start..).unwrap_or_default();
+        let imports = &mut self.migrations.imports;
+        imports.check_reply(client, reply, &mut self.outbox);
         if session.flags.is_mute() {
             session.output.truncate(start);
         }
@@ -659,6 +662,9 @@ impl DataPlane {
         if !self.settings.cluster_enabled {
             return Ok(None);
         }
+        if let Some(text) = self.migrations.imports.rejection(client) {
+            return Err(text);
+        }
         let request = RouteRequest {
             kind: kind_of(spec, flags),
             readonly_client: session.flags.contains(Flags::READONLY),
@@ -686,6 +692,7 @@ impl DataPlane {
             return Ok(Some(slot));
         }
         let decision = self.route_in(session.db, spec, request, keys.clone());
+        let decision = self.guard_imports(session.id, decision, keys.clone());
         match self.refusal_for(session, &decision) {
             Some(text) => Err(text),
             None => Ok(self.slot_of_all(keys)),

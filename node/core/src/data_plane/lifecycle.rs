@@ -460,6 +460,8 @@ impl DataPlane {
 
     /// `DEBUG RELOAD`: loads the file that was just saved, or was there.
     pub(crate) fn load_again(&mut self, ticket: Ticket, options: ReloadOptions) {
+        // A migration may have begun while the file was being saved.
+        self.end_migrations_for_reload();
         if options.flush {
             self.keyspace.flush(None);
             self.scripts.functions.forget();

@@ -97,6 +97,9 @@ impl DataPlane {
 
     fn forget_registrations(&mut self, ended: Registrations) {
         let client = ended.client;
+        if self.clients.get(client).is_none_or(|it| it.is_closing()) {
+            self.migrations.imports.disconnect(client, &mut self.outbox);
+        }
         if let Some(mut waiter) = ended.waiter {
             self.blocked_clients.forget(&mut waiter, &mut self.keyspace);
         }
@@ -128,8 +131,7 @@ impl DataPlane {
             self.tracking
                 .invalidate_everything(clients, keyspace, &mut self.outbox);
             let text = "Data was flushed";
-            self.migrations
-                .call_off_slots("failed", text, &mut self.outbox);
+            self.migrations.fail_slots(text, &mut self.outbox);
         }
         for name in self.keyspace.take_tended(changed) {
             if !flushed {

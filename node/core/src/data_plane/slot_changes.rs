@@ -6,10 +6,11 @@
 //! effect at once, as there.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
-use shoal_slots::{Instant, ReplOffset};
+use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
 
 use super::outbox::Outbox;
 use crate::messages::{Ticket, ToControl};
@@ -52,9 +53,25 @@ enum OnDisk {
 pub(crate) struct SlotChanges {
     waiting: Vec<SlotChange>,
     on_disk: OnDisk,
+    /// The slot of each `CLUSTER SETSLOT` that has not been answered yet.
+    unanswered: BTreeMap<Ticket, Slot>,
 }
 
 impl SlotChanges {
+    /// Records a `CLUSTER SETSLOT` that is passed to the control plane.
+    pub(crate) fn note_asked(&mut self, ticket: Ticket, slot: Slot) {
+        self.unanswered.insert(ticket, slot);
+    }
+
+    pub(crate) fn note_answered(&mut self, ticket: Ticket) {
+        self.unanswered.remove(&ticket);
+    }
+
+    /// Returns `true` if a `CLUSTER SETSLOT` for one of `slots` may still take effect.
+    pub(crate) fn is_changing(&self, slots: &SlotSet) -> bool {
+        self.unanswered.values().any(|slot| slots.contains(*slot))
+    }
+
     /// Whether the disk knows which slots leave this node.
     pub(crate) fn are_saved(&self) -> bool {
         self.on_disk == OnDisk::Known

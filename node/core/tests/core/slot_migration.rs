@@ -1,6 +1,8 @@
 //! Atomic slot migration between whole nodes: nothing is lost, nobody is sent elsewhere before it is true, and whatever
 //! fails leaves the slots whole where they were.
 
+mod interference;
+
 use crate::support;
 
 use support::town::{IDS, Town, town, town_with};
@@ -179,7 +181,8 @@ fn who_takes_over_from_the_target_knows_what_is_not_its_own() {
     while count(&mut town, TARGET) == ":0\r\n" {
         town.advance(core::time::Duration::from_micros(50));
     }
-    town.crash(SOURCE);
+    // The connection stays open, or the target would delete the keys at once.
+    town.members[SOURCE].running = false;
     town.advance_ms(10);
     assert_ne!(count(&mut town, 3), ":0\r\n");
     assert_eq!(town.command(3, "CLUSTER FAILOVER TAKEOVER"), "+OK\r\n");

@@ -47,12 +47,15 @@ impl ControlPlane {
         self.take_status(call.replication);
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, call.version);
+        // A slot must not be reassigned while it still holds the copies of a dead import.
+        self.tick_imports();
         if let Err(Refusal(text)) = self.dispatch(call, &mut writer) {
             reply.clear();
             ReplyWriter::new(&mut reply, call.version).error(&text);
         }
         // What the command changed goes first.
         self.settle();
+        self.tick_imports();
         if reply.is_empty() {
             return;
         }
@@ -210,6 +213,12 @@ impl ControlPlane {
         }
         let id = String::from_utf8_lossy(args.get(2).map_or(&[], |id| id));
         let (slot, action) = set_slot_words(args, &id, keys_here)?;
+        if self.imports.contains(slot) {
+            if replicas_know {
+                self.tell_truth_about_slot(args);
+            }
+            return Err(Refusal::new("Slot import in progress."));
+        }
         let is_elsewhere = self.is_elsewhere(slot, &action);
         let owner = self.gossip().slot_owner(slot);
         let is_marked = self.gossip().migrating().any(|(other, _)| other == slot);

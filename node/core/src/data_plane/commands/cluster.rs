@@ -8,7 +8,7 @@ use shoal_keyspace::command::{ClusterCommand, Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
-use crate::cluster_request::{ClusterCall, ClusterRequest};
+use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::DataPlane;
 use crate::data_plane::blocked::Blocked;
 use crate::data_plane::call::{Call, Flow, is_word};
@@ -62,6 +62,8 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(word) if is_word(word, "SYNC") => b"del",
         Some(_) => return plane.error(call.client, "ERR syntax error"),
     };
+    let imports = &mut plane.migrations.imports;
+    imports.abort_slot(slot, "Data was flushed", &mut plane.outbox);
     let spec = lookup(name).expect("a command");
     let Handler::Keyspace(run) = spec.handler else {
         unreachable!("keys are deleted by the keyspace");
@@ -135,6 +137,9 @@ pub(crate) fn ask_membership(
         Ok(request) => request,
         Err(text) => return plane.error(call.client, &text),
     };
+    if let Err(text) = check_migrations(plane, call, &request) {
+        return plane.error(call.client, &text);
+    }
     match &mut request {
         ClusterRequest::SetSlot {
             args,
@@ -150,6 +155,46 @@ pub(crate) fn ask_membership(
     ask_control(plane, call, request)
 }
 
+/// Refuses a request that conflicts with an atomic slot migration, and registers a new import.
+fn check_migrations(
+    plane: &mut DataPlane,
+    call: &Call<'_>,
+    request: &ClusterRequest,
+) -> Result<(), String> {
+    let is_exporting = |slot| {
+        plane
+            .migrations
+            .is_giving(&core::iter::once(slot).collect())
+    };
+    if slot_to_set(request).is_some_and(is_exporting) {
+        return Err("ERR Slot export in progress.".into());
+    }
+    let imports = &mut plane.migrations.imports;
+    match request {
+        ClusterRequest::BeginImport { name, slots, .. } => {
+            imports.begin(call.client, name, slots, &plane.view, &mut plane.keyspace)
+        }
+        ClusterRequest::KeepImport(name) | ClusterRequest::CommitImport(name)
+            if imports.of(call.client).is_none_or(|(own, _)| own != name) =>
+        {
+            Err("ERR No such slot migration".into())
+        }
+        ClusterRequest::CommitImport(name) => {
+            imports.commit(name);
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns the slot of a `CLUSTER SETSLOT`.
+fn slot_to_set(request: &ClusterRequest) -> Option<Slot> {
+    let ClusterRequest::SetSlot { args, .. } = request else {
+        return None;
+    };
+    cluster_request::slot(args.first().map(|slot| &slot[..])).ok()
+}
+
 /// The client waits for the answer.
 pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: ClusterRequest) -> Flow {
     let Some(session) = plane.clients.get(call.client) else {
@@ -158,6 +203,9 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
     let (version, peer) = (session.version, &session.about.peer);
     let (tls, outside) = (peer.tls, peer.outside);
     let ticket = plane.outbox.draw_ticket();
+    if let Some(slot) = slot_to_set(&request) {
+        plane.slot_changes.note_asked(ticket, slot);
+    }
     let request = ClusterCall {
         ticket,
         request,

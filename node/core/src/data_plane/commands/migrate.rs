@@ -90,6 +90,10 @@ pub(crate) fn migrateslots(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = "ERR I am already migrating some of these slots.";
         return plane.error(call.client, text);
     }
+    let changing = |request: &SlotRequest| plane.slot_changes.is_changing(&request.slots);
+    if requests.iter().any(changing) {
+        return plane.error(call.client, "ERR Slots are being manually migrated.");
+    }
     if requests.is_empty() {
         plane.reply(call.client).ok();
         return Flow::Next;

@@ -21,10 +21,12 @@
 //! Atomic slot migration ([`slots`]) is spelled as in Valkey 9. The client that asks for it is answered when the target has
 //! agreed, or has not. Clients notice nothing until the slots are somewhere else: no `ASK`, no `TRYAGAIN`, and one short pause
 //! of writes to these slots. If anything fails before the target has taken the slots, they stay here as they are, and the
-//! target throws away what it got.
+//! target throws away what it got ([`imports`]).
 
 mod client;
+mod guards;
 mod held;
+mod imports;
 mod keys;
 mod large;
 mod links;
@@ -50,6 +52,7 @@ pub(crate) use sender::Manner;
 pub(crate) use slots::SlotOrder;
 
 use held::HeldKeys;
+use imports::Imports;
 use keys::KeyMigration;
 use links::{IdleLink, IdleLinks};
 use slots::SlotExport;
@@ -59,6 +62,7 @@ use slots::SlotExport;
 /// After whatever happened to it, the plane deletes what [`Self::next_arrived`] names and calls [`Self::advance`].
 #[derive(Debug, Default)]
 pub(crate) struct Migrations {
+    pub(crate) imports: Imports,
     keys: BTreeMap<DataLinkId, KeyMigration>,
     slots: BTreeMap<DataLinkId, SlotExport>,
     /// Slots that were given away, or were to be; the last one first.
@@ -86,9 +90,9 @@ impl Migrations {
         rows.any(|row| row.slots.intersects(slots))
     }
 
-    /// Whether every key that is touched is of interest.
+    /// Returns `true` if the keyspace must report changed keys and flushes.
     pub(crate) fn wants_touched(&self) -> bool {
-        !self.slots.is_empty()
+        !self.slots.is_empty() || self.imports.is_active()
     }
 
     /// Whether there are keys that must not change.
@@ -227,6 +231,12 @@ impl Migrations {
             export.call_off(outbox.now, state, message);
         }
         outbox.then(Followup::AdvanceMigrations);
+    }
+
+    /// Fails the slot migrations in both directions, because keys were removed in bulk.
+    pub(crate) fn fail_slots(&mut self, reason: &str, outbox: &mut Outbox) {
+        self.call_off_slots("failed", reason, outbox);
+        self.imports.abort_all(reason, outbox);
     }
 
     /// This node is no primary any more: nothing is deleted, and no client is told `OK`.

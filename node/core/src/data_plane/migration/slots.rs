@@ -232,7 +232,8 @@ impl SlotExport {
             let node = owner(slot).and_then(|index| view.node(index));
             node.is_some_and(|node| node.id == self.row.target)
         };
-        if self.row.slots.iter().all(target) {
+        // Without a commit, the target got the slots by other means and lacks some of the keys.
+        if self.is_decided() && self.row.slots.iter().all(target) {
             self.end(now, "success", "");
         } else if self
             .row

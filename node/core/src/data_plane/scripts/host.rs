@@ -191,6 +191,7 @@ impl<'a> Host<'a> {
                 is_migrate: false,
             };
             let route = plane.route_in(self.state.db, spec, &request, keys());
+            let route = plane.guard_imports(self.state.client, route, keys());
             if let Some(text) = route.script_error_text() {
                 return Err(text);
             }

@@ -24,6 +24,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             return plane.error(call.client, text);
         }
     }
+    plane.end_migrations_for_reload();
     let ticket = plane.outbox.draw_ticket();
     let options = ReloadOptions { flush, merge };
     plane.clients.block(call.client, Blocked::Job(ticket));
@@ -36,6 +37,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// `DEBUG LOADAOF`: what is in the log takes the place of what is in memory.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    plane.end_migrations_for_reload();
     let ticket = plane.outbox.draw_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
     plane.load_log_again(ticket);
