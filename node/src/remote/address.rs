@@ -3,10 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
+use shoal_slots::NamedPlace;
+
 /// The port of a node that is named without one.
 const PORT: u16 = 6379;
 
-/// A host by its name or address, and a port: `db1:7000`, `10.0.0.1:7000`, `[::1]:7000`, `:7000` on this machine, `db1` for 6379.
+/// A host and a port: `db1:7000`, `10.0.0.1:7000` or `[::1]:7000`. `7000` and `:7000` name a port
+/// of the local machine, and `db1` names port 6379 of that host.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Address {
     pub(crate) host: String,
@@ -44,6 +47,9 @@ impl FromStr for Address {
             }
             None => match text.split_once(':') {
                 Some((host, port)) => (host, Some(port)),
+                None if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) => {
+                    ("", Some(text))
+                }
                 None => (text, None),
             },
         };
@@ -57,6 +63,9 @@ impl FromStr for Address {
         match host {
             "" if text.is_empty() => Err(wrong("the host is missing")),
             "" => Ok(Self::here(port)),
+            host if NamedPlace::is_malformed_ip(host) => Err(wrong(&format!(
+                "'{host}' is neither a host name nor an IP address"
+            ))),
             host => Ok(Self {
                 host: host.into(),
                 port,
@@ -100,6 +109,37 @@ mod tests {
         ] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains(cause), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn bare_port_parses_as_local_port() {
+        assert_eq!("7100".parse(), Ok(Address::here(7100)));
+        for text in ["0", "65536", "2130706433"] {
+            let error = text.parse::<Address>().unwrap_err();
+            assert!(error.contains("is no port"), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn numeric_host_that_is_not_an_ip_is_rejected() {
+        for text in [
+            "7100:7100",
+            "[7100]",
+            "7100 ",
+            "10.1",
+            "10.0.1:7000",
+            "127.0.0.1.7000",
+            "010.0.0.1",
+            "0x7f000001",
+            "0X7f.1:7000",
+            "10.0.0.256",
+        ] {
+            let error = text.parse::<Address>().unwrap_err();
+            assert!(error.contains("neither a host name"), "{text}: {error}");
+        }
+        for host in ["1db", "1.example", "abc", "3f2a9c01d4e7", "0xygen"] {
+            assert_eq!(host.parse::<Address>().unwrap().host, host);
         }
     }
 }
