@@ -34,7 +34,7 @@ impl Entry {
 }
 
 /// What this machine's clock says, as commands and files have it.
-fn now_ms() -> i64 {
+pub(super) fn now_ms() -> i64 {
     i64::try_from(unix_micros() / 1000).unwrap_or(i64::MAX)
 }
 

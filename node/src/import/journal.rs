@@ -21,7 +21,7 @@ pub(super) struct Journal {
     written: Option<Instant>,
 }
 
-/// What was decided at the beginning, and holds to the end.
+/// The choices of the latest run. They apply to the next run unless its options differ.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Rules {
     pub(super) databases: Databases,
@@ -81,7 +81,7 @@ impl Journal {
 
     /// Everything before this place has arrived.
     pub(super) fn note(&mut self, place: Place) -> Result<(), String> {
-        let due = matches!(place, Place::End | Place::Done)
+        let due = matches!(place, Place::Start | Place::End | Place::Done)
             || self.written.is_none_or(|at| at.elapsed() >= PAUSE);
         self.place = Some(place);
         if due { self.write() } else { Ok(()) }
@@ -103,6 +103,7 @@ impl Journal {
         let databases = databases.to_possible_value();
         let databases = databases.as_ref().map_or("", |value| value.get_name());
         writeln!(file, "{databases} {keep}\n{}\n{place}", self.copied).map_err(said)?;
+        file.sync_all().map_err(said)?;
         std::fs::rename(&aside, &self.path).map_err(said)?;
         self.written = Some(Instant::now());
         Ok(())

@@ -5,32 +5,50 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use shoal_rdb::{VERSION_WITH_TIMED_FIELDS, dump};
 use shoal_resp::{Frame, write_command};
-use shoal_slots::SlotMap;
 use shoal_slots::topology::parse_slots;
+use shoal_slots::{Slot, SlotMap};
 
 use super::entry::Entry;
+use super::functions;
+use super::info::Info;
 use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
 use super::target::connect;
-use crate::remote::{Access, Address, Client, Failure};
+use crate::remote::{Access, Address, Client, Failure, text_of};
 
-/// How many keys are looked for, and read, in one go.
-const KEYS: usize = 1000;
-/// How many bytes of values may be expected to come in one go.
-const BYTES: usize = 8 << 20;
+/// The largest COUNT of a SCAN.
+const KEYS: u64 = 1000;
+/// The bounds of the value bytes requested in one pipeline. Replies count against the source's
+/// `maxmemory`, except for those that fit into the buffer that every connection has anyway.
+const BUDGET_MIN: u64 = 12 << 10;
+const BUDGET_MAX: u64 = 2 << 20;
+/// The bytes of the budget that SCAN may use for each key name.
+const NAME_BYTES: u64 = 256;
+/// The size assumed for a value that cannot be measured, on a source without a memory limit.
+const UNKNOWN_SIZE: u64 = 16 << 10;
 
 /// The databases of one or more servers, read one after the other.
 pub(super) struct Servers {
     access: Access,
-    /// What is still to be read, the current one first; the lowest databases before the others.
+    nodes: Vec<(Address, Info)>,
+    /// The slot map of a cluster; empty for a standalone server.
+    slots: SlotMap,
+    /// The databases that are still to be read, lowest first. The first one is being read.
     parts: VecDeque<Part>,
-    /// A connection to the server of the current part, on which its database is selected.
+    scan: Scan,
+}
+
+/// The progress within one database.
+struct Scan {
+    /// A connection on which the database is selected.
     client: Option<Client>,
-    /// Where SCAN has found the keys that wait, and where it goes on; `None` at the end.
+    /// The cursor that produced `waiting`.
     cursor: Bytes,
+    /// The next cursor; `None` at the end.
     next: Option<Bytes>,
-    waiting: VecDeque<Bytes>,
-    /// How large the last values were, on average.
-    size: usize,
+    /// Keys that are still to be read, each with its size in bytes.
+    waiting: VecDeque<(Bytes, u64)>,
+    /// The value bytes that one pipeline may request.
+    budget: u64,
 }
 
 /// A database of a server.
@@ -44,54 +62,68 @@ struct Part {
 }
 
 impl Servers {
+    /// Finds the primaries and their databases.
+    ///
+    /// # Errors
+    /// Fails if a server cannot be reached, or if a scan could miss part of the data.
     pub(super) async fn open(access: Access, seed: &Address) -> Result<Self, String> {
         let mut client = connect(&access, seed).await?;
         let said = |failure: Failure| format!("{seed}: {failure}");
         let info = client.ask(&["INFO", "cluster"]).await.map_err(said)?;
-        let nodes = match info.contains("cluster_enabled:1") {
-            true => {
-                let slots = client
-                    .ask_frame(&["CLUSTER", "SLOTS"])
-                    .await
-                    .map_err(said)?;
-                let topology = parse_slots(&slots).map_err(|error| format!("{seed}: {error}"))?;
-                let map = SlotMap::from_topology(&topology, &seed.host, access.has_tls());
-                let primaries = map.primaries().map(|place| Address {
-                    host: place.host.clone(),
-                    port: place.port,
-                });
-                primaries.collect()
+        let is_cluster = info.contains("cluster_enabled:1");
+        let (mut slots, mut addresses) = (SlotMap::new(), vec![seed.clone()]);
+        if is_cluster {
+            let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
+            let topology = parse_slots(&reply.map_err(said)?);
+            let topology = topology.map_err(|error| format!("{seed}: {error}"))?;
+            slots = SlotMap::from_topology(&topology, &seed.host, access.has_tls());
+            let primaries = slots.primaries().map(|place| Address {
+                host: place.host.clone(),
+                port: place.port,
+            });
+            addresses = primaries.collect();
+            if addresses.is_empty() {
+                return Err(format!("The cluster of the source {seed} serves no slots"));
             }
-            false => vec![seed.clone()],
-        };
-        let mut parts = Vec::new();
-        for node in nodes {
+        }
+        let (mut nodes, mut parts) = (Vec::new(), Vec::new());
+        for node in addresses {
             let mut client = connect(&access, &node).await?;
             let said = |failure: Failure| format!("{node}: {failure}");
-            let server = client.ask(&["INFO", "server"]).await.map_err(said)?;
-            let keyspace = client.ask(&["INFO", "keyspace"]).await.map_err(said)?;
-            let run = value_of(&server, "run_id:").unwrap_or_default().to_owned();
-            parts.extend(databases(&keyspace).map(|(database, keys)| Part {
+            let info = Info(client.ask(&["INFO"]).await.map_err(said)?);
+            let mut reason = info.incompleteness();
+            if is_cluster && reason.is_none() {
+                reason = cluster_incompleteness(&mut client).await;
+            }
+            if let Some(reason) = reason {
+                return Err(format!("The source {node} {reason}"));
+            }
+            parts.extend(info.databases().map(|(database, keys)| Part {
                 node: node.clone(),
-                run: run.clone(),
+                run: info.field("run_id").unwrap_or_default().to_owned(),
                 database,
                 keys,
             }));
+            nodes.push((node, info));
         }
         parts.sort_by_key(|part| (part.database, part.node.to_string()));
-        Ok(Self::of(access, parts.into()))
+        Ok(Self {
+            access,
+            nodes,
+            slots,
+            parts: parts.into(),
+            scan: Scan::at(START),
+        })
     }
 
-    fn of(access: Access, parts: VecDeque<Part>) -> Self {
-        Self {
-            access,
-            parts,
-            client: None,
-            cursor: START,
-            next: Some(START),
-            waiting: VecDeque::new(),
-            size: 0,
-        }
+    /// Returns whether every slot has the same primary as in `earlier`.
+    pub(super) fn has_layout_of(&self, earlier: &Self) -> bool {
+        Slot::all().all(|slot| self.slots.primary(slot) == earlier.slots.primary(slot))
+    }
+
+    /// Returns the number of keys that the servers had evicted when they were opened.
+    pub(super) fn evicted_keys(&self) -> u64 {
+        self.nodes.iter().map(|(_, info)| info.evicted_keys()).sum()
     }
 
     /// How many keys each database has.
@@ -113,30 +145,25 @@ impl Servers {
         let found = self.parts.iter().position(|part| part.text() == *server);
         if let Some(found) = found {
             self.parts.drain(..found);
-            self.cursor = cursor.clone().into();
-            self.next = Some(self.cursor.clone());
+            self.scan = Scan::at(cursor.clone().into());
         }
         found.is_some()
     }
 
     /// The next keys with their values; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Batch>, String> {
-        loop {
-            if self.waiting.is_empty() && self.next.is_none() {
+        while let Some(part) = self.parts.front() {
+            let scan = &mut self.scan;
+            if scan.waiting.is_empty() && scan.next.is_none() {
                 self.parts.pop_front();
-                let parts = std::mem::take(&mut self.parts);
-                *self = Self::of(self.access.clone(), parts);
+                *scan = Scan::at(START);
+                continue;
             }
-            let Some(part) = self.parts.front().cloned() else {
-                return Ok(None);
-            };
             let said = |failure: Failure| {
-                format!(
-                    "{}: {failure}. The same command goes on from here",
-                    part.node
-                )
+                let node = &part.node;
+                format!("{node}: {failure}. The same command goes on from here")
             };
-            let mut client = match self.client.take() {
+            let mut client = match scan.client.take() {
                 Some(client) => client,
                 None => {
                     let mut client = connect(&self.access, &part.node).await?;
@@ -147,101 +174,122 @@ impl Servers {
                     client
                 }
             };
-            let count = KEYS.min(BYTES / self.size.max(1)).max(1);
-            let keys: Vec<Bytes> = self
-                .waiting
-                .drain(..count.min(self.waiting.len()))
-                .collect();
+            if scan.waiting.is_empty() {
+                scan.find_keys(&mut client).await.map_err(said)?;
+            }
+            let keys = scan.take_keys();
             let mut request = Vec::new();
             for key in &keys {
-                write_command(&mut request, &[b"DUMP", key]);
+                // DUMP is last: a server evicts before a command, so none may follow a value that
+                // exceeds the budget while that value is in the output buffer.
                 write_command(&mut request, &[b"PTTL", key]);
+                write_command(&mut request, &[b"DUMP", key]);
             }
-            // The next keys are looked for on the way.
-            let scans = self.waiting.is_empty().then(|| self.next.take()).flatten();
-            if let Some(cursor) = &scans {
-                let count = KEYS.to_string();
-                write_command(&mut request, &[b"SCAN", cursor, b"COUNT", count.as_bytes()]);
-            }
-            let replies = 2 * keys.len() + usize::from(scans.is_some());
-            let mut frames = client.exchange(&request, replies).await.map_err(said)?;
-            self.client = Some(client);
-            if let Some(cursor) = scans {
-                let (next, found) = frames
-                    .pop()
-                    .and_then(scanned)
-                    .ok_or_else(|| format!("{} does not answer SCAN as Redis does", part.node))?;
-                self.cursor = cursor;
-                self.next = (next != START).then_some(next);
-                self.waiting = found.into();
-            }
+            let frames = client.exchange(&request, 2 * keys.len()).await;
+            let frames = frames.map_err(said)?;
+            scan.client = Some(client);
             if !keys.is_empty() {
-                return self.batch(&part, keys, &frames).map(Some);
+                return part.batch(&scan.cursor, keys, &frames).map(Some);
             }
+        }
+        Ok(None)
+    }
+
+    /// Returns the distinct function libraries of all primaries.
+    pub(super) async fn functions(&self) -> Result<Vec<Bytes>, String> {
+        let mut libraries: Vec<Bytes> = Vec::new();
+        for (node, info) in &self.nodes {
+            if info.predates_functions() {
+                continue;
+            }
+            let mut client = connect(&self.access, node).await?;
+            let reply = client.ask_frame(&functions::LIST).await;
+            let reply = reply.map_err(|failure| format!("FUNCTION LIST on {node}: {failure}"))?;
+            let list = functions::parse_list(&reply);
+            let list = list.ok_or_else(|| format!("FUNCTION LIST on {node}: unexpected reply"))?;
+            for code in list {
+                if !libraries.contains(&code) {
+                    libraries.push(code);
+                }
+            }
+        }
+        Ok(libraries)
+    }
+}
+
+/// Returns why the primaries of a cluster may not hold all of its keys, if they may not.
+///
+/// A server that denies these commands is not checked.
+async fn cluster_incompleteness(client: &mut Client) -> Option<&'static str> {
+    let state = client.ask(&["CLUSTER", "INFO"]).await.unwrap_or_default();
+    if state.contains("cluster_state:fail") {
+        return Some("reports that its cluster is down. Run the command again when it is up");
+    }
+    let nodes = client.ask(&["CLUSTER", "NODES"]).await.unwrap_or_default();
+    nodes
+        .contains("->-")
+        .then_some("is migrating a slot. Finish the migration, then run the command again")
+}
+
+impl Scan {
+    fn at(cursor: Bytes) -> Self {
+        Self {
+            client: None,
+            next: Some(cursor.clone()),
+            cursor,
+            waiting: VecDeque::new(),
+            budget: BUDGET_MIN,
         }
     }
 
-    fn batch(&mut self, part: &Part, keys: Vec<Bytes>, frames: &[Frame]) -> Result<Batch, String> {
-        let (mut entries, mut refused) = (Vec::with_capacity(keys.len()), Vec::new());
-        let mut bytes = 0;
-        let read = keys.len();
-        for (key, frames) in keys.into_iter().zip(frames.chunks(2)) {
-            let (payload, expires) = match frames {
-                // It has expired, perhaps between the two answers, or was deleted.
-                [Frame::Null, _] | [_, Frame::Integer(-2)] => continue,
-                [Frame::Bulk(payload), _] if payload.len() > PAYLOAD_MAX => {
-                    refused.push(refusal(part.database, &key, TOO_LONG));
-                    continue;
-                }
-                [Frame::Bulk(payload), Frame::Integer(expires)] => (payload, *expires),
-                other => {
-                    let mut errors = other.iter().filter_map(Frame::as_error);
-                    let error = String::from_utf8_lossy(errors.next().unwrap_or_default());
-                    return Err(format!("{}: {error}", part.node));
-                }
-            };
-            bytes += payload.len();
-            let lowered = dump::for_version(payload, VERSION)
-                .or_else(|_| dump::for_version(payload, VERSION_WITH_TIMED_FIELDS));
-            match lowered {
-                Ok(lowered) => entries.push(Entry {
-                    database: part.database,
-                    payload: match lowered {
-                        std::borrow::Cow::Borrowed(_) => payload.clone(),
-                        std::borrow::Cow::Owned(payload) => payload.into(),
-                    },
-                    key,
-                    expires: Entry::expires_in(expires),
-                }),
-                Err(error) => refused.push(refusal(part.database, &key, &error.to_string())),
-            }
-        }
-        self.size = bytes / read.max(1);
-        // What waits was found with the last cursor, and is looked for again if we do not come to it.
-        Ok(Batch {
-            entries,
-            refused,
-            read: read as u64,
-            place: Place::Scan {
-                server: part.text(),
-                cursor: String::from_utf8_lossy(&self.cursor).into_owned(),
-            },
-        })
-    }
-
-    /// The libraries of functions. Servers before version 7 have none.
-    pub(super) async fn functions(&self, seed: &Address) -> Result<Vec<Bytes>, String> {
-        let mut client = connect(&self.access, seed).await?;
-        let Ok(list) = client.ask_frame(&["FUNCTION", "LIST", "WITHCODE"]).await else {
-            return Ok(Vec::new());
+    /// Runs one SCAN, measures the keys that it returns, and adapts the budget to the free memory.
+    async fn find_keys(&mut self, client: &mut Client) -> Result<(), Failure> {
+        let Some(cursor) = self.next.take() else {
+            return Ok(());
         };
-        let libraries = list.as_items().unwrap_or_default().iter();
-        let code = libraries.filter_map(|library| {
-            let mut fields = library.as_pairs()?;
-            let (_, code) = fields.find(|(name, _)| name.as_bytes() == Some(b"library_code"))?;
-            code.as_bytes().map(Bytes::copy_from_slice)
+        let count = KEYS.min(self.budget / NAME_BYTES).to_string();
+        let mut request = Vec::new();
+        write_command(&mut request, &[b"INFO", b"memory"]);
+        write_command(
+            &mut request,
+            &[b"SCAN", &cursor, b"COUNT", count.as_bytes()],
+        );
+        let mut frames = client.exchange(&request, 2).await?;
+        if let Some(error) = frames.iter().find_map(Frame::as_error) {
+            return Err(Failure::Refused(String::from_utf8_lossy(error).into()));
+        }
+        let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
+        let (next, keys) = frames.pop().and_then(scanned).ok_or_else(unexpected)?;
+        let free = Info(frames.first().map(text_of).unwrap_or_default()).free_memory();
+        // Allocator overhead and other clients need their share of the free memory.
+        self.budget = free.map_or(BUDGET_MAX, |free| (free / 4).clamp(BUDGET_MIN, BUDGET_MAX));
+
+        request.clear();
+        for key in &keys {
+            // Sampling would miss a few large elements among small ones.
+            write_command(&mut request, &[b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]);
+        }
+        let sizes = client.exchange(&request, keys.len()).await?;
+        let unknown = free.map_or(UNKNOWN_SIZE, |_| u64::MAX);
+        let sizes = sizes.iter().map(|size| {
+            let size = size.as_integer().and_then(|size| u64::try_from(size).ok());
+            size.unwrap_or(unknown)
         });
-        Ok(code.collect())
+        self.waiting = keys.into_iter().zip(sizes).collect();
+        self.cursor = cursor;
+        self.next = (next != START).then_some(next);
+        Ok(())
+    }
+
+    /// Takes the waiting keys whose values fit into the budget, and at least one.
+    fn take_keys(&mut self) -> Vec<Bytes> {
+        let mut total = 0_u64;
+        let fitting = self.waiting.iter().take_while(|(_, size)| {
+            total = total.saturating_add(*size);
+            total <= self.budget
+        });
+        let count = fitting.count().max(1).min(self.waiting.len());
+        self.waiting.drain(..count).map(|(key, _)| key).collect()
     }
 }
 
@@ -252,6 +300,52 @@ impl Part {
     /// What it is called when an import is interrupted.
     fn text(&self) -> String {
         format!("{} {} {}", self.node, self.run, self.database)
+    }
+
+    /// Builds a batch from the replies to PTTL and DUMP for `keys`, which `cursor` produced.
+    fn batch(&self, cursor: &[u8], keys: Vec<Bytes>, frames: &[Frame]) -> Result<Batch, String> {
+        let (mut entries, mut refused) = (Vec::with_capacity(keys.len()), Vec::new());
+        let read = keys.len();
+        for (key, frames) in keys.into_iter().zip(frames.chunks(2)) {
+            let (payload, expires) = match frames {
+                // The key has expired or was deleted, perhaps between the two replies.
+                [_, Frame::Null] | [Frame::Integer(-2), _] => continue,
+                [_, Frame::Bulk(payload)] if payload.len() > PAYLOAD_MAX => {
+                    refused.push(refusal(self.database, &key, TOO_LONG));
+                    continue;
+                }
+                [Frame::Integer(expires), Frame::Bulk(payload)] => (payload, *expires),
+                other => {
+                    let mut errors = other.iter().filter_map(Frame::as_error);
+                    let error = String::from_utf8_lossy(errors.next().unwrap_or_default());
+                    return Err(format!("{}: {error}", self.node));
+                }
+            };
+            let lowered = dump::for_version(payload, VERSION)
+                .or_else(|_| dump::for_version(payload, VERSION_WITH_TIMED_FIELDS));
+            match lowered {
+                Ok(lowered) => entries.push(Entry {
+                    database: self.database,
+                    payload: match lowered {
+                        std::borrow::Cow::Borrowed(_) => payload.clone(),
+                        std::borrow::Cow::Owned(payload) => payload.into(),
+                    },
+                    key,
+                    expires: Entry::expires_in(expires),
+                }),
+                Err(error) => refused.push(refusal(self.database, &key, &error.to_string())),
+            }
+        }
+        // A resumed import repeats this cursor, because more of its keys may be waiting.
+        Ok(Batch {
+            entries,
+            refused,
+            read: read as u64,
+            place: Place::Scan {
+                server: self.text(),
+                cursor: String::from_utf8_lossy(cursor).into_owned(),
+            },
+        })
     }
 }
 
@@ -268,29 +362,18 @@ fn scanned(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
     Some((bytes(cursor)?, keys.collect::<Option<_>>()?))
 }
 
-fn value_of<'a>(info: &'a str, name: &str) -> Option<&'a str> {
-    let mut values = info.lines().filter_map(|line| line.strip_prefix(name));
-    values.next().map(str::trim_end)
-}
-
-/// The databases that `INFO keyspace` lists, and how many keys they have.
-pub(super) fn databases(keyspace: &str) -> impl Iterator<Item = (u32, u64)> {
-    keyspace.lines().filter_map(|line| {
-        let (database, rest) = line.strip_prefix("db")?.split_once(":keys=")?;
-        let (keys, _) = rest.split_once(',')?;
-        Some((database.parse().ok()?, keys.parse().ok()?))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn databases_are_found_in_info() {
-        let info = "# Keyspace\r\ndb0:keys=12,expires=1,avg_ttl=5\r\ndb13:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\n";
-        assert_eq!(databases(info).collect::<Vec<_>>(), [(0, 12), (13, 1)]);
-        assert_eq!(databases("# Keyspace\r\n").count(), 0);
+    fn pipeline_stays_within_budget_and_large_value_goes_alone() {
+        let mut scan = Scan::at(START);
+        scan.budget = 100;
+        let sizes = [40, 60, 1, 500, u64::MAX, u64::MAX, 1];
+        scan.waiting = sizes.map(|size| (Bytes::new(), size)).into();
+        let counts = [(); 7].map(|()| scan.take_keys().len());
+        assert_eq!(counts, [2, 1, 1, 1, 1, 1, 0]);
     }
 
     #[test]
@@ -302,10 +385,9 @@ mod tests {
             keys: 0,
         };
         let value = || Frame::Bulk(dump::string(b"x", VERSION, false).into());
-        let frames = [value(), Frame::Integer(-2), value(), Frame::Integer(-1)];
-        let mut servers = Servers::of(Access::default(), VecDeque::new());
+        let frames = [Frame::Integer(-2), value(), Frame::Integer(-1), value()];
         let keys = vec!["gone".into(), "there".into()];
-        let batch = servers.batch(&part, keys, &frames).unwrap();
+        let batch = part.batch(&START, keys, &frames).unwrap();
         let entries = batch
             .entries
             .iter()

@@ -14,7 +14,7 @@ use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
 /// How many keys go together.
 const KEYS: usize = 1000;
 /// How many bytes of values go together, if it is more than one.
-const BYTES: usize = 8 << 20;
+const BYTES: usize = 2 << 20;
 
 /// A file, and what is in it.
 pub(super) struct Snapshot {

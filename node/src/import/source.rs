@@ -11,7 +11,8 @@ use super::servers::Servers;
 use super::snapshot::Snapshot;
 use crate::remote::{Access, Address};
 
-/// The version of RDB in which values travel: every server since Redis 7.0 reads it.
+/// The RDB version of payloads, which every server since Redis 7.0 reads. Hashes with field TTLs
+/// use version 12.
 pub(super) const VERSION: u16 = 10;
 
 /// The longest argument that servers take by default. With a longer one they end the connection, and all that is under way on it.
@@ -32,9 +33,11 @@ pub(super) struct Batch {
 /// A place in a source, to which an import can come back.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) enum Place {
+    /// The first keys may be on their way.
+    Start,
     /// All keys were copied: what is left is to compare.
     End,
-    /// They were compared, too, and nothing differed.
+    /// The import ran to its end, with or without success: there is nothing to resume.
     Done,
     /// The cursor of a SCAN, in one database of one start of one server.
     Scan { server: String, cursor: String },
@@ -45,6 +48,7 @@ pub(super) enum Place {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Start => f.write_str("start"),
             Self::End => f.write_str("end"),
             Self::Done => f.write_str("done"),
             Self::Scan { server, cursor } => write!(f, "scan {cursor} {server}"),
@@ -60,6 +64,7 @@ impl FromStr for Place {
         let wrong = || format!("'{text}' is no place of an import");
         let mut words = text.splitn(3, ' ');
         match (words.next(), words.next(), words.next()) {
+            (Some("start"), None, None) => Ok(Self::Start),
             (Some("end"), None, None) => Ok(Self::End),
             (Some("done"), None, None) => Ok(Self::Done),
             (Some("scan"), Some(cursor), Some(server)) => Ok(Self::Scan {
@@ -118,6 +123,11 @@ impl Source {
         databases.into_iter().collect()
     }
 
+    /// Returns the number of keys that are still to be read.
+    pub(super) fn key_count(&self) -> u64 {
+        self.databases().iter().map(|(_, keys)| keys).sum()
+    }
+
     /// Leaves out all databases but the first.
     pub(super) fn keep_first(&mut self) {
         match self {
@@ -129,23 +139,38 @@ impl Source {
     /// Goes to a place where an import has stopped, if it is still there.
     pub(super) fn go_to(&mut self, place: &Place) -> bool {
         match self {
+            _ if *place == Place::Start => true,
             Self::Servers(servers, ..) => servers.go_to(place),
             Self::File(file) => file.go_to(place),
         }
     }
 
-    /// Begins anew, with the same databases.
-    pub(super) async fn rewind(&mut self, only_first: bool) -> Result<(), String> {
+    /// Returns to the beginning, and repeats the checks of [`Self::open`] for servers.
+    ///
+    /// Returns `false` if slots have changed their primary, so that the last pass may have missed
+    /// keys.
+    pub(super) async fn rewind(&mut self, only_first: bool) -> Result<bool, String> {
+        let mut stable = true;
         match self {
             Self::Servers(servers, access, seed) => {
-                **servers = Servers::open(access.clone(), seed).await?;
+                let reopened = Servers::open(access.clone(), seed).await?;
+                stable = reopened.has_layout_of(servers);
+                **servers = reopened;
             }
             Self::File(file) => file.rewind()?,
         }
         if only_first {
             self.keep_first();
         }
-        Ok(())
+        Ok(stable)
+    }
+
+    /// Returns the number of keys that the source had evicted when it was opened or rewound.
+    pub(super) fn evicted_keys(&self) -> u64 {
+        match self {
+            Self::Servers(servers, ..) => servers.evicted_keys(),
+            Self::File(_) => 0,
+        }
     }
 
     /// The next keys; `None` at the end.
@@ -159,7 +184,7 @@ impl Source {
     /// The libraries of functions.
     pub(super) async fn functions(&self) -> Result<Vec<Bytes>, String> {
         match self {
-            Self::Servers(servers, _, seed) => servers.functions(seed).await,
+            Self::Servers(servers, ..) => servers.functions().await,
             Self::File(file) => Ok(file.functions.clone()),
         }
     }
@@ -172,6 +197,7 @@ mod tests {
     #[test]
     fn a_place_reads_back_as_the_same() {
         for place in [
+            Place::Start,
             Place::End,
             Place::Done,
             Place::Scan {

@@ -9,8 +9,8 @@ use shoal_slots::{Address as Place, Redirect, RedirectKind, SLOT_COUNT, Slot, Sl
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::servers::databases;
-use crate::remote::{Access, Address, Client, Failure};
+use super::info::Info;
+use crate::remote::{Access, Address, Client, Failure, text_of};
 
 /// How long a node may be away: a failover takes less.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -32,6 +32,8 @@ pub(super) struct Target {
     seed: Address,
     map: SlotMap,
     idle: BTreeMap<Place, Client>,
+    /// The `evicted_keys` counter of each primary at the last check.
+    evicted: BTreeMap<Place, u64>,
 }
 
 impl Target {
@@ -51,6 +53,7 @@ impl Target {
             seed,
             map: SlotMap::new(),
             idle: BTreeMap::new(),
+            evicted: BTreeMap::new(),
         };
         target.refresh().await?;
         match target.map.covered() {
@@ -191,14 +194,43 @@ impl Target {
         Ok(replies)
     }
 
-    /// How many keys there are in all databases.
-    pub(super) async fn count(&mut self) -> Result<u64, String> {
-        let infos = self.tell_all(&[b"INFO", b"keyspace"]).await?;
-        let keys = |info: &Frame| {
-            let info = String::from_utf8_lossy(info.as_bytes().unwrap_or_default());
-            databases(&info).map(|(_, keys)| keys).sum::<u64>()
+    /// Returns one section of INFO from every primary.
+    async fn info(&mut self, section: &str) -> Result<Vec<(Place, Info)>, String> {
+        let words = [b"INFO", section.as_bytes()];
+        let replies = match self.tell_all(&words).await {
+            Ok(replies) => replies,
+            // A primary may have been replaced since the last command.
+            Err(_) => {
+                self.refresh().await?;
+                self.tell_all(&words).await?
+            }
         };
-        Ok(infos.iter().map(keys).sum())
+        let infos =
+            self.map
+                .primaries()
+                .zip(replies)
+                .map(|(place, reply)| match reply.as_error() {
+                    Some(error) => Err(format!("{place}: {}", String::from_utf8_lossy(error))),
+                    None => Ok((place.clone(), Info(text_of(&reply)))),
+                });
+        infos.collect()
+    }
+
+    /// Returns the number of keys in all databases.
+    pub(super) async fn count(&mut self) -> Result<u64, String> {
+        let infos = self.info("keyspace").await?;
+        let databases = infos.iter().flat_map(|(_, info)| info.databases());
+        Ok(databases.map(|(_, keys)| keys).sum())
+    }
+
+    /// Returns the number of keys evicted since the previous call, and 0 at the first call.
+    pub(super) async fn newly_evicted(&mut self) -> Result<u64, String> {
+        let mut evicted = 0;
+        for (place, info) in self.info("stats").await? {
+            let now = info.evicted_keys();
+            evicted += now.saturating_sub(self.evicted.insert(place, now).unwrap_or(now));
+        }
+        Ok(evicted)
     }
 
     /// How many databases every primary has. Redis does not know the option, and has one.

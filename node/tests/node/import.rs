@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
+mod safety;
+
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
@@ -18,8 +20,12 @@ impl Cluster {
     }
 
     fn start_with(databases: &str) -> Self {
-        let options = ["--save", "", "--cluster-databases", databases];
-        let nodes = [(); 2].map(|()| Server::start_node(&options));
+        Self::start_program(&shoal(), &["--cluster-databases", databases])
+    }
+
+    fn start_program(program: &Path, options: &[&str]) -> Self {
+        let options = [&["--save", "", "--cluster-enabled", "yes"], options].concat();
+        let nodes = [(); 2].map(|()| Server::start_program(program, &options));
         let [one, other] = &nodes;
         for (node, slots) in [(one, ["0", "8191"]), (other, ["8192", "16383"])] {
             let words = ["CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1]];

@@ -1,0 +1,85 @@
+//! Copies function libraries to every primary of the target.
+
+use bytes::Bytes;
+use shoal_resp::Frame;
+
+use super::target::Target;
+
+/// The command whose reply [`parse_list`] reads.
+pub(super) const LIST: [&str; 3] = ["FUNCTION", "LIST", "WITHCODE"];
+
+/// The result of [`copy`].
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    /// The number of libraries that every primary now has.
+    pub(super) copied: usize,
+    /// The error replies for libraries that the target has with other code.
+    pub(super) taken: Vec<String>,
+    /// The error replies for libraries that the target rejects for another reason.
+    pub(super) refused: Vec<String>,
+}
+
+/// Returns the code of each library in a reply to [`LIST`], or `None` if it is no such reply.
+pub(super) fn parse_list(reply: &Frame) -> Option<Vec<Bytes>> {
+    let code = reply.as_items()?.iter().map(|library| {
+        let mut fields = library.as_pairs()?;
+        let (_, code) = fields.find(|(name, _)| name.as_bytes() == Some(b"library_code"))?;
+        code.as_bytes().map(Bytes::copy_from_slice)
+    });
+    code.collect()
+}
+
+/// Loads `libraries` into every primary. Overwrites libraries of the same name only with `replace`.
+pub(super) async fn copy(
+    target: &mut Target,
+    mut libraries: Vec<Bytes>,
+    replace: bool,
+) -> Result<Outcome, String> {
+    let mut outcome = Outcome::default();
+    if libraries.is_empty() {
+        return Ok(outcome);
+    }
+    let lists = target.tell_all(&LIST.map(str::as_bytes)).await?;
+    let present: Vec<_> = lists.iter().map(parse_list).collect();
+    // A function that has moved to another library can be loaded only after its old library has
+    // been replaced, so failed libraries are retried as long as others succeed.
+    loop {
+        let before = outcome.copied;
+        let mut failed = Vec::new();
+        for code in libraries {
+            match load(target, &code, &present, replace).await? {
+                None => outcome.copied += 1,
+                Some(error) => failed.push((code, error)),
+            }
+        }
+        let errors: Vec<String>;
+        (libraries, errors) = failed.into_iter().unzip();
+        if outcome.copied == before {
+            let is_taken = |error: &String| {
+                error.starts_with("ERR Library ") && error.ends_with("already exists")
+            };
+            (outcome.taken, outcome.refused) = errors.into_iter().partition(is_taken);
+            return Ok(outcome);
+        }
+    }
+}
+
+/// Loads one library. Returns the first error of a primary that did not have this code already.
+async fn load(
+    target: &mut Target,
+    code: &Bytes,
+    present: &[Option<Vec<Bytes>>],
+    replace: bool,
+) -> Result<Option<String>, String> {
+    let words: &[&[u8]] = if replace {
+        &[b"FUNCTION", b"LOAD", b"REPLACE", code]
+    } else {
+        &[b"FUNCTION", b"LOAD", code]
+    };
+    let replies = target.tell_all(words).await?;
+    let error = replies.iter().zip(present).find_map(|(reply, present)| {
+        let has_code = present.as_ref().is_some_and(|all| all.contains(code));
+        reply.as_error().filter(|_| !has_code)
+    });
+    Ok(error.map(|error| String::from_utf8_lossy(error).into_owned()))
+}

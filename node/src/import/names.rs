@@ -1,0 +1,40 @@
+//! Decides which source key gets a name when `--databases merge` joins several databases.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+
+use super::entry::Entry;
+
+/// The lowest source database in which each key name has been seen.
+///
+/// The target cannot answer this: a key there may be an outdated copy of the very key that is being
+/// imported. Names are stored as 128-bit hashes, so memory does not depend on their length.
+#[derive(Debug, Default)]
+pub(super) struct MergedNames {
+    hasher: RandomState,
+    lowest: HashMap<[u64; 2], u32>,
+}
+
+impl MergedNames {
+    /// Records the names of the entries that have not expired.
+    pub(super) fn record(&mut self, entries: &[Entry]) {
+        let alive = entries
+            .iter()
+            .filter(|entry| entry.time_to_live().is_some());
+        for entry in alive {
+            let hash = self.hash(entry);
+            let lowest = self.lowest.entry(hash).or_insert(entry.database);
+            *lowest = entry.database.min(*lowest);
+        }
+    }
+
+    /// Returns whether a lower database has a key of the same name.
+    pub(super) fn is_shadowed(&self, entry: &Entry) -> bool {
+        let lowest = self.lowest.get(&self.hash(entry));
+        lowest.is_some_and(|lowest| *lowest < entry.database)
+    }
+
+    fn hash(&self, entry: &Entry) -> [u64; 2] {
+        [0_u8, 1].map(|half| self.hasher.hash_one((half, &entry.key)))
+    }
+}

@@ -1,0 +1,304 @@
+//! An import harms neither side, and exits with 0 only after a complete copy.
+
+use std::process::Output;
+
+use shoal_rdb::{Attributes, Writer, WriterConfig};
+use tempfile::TempDir;
+
+use super::{Cluster, import, said, succeeded};
+use crate::harness::peers::peers;
+use crate::harness::{Client, Server, free_port, shoal};
+
+/// A source, a target and a directory for the state file.
+struct Setup {
+    source: Server,
+    cluster: Cluster,
+    home: TempDir,
+}
+
+impl Setup {
+    fn new() -> Self {
+        Self::of(Server::start(&["--save", ""]), Cluster::start())
+    }
+
+    fn of(source: Server, cluster: Cluster) -> Self {
+        let home = tempfile::tempdir().unwrap();
+        Self {
+            source,
+            cluster,
+            home,
+        }
+    }
+
+    fn import(&self, words: &[&str]) -> Output {
+        let address = format!("127.0.0.1:{}", self.source.port);
+        import(&address, &self.cluster, self.home.path(), words)
+    }
+
+    /// Runs a command on the source.
+    fn run(&self, words: &[&str]) {
+        let reply = self.source.client().text(words);
+        assert!(!reply.starts_with('-'), "{words:?}: {reply}");
+    }
+
+    fn write_state(&self, text: &str) {
+        std::fs::write(self.home.path().join("state"), text).unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_fails(output: &Output, reason: &str) {
+    let text = said(output);
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.contains(reason), "{text}");
+}
+
+fn library(name: &str, function: &str, result: u32) -> String {
+    format!(
+        "#!lua name={name}\nredis.register_function('{function}', function() return {result} end)"
+    )
+}
+
+/// Adds `count` values of `size` bytes.
+fn add_values(client: &mut Client, count: u32, size: usize) {
+    let value = "x".repeat(size);
+    for number in 0..count {
+        assert_eq!(
+            client.text(&["SET", &format!("{size}:{number}"), &value]),
+            "OK"
+        );
+    }
+}
+
+fn info_number(client: &mut Client, name: &str) -> u64 {
+    let info = client.text(&["INFO"]);
+    let mut values = info
+        .lines()
+        .filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    values.next().unwrap().trim().parse().unwrap()
+}
+
+#[test]
+fn source_near_maxmemory_evicts_nothing() {
+    for peer in peers() {
+        let options = ["--save", "", "--rdbcompression", "no"];
+        let setup = Setup::of(
+            Server::start_program(&peer.program, &options),
+            Cluster::start(),
+        );
+        let mut client = setup.source.client();
+        add_values(&mut client, 200, 10);
+        add_values(&mut client, 40, 100_000);
+        // Larger than the free memory.
+        add_values(&mut client, 1, 1_500_000);
+        // A new connection, because the old one has a large query buffer.
+        client.text(&["QUIT"]);
+        let mut client = setup.source.client();
+        let limit = (info_number(&mut client, "used_memory") + (1 << 20)).to_string();
+        setup.run(&[
+            "CONFIG",
+            "SET",
+            "maxmemory-policy",
+            "allkeys-lru",
+            "maxmemory",
+            &limit,
+        ]);
+
+        succeeded(&setup.import(&[]));
+        assert_eq!(info_number(&mut client, "evicted_keys"), 0, "{}", peer.name);
+        assert_eq!(setup.cluster.size(), 241, "{}", peer.name);
+
+        // Without sizes the import reads one key at a time.
+        setup.run(&["ACL", "SETUSER", "default", "-memory"]);
+        succeeded(&setup.import(&["--replace"]));
+        assert_eq!(info_number(&mut client, "evicted_keys"), 0, "{}", peer.name);
+    }
+}
+
+#[test]
+fn state_file_never_permits_overwriting() {
+    let setup = Setup::new();
+    setup.run(&["SET", "key", "source"]);
+    succeeded(&setup.import(&[]));
+    assert_eq!(setup.cluster.text(&["SET", "key", "target"]), "OK");
+    // State files as earlier versions left them.
+    for place in ["end", "scan 0 127.0.0.1:1 gone 0", "done"] {
+        let state = format!("merge false\n1\n{place}\n");
+        setup.write_state(&state);
+        succeeded(&setup.import(&["--keep"]));
+        setup.write_state(&state);
+        assert_fails(&setup.import(&[]), "--replace overwrites");
+        assert_eq!(setup.cluster.text(&["GET", "key"]), "target", "{place}");
+    }
+    setup.write_state("merge true\n1\nend\n");
+    succeeded(&setup.import(&["--replace"]));
+    assert_eq!(setup.cluster.text(&["GET", "key"]), "source");
+}
+
+#[test]
+fn databases_option_overrules_state_file_and_new_database_needs_a_choice() {
+    let setup = Setup::new();
+    setup.run(&["SET", "key", "0"]);
+    succeeded(&setup.import(&[]));
+    let mut client = setup.source.client();
+    client.text(&["SELECT", "3"]);
+    client.text(&["SET", "new", "3"]);
+    assert_fails(&setup.import(&["--replace"]), "--databases");
+    setup.write_state("skip false\n1\nend\n");
+    succeeded(&setup.import(&["--replace", "--databases", "prefix"]));
+    assert_eq!(setup.cluster.text(&["GET", "db3:new"]), "3");
+    assert_eq!(setup.cluster.size(), 2);
+}
+
+#[test]
+fn libraries_are_updated_only_with_replace() {
+    let setup = Setup::new();
+    setup.run(&["SET", "key", "1"]);
+    setup.run(&["FUNCTION", "LOAD", &library("one", "f", 1)]);
+    succeeded(&setup.import(&[]));
+    let call = |function| setup.cluster.text(&["FCALL", function, "1", "key"]);
+
+    // `f` moves to a new library.
+    setup.run(&["FUNCTION", "LOAD", "REPLACE", &library("one", "g", 2)]);
+    succeeded(&setup.import(&["--keep"]));
+    assert_eq!(call("f"), "1");
+    setup.run(&["FUNCTION", "LOAD", &library("another", "f", 3)]);
+    succeeded(&setup.import(&["--replace"]));
+    assert_eq!([call("g"), call("f")], ["2", "3"]);
+}
+
+#[test]
+fn replace_updates_merged_keys_unless_a_lower_database_has_the_name() {
+    let setup = Setup::new();
+    let mut client = setup.source.client();
+    let mut set = |database, key, value| {
+        client.text(&["SELECT", database]);
+        assert_eq!(client.text(&["SET", key, value]), "OK");
+    };
+    set("1", "shared", "lower");
+    set("3", "shared", "higher");
+    set("3", "own", "old");
+    succeeded(&setup.import(&["--databases", "merge"]));
+    set("3", "own", "new");
+    set("1", "shared", "lower, new");
+    succeeded(&setup.import(&["--databases", "merge", "--replace"]));
+    assert_eq!(setup.cluster.text(&["GET", "own"]), "new");
+    assert_eq!(setup.cluster.text(&["GET", "shared"]), "lower, new");
+}
+
+#[test]
+fn evicting_target_fails_import_until_it_has_room() {
+    let setup = Setup::new();
+    add_values(&mut setup.source.client(), 400, 20_000);
+    for node in &setup.cluster.0 {
+        let mut client = node.client();
+        let limit = (info_number(&mut client, "used_memory") + (3 << 20)).to_string();
+        client.text(&[
+            "CONFIG",
+            "SET",
+            "maxmemory-policy",
+            "allkeys-lru",
+            "maxmemory",
+            &limit,
+        ]);
+    }
+    assert_fails(&setup.import(&[]), "The cluster evicted");
+    for node in &setup.cluster.0 {
+        node.client().text(&["CONFIG", "SET", "maxmemory", "0"]);
+    }
+    succeeded(&setup.import(&[]));
+    assert_eq!(setup.cluster.size(), 400);
+}
+
+#[test]
+fn comparison_that_never_converges_fails_import() {
+    // Both keys get the same name, so each comparison overwrites one with the other.
+    let setup = Setup::new();
+    let mut client = setup.source.client();
+    client.text(&["SET", "db3:key", "0"]);
+    client.text(&["SELECT", "3"]);
+    client.text(&["SET", "key", "3"]);
+    assert_fails(&setup.import(&["--databases", "prefix"]), "still differed");
+}
+
+#[test]
+fn unsynced_replica_as_source_fails_import() {
+    let setup = Setup::new();
+    setup.run(&["REPLICAOF", "127.0.0.1", &free_port().to_string()]);
+    assert_fails(&setup.import(&[]), "not in sync with its primary");
+}
+
+#[test]
+fn source_cluster_without_slots_or_with_open_slot_fails_import() {
+    let setup = Setup::of(Server::start_node(&["--save", ""]), Cluster::start());
+    assert_fails(&setup.import(&[]), "serves no slots");
+
+    let source = Cluster::start();
+    let id = source.0[1].client().text(&["CLUSTER", "MYID"]);
+    let words = ["CLUSTER", "SETSLOT", "0", "MIGRATING", &id];
+    assert_eq!(source.0[0].client().text(&words), "OK");
+    let output = import(&source.address(), &setup.cluster, setup.home.path(), &[]);
+    assert_fails(&output, "is migrating a slot");
+}
+
+#[test]
+fn unreadable_functions_fail_import_and_leave_nothing_to_resume() {
+    let setup = Setup::new();
+    setup.run(&["SET", "key", "1"]);
+    setup.run(&["ACL", "SETUSER", "default", "-function"]);
+    assert_fails(&setup.import(&[]), "NOPERM");
+    assert_eq!(setup.cluster.size(), 1);
+    assert_fails(&setup.import(&[]), "has 1 keys already");
+}
+
+#[test]
+fn field_ttls_arrive_from_file_and_server_in_every_target_that_supports_them() {
+    const FAR: i64 = 4_102_444_800_000;
+    let mut writer = Writer::new(WriterConfig::default());
+    let attributes = Attributes::default();
+    let mut hash = writer.entry(&attributes, b"file").timed_hash(3);
+    hash.timed(b"timed", b"1", Some(FAR));
+    hash.timed(b"expired", b"2", Some(1));
+    hash.timed(b"lasting", b"3", None);
+    let mut hash = writer.entry(&attributes, b"gone").timed_hash(1);
+    hash.timed(b"expired", b"1", Some(1));
+    let files = tempfile::tempdir().unwrap();
+    let file = files.path().join("backup.rdb");
+    std::fs::write(&file, writer.finish()).unwrap();
+    let far = FAR.to_string();
+
+    let others = peers().iter().map(|peer| (peer.name, peer.program.clone()));
+    for (name, program) in [("Shoal", shoal())].into_iter().chain(others) {
+        let cluster = Cluster::start_program(&program, &[]);
+        let setup = Setup::of(Server::start(&["--save", ""]), cluster);
+        setup.run(&[
+            "HSETEX", "server", "PXAT", &far, "FIELDS", "1", "timed", "1",
+        ]);
+        let output = setup.import(&[]);
+        let probe = setup.cluster.text(&["HLEN", "server"]);
+        if name == "Redis 7" && probe == "0" {
+            assert_fails(&output, "hash field TTLs need");
+            continue;
+        }
+        succeeded(&output);
+        let file = file.to_str().unwrap();
+        succeeded(&import(file, &setup.cluster, files.path(), &["--keep"]));
+        succeeded(&import(file, &setup.cluster, files.path(), &["--replace"]));
+        for key in ["server", "file"] {
+            let time = setup
+                .cluster
+                .text(&["HPEXPIRETIME", key, "FIELDS", "1", "timed"]);
+            assert!(time.contains(&far), "{name} {key}: {time}");
+        }
+        assert_eq!(
+            setup.cluster.text(&["HEXISTS", "file", "expired"]),
+            "0",
+            "{name}"
+        );
+        assert_eq!(
+            setup.cluster.text(&["HGET", "file", "lasting"]),
+            "3",
+            "{name}"
+        );
+    }
+}
