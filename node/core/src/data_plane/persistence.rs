@@ -108,8 +108,8 @@ impl DataPlane {
     /// Called in every cron turn.
     pub(crate) fn log_cron(&mut self) {
         let around = self.around_log();
-        self.aof
-            .cron(self.loading.is_starting(), around, &mut self.outbox);
+        let loading = self.loading.is_starting() || self.is_loading();
+        self.aof.cron(loading, around, &mut self.outbox);
     }
 
     /// Options of the log changed.

@@ -3,6 +3,7 @@
 //! These tests are a separate program because they replace the global allocator.
 
 mod allocator;
+mod aof;
 mod replies;
 #[path = "../core/support/mod.rs"]
 mod support;

@@ -11,6 +11,10 @@
 //!
 //! With `always` a log that cannot be written ends the process: what was executed cannot be taken back, and clients must not
 //! be told of it. Otherwise writes are refused until the disk takes them again; nothing that waits is lost.
+//!
+//! A replica cannot refuse its primary's writes. Once [`UNWRITABLE_MAX`] bytes wait for a failing
+//! disk, it discards them and appends nothing more to the existing files, which therefore remain a
+//! prefix of the history. A rewrite then replaces them, as when the AOF is first enabled.
 
 use core::time::Duration;
 
@@ -32,6 +36,8 @@ use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// How many bytes may wait for the disk before writes are held back.
 const BUFFERED_MAX: usize = 64 * 1024 * 1024;
+/// The number of bytes that a replica buffers while the AOF cannot be written.
+const UNWRITABLE_MAX: usize = 16 * 1024 * 1024;
 /// How old a change may get before it is synced, with `everysec`.
 const UNSYNCED_MAX: Duration = Duration::from_secs(2);
 /// To copy more than this takes longer than all clients should wait.
@@ -76,6 +82,8 @@ pub(super) struct Appender {
     may_release: bool,
     write_error: Option<String>,
     sync_error: Option<String>,
+    /// The write error that caused changes to be discarded, until a rewrite has restored them.
+    discard_error: Option<String>,
     complained: Option<Instant>,
     /// An error that ends the process.
     lost: bool,
@@ -177,8 +185,18 @@ impl Appender {
 
     /// Why writing or syncing fails.
     pub(super) fn error(&self) -> Option<&str> {
-        let error = self.write_error.as_ref().or(self.sync_error.as_ref())?;
-        Some(error)
+        let errors = [&self.write_error, &self.sync_error, &self.discard_error];
+        errors.into_iter().find_map(Option::as_deref)
+    }
+
+    /// Returns whether changes were discarded after a write error, so that a rewrite is needed.
+    pub(super) const fn has_discarded(&self) -> bool {
+        self.discard_error.is_some()
+    }
+
+    /// Returns whether writing fails and the buffer exceeds a replica's limit.
+    pub(super) fn is_overflowing(&self) -> bool {
+        self.cannot_write() && self.buffered() > UNWRITABLE_MAX
     }
 
     pub(super) const fn cannot_write(&self) -> bool {
@@ -541,6 +559,7 @@ impl Appender {
             return;
         }
         self.state = State::On;
+        self.discard_error = None;
         let increment = self.output.file().map_or(0, |file| file.len);
         self.set_sizes(base_len + increment, base_len + increment);
     }
@@ -579,12 +598,35 @@ impl Appender {
     pub(super) fn discard(&mut self) -> Option<FileKey> {
         let (file, _) = self.output.end()?;
         self.output.note_ended(self.output.given());
+        // The next rewrite uses a new file, and must not be blocked by an error of this one.
+        if let Some(error) = self.write_error.take() {
+            self.discard_error = Some(error);
+        }
         Some(file.key)
+    }
+
+    /// Discards the buffer and closes the file after its last complete write. No position counts as
+    /// synced until there is a new base.
+    pub(super) fn abandon_file(&mut self, outbox: &mut Outbox) {
+        self.state = State::Waiting;
+        self.sync_error = None;
+        let len = self.output.file().map(|file| file.len);
+        let Some((file, len)) = self.discard().zip(len) else {
+            return;
+        };
+        // A retried write may still be in progress on this lane.
+        for operation in [
+            DiskOperation::SetLen { file, len },
+            DiskOperation::Close { file },
+        ] {
+            outbox.ask_disk(Lane::Append, operation, DiskPurpose::Cleanup);
+        }
     }
 
     /// There is no log any more: what was appended is written and synced, and nothing more.
     pub(super) fn close(&mut self, outbox: &mut Outbox) {
         self.state = State::Off;
+        self.discard_error = None;
         let Some((file, rest)) = self.output.end() else {
             return;
         };
@@ -630,7 +672,7 @@ impl Appender {
 
     /// Whether everything that was appended is written. `None`: it cannot be.
     pub(super) const fn has_written_all(&self) -> Option<bool> {
-        match self.output.has_failed() {
+        match self.output.has_failed() || self.has_discarded() {
             true => None,
             false => Some(self.output.written() == self.output.appended()),
         }

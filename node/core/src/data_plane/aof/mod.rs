@@ -259,6 +259,15 @@ impl Aof {
 
     /// Gives the disk what was appended. Called at the end of every turn.
     pub(crate) fn flush(&mut self, around: Surroundings, outbox: &mut Outbox) {
+        if around.replica && self.appender.is_overflowing() {
+            let text = "The AOF cannot be written and its buffer is full: discarding the buffer. \
+                        The AOF is out of date until it can be rewritten.";
+            outbox.log(LogLevel::Warning, text);
+            if self.is_rewriting() {
+                self.give_up_rewrite(outbox);
+            }
+            self.appender.abandon_file(outbox);
+        }
         self.appender.flush(around, outbox);
     }
 
@@ -273,11 +282,11 @@ impl Aof {
         self.appender.wants_flush()
     }
 
-    /// Called in every cron turn. `starting`: the node has not loaded its data yet.
-    pub(crate) fn cron(&mut self, starting: bool, around: Surroundings, outbox: &mut Outbox) {
+    /// Runs the periodic work. No rewrite begins while `loading`, as the dataset is incomplete.
+    pub(crate) fn cron(&mut self, loading: bool, around: Surroundings, outbox: &mut Outbox) {
         self.appender.retry(outbox);
         self.appender.flush(around, outbox);
-        if starting || self.is_loading() || self.is_rewriting() || around.snapshot {
+        if loading || self.is_loading() || self.is_rewriting() || around.snapshot {
             return;
         }
         let growth = self.growth();

@@ -22,6 +22,10 @@ use crate::disk::{DiskOperation, FileKey, Lane};
 /// After so many failures in a row rewrites wait.
 const FAILURES: u32 = 3;
 const MINUTES_MAX: u64 = 60;
+/// The shortest delay between attempts to restore an AOF whose changes were discarded.
+const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
+/// That delay is at least this multiple of the duration of the previous attempt.
+const RESTORE_DELAY_FACTOR: u32 = 4;
 
 /// How far a rewrite is.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -58,6 +62,8 @@ pub(super) struct Rewrite {
     total: u64,
     failures: u32,
     limiter: Limiter,
+    /// The earliest time for the next attempt to restore discarded changes.
+    restore_at: Instant,
     /// The increment that is to come.
     next: Option<FileKey>,
     /// The manifest that is being written.
@@ -95,6 +101,13 @@ impl Rewrite {
         files: &mut Files,
         outbox: &mut Outbox,
     ) {
+        if appender.has_discarded() {
+            // The limiter would leave the node without an AOF for up to an hour.
+            if self.restore_at <= outbox.now.instant {
+                self.begin(appender, files, outbox);
+            }
+            return;
+        }
         if !(self.scheduled || growth.is_some()) || self.is_limited(outbox) {
             return;
         }
@@ -376,7 +389,11 @@ impl Rewrite {
 
     fn end(&mut self, appender: &mut Appender, outbox: &Outbox) {
         let started = self.started.take();
-        self.last_took = started.map(|started| outbox.now.instant.since(started.instant).as_secs());
+        let now = outbox.now.instant;
+        let took = started.map(|started| now.since(started.instant));
+        self.last_took = took.map(|took| took.as_secs());
+        let delay = took.unwrap_or_default() * RESTORE_DELAY_FACTOR;
+        self.restore_at = now + delay.max(RESTORE_DELAY_MIN);
         self.phase = Phase::Idle;
         appender.look_at_held();
     }

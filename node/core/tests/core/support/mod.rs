@@ -13,8 +13,8 @@ use std::sync::Arc;
 
 use shoal_config::{Config, Host};
 use shoal_core::{
-    ClientId, DataEvent, DataPlane, DiskAnswer, DiskRequest, Lane, MemoryDisk, NotApplied,
-    PeerInfo, ToControl, ToData,
+    ClientId, DataEvent, DataPlane, DiskAnswer, DiskOperation, DiskRequest, Lane, MemoryDisk,
+    NotApplied, PeerInfo, ToControl, ToData,
 };
 use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, SlotSet, ViewNode};
 
@@ -35,6 +35,8 @@ pub struct Rig {
     pub disk: MemoryDisk,
     /// While true the disk does nothing but what is done at once.
     pub disk_stalls: bool,
+    /// While true, every write to a file fails.
+    pub disk_is_full: bool,
     pub disk_queue: VecDeque<DiskRequest>,
     /// How long it says that each operation took.
     pub disk_takes: Duration,
@@ -78,6 +80,7 @@ impl Rig {
             closed: BTreeSet::new(),
             disk: MemoryDisk::default(),
             disk_stalls: false,
+            disk_is_full: false,
             options_refused: None,
             disk_queue: VecDeque::new(),
             disk_takes: Duration::from_millis(2),
@@ -103,6 +106,9 @@ impl Rig {
     }
 
     fn carry_out(&mut self, request: DiskRequest) {
+        if self.disk_is_full && matches!(request.operation, DiskOperation::Write { .. }) {
+            self.disk.fail_after(0, files::full());
+        }
         let answer = DiskAnswer {
             ticket: request.ticket,
             result: self.disk.carry_out(request.operation),

@@ -1,0 +1,111 @@
+//! A replica bounds its AOF buffer while the disk is full or stalled.
+
+use shoal_core::ClientId;
+
+use crate::MIB;
+use crate::allocator::assert_growth_below;
+use crate::support::Rig;
+use crate::support::files::{digest, info};
+use crate::support::net::Net;
+
+const OPTIONS: &str = "repl-diskless-sync-delay 0\nsave \"\"\nenable-debug-command yes\n\
+                       auto-aof-rewrite-percentage 0\n";
+
+fn start_replica(disk: shoal_core::MemoryDisk) -> Rig {
+    let mut rig = Rig::from_disk(&format!("{OPTIONS}port 7001\nappendonly yes\n"), disk);
+    rig.settle();
+    rig
+}
+
+/// Returns a primary (0), a replica with an AOF (1), and a client of the primary.
+fn servers() -> (Net, ClientId) {
+    let primary = Rig::standalone(&format!("{OPTIONS}port 7000\n"));
+    let mut net = Net::new(vec![
+        primary,
+        start_replica(shoal_core::MemoryDisk::default()),
+    ]);
+    net.piece = 64 * 1024;
+    let (client, operator) = (net.rigs[0].client(), net.rigs[1].client());
+    net.ask(1, operator, "REPLICAOF 127.0.0.1 7000");
+    net.advance_ms(1500);
+    net.ask(0, client, "INCR n");
+    net.advance_ms(1500);
+    (net, client)
+}
+
+fn write_mebibytes(net: &mut Net, client: ClientId, count: usize) {
+    let set = format!("SET k {}", "v".repeat(MIB));
+    for _ in 0..count {
+        net.ask(0, client, &set);
+        net.ask(0, client, "INCR n");
+    }
+}
+
+/// Returns a server that starts from a copy of the replica's files.
+fn restarted(net: &Net) -> Rig {
+    let mut disk = net.rigs[1].disk.clone();
+    disk.close_all();
+    start_replica(disk)
+}
+
+/// Returns whether the replica has acknowledged all of the client's writes as synced.
+fn is_synced(net: &mut Net, client: ClientId) -> bool {
+    let reply = net.ask(0, client, "WAITAOF 0 1 2500");
+    net.advance_ms(2600);
+    reply + &net.rigs[0].read(client) == "*2\r\n:0\r\n:1\r\n"
+}
+
+#[test]
+fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
+    let (mut net, client) = servers();
+    assert!(is_synced(&mut net, client));
+    let before = digest(&mut net.rigs[1]);
+    net.rigs[1].disk_is_full = true;
+    assert_growth_below(56 * MIB, "full disk", || {
+        write_mebibytes(&mut net, client, 70)
+    });
+    // Long enough for the usual backoff between failed rewrites to reach minutes.
+    net.advance_ms(30_000);
+    assert_eq!(digest(&mut net.rigs[1]), digest(&mut net.rigs[0]));
+    assert_eq!(info(&mut net.rigs[1], "aof_last_write_status"), "err");
+    assert!(!is_synced(&mut net, client));
+
+    // At every step of the recovery, the files hold either the old prefix or everything.
+    net.rigs[1].disk_is_full = false;
+    net.rigs[1].disk_stalls = true;
+    net.ask(0, client, "DEL k");
+    net.ask(0, client, "INCR n");
+    net.advance_ms(6000);
+    assert!(!is_synced(&mut net, client));
+    let after = digest(&mut net.rigs[0]);
+    while net.rigs[1].disk_step() {
+        net.rigs[1].settle();
+        let loaded = digest(&mut restarted(&net));
+        assert!(loaded == before || loaded == after, "the AOF has a gap");
+    }
+    net.rigs[1].disk_stalls = false;
+    net.ask(0, client, "INCR n");
+    assert!(is_synced(&mut net, client));
+    assert_eq!(info(&mut net.rigs[1], "aof_last_write_status"), "ok");
+    assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[0]));
+}
+
+#[test]
+fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
+    let (mut net, client) = servers();
+    net.rigs[1].disk_is_full = true;
+    write_mebibytes(&mut net, client, 20);
+    let rig = &mut net.rigs[1];
+    let client = rig.client();
+    rig.ask(client, "REPLICAOF NO ONE");
+    rig.advance_ms(12_000);
+    assert!(rig.ask(client, "INCR n").starts_with("-MISCONF"));
+    assert!(rig.ask(client, "DEBUG LOADAOF").starts_with("-ERR"));
+    assert_eq!(rig.ask(client, "WAITAOF 1 0 100"), "");
+    rig.advance_ms(200);
+    assert_eq!(rig.read(client), "*2\r\n:0\r\n:0\r\n");
+    rig.disk_is_full = false;
+    rig.advance_ms(6000);
+    assert_eq!(rig.ask(client, "INCR n"), ":22\r\n");
+    assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[1]));
+}
