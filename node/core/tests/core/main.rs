@@ -9,6 +9,7 @@ mod support;
 // Both planes of several nodes.
 mod cluster_databases;
 mod large_values;
+mod monitoring;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;

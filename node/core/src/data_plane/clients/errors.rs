@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 /// How many different error codes are counted; the reference server's bound, so that scripts that invent codes cannot grow it.
 const KINDS_MAX: usize = 128;
+/// Maximum length of an error code in bytes, as in Redis.
+const CODE_MAX: usize = 30;
 
 /// Everything counted since the start or `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]
@@ -16,13 +18,21 @@ pub(crate) struct ErrorCounts {
 
 impl ErrorCounts {
     /// Counts an error by its code, the first word of the text.
+    ///
+    /// As in Redis, the code is `ERR` unless a space follows a short first word, and characters
+    /// that have a meaning in `INFO` are replaced by `_`.
     pub(crate) fn count(&mut self, text: &[u8]) {
         self.all += 1;
-        let code = text
-            .split(|&b| b == b' ' || b == b'\r')
-            .next()
-            .unwrap_or_default();
-        let code = String::from_utf8_lossy(code);
+        let mut head = text.iter().take(CODE_MAX + 1);
+        let end = head.position(|byte| b" \r\n".contains(byte));
+        let code = match end.and_then(|end| text.split_at_checked(end)) {
+            Some((code, [b' ', ..])) => code,
+            _ => b"ERR",
+        };
+        let mut code = String::from_utf8_lossy(code);
+        if code.contains([':', '#']) {
+            code = code.replace([':', '#'], "_").into();
+        }
         if let Some(count) = self.by_code.get_mut(code.as_ref()) {
             *count += 1;
         } else if self.by_code.len() < KINDS_MAX {
@@ -74,7 +84,7 @@ mod tests {
             errors.count(format!("CODE{n} text").as_bytes());
         }
         assert_eq!((errors.all(), errors.by_code().count()), (1000, KINDS_MAX));
-        errors.count(b"CODE5\r\n");
+        errors.count(b"CODE5 text\r\n");
         assert_eq!(errors.by_code["CODE5"], 2);
     }
 }

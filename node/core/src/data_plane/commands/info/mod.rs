@@ -148,8 +148,17 @@ pub(crate) fn put(text: &mut String, lines: Lines) {
     for (name, value) in lines {
         text.push_str(name);
         text.push(':');
-        text.push_str(&value);
+        push_value(text, &value);
         text.push_str("\r\n");
+    }
+}
+
+/// Appends a value, with line breaks replaced so that it cannot add fields.
+fn push_value(text: &mut String, value: &str) {
+    if value.contains(['\r', '\n']) {
+        text.push_str(&value.replace(['\r', '\n'], "_"));
+    } else {
+        text.push_str(value);
     }
 }
 

@@ -27,7 +27,9 @@ pub(super) fn replication(plane: &DataPlane, text: &mut String) {
         );
     }
     for (n, info) in plane.primary.replicas().enumerate() {
+        // The replica chooses this text, so it must not be able to add fields.
         let client = plane.replica_address(&info);
+        let client = client.replace(['\r', '\n', ',', '='], "_");
         let lag = match info.stage {
             ReplicaStage::Online => plane.outbox.now.instant.since(info.heard).as_secs(),
             _ => 0,

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::{lines, put};
+use super::{lines, push_value, put};
 use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 pub(super) fn server(plane: &DataPlane, text: &mut String) {
@@ -46,7 +46,9 @@ pub(super) fn server(plane: &DataPlane, text: &mut String) {
         let _ = write!(text, "shutdown_in_milliseconds:{left}\r\n");
     }
     for (n, listener) in facts.listeners.iter().enumerate() {
-        let _ = write!(text, "listener{n}:{listener}\r\n");
+        let _ = write!(text, "listener{n}:");
+        push_value(text, listener);
+        text.push_str("\r\n");
     }
 }
 

@@ -1,0 +1,37 @@
+//! Text from users in `INFO`, and the queries that the node sends to itself for metrics.
+
+use crate::support::Rig;
+
+#[test]
+fn errorstats_with_script_error_codes_match_redis() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let (longest, too_long) = ("L".repeat(30), "X".repeat(31));
+    for code in ["a:b#c", "a#b:c", &longest, &too_long] {
+        rig.ask(client, &format!("EVAL return{{err='{code}\\32text'}} 0"));
+    }
+    rig.ask(client, "EVAL return{err='oneword'} 0");
+    let info = rig.ask(client, "INFO errorstats");
+    let lines = info.lines().filter(|line| line.starts_with("errorstat_"));
+    let longest = format!("errorstat_{longest}:count=1");
+    let expected = ["errorstat_ERR:count=2", &longest, "errorstat_a_b_c:count=2"];
+    assert_eq!(lines.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn info_with_line_breaks_in_addresses_gains_no_fields() {
+    let mut rig = Rig::standalone("");
+    let (client, replica) = (rig.client(), rig.client());
+    let reply = rig.ask(replica, "REPLCONF ip-address a,port=1\r\nforged:1");
+    assert_eq!(reply, "+OK\r\n");
+    rig.ask(replica, "PSYNC ? -1");
+    let info = rig.ask(client, "INFO replication");
+    assert!(
+        info.contains("slave0:ip=a_port_1__forged:1,port=0,"),
+        "{info}"
+    );
+
+    assert_eq!(rig.ask(client, "REPLICAOF b\r\nforged:1 1"), "+OK\r\n");
+    let info = rig.ask(client, "INFO replication");
+    assert!(info.contains("master_host:b__forged:1\r\n"), "{info}");
+}
