@@ -110,7 +110,7 @@ impl Shutdown {
         outbox: &mut Outbox,
     ) {
         outbox.log(LogLevel::Notice, "User requested shutdown...");
-        if request.failover && heirs(primary).next().is_none() {
+        if request.failover && heirs(primary).next().is_none() && !expects_heir(primary) {
             outbox.log(LogLevel::Warning, NO_HEIR);
             request.failover = false;
         }
@@ -176,6 +176,7 @@ impl Shutdown {
                 ShutdownStep::Appoint(id, info.key)
             }
             Some(_) => ShutdownStep::Wait,
+            None if !over && expects_heir(primary) => ShutdownStep::Wait,
             None => {
                 outbox.log(LogLevel::Warning, NO_HEIR);
                 ShutdownStep::Save
@@ -291,6 +292,14 @@ fn heirs(primary: &Primary) -> impl Iterator<Item = (NodeId, ReplicaInfo<'_>)> {
     primary.replicas().filter_map(|info| {
         let online = info.stage == ReplicaStage::Online && !info.snapshot_only;
         info.node_id.filter(|_| online).map(|id| (id, info))
+    })
+}
+
+/// Returns whether a replica that could take over has been sent its whole snapshot but has not
+/// acknowledged it yet. Such a replica may already report itself ready.
+fn expects_heir(primary: &Primary) -> bool {
+    primary.replicas().any(|info| {
+        info.stage == ReplicaStage::WaitingForAck && !info.snapshot_only && info.node_id.is_some()
     })
 }
 

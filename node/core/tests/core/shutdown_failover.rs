@@ -6,6 +6,7 @@ use core::time::Duration;
 
 use shoal_slots::Role;
 use support::town::{IDS, Town, town, town_with};
+use support::{Rig, whole_cluster};
 
 fn is_primary(town: &Town, n: usize) -> bool {
     town.members[n].control.gossip().my_role() == Role::Primary
@@ -134,4 +135,25 @@ fn without_a_majority_nobody_takes_over_and_it_ends_after_a_while() {
     town.advance_ms(2000);
     assert!(town.members[0].ended);
     assert!(town.members[0].logged("No replica has taken over in time"));
+}
+
+/// A replica reports `master_link_status:up` before its primary receives the first acknowledgment.
+#[test]
+fn shutdown_failover_before_first_ack_waits_for_replica() {
+    let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync-delay 0\nsave \"\"");
+    let (admin, replica) = (rig.client(), rig.client());
+    rig.ask(replica, "REPLCONF capa eof capa psync2");
+    let introduction = format!("REPLCONF set-cluster-node-id {}", IDS[3]);
+    assert_eq!(rig.ask(replica, &introduction), "+OK\r\n");
+    rig.ask(replica, "PSYNC ? -1");
+    rig.advance_ms(200);
+    rig.read_bytes(replica);
+    let info = rig.ask(admin, "INFO replication");
+    assert!(info.contains("state=send_bulk"), "{info}");
+
+    rig.ask(admin, "SHUTDOWN FAILOVER");
+    assert!(!rig.logged("Unable to find a replica"), "{:?}", rig.log);
+    let mut stream = rig.ask(replica, "REPLCONF ACK 0");
+    stream += &rig.read(replica);
+    assert!(stream.contains("REPLICAID"), "{stream}");
 }
