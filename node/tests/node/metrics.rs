@@ -5,14 +5,17 @@
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::{Command, Stdio};
 
 use shoal_observer::metrics::{QUESTIONS, page};
 
-use crate::harness::{Client, Server, free_port, skip, tool, wait_for};
+use crate::harness::cluster::{Cluster, wait_long};
+use crate::harness::{Client, PATIENCE, Server, free_port, skip, tool, wait_for};
 
 /// Asks over HTTP: the status, and what follows the headers.
-fn get(port: u16, path: &str) -> (u16, String) {
+pub(crate) fn get(port: u16, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
@@ -161,4 +164,111 @@ fn probes_tell_a_node_that_loads_from_one_that_serves() {
     let mut client = server.client();
     assert_eq!(client.text(&["CONFIG", "SET", "metrics-port", "0"]), "OK");
     assert!(TcpStream::connect(("127.0.0.1", port)).is_err());
+}
+
+fn is_name(name: &str) -> bool {
+    name.starts_with(|char: char| char.is_ascii_alphabetic() || char == '_')
+        && name
+            .chars()
+            .all(|char| char.is_ascii_alphanumeric() || char == '_')
+}
+
+/// Checks `name="value",...` against the text format.
+fn assert_valid_labels(mut labels: &str) {
+    while !labels.is_empty() {
+        let (name, rest) = labels.split_once("=\"").unwrap();
+        assert!(is_name(name), "{labels}");
+        let mut chars = rest.chars();
+        loop {
+            match chars.next().unwrap() {
+                '"' => break,
+                '\\' => assert!(matches!(chars.next(), Some('\\' | '"' | 'n')), "{labels}"),
+                _ => {}
+            }
+        }
+        let rest = chars.as_str();
+        assert!(rest.is_empty() || rest.starts_with(','), "{labels}");
+        labels = rest.strip_prefix(',').unwrap_or(rest);
+    }
+}
+
+/// Checks a page against Prometheus' text format, and with `promtool` if it is installed.
+fn assert_valid(page: &str) {
+    let (mut families, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    for line in page.lines() {
+        if let Some(declaration) = line.strip_prefix("# TYPE ") {
+            let (name, _) = declaration.split_once(' ').unwrap();
+            assert!(is_name(name) && families.insert(name), "{line}");
+            continue;
+        }
+        let (series, value) = line.rsplit_once(' ').unwrap();
+        assert!(value.parse::<f64>().is_ok(), "{line}");
+        assert!(seen.insert(series), "duplicate series: {line}");
+        let (name, labels) = series.split_once('{').unwrap_or((series, "}"));
+        assert!(is_name(name), "{line}");
+        assert_valid_labels(labels.strip_suffix('}').unwrap());
+    }
+    let Some(promtool) = tool("promtool") else {
+        return;
+    };
+    let mut check = Command::new(promtool)
+        .args(["check", "metrics"])
+        .stdin(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let stdin = check.stdin.as_mut().unwrap();
+    stdin.write_all(page.as_bytes()).unwrap();
+    let output = check.wait_with_output().unwrap();
+    // Status 3 reports only naming advice, which redis_exporter's names do not follow.
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(matches!(output.status.code(), Some(0 | 3)), "{errors}");
+}
+
+#[test]
+fn metrics_after_failover_migration_and_script_error_are_valid() {
+    let cluster = Cluster::start(&[
+        "repl-diskless-sync-delay 0",
+        "latency-tracking-info-percentiles 50 50 99",
+    ]);
+    let nodes = &cluster.nodes;
+    assert_eq!(nodes[3].text(&["CLUSTER", "FAILOVER"]), "OK");
+    wait_long("the failover", || nodes[0].is_replica().then_some(()));
+    cluster.wait_until_healthy();
+
+    let (key, slot, target) = ("foo", "12182", nodes[1].id());
+    assert_eq!(nodes[2].text(&["SET", key, "1"]), "OK");
+    let migrate = [
+        "CLUSTER",
+        "MIGRATESLOTS",
+        "SLOTSRANGE",
+        slot,
+        slot,
+        "NODE",
+        &target,
+    ];
+    assert_eq!(nodes[2].text(&migrate), "OK");
+    wait_long("the migration", || {
+        (nodes[1].text(&["GET", key]) == "1").then_some(())
+    });
+
+    let mut pages = String::new();
+    for node in nodes {
+        for code in ["a:b#c", "a:d", r#"q"\\{,=}"#, r"\255", r"\254"] {
+            let script = format!("return redis.error_reply('{code} text')");
+            assert!(node.text(&["EVAL", &script, "0"]).ends_with(" text"));
+        }
+        let port = free_port();
+        let enable = ["CONFIG", "SET", "metrics-port", &port.to_string()];
+        assert_eq!(node.text(&enable), "OK");
+        let (status, page) = get(port, "/metrics");
+        assert_eq!(status, 200);
+        assert_valid(&page);
+        assert!(
+            page.contains("\nredis_errors_total{err=\"a_b_c\"} 1\n"),
+            "{page}"
+        );
+        pages += &page;
+    }
+    assert!(pages.contains("\nredis_cluster_stats_messages_auth_req_sent "));
 }

@@ -1,7 +1,7 @@
 //! Prometheus' text form: samples stand together by their name, each name with its kind.
 
 use core::fmt::{Display, Write};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What kind of number a series has.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -31,9 +31,15 @@ impl Kind {
 struct Family {
     kind: Kind,
     samples: String,
+    /// The name and labels of each sample, to detect duplicates.
+    series: BTreeSet<String>,
 }
 
 /// Series by their names.
+///
+/// Prometheus rejects the whole page for one malformed line, and names, labels and values all come
+/// from a server's replies. This type therefore sanitizes names, escapes label values, and drops
+/// samples that are not numbers or that repeat an earlier series.
 #[derive(Default)]
 pub(super) struct Families(BTreeMap<String, Family>);
 
@@ -58,27 +64,34 @@ impl Families {
         labels: &[(&str, &str)],
         value: impl Display,
     ) {
-        let family = self.0.entry(name.to_owned()).or_insert_with(|| Family {
-            kind,
-            samples: String::new(),
-        });
-        let samples = &mut family.samples;
-        samples.push_str(name);
-        samples.push_str(suffix);
+        let value = value.to_string();
+        if value.parse::<f64>().is_err() {
+            return;
+        }
+        let name = name.replace(|char: char| !char.is_ascii_alphanumeric(), "_");
+        let mut series = format!("{name}{suffix}");
         let mut separator = '{';
         for (label, text) in labels {
-            samples.push(separator);
-            samples.push_str(label);
-            samples.push_str("=\"");
-            escape(text, samples);
-            samples.push('"');
+            series.push(separator);
+            series.push_str(label);
+            series.push_str("=\"");
+            escape(text, &mut series);
+            series.push('"');
             separator = ',';
         }
         if !labels.is_empty() {
-            samples.push('}');
+            series.push('}');
         }
-        // A string takes everything.
-        let _ = writeln!(samples, " {value}");
+        let family = self.0.entry(name).or_insert_with(|| Family {
+            kind,
+            samples: String::new(),
+            series: BTreeSet::new(),
+        });
+        if !family.series.contains(&series) {
+            // Writing to a string cannot fail.
+            let _ = writeln!(family.samples, "{series} {value}");
+            family.series.insert(series);
+        }
     }
 
     /// The whole page.
@@ -116,6 +129,17 @@ mod tests {
         families.add(Kind::Gauge, "keys", &[("db", "a\"\n\\"), ("of", "b")], 0.5);
         let expected = "# TYPE hits counter\nhits 7\n# TYPE keys gauge\nkeys{db=\"db0\"} 3\n\
                         keys{db=\"a\\\"\\n\\\\\",of=\"b\"} 0.5\n";
+        assert_eq!(families.text(), expected);
+    }
+
+    #[test]
+    fn add_malformed_or_repeated_samples_keeps_page_valid() {
+        let mut families = Families::default();
+        families.add(Kind::Gauge, "auth-req {é", &[], 1);
+        families.add(Kind::Gauge, "auth_req___", &[], 2);
+        families.add(Kind::Gauge, "empty", &[], "");
+        families.add(Kind::Gauge, "text", &[], "1 x");
+        let expected = "# TYPE auth_req___ gauge\nauth_req___ 1\n";
         assert_eq!(families.text(), expected);
     }
 }

@@ -36,10 +36,11 @@ pub const QUESTIONS: [&[&str]; 10] = [
 ];
 
 /// The page for Prometheus: what `replies` say to [`QUESTIONS`], at this time in seconds since 1970.
+///
+/// Series whose query failed are omitted. `redis_up` is 0 if `INFO` failed.
 #[must_use]
 pub fn page(now: u64, replies: &[Frame]) -> String {
     let mut page = Page::default();
-    page.gauge("up", &[], 1);
     let reply = |place: usize| {
         replies
             .get(place)
@@ -51,6 +52,7 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
             .map(String::from_utf8_lossy)
     };
     let info = text(0).unwrap_or_default();
+    page.gauge("up", &[], u8::from(!info.is_empty()));
     let config = reply(1).map(pairs).unwrap_or_default();
     page.take_info(now, &info);
     page.take_config(&config);
@@ -158,7 +160,9 @@ impl Page {
             "process_id",
             "master_replid",
         ];
-        self.gauge("instance_info", &about.map(|field| (field, of(field))), 1);
+        if !all.is_empty() {
+            self.gauge("instance_info", &about.map(|field| (field, of(field))), 1);
+        }
         if let Some(version) = all.get("shoal_version") {
             self.families
                 .add(Gauge, "shoal_build_info", &[("version", version)], 1);
@@ -191,6 +195,9 @@ impl Page {
         };
         for (percentile, value) in value.split(',').filter_map(|part| part.split_once('=')) {
             let percentile = percentile.trim_start_matches('p');
+            if percentile.parse::<f64>().is_err() {
+                continue;
+            }
             let labels = [("cmd", command), ("quantile", percentile)];
             self.families.add(Summary, NAME, &labels, value);
         }
@@ -269,8 +276,13 @@ impl Page {
         if let Some(len) = len.and_then(Frame::as_integer) {
             self.gauge("slowlog_length", &[], len);
         }
-        let entry = last.and_then(Frame::as_items).and_then(<[Frame]>::first);
-        let entry = entry.and_then(Frame::as_items).unwrap_or_default();
+        let Some(entries) = last.and_then(Frame::as_items) else {
+            return;
+        };
+        let entry = entries
+            .first()
+            .and_then(Frame::as_items)
+            .unwrap_or_default();
         let number = |place| entry.get(place).and_then(Frame::as_integer).unwrap_or(0);
         self.gauge("slowlog_last_id", &[], number(0));
         let seconds = number(2) as f64 / 1e6;
@@ -375,4 +387,14 @@ fn pairs(reply: &Frame) -> Vec<(String, String)> {
 fn value<'a>(config: &'a [(String, String)], name: &str) -> Option<&'a str> {
     let found = config.iter().find(|(found, _)| found == name);
     found.map(|(_, value)| &value[..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn page_without_replies_reports_only_down() {
+        assert_eq!(page(0, &[]), "# TYPE redis_up gauge\nredis_up 0\n");
+    }
 }
