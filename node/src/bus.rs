@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -19,17 +20,23 @@ use tokio::task::{AbortHandle, JoinHandle, spawn_local};
 
 use crate::connection::{Protocol, carry};
 use crate::control::Control;
+use crate::gate::{Gate, Permit, SHORT_GRACE};
 use crate::outbox::Outbox;
 use crate::tls::{Purpose, Stream, is_hang_up};
-use crate::{log, socket};
+use crate::{descriptors, log, socket};
 
 /// What we hold at most for all strangers together: packets that have not come to their end, and answers that are not taken.
 /// The one with most of it goes first.
 const STRANGERS_MAX: usize = 32 << 20;
 
+/// Time allowed for an inbound connection to complete TLS and deliver its first valid packet.
+const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// All links.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Bus {
+    /// Bounds the inbound connections that do not belong to a known member.
+    gate: Arc<Gate>,
     links: RefCell<BTreeMap<LinkId, Link>>,
     accepted: Cell<u64>,
     /// The sum of what is held for strangers.
@@ -48,6 +55,34 @@ struct Link {
     behind: Cell<bool>,
     /// How many bytes we hold for it as for a stranger.
     held: Cell<usize>,
+    /// Present on an inbound link until its peer is identified as a member.
+    unknown: RefCell<Option<Unknown>>,
+}
+
+/// The permit of an unknown peer, and the task that closes the link when the permit expires.
+#[derive(Debug)]
+struct Unknown {
+    permit: Rc<Permit>,
+    watchdog: AbortHandle,
+}
+
+impl Drop for Unknown {
+    fn drop(&mut self) {
+        self.watchdog.abort();
+    }
+}
+
+impl Default for Bus {
+    fn default() -> Self {
+        Self {
+            gate: Gate::new(SHORT_GRACE, FIRST_PACKET_TIMEOUT),
+            links: RefCell::default(),
+            accepted: Cell::default(),
+            held: Cell::default(),
+            failures: RefCell::default(),
+            buffer: RefCell::default(),
+        }
+    }
 }
 
 impl Bus {
@@ -55,20 +90,38 @@ impl Bus {
     pub(crate) fn connect(&self, control: &Rc<Control>, link: LinkId, ip: String, port: u16) {
         let session = Session::new(control, link);
         let outbox = session.outbox.clone();
-        self.add(link, outbox, spawn_local(session.dial(ip, port)));
+        self.add(link, outbox, spawn_local(session.dial(ip, port)), None);
     }
 
     /// Begins with a peer that came to us.
-    fn welcome(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr) {
+    fn welcome(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr, permit: Permit) {
         let number = self.accepted.get();
         self.accepted.set(number + 1);
         let link = LinkId::inbound(number);
         let session = Session::new(control, link);
         let outbox = session.outbox.clone();
-        self.add(link, outbox, spawn_local(session.welcome(stream, peer)));
+        let task = spawn_local(session.welcome(stream, peer));
+        let permit = Rc::new(permit);
+        let (control, watched) = (control.clone(), permit.clone());
+        let watchdog = spawn_local(async move {
+            watched.expired().await;
+            log::log(
+                LogLevel::Verbose,
+                "Closing an idle bus link of an unknown node",
+            );
+            control.shell.bus.evict(&control, link);
+        });
+        let watchdog = watchdog.abort_handle();
+        self.add(link, outbox, task, Some(Unknown { permit, watchdog }));
     }
 
-    fn add(&self, link: LinkId, outbox: Rc<Outbox>, task: JoinHandle<()>) {
+    fn add(
+        &self,
+        link: LinkId,
+        outbox: Rc<Outbox>,
+        task: JoinHandle<()>,
+        unknown: Option<Unknown>,
+    ) {
         let task = task.abort_handle();
         let (behind, held) = (Cell::new(false), Cell::new(0));
         let entry = Link {
@@ -76,6 +129,7 @@ impl Bus {
             task,
             behind,
             held,
+            unknown: RefCell::new(unknown),
         };
         self.links.borrow_mut().insert(link, entry);
     }
@@ -92,6 +146,44 @@ impl Bus {
         if let Some(link) = self.take(link) {
             link.task.abort();
         }
+    }
+
+    /// Closes a link and reports that to the plane.
+    fn evict(&self, control: &Rc<Control>, link: LinkId) {
+        if let Some(evicted) = self.take(link) {
+            evicted.task.abort();
+            report(control, link, LinkChange::Closed);
+        }
+    }
+
+    /// Records a valid packet. Releases the link's permit if the packet identified a member.
+    fn note_packet(&self, control: &Control, link: LinkId) {
+        let links = self.links.borrow();
+        let Some(mut unknown) = links.get(&link).map(|link| link.unknown.borrow_mut()) else {
+            return;
+        };
+        let Some(Unknown { permit, .. }) = &*unknown else {
+            return;
+        };
+        let plane = control.plane.lock();
+        if plane.gossip().packet_max(link) < Framer::DEFAULT_MAX {
+            // A node that is joining is identified by one of its later heartbeats.
+            permit.extend_timeout(plane.gossip().config().node_timeout * 2);
+            permit.touch();
+        } else {
+            *unknown = None;
+        }
+    }
+
+    /// Returns the maximum number of unidentified inbound links. It includes one for each member
+    /// without an inbound link, so that members that all connect at once do not evict each other.
+    fn unknown_max(&self, control: &Control) -> usize {
+        let links = self.links.borrow();
+        let is_member =
+            |(id, link): &(&LinkId, &Link)| id.is_inbound() && link.unknown.borrow().is_none();
+        let connected = links.iter().filter(is_member).count();
+        let members = control.plane.lock().gossip().nodes().len();
+        descriptors::pool_size() + members.saturating_sub(connected + 1)
     }
 
     /// TLS keeps us apart from a peer. It is dialled again and again, so only news are worth a line.
@@ -148,7 +240,11 @@ impl Bus {
 pub(crate) async fn accept(control: Rc<Control>, listener: TcpListener) {
     loop {
         match listener.accept().await {
-            Ok((stream, peer)) => control.shell.bus.welcome(&control, stream, peer.ip()),
+            Ok((stream, peer)) => {
+                let bus = &control.shell.bus;
+                let permit = bus.gate.admit(bus.unknown_max(&control)).await;
+                bus.welcome(&control, stream, peer.ip(), permit);
+            }
             Err(error) => {
                 log::warning(&format!(
                     "Error accepting cluster node: {}",
@@ -278,10 +374,7 @@ impl Protocol for Session {
             if largest == link {
                 return Err(io::ErrorKind::OutOfMemory.into());
             }
-            if let Some(stranger) = self.bus().take(largest) {
-                stranger.task.abort();
-                report(control, largest, LinkChange::Closed);
-            }
+            self.bus().evict(control, largest);
         }
         Ok(())
     }
@@ -298,7 +391,8 @@ impl Protocol for Session {
             let result = match Framer::with_max(Dialect::default(), max).next(pending) {
                 Ok(Some(packet)) => {
                     large |= packet.len() > Self::READ_LEN;
-                    control.call(|plane| plane.handle_packet(now, link, &packet))
+                    let handled = control.call(|plane| plane.handle_packet(now, link, &packet));
+                    handled.map(|()| control.shell.bus.note_packet(control, link))
                 }
                 Ok(None) => {
                     if large {

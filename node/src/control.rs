@@ -224,8 +224,10 @@ impl ControlEventHandler for Handler<'_> {
 }
 
 /// The bus does not wait for the end of a replaced file.
-fn close_elsewhere(old: std::fs::File) {
-    tokio::task::spawn_blocking(move || drop(old));
+fn close_elsewhere(old: Option<std::fs::File>) {
+    if let Some(old) = old {
+        tokio::task::spawn_blocking(move || drop(old));
+    }
 }
 
 fn confirm(

@@ -4,13 +4,9 @@ use std::fs::{File, read_to_string};
 use std::io::Read;
 use std::time::Duration;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use shoal_core::{MemoryFacts, ProcessFacts};
 
 use crate::allocator::{self, Probe};
-
-/// Descriptors needed beside those of clients.
-const SPARE_DESCRIPTORS: u64 = 32;
 
 /// What does not change while the process runs.
 pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
@@ -80,29 +76,4 @@ fn meminfo(name: &str) -> u64 {
     let text = read_to_string("/proc/meminfo").unwrap_or_default();
     let line = text.lines().find(|line| line.starts_with(name));
     line.and_then(|line| nth_number(line, 1)).unwrap_or(0) * 1024
-}
-
-/// Lets the process open as many files as `maxclients` needs; answers how many clients that leaves room for,
-/// if fewer.
-pub(crate) fn raise_descriptor_limit(maxclients: u32) -> Option<u32> {
-    let wanted = u64::from(maxclients) + SPARE_DESCRIPTORS;
-    let limit = getrlimit(Resource::Nofile);
-    let current = limit.current?;
-    if current >= wanted {
-        return None;
-    }
-    let possible = limit.maximum.map_or(wanted, |maximum| maximum.min(wanted));
-    let raised = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: Some(possible),
-            maximum: limit.maximum,
-        },
-    );
-    let open = if raised.is_ok() { possible } else { current };
-    (open < wanted).then(|| {
-        u32::try_from(open.saturating_sub(SPARE_DESCRIPTORS))
-            .unwrap_or(maxclients)
-            .max(1)
-    })
 }

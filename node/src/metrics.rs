@@ -18,17 +18,19 @@ use shoal_core::PeerInfo;
 use shoal_observer::metrics::{QUESTIONS, page};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
-use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 
 use crate::data::Data;
 use crate::server_thread::ServerThread;
-use crate::{clients, listeners, log};
+use crate::{clients, descriptors, http, listeners, log};
 
 /// How long the data thread may take to answer. A probe that waits longer has given up.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// How much of a reply may wait in the pipe.
 const PIPE: usize = 64 * 1024;
+/// Maximum number of requests queued for the data thread.
+const QUEUE_MAX: usize = 256;
 /// The version of Prometheus' text form.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -38,13 +40,13 @@ type Caller = (DuplexStream, PeerInfo);
 /// The server of metrics, if there is one.
 pub(crate) struct Metrics {
     thread: RefCell<Option<ServerThread>>,
-    callers: UnboundedSender<Caller>,
-    heard: Cell<Option<UnboundedReceiver<Caller>>>,
+    callers: Sender<Caller>,
+    heard: Cell<Option<Receiver<Caller>>>,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let (callers, heard) = unbounded_channel();
+        let (callers, heard) = channel(QUEUE_MAX);
         Self {
             thread: RefCell::default(),
             callers,
@@ -66,6 +68,7 @@ impl Metrics {
         if port == 0 {
             return Ok(());
         }
+        descriptors::make_room_for("metrics-port", config);
         let failed = |error| {
             let reason = log::system_text(&error);
             format!("Unable to listen on metrics-port {port}: {reason}")
@@ -78,11 +81,7 @@ impl Metrics {
                 .route("/health", get(health))
                 .route("/ready", get(ready))
                 .with_state(callers);
-            let service = routes.into_make_service_with_connect_info::<SocketAddr>();
-            for listener in listeners {
-                tokio::spawn(axum::serve(listener, service.clone()).into_future());
-            }
-            std::future::pending().await
+            http::serve(listeners, routes).await;
         };
         let thread = ServerThread::start("shoal-metrics", config.bio_cpulist(), listeners, run);
         self.thread.replace(Some(thread.map_err(failed)?));
@@ -103,7 +102,7 @@ pub(crate) async fn hear(data: Rc<Data>) {
 
 /// What the data thread says to these commands, in their order; or why it is not asked.
 async fn ask(
-    callers: &UnboundedSender<Caller>,
+    callers: &Sender<Caller>,
     peer: SocketAddr,
     commands: &[&[&str]],
 ) -> Result<Vec<Frame>, Response> {
@@ -113,8 +112,8 @@ async fn ask(
         ..PeerInfo::default()
     };
     let (mut stream, theirs) = duplex(PIPE);
-    if callers.send((theirs, peer)).is_err() {
-        return Err(unavailable("the node ends"));
+    if callers.try_send((theirs, peer)).is_err() {
+        return Err(unavailable("the node does not answer"));
     }
     let asked = async {
         let mut request = Vec::new();
@@ -152,7 +151,7 @@ fn answer(status: StatusCode, text: &str) -> Response {
 }
 
 async fn metrics(
-    State(callers): State<UnboundedSender<Caller>>,
+    State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     match ask(&callers, peer, &QUESTIONS).await {
@@ -167,7 +166,7 @@ async fn metrics(
 
 /// Whether the node answers at all: one that loads its data does.
 async fn health(
-    State(callers): State<UnboundedSender<Caller>>,
+    State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     match ask(&callers, peer, &[&["PING"]]).await {
@@ -178,7 +177,7 @@ async fn health(
 
 /// Whether the node serves clients.
 async fn ready(
-    State(callers): State<UnboundedSender<Caller>>,
+    State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     let replies = match ask(&callers, peer, &[&["PING"]]).await {

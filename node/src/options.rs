@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use crate::data::Data;
 use crate::listeners::{Accepting, Kind};
-use crate::{allocator, facts, log, process};
+use crate::{allocator, descriptors, log, process};
 
 /// Changed options, and the ticket under which to say that they are followed.
 pub(crate) type Changed = (Ticket, Vec<ShellOption>);
@@ -67,7 +67,8 @@ async fn apply(
             process::change_role(config, role == Role::Replica)?;
         }
         Concern::Descriptors => {
-            if let Some(possible) = facts::raise_descriptor_limit(config.maxclients()) {
+            if let Err(shortage) = descriptors::raise_limit(config) {
+                let possible = shortage.maxclients;
                 return Err(format!(
                     "The operating system is not able to handle the specified number of clients, try with {possible}"
                 ));
@@ -89,6 +90,7 @@ async fn apply(
             }
         }
         Concern::TlsPort => {
+            descriptors::make_room_for("tls-port", config);
             configure_tls(data, config)?;
             accepting
                 .move_to(Kind::Tls, config)

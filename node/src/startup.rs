@@ -12,7 +12,7 @@ use crate::again::Start;
 use crate::clock::Clock;
 use crate::host::{World, working_dir};
 use crate::supervisor::Supervisor;
-use crate::{daemon, disk, facts, log, logo, process, server};
+use crate::{daemon, descriptors, disk, log, logo, process, server};
 
 const USAGE: &str = "\
 Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
@@ -182,10 +182,11 @@ fn announce(words: &[Vec<u8>], warnings: &[String]) {
 /// Lowers `maxclients` to what the system lets us open, as Redis does.
 fn fit_descriptors(mut config: Config) -> Config {
     let wanted = config.maxclients();
-    if let Some(possible) = facts::raise_descriptor_limit(wanted) {
+    if let Err(shortage) = descriptors::raise_limit(&config) {
+        let possible = shortage.maxclients;
         log::warning(&format!(
             "You requested maxclients of {wanted} requiring at least {} max file descriptors.",
-            u64::from(wanted) + 32
+            shortage.required
         ));
         log::warning(&format!(
             "Current maximum open files limits maxclients to {possible}."

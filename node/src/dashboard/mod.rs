@@ -61,7 +61,7 @@ async fn serve(options: Options) -> Result<(), String> {
     };
     say(&format!("The dashboard is at {}", dashboard.url()));
     tokio::select! {
-        ended = dashboard.serve() => ended,
+        () = dashboard.serve() => Ok(()),
         _ = ctrl_c() => Ok(()),
     }
 }

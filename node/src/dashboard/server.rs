@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::extract::{Request, State};
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
     X_FRAME_OPTIONS,
@@ -23,10 +23,8 @@ use super::act::{Act, Operator};
 use super::feed::Feed;
 use super::guard::{Guard, has_type};
 use super::{page, rehearsal};
+use crate::http;
 use crate::remote::{Access, Address, Watcher};
-
-/// What people send is short.
-const BODY_MAX: usize = 64 << 10;
 
 /// Everything that answers need.
 struct Site {
@@ -88,17 +86,15 @@ impl Dashboard {
     }
 
     /// Serves until the process ends.
-    pub(crate) async fn serve(self) -> Result<(), String> {
+    pub(crate) async fn serve(self) {
         let router = Router::new()
             .route("/", get(show))
             .route("/feed", get(follow))
             .route("/act", post(act))
             .route("/simulate", get(offer).post(simulate))
-            .layer(DefaultBodyLimit::max(BODY_MAX))
             .layer(from_fn_with_state(self.site.clone(), admit))
             .with_state(self.site);
-        let served = axum::serve(self.listener, router).await;
-        served.map_err(|error| error.to_string())
+        http::serve(vec![self.listener], router).await;
     }
 }
 
@@ -155,7 +151,7 @@ async fn follow(State(site): Shared, headers: HeaderMap) -> Response {
 fn send(
     events: impl Stream<Item = Result<sse::Event, Infallible>> + Send + 'static,
 ) -> impl IntoResponse {
-    Sse::new(events).keep_alive(KeepAlive::default())
+    Sse::new(events).keep_alive(KeepAlive::new().interval(http::IDLE_TIMEOUT / 2))
 }
 
 /// Does what a person wants, and says in words what came of it.

@@ -5,9 +5,11 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rustix::io::Errno;
 use shoal_config::read_text;
 
 use super::new_file::FILE_MODE;
@@ -22,6 +24,9 @@ pub(crate) struct NodesFile {
     path: PathBuf,
     /// Holds the lock.
     locked: File,
+    /// Two descriptors that are released if a save finds none free: one for the new file and one
+    /// for its directory. A node that cannot save nodes.conf has to exit.
+    reserve: Option<(UnixStream, UnixStream)>,
 }
 
 /// Why nodes.conf cannot be used. `Display` is what Redis logs.
@@ -81,16 +86,35 @@ impl NodesFile {
             Self {
                 path: path.into(),
                 locked: file,
+                reserve: UnixStream::pair().ok(),
             },
             (existed || !text.is_empty()).then_some(text),
         ))
     }
 
-    /// Replaces the content. The file that was replaced is for the caller to close, and better not at once: only
-    /// then the system frees its blocks, which takes longer than everything else that a save without `sync` does.
-    pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<File> {
-        let new = replace(&self.path, text.as_bytes(), sync, true)?;
-        Ok(std::mem::replace(&mut self.locked, new))
+    /// Replaces the content. Returns the old file if it is still open. The caller should close it
+    /// on another thread, because freeing its blocks takes longer than a save without `sync`.
+    pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
+        let write = || replace(&self.path, text.as_bytes(), sync, true);
+        let is_exhausted = |error: &io::Error| {
+            matches!(
+                Errno::from_io_error(error),
+                Some(Errno::MFILE | Errno::NFILE)
+            )
+        };
+        let result = write();
+        let old = if result.as_ref().is_err_and(is_exhausted) {
+            self.reserve = None;
+            // Close the old file now: its descriptor is needed to refill the reserve.
+            self.locked = write()?;
+            None
+        } else {
+            Some(std::mem::replace(&mut self.locked, result?))
+        };
+        if self.reserve.is_none() {
+            self.reserve = UnixStream::pair().ok();
+        }
+        Ok(old)
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Instant;
 use crate::harness::cluster::{Cluster, Node, wait_long};
 use crate::harness::peers::peers;
 use crate::harness::{PATIENCE, Server, shoal};
+use crate::idle_connections::{HTTP_PREFIXES, flood, wait_until_open_at_most};
 
 /// A dashboard that ends with the test.
 struct Dashboard {
@@ -272,4 +273,19 @@ fn whoever_has_no_password_needs_the_token() {
     }
     let page = dashboard.ask("GET", &dashboard.path, &[], "");
     assert_eq!(status(&page), 200);
+}
+
+#[test]
+fn dashboard_flooded_with_idle_connections_closes_them_and_serves() {
+    let node = crate::harness::Server::start_node(&[]);
+    let dashboard = Dashboard::start(&[&format!("127.0.0.1:{}", node.port)]);
+    let address: std::net::SocketAddr = dashboard.host.parse().unwrap();
+    let mut feed = dashboard.send("GET", "/feed", &[], "");
+    let mut idle = flood(address.port(), 8, &HTTP_PREFIXES);
+    assert_eq!(status(&dashboard.ask("GET", &dashboard.path, &[], "")), 200);
+    wait_until_open_at_most(&mut idle, 0);
+    // The event stream is older than the connections that timed out, and is still open.
+    feed.set_nonblocking(true).unwrap();
+    let end = feed.read_to_end(&mut Vec::new()).unwrap_err();
+    assert_eq!(end.kind(), std::io::ErrorKind::WouldBlock);
 }

@@ -22,6 +22,7 @@ mod dashboard;
 mod dashboard_page;
 mod disk_full;
 mod handover;
+mod idle_connections;
 mod import;
 mod io_threads;
 mod io_threads_kill;

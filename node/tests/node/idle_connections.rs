@@ -1,0 +1,126 @@
+//! Idle connections must neither exhaust file descriptors nor lock out probes and cluster members.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+
+use crate::harness::{Server, free_port, shoal, wait_for};
+use crate::metrics::get;
+
+/// The limit on open files of the nodes under test, and the pool size that results from it.
+const LIMIT: usize = 128;
+pub(crate) const POOL: usize = 16;
+
+/// Silence, half a request line, half a body, and a whole request that leaves keep-alive idle.
+pub(crate) const HTTP_PREFIXES: [&str; 4] = [
+    "",
+    "GET /hea",
+    "POST /act HTTP/1.1\r\nHost: localhost\r\nContent-Length: 100\r\n\r\nhalf",
+    "GET /health HTTP/1.1\r\nHost: localhost\r\n\r\n",
+];
+
+/// Starts a server that may open only [`LIMIT`] files.
+pub(crate) fn start_limited(options: &[&str]) -> Server {
+    let script = format!("ulimit -n {LIMIT} && exec \"$0\" \"$@\"");
+    let program = shoal();
+    let command = [&["-c", &script, program.to_str().unwrap()], options].concat();
+    Server::start_program(Path::new("sh"), &command)
+}
+
+/// Opens `count` connections that each send one of the prefixes and then stay idle.
+pub(crate) fn flood(port: u16, count: usize, prefixes: &[&str]) -> Vec<TcpStream> {
+    let connect = |prefix: &&str| {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        // The server may have closed it already.
+        let _ = stream.write_all(prefix.as_bytes());
+        stream.set_nonblocking(true).unwrap();
+        stream
+    };
+    prefixes.iter().cycle().take(count).map(connect).collect()
+}
+
+pub(crate) fn wait_until_open_at_most(streams: &mut Vec<TcpStream>, max: usize) {
+    wait_for("the server to close idle connections", || {
+        streams.retain_mut(|stream| {
+            let read = stream.read_to_end(&mut Vec::new());
+            read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+        });
+        (streams.len() <= max).then_some(())
+    });
+}
+
+#[test]
+fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
+    let metrics = free_port();
+    let port = metrics.to_string();
+    let node = start_limited(&["--cluster-enabled", "yes", "--metrics-port", &port]);
+    let mut http = flood(metrics, LIMIT, &HTTP_PREFIXES);
+    let mut bus = flood(node.port + 10_000, LIMIT, &["", "RCmb"]);
+
+    assert_eq!(get(metrics, "/health").0, 200);
+    wait_until_open_at_most(&mut http, POOL);
+    wait_until_open_at_most(&mut bus, POOL);
+    let mut client = node.client();
+    assert_eq!(client.text(&["SAVE"]), "OK");
+    assert_eq!(
+        client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]),
+        "OK"
+    );
+
+    let member = Server::start(&["--cluster-enabled", "yes"]);
+    let meet = ["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()];
+    assert_eq!(member.client().text(&meet), "OK");
+    let links = client.wait_until(&["CLUSTER", "LINKS"], |links| {
+        links.contains("direction from")
+    });
+
+    let mut idle = flood(node.port + 10_000, LIMIT, &["", "RCmb"]);
+    idle.extend(http.into_iter().chain(bus));
+    wait_until_open_at_most(&mut idle, 0);
+    // The member's link has the same creation time, so it was neither evicted nor timed out.
+    let inbound = |links: &str| {
+        let (_, link) = links.split_once("direction from").unwrap();
+        link.split(" events").next().unwrap().to_owned()
+    };
+    assert_eq!(
+        inbound(&client.text(&["CLUSTER", "LINKS"])),
+        inbound(&links)
+    );
+}
+
+#[test]
+fn maxclients_under_low_limit_leaves_room_for_pools() {
+    for (options, reserved) in [("no", 32), ("yes", 32 + 3 * POOL)] {
+        let server = start_limited(&["--cluster-enabled", options]);
+        let maxclients = server.client().text(&["CONFIG", "GET", "maxclients"]);
+        assert_eq!(maxclients, format!("maxclients {}", LIMIT - reserved));
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn nodes_conf_without_free_descriptors_is_saved() {
+    use rustix::process::{Pid, Resource, Rlimit, prlimit};
+
+    let node = Server::start_node(&["--io-threads", "1"]);
+    let mut client = node.client();
+    assert_eq!(client.text(&["PING"]), "PONG");
+    // Lowering the limit of the running process defeats its budget.
+    let limit = Rlimit {
+        current: Some(64),
+        maximum: Some(64),
+    };
+    let pid = Pid::from_raw(node.pid().try_into().unwrap());
+    prlimit(pid, Resource::Nofile, limit).unwrap();
+    let _clients = flood(node.port, 100, &[""]);
+    wait_for("descriptors to run out", || {
+        let open = std::fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap();
+        (open.count() >= 64).then_some(())
+    });
+    assert_eq!(client.text(&["CLUSTER", "ADDSLOTS", "7"]), "OK");
+    assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
+    let saved = std::fs::read_to_string(node.home.path().join("nodes.conf")).unwrap();
+    assert!(saved.contains(" connected 7\n"), "{saved}");
+}
