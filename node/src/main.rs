@@ -43,6 +43,7 @@ mod other_roles;
 mod outbox;
 mod ping;
 mod process;
+mod readiness;
 mod remote;
 mod server;
 mod server_thread;

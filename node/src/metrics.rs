@@ -22,8 +22,9 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 
 use crate::data::Data;
+use crate::remote::text_of;
 use crate::server_thread::ServerThread;
-use crate::{clients, descriptors, http, listeners, log};
+use crate::{clients, descriptors, http, listeners, log, readiness};
 
 /// How long the data thread may take to answer. A probe that waits longer has given up.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -175,20 +176,31 @@ async fn health(
     }
 }
 
-/// Whether the node serves clients.
+/// Returns 200 if the node passes the [`readiness`] check, or 503 with the reason.
 async fn ready(
     State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    let replies = match ask(&callers, peer, &[&["PING"]]).await {
-        Ok(replies) => replies,
-        Err(refusal) => return refusal,
-    };
-    match replies.first().and_then(Frame::as_error) {
-        Some(reason) => answer(
-            StatusCode::SERVICE_UNAVAILABLE,
-            &String::from_utf8_lossy(reason),
-        ),
-        None => answer(StatusCode::OK, "ok"),
+    let queries: [&[&str]; 3] = [&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
+    match ask(&callers, peer, &queries).await {
+        Ok(replies) => match check_ready(&replies) {
+            Ok(()) => answer(StatusCode::OK, "ok"),
+            Err(reason) => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
+        },
+        Err(refusal) => refusal,
     }
+}
+
+fn check_ready(replies: &[Frame]) -> Result<(), String> {
+    let [pong, cluster_info, info] = replies else {
+        return Err("the node does not answer".into());
+    };
+    if let Some(error) = pong.as_error() {
+        return Err(String::from_utf8_lossy(error).into_owned());
+    }
+    let info = text_of(info);
+    if readiness::is_cluster_node(&info) {
+        readiness::check_cluster(&text_of(cluster_info))?;
+    }
+    readiness::check_node(&info)
 }

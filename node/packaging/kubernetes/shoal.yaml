@@ -104,8 +104,11 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Ready means that the cluster serves and that a replica is synchronized, so a rollout
+          # can stop the next pod. New pods become ready after the Job below has added them, which
+          # requires podManagementPolicy: Parallel and publishNotReadyAddresses.
           readinessProbe:
-            exec: {command: [shoal, ping]}
+            exec: {command: [shoal, ping, --cluster]}
             periodSeconds: 5
             timeoutSeconds: 5
           resources:

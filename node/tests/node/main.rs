@@ -36,6 +36,7 @@ mod observe;
 mod peers;
 mod persistence;
 mod process;
+mod readiness;
 mod redis_cli;
 mod replication_matrix;
 mod restart;

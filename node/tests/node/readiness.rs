@@ -1,0 +1,181 @@
+//! `shoal ping` and `/ready` succeed only when it is safe to stop the next node.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::os::unix::fs::symlink;
+use std::process::Command;
+
+use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
+use crate::harness::load::{Kept, Load, keys_in};
+use crate::harness::{Server, free_port, shoal, wait_for};
+use crate::metrics::get;
+
+fn ping(port: u16, options: &[&str]) -> (bool, String) {
+    let mut command = Command::new(shoal());
+    command.args(["ping", &format!(":{port}")]).args(options);
+    run_to_end(command)
+}
+
+#[test]
+fn replica_without_data_or_link_is_not_ready() {
+    let mut primary = Server::start(&["--repl-diskless-sync-delay", "1000"]);
+    let metrics = free_port();
+    let replica = Server::start(&[
+        "--replicaof",
+        &format!("127.0.0.1 {}", primary.port),
+        "--metrics-port",
+        &metrics.to_string(),
+    ]);
+    let assert_only_alive = || {
+        let (ready, reason) = ping(replica.port, &[]);
+        assert!(
+            !ready && reason.contains("master_link_status:down"),
+            "{reason}"
+        );
+        assert_eq!(get(metrics, "/ready").0, 503);
+        assert!(ping(replica.port, &["--alive"]).0);
+        assert_eq!(get(metrics, "/health").0, 200);
+    };
+    assert_only_alive();
+
+    let no_delay = ["CONFIG", "SET", "repl-diskless-sync-delay", "0"];
+    assert_eq!(primary.client().text(&no_delay), "OK");
+    assert!(ping(replica.port, &["--wait", "60"]).0);
+    assert_eq!(get(metrics, "/ready").0, 200);
+
+    primary.kill();
+    wait_for("the link to fail", || {
+        (get(metrics, "/ready").0 == 503).then_some(())
+    });
+    assert_only_alive();
+}
+
+#[test]
+fn node_answering_clusterdown_passes_only_ping_before_creation() {
+    let metrics = free_port();
+    let node = Server::start_node(&["--metrics-port", &metrics.to_string()]);
+    let check = || {
+        let (plain, cluster) = (ping(node.port, &[]), ping(node.port, &["--cluster"]));
+        (plain.0, cluster.0, get(metrics, "/ready").0)
+    };
+    assert_eq!(check(), (true, false, 503));
+
+    let mut client = node.client();
+    assert_eq!(client.text(&["CLUSTER", "ADDSLOTS", "0"]), "OK");
+    assert_eq!(check(), (false, false, 503));
+
+    assert_eq!(
+        client.text(&["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]),
+        "OK"
+    );
+    client.wait_until(&["CLUSTER", "INFO"], |info| {
+        info.contains("cluster_state:ok")
+    });
+    assert_eq!(check(), (true, true, 200));
+}
+
+#[test]
+fn node_shutting_down_is_not_ready() {
+    let options = [
+        "--repl-diskless-sync-delay",
+        "0",
+        "--shutdown-timeout",
+        "1000",
+    ];
+    let primary = Server::start(&options);
+    let replica = Server::start(&["--replicaof", &format!("127.0.0.1 {}", primary.port)]);
+    assert!(ping(replica.port, &["--wait", "60"]).0);
+    replica.signal("STOP");
+    let mut client = primary.client();
+    assert_eq!(client.text(&["SET", "unacknowledged", "1"]), "OK");
+    primary.signal("TERM");
+    client.wait_until(&["INFO"], |info| info.contains("shutdown_in_milliseconds"));
+    let (ready, reason) = ping(primary.port, &[]);
+    assert!(!ready && reason.contains("shutting down"), "{reason}");
+}
+
+#[test]
+fn ping_as_user_without_info_passes_with_warning() {
+    let server = Server::start(&[]);
+    let user = ["ACL", "SETUSER", "probe", "on", ">secret", "+ping"];
+    assert_eq!(server.client().text(&user), "OK");
+    let (ready, output) = ping(server.port, &["--user", "probe", "-a", "secret"]);
+    assert!(ready && output.contains("not fully checked"), "{output}");
+}
+
+#[test]
+fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
+    let mut cluster = Cluster::start(&[
+        "cluster-node-timeout 5000",
+        "appendonly yes",
+        "shutdown-on-sigterm failover",
+        // Keeps a restarted replica without its data for longer than the restart takes.
+        "repl-diskless-sync-delay 1",
+    ]);
+    let seeds: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
+    let load = Load::start(seeds, keys_in("key", 0..=16_383, 60), Kept::All);
+    wait_long("every key to be written", || {
+        (load.seen().keys.len() == 60).then_some(())
+    });
+    // Both nodes of a shard in a row, so that each restart depends on the previous one.
+    for index in [3, 0, 1, 4, 5, 2] {
+        let node = &mut cluster.nodes[index];
+        node.signal("-TERM");
+        node.wait_for_end();
+        node.restart();
+        let (ready, reason) = ping(node.port, &["--wait", "60"]);
+        assert!(ready, "{reason}");
+    }
+    let seen = load.stop();
+    assert_eq!(seen.refused, 0, "CLUSTERDOWN replies");
+    assert_eq!((seen.strange, seen.wrong), (vec![], vec![]));
+    for node in &cluster.nodes {
+        assert!(!node.log().contains("Unable to find a replica"));
+    }
+
+    // Readiness must not keep a cluster from starting when all its nodes start together.
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::restart);
+    for node in &cluster.nodes {
+        let (ready, reason) = ping(node.port, &["--cluster", "--wait", "60"]);
+        assert!(ready, "{reason}");
+    }
+}
+
+#[test]
+fn debian_upgrade_starts_stopped_units_and_restarts_none() {
+    let root = tempfile::tempdir().unwrap();
+    let wants = root.path().join("multi-user.target.wants");
+    std::fs::create_dir(&wants).unwrap();
+    for unit in ["shoal@7000.service", "shoal@7001.service"] {
+        symlink("shoal@.service", wants.join(unit)).unwrap();
+    }
+    // Shell functions replace the system's programs. Only the first unit is running.
+    let stubs = r#"
+        getent() { :; }
+        alternatives() { :; }
+        systemctl() {
+            if [ "$1" = is-active ]; then [ "$3" = shoal@7000.service ]; else echo "systemctl $*"; fi
+        }
+    "#;
+    let script = include_str!("../../packaging/debian/postinst")
+        .replace("update-alternatives", "alternatives")
+        .replace("/run/systemd/system", root.path().to_str().unwrap())
+        .replace("/etc/systemd/system", root.path().to_str().unwrap());
+    let mut command = Command::new("sh");
+    command.args([
+        "-c",
+        &format!("{stubs}{script}"),
+        "postinst",
+        "configure",
+        "0.1.0",
+    ]);
+    let (succeeded, output) = run_to_end(command);
+    assert!(succeeded, "{output}");
+    let calls = output
+        .lines()
+        .filter_map(|line| line.strip_prefix("systemctl "));
+    let expected = ["daemon-reload", "start shoal@7001.service"];
+    assert_eq!(calls.collect::<Vec<_>>(), expected);
+    assert!(output.contains("shoal@7000.service still runs"), "{output}");
+}
