@@ -40,6 +40,7 @@ mod readiness;
 mod redis_cli;
 mod replication_matrix;
 mod restart;
+mod restore;
 mod simulate;
 mod single;
 mod standalone;

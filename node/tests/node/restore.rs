@@ -1,0 +1,86 @@
+//! The manual's recipe for restoring one shard in place, run as it is written.
+
+#![allow(clippy::unwrap_used, reason = "a test may fail")]
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
+use crate::harness::shoal;
+
+/// A key in the slots of the first shard.
+const KEY: &str = "b";
+
+/// Runs the recipe's commands for one node. The second command applies only with an AOF.
+fn install_backup(node: &Node, backup: &Path, appendonly: bool) {
+    let manual = include_str!("../../docs/operating.md").lines();
+    let steps: Vec<&str> = manual.filter(|line| line.contains("\"$backup\"")).collect();
+    assert_eq!(steps.len(), 2);
+    for step in &steps[..=usize::from(appendonly)] {
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", &format!("shoal() {{ \"$program\" \"$@\"; }}; {step}")])
+            .env("program", shoal())
+            .env("dir", node.file(""))
+            .env("backup", backup);
+        let (succeeded, output) = run_to_end(command);
+        assert!(succeeded, "{output}");
+    }
+}
+
+fn restore_in_both_orders(appendonly: bool) {
+    let mut cluster = Cluster::start(&[
+        "cluster-node-timeout 5000",
+        "repl-diskless-sync-delay 0",
+        "shutdown-on-sigterm failover",
+        if appendonly {
+            "appendonly yes"
+        } else {
+            "appendonly no"
+        },
+    ]);
+    let directory = tempfile::tempdir().unwrap();
+    let backup = directory.path().join("shard-1.rdb");
+    assert_eq!(cluster.nodes[0].text(&["SET", KEY, "saved"]), "OK");
+    assert_eq!(cluster.nodes[0].text(&["SAVE"]), "OK");
+    std::fs::copy(cluster.nodes[0].file("dump.rdb"), &backup).unwrap();
+
+    for primary_first in [true, false] {
+        let (primary, replica) = cluster.shard_of(0);
+        assert_eq!(cluster.nodes[primary].text(&["SET", KEY, "damaged"]), "OK");
+        let order = if primary_first {
+            [primary, replica]
+        } else {
+            [replica, primary]
+        };
+        for index in order {
+            cluster.nodes[index].signal("-TERM");
+            cluster.nodes[index].wait_for_end();
+        }
+        for index in order {
+            install_backup(&cluster.nodes[index], &backup, appendonly);
+        }
+        for index in order {
+            cluster.nodes[index].restart();
+        }
+        cluster.wait_until_healthy();
+        for index in order {
+            let mut client = cluster.nodes[index].client();
+            client.ask(&["READONLY"]);
+            let value = wait_long("the node to serve", || {
+                Some(client.text(&["GET", KEY])).filter(|reply| !reply.starts_with('-'))
+            });
+            assert_eq!(value, "saved");
+        }
+    }
+}
+
+#[test]
+fn restore_in_place_with_aof_works_in_any_stop_order() {
+    restore_in_both_orders(true);
+}
+
+#[test]
+fn restore_in_place_without_aof_works_in_any_stop_order() {
+    restore_in_both_orders(false);
+}
