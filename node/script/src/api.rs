@@ -30,10 +30,18 @@ pub(crate) enum Operation {
     Allowed,
     /// Time passed.
     Tick,
+    /// Returns the value of `os.clock()`.
+    Clock,
 }
 
 impl Operation {
-    const ALL: [Self; 4] = [Self::Pcall, Self::Log, Self::Allowed, Self::Tick];
+    const ALL: [Self; 5] = [
+        Self::Pcall,
+        Self::Log,
+        Self::Allowed,
+        Self::Tick,
+        Self::Clock,
+    ];
 
     pub(crate) const fn word(self) -> LightUserData {
         LightUserData(core::ptr::without_provenance_mut(self as usize))
@@ -79,6 +87,7 @@ fn operations(lua: &Lua) -> Result<Table> {
     table.set("pcall", Value::LightUserData(Operation::Pcall.word()))?;
     table.set("log", Value::LightUserData(Operation::Log.word()))?;
     table.set("allowed", Value::LightUserData(Operation::Allowed.word()))?;
+    table.set("clock", Value::LightUserData(Operation::Clock.word()))?;
     Ok(table)
 }
 

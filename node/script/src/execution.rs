@@ -9,6 +9,7 @@
 
 use core::cell::RefCell;
 use core::fmt;
+use core::time::Duration;
 use std::rc::Rc;
 
 use corosensei::stack::DefaultStack;
@@ -40,6 +41,7 @@ enum Question {
     Allowed(Request),
     Log(LogLevel, Vec<u8>),
     Tick,
+    Clock,
     /// Nothing: it has ended. The next answer is another script.
     Done(Finished),
 }
@@ -58,6 +60,7 @@ enum Answer {
         allowed: Option<bool>,
     },
     Tick(Tick),
+    Clock(Duration),
 }
 
 /// A script's reply and how it ended.
@@ -275,6 +278,7 @@ fn answer_with(mut host: &mut dyn ScriptHost, question: Question) -> Answer {
             Answer::Nothing
         }
         Question::Tick => Answer::Tick(host.tick()),
+        Question::Clock => Answer::Clock(host.clock()),
         Question::Done(_) => Answer::Nothing,
     }
 }
@@ -329,6 +333,13 @@ impl Reach for Remote<'_> {
         match self.yielder.suspend(Question::Tick) {
             Answer::Tick(tick) => tick,
             _ => Tick::Continue,
+        }
+    }
+
+    fn clock(&mut self) -> Duration {
+        match self.yielder.suspend(Question::Clock) {
+            Answer::Clock(time) => time,
+            _ => Duration::ZERO,
         }
     }
 }

@@ -1,5 +1,7 @@
 //! What a script may ask of the server that runs it.
 
+use core::time::Duration;
+
 use shoal_resp::{Args, Version};
 
 /// The server, as a running script sees it.
@@ -25,6 +27,12 @@ pub trait ScriptHost {
 
     /// Asked from time to time while a script runs.
     fn tick(&mut self) -> Tick;
+
+    /// Returns the value of `os.clock()`: the time since an arbitrary, fixed moment. The default
+    /// implementation always returns zero.
+    fn clock(&mut self) -> Duration {
+        Duration::ZERO
+    }
 }
 
 /// A command of a script.

@@ -50,6 +50,11 @@ impl Invocation<'_> {
             None => return self.call(stack, 0, true),
             Some(Operation::Pcall) => return self.call(stack, 1, false),
             Some(Operation::Allowed) => return self.is_allowed(stack),
+            Some(Operation::Clock) => {
+                stack.clear();
+                stack.push_number(self.host.clock().as_secs_f64());
+                return Ok(());
+            }
             Some(Operation::Log) => self.log(stack),
             Some(Operation::Tick) => {
                 if let Tick::Kill(text) = self.host.tick() {

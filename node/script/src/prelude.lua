@@ -395,6 +395,7 @@ end
 -- The function that reaches the server, as long as a script runs, and the words in front of what is no command.
 local invoke
 local PCALL, LOG, ALLOWED = native.operations.pcall, native.operations.log, native.operations.allowed
+local CLOCK = native.operations.clock
 
 local redis = {}
 for _, name in next, {
@@ -434,6 +435,16 @@ if not native.for_functions then
 end
 
 globals.redis = lock(redis)
+globals.server = globals.redis
+
+-- Lua's own `os` library is never loaded. The host supplies the time.
+local os = {}
+
+function os.clock()
+    return invoke(CLOCK)
+end
+
+globals.os = os
 
 ------------------------------------------------------------------------------------------------ the sandbox
 
@@ -444,7 +455,7 @@ local function missing(_, name)
     error("Script attempted to access nonexistent global variable '" .. name .. "'", 2)
 end
 
-for _, name in next, { 'coroutine', 'table', 'string', 'math', 'cjson', 'cmsgpack', 'bit', 'struct' } do
+for _, name in next, { 'coroutine', 'table', 'string', 'math', 'os', 'cjson', 'cmsgpack', 'bit', 'struct' } do
     globals[name] = lock(globals[name])
 end
 
@@ -470,10 +481,11 @@ if native.for_functions then
         api[name] = redis[name]
     end
     setmetatable(api, { __index = missing })
-    loading = setmetatable({ redis = lock(api) }, { __index = missing })
+    api = lock(api)
+    loading = setmetatable({ redis = api, server = api }, { __index = missing })
 end
 
-for _, guarded in next, { globals, string, table, coroutine, redis } do
+for _, guarded in next, { globals, string, table, coroutine, os, redis } do
     for _, value in next, guarded do
         share(value)
     end

@@ -3,6 +3,8 @@
 //! The memory of a command and of its reply is handed over and comes back, so that nothing is copied on the way to a host on
 //! another stack, and nothing is allocated for the next command.
 
+use core::time::Duration;
+
 use shoal_resp::Version;
 
 use crate::arguments::Request;
@@ -26,6 +28,8 @@ pub(crate) trait Reach {
     fn is_allowed(&mut self, request: &mut Request) -> Option<bool>;
 
     fn tick(&mut self) -> Tick;
+
+    fn clock(&mut self) -> Duration;
 }
 
 /// A host on the same stack.
@@ -56,5 +60,9 @@ impl Reach for &mut dyn ScriptHost {
 
     fn tick(&mut self) -> Tick {
         (**self).tick()
+    }
+
+    fn clock(&mut self) -> Duration {
+        (**self).clock()
     }
 }

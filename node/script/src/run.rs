@@ -66,7 +66,7 @@ fn failed(name: &[u8], table: &Table, version: Version, out: &mut Vec<u8>) -> ml
         let value: Value = table.get(field)?;
         Ok(crate::api::text_of(&value))
     };
-    let text = field("err")?.unwrap_or_default();
+    let text = field("err")?.unwrap_or_else(|| b"ERR unknown error".to_vec());
     let mut text = until_zero(&text).to_vec();
     if let (Some(source), Some(line)) = (field("source")?, field("line")?) {
         for part in [b" script: ", name, b", on ", &source, b":", &line, b"."] {

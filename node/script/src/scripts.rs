@@ -1,5 +1,6 @@
 //! Scripts by their SHA1, and how they are run.
 
+use core::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -12,12 +13,19 @@ use crate::vm::{Purpose, Vm};
 
 /// What a cached script costs beyond its text.
 const OVERHEAD: usize = 128;
+/// Maximum number of evictable scripts, as in Redis and Valkey.
+const EVICTABLE_MAX: usize = 500;
 
 /// The cache of scripts, and the Lua state that they run in. The state is made when the first script comes.
 #[derive(Debug, Default)]
 pub struct Scripts {
     vm: Option<Rc<Vm>>,
     cache: BTreeMap<[u8; 40], Script>,
+    /// The evictable scripts, keyed by [`Script::queued_at`]. Starting a script does not reorder
+    /// the queue; `evict` does that when it reaches the script.
+    eviction_queue: BTreeMap<u64, [u8; 40]>,
+    /// A logical clock that advances whenever a script is added or started.
+    uses: Cell<u64>,
     bytes: usize,
     redis_version: &'static str,
     memory_max: usize,
@@ -28,6 +36,10 @@ struct Script {
     function: Rc<RegistryKey>,
     flags: ScriptFlags,
     text: Box<[u8]>,
+    /// The value of [`Scripts::uses`] when the script was last used.
+    used_at: Cell<u64>,
+    /// The key of the script in the eviction queue, or `None` if it is never evicted.
+    queued_at: Option<u64>,
 }
 
 /// Why a script could not be cached: a text without a code.
@@ -71,14 +83,79 @@ impl Scripts {
         self.cache.get(sha).map(|script| &*script.text)
     }
 
-    /// Compiles a script and keeps it, unless it is there.
+    /// Compiles a script unless it is cached, and keeps it until [`flush`](Self::flush), as
+    /// `SCRIPT LOAD` does. A cached script that was evictable is no longer evictable.
     ///
     /// # Errors
-    /// [`CompileError`] says what is wrong with it.
+    /// Returns [`CompileError`] if the script does not compile.
     pub fn load(&mut self, sha: [u8; 40], text: &[u8]) -> Result<(), CompileError> {
-        if self.cache.contains_key(&sha) {
-            return Ok(());
+        let Some(script) = self.cache.get_mut(&sha) else {
+            return self.insert(sha, text, None);
+        };
+        if let Some(queued_at) = script.queued_at.take() {
+            self.eviction_queue.remove(&queued_at);
         }
+        Ok(())
+    }
+
+    /// Compiles a script unless it is cached, as `EVAL` does. Returns the number of scripts that
+    /// were evicted to make room.
+    ///
+    /// Of the scripts added this way, the cache keeps the 500 most recently started. A script that
+    /// is still running is never evicted.
+    ///
+    /// # Errors
+    /// Returns [`CompileError`] if the script does not compile. Nothing is evicted in that case.
+    pub fn load_evictable(&mut self, sha: [u8; 40], text: &[u8]) -> Result<usize, CompileError> {
+        if self.cache.contains_key(&sha) {
+            return Ok(0);
+        }
+        let now = self.next_use();
+        self.insert(sha, text, Some(now))?;
+        let evicted = self.evict();
+        self.eviction_queue.insert(now, sha);
+        Ok(evicted)
+    }
+
+    /// Evicts the least recently used scripts until the queue has room for one more, and returns
+    /// their number.
+    fn evict(&mut self) -> usize {
+        let (mut evicted, mut running) = (0, Vec::new());
+        while self.eviction_queue.len() + running.len() >= EVICTABLE_MAX
+            && let Some((queued_at, sha)) = self.eviction_queue.pop_first()
+            && let Some(script) = self.cache.get_mut(&sha)
+        {
+            let used_at = script.used_at.get();
+            if used_at > queued_at {
+                script.queued_at = Some(used_at);
+                self.eviction_queue.insert(used_at, sha);
+            } else if Rc::strong_count(&script.function) > 1 {
+                // An `Execution` holds the function until the script ends.
+                running.push((queued_at, sha));
+            } else {
+                self.bytes -= script.text.len() + OVERHEAD;
+                self.cache.remove(&sha);
+                evicted += 1;
+            }
+        }
+        self.eviction_queue.extend(running);
+        if let Some(vm) = self.vm.as_ref().filter(|_| evicted > 0) {
+            vm.release_dropped();
+        }
+        evicted
+    }
+
+    fn next_use(&self) -> u64 {
+        self.uses.set(self.uses.get() + 1);
+        self.uses.get()
+    }
+
+    fn insert(
+        &mut self,
+        sha: [u8; 40],
+        text: &[u8],
+        queued_at: Option<u64>,
+    ) -> Result<(), CompileError> {
         let (flags, code) = of_script(text).map_err(CompileError)?;
         let function = self.compile(code).map_err(|words| {
             CompileError([b"Error compiling script (new function): ", &words[..]].concat())
@@ -89,6 +166,8 @@ impl Scripts {
             function: Rc::new(function),
             flags,
             text,
+            used_at: Cell::new(self.uses.get()),
+            queued_at,
         };
         self.cache.insert(sha, script);
         Ok(())
@@ -115,6 +194,7 @@ impl Scripts {
     /// [`StartError`] if there is no memory for it.
     pub fn start(&self, sha: &[u8; 40], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let (vm, script) = (self.vm.as_ref()?, self.cache.get(sha)?);
+        script.used_at.set(self.next_use());
         let (sha, version) = (*sha, run.version);
         Some(vm.start(&script.function, run, move |vm, ended| {
             finish(vm, &sha, version, ended)
@@ -132,6 +212,7 @@ impl Scripts {
     pub fn flush(&mut self) {
         self.vm = None;
         self.cache.clear();
+        self.eviction_queue.clear();
         self.bytes = 0;
     }
 

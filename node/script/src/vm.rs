@@ -96,6 +96,8 @@ pub(crate) struct Vm {
     shared: Rc<Shared>,
     environment: Table,
     next: Function,
+    /// The unguarded `collectgarbage` of Lua. mlua cannot run a step of a given size.
+    collect_garbage: Function,
     /// How scripts, or functions, are called.
     call: Entry,
     load: Entry,
@@ -137,6 +139,7 @@ impl Vm {
             .load(include_str!("prelude.lua"))
             .set_name("=(guard)")
             .into_function()?;
+        let collect_garbage = lua.globals().get("collectgarbage")?;
         let entries: Table = prelude.call((native, lua.globals()))?;
         let environment: Table = entries.get("environment")?;
         lua.set_globals(environment.clone())?;
@@ -147,6 +150,7 @@ impl Vm {
         Ok(Self {
             memory,
             next: entries.get("next")?,
+            collect_garbage,
             call: match purpose {
                 Purpose::Scripts => Entry::Script(ScriptEntry::of(&entries)?),
                 Purpose::Functions => Entry::Prelude(entries.get("fcall")?),
@@ -191,6 +195,7 @@ impl Vm {
     ) -> core::result::Result<Function, Vec<u8>> {
         // The parser does not hold on to everything that it works with.
         self.lua.gc_stop();
+        let before = self.memory();
         let compiled = self
             .lua
             .load(source)
@@ -199,6 +204,10 @@ impl Vm {
             .set_environment(self.environment.clone())
             .into_function();
         self.lua.gc_restart();
+        // Restarting discards the collector's debt. Without this step, large scripts would become
+        // garbage faster than it is collected. If the step fails, the next one catches up.
+        let allocated_kib = self.memory().saturating_sub(before) / 1024;
+        let _ = self.collect_garbage.call::<()>(("step", allocated_kib));
         compiled.map_err(|error| match error {
             mlua::Error::SyntaxError { message, .. } => message.into_bytes(),
             other => other.to_string().into_bytes(),
@@ -212,6 +221,11 @@ impl Vm {
     /// If memory is short.
     pub(crate) fn keep(&self, function: Function) -> Result<RegistryKey> {
         self.lua.create_registry_value(function)
+    }
+
+    /// Lets the collector free the functions whose keys from [`Self::keep`] were dropped.
+    pub(crate) fn release_dropped(&self) {
+        self.lua.expire_registry_values();
     }
 
     /// Runs the text of a library.

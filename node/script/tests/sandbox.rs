@@ -103,8 +103,7 @@ fn unknown_globals_are_errors() {
         "user_script:1: Script attempted to access nonexistent global variable 'a'",
     );
     for name in [
-        "print", "dofile", "loadfile", "os", "io", "debug", "require", "package", "module",
-        "newproxy",
+        "print", "dofile", "loadfile", "io", "debug", "require", "package", "module", "newproxy",
     ] {
         fails(&format!("return {name}"), "nonexistent global variable");
     }
@@ -328,4 +327,21 @@ fn a_function_that_keeps_the_way_to_a_host_that_is_gone_gets_an_error() {
         second.contains("only be called inside a script"),
         "{second}"
     );
+}
+
+#[test]
+fn os_library_has_only_read_only_clock() {
+    let names = "local t = {} for name in pairs(os) do t[#t + 1] = name end return t";
+    assert_eq!(run(names), "*1|$5|clock|");
+    assert_eq!(run("return os.clock()"), ":0|");
+    fails("os.clock = nil", "readonly table");
+    fails("rawset(os, 'exit', 1)", "readonly table");
+    fails("setfenv(os.clock, {})", "cannot change environment");
+}
+
+#[test]
+fn error_table_without_message_is_unknown_error() {
+    for text in ["error({})", "error({1, 2})", "error({err = {}})"] {
+        fails(text, "-ERR unknown error script: ");
+    }
 }

@@ -1,0 +1,61 @@
+//! Eviction from the script cache.
+
+mod common;
+
+use common::{Host, reply_of};
+use shoal_resp::Version;
+use shoal_script::{Execution, Run, Scripts, sha1_hex};
+
+/// Adds a script as `EVAL` does, and returns the number of evicted scripts.
+fn add(scripts: &mut Scripts, text: &str) -> usize {
+    let added = scripts.load_evictable(sha1_hex(text.as_bytes()), text.as_bytes());
+    added.expect("the script compiles")
+}
+
+fn start(scripts: &Scripts, text: &str) -> Option<Execution> {
+    let run = Run {
+        keys: &[],
+        argv: &[],
+        version: Version::Resp2,
+    };
+    let started = scripts.start(&sha1_hex(text.as_bytes()), &run)?;
+    Some(started.expect("there is memory"))
+}
+
+#[test]
+fn eviction_skips_running_script() {
+    let mut scripts = Scripts::new("7.2.4");
+    let slow = "for i = 1, 300000 do end return 7";
+    add(&mut scripts, slow);
+    let mut host = Host {
+        ticks: Some(10),
+        ..Host::default()
+    };
+    let mut execution = start(&scripts, slow).expect("cached");
+    assert!(execution.resume(&mut host).is_none());
+    for n in 0..510 {
+        add(&mut scripts, &format!("return {n}"));
+    }
+    assert_eq!(scripts.len(), 500);
+    assert!(scripts.text(&sha1_hex(slow.as_bytes())).is_some());
+    assert_eq!(reply_of(execution, &mut host), ":7|");
+    assert_eq!(add(&mut scripts, "return 'next'"), 1);
+    assert!(start(&scripts, slow).is_none());
+}
+
+#[test]
+fn eviction_bounds_lua_memory() {
+    for body in [String::new(), "x = x + 1 ".repeat(200)] {
+        let mut scripts = Scripts::new("7.2.4");
+        let text = |n: usize| format!("local x = '{n:0width$}' {body}", width = 5 + body.len() * 4);
+        for n in 0..500 {
+            add(&mut scripts, &text(n));
+        }
+        let (lua, texts) = (scripts.lua_memory(), scripts.cache_memory());
+        for n in 500..4000 {
+            assert_eq!(add(&mut scripts, &text(n)), 1);
+            assert!(scripts.lua_memory() < 3 * lua, "after {n} scripts");
+        }
+        assert_eq!(scripts.cache_memory(), texts);
+    }
+}
