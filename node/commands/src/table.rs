@@ -1268,7 +1268,7 @@ macro_rules! table {
     }
     /// Turns replies on or off.
     client Reply "CLIENT REPLY on_off_skip=(ON | OFF | SKIP)" {
-        group: Connection, since: "3.2.0", cost: "O(1)", flags: "noscript loading stale",
+        group: Connection, since: "3.2.0", cost: "O(1)", flags: "noscript loading stale no_multi",
     }
     /// Sets attributes of the client library.
     client Setinfo "CLIENT SETINFO attr=(LIB-NAME libname | LIB-VER libver)" {
@@ -1874,7 +1874,7 @@ macro_rules! table {
     }
     /// Waits until the writes of this connection are synced to append-only logs.
     node Waitaof "WAITAOF numlocal numreplicas timeout:integer" {
-        group: Generic, since: "7.2.0", cost: "O(1)", flags: "noscript", acl: "@connection",
+        group: Generic, since: "7.2.0", cost: "O(1)", acl: "@connection",
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
     }
     /// Listens to channels whose names fit patterns.

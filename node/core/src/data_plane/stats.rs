@@ -21,6 +21,7 @@ pub(crate) struct Stats {
     pub(crate) sync_full: u64,
     pub(crate) sync_partial_ok: u64,
     pub(crate) sync_partial_err: u64,
+    pub(crate) evicted_scripts: u64,
     pub(crate) rates: Rates,
 }
 

@@ -174,12 +174,20 @@ fn every_command_is_described_as_redis_does() {
 #[track_caller]
 fn is_described(command: &Value) {
     let name = command["name"].as_str().unwrap();
+    let mut command = command.clone();
+    let flags = command["flags"].as_array_mut().unwrap();
+    // Flags that Valkey 9.1 has changed since the capture.
+    match name {
+        "client|reply" => flags.push("no_multi".into()),
+        "waitaof" => flags.retain(|flag| flag != "noscript"),
+        _ => {}
+    }
     for version in [Version::Resp2, Version::Resp3] {
         let mut expected = Encoder {
             out: b"*1\r\n".to_vec(),
             version,
         };
-        expected.command(command);
+        expected.command(&command);
         let ours = answer(&["COMMAND", "INFO", name], version);
         assert_eq!(
             ours.escape_ascii().to_string(),

@@ -38,6 +38,8 @@ pub(crate) fn apply_script(
 ) {
     plane.clients.sink.clear();
     plane.scripts.applied_in = db;
+    // A client's EVAL that was refused or queued has left its SHA1 behind.
+    plane.scripts.forget_at_hand();
     let call = Call {
         now: plane.outbox.now,
         client: ClientId::NOBODY,

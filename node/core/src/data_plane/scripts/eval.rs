@@ -27,7 +27,16 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> F
         Err(text) => return plane.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
-    if let Err(error) = plane.scripts.scripts.load(sha, text) {
+    let scripts = &mut plane.scripts.scripts;
+    let loaded = if call.client.is_nobody() {
+        // Before version 7, Redis replicates and logs EVALSHA for any script that it has sent once.
+        // Evicting the script would lose the writes of those calls.
+        scripts.load(sha, text)
+    } else {
+        let evicted = scripts.load_evictable(sha, text);
+        evicted.map(|evicted| plane.stats.evicted_scripts += evicted as u64)
+    };
+    if let Err(error) = loaded {
         let text = [b"ERR ", &error.0[..]].concat();
         plane.reply(call.client).error_bytes(&text);
         return Flow::Next;

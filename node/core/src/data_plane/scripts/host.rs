@@ -4,6 +4,7 @@
 //! clients. Commands on keys answer straight into the script's own memory; those about the node use the session of
 //! the script's caller, and what they wrote there is taken back.
 
+use core::time::Duration;
 use std::borrow::Cow;
 
 use shoal_acl::Context;
@@ -234,7 +235,8 @@ impl<'a> Host<'a> {
         let user = plane.user_of(self.state.client);
         let databases = plane.databases_from(self.state.db);
         let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
-        let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH));
+        let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
+            && spec.name != "touch";
         plane.keyspace.set_untouched(untouched);
         let limit = plane.reply_limit_in_script(self.state.client);
         run(&mut Ctx {
@@ -381,6 +383,15 @@ impl ScriptHost for Host<'_> {
             self.plane
                 .permits(self.state.client, self.state.db, spec, args),
         )
+    }
+
+    fn clock(&mut self) -> Duration {
+        if let Some(nanos) = self.plane.timing.read() {
+            return Duration::from_nanos(nanos);
+        }
+        // Without a stopwatch, time advances only between the slices of a script.
+        let running = self.plane.scripts.running.as_ref();
+        Duration::from_micros(running.map_or(0, |running| running.seen.as_micros()))
     }
 
     fn tick(&mut self) -> Tick {

@@ -105,3 +105,17 @@ fn while_a_slow_script_of_a_log_runs_clients_are_told_of_the_loading() {
     assert!(told);
     assert_eq!(rig.ask(client, "MGET a b"), "*2\r\n$1\r\ny\r\n$1\r\n1\r\n");
 }
+
+#[test]
+fn evalsha_in_aof_finds_script_after_many_other_scripts() {
+    const INCR: &str = "return redis.call('incr', 'n')";
+    let sha = String::from_utf8_lossy(&shoal_script::sha1_hex(INCR.as_bytes())).into_owned();
+    let others: Vec<String> = (0..600).map(|n| format!("return {n}")).collect();
+    let mut commands = vec![["EVAL", INCR, "0"]];
+    commands.extend(others.iter().map(|script| ["EVAL", script, "0"]));
+    commands.push(["EVALSHA", &sha, "0"]);
+    let commands: Vec<&[&str]> = commands.iter().map(|words| &words[..]).collect();
+    let mut rig = start("", log(&commands));
+    let client = rig.client();
+    assert_eq!(rig.ask(client, "GET n"), "$1\r\n2\r\n");
+}

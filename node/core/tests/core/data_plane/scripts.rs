@@ -8,6 +8,8 @@ use shoal_core::{ClientId, ToControl, ToData};
 use shoal_resp::write_command;
 use support::{Rig, whole_cluster};
 
+const XREAD_BLOCK: &str = "return redis.call('xread','block',0,'streams','st','$')";
+
 /// The reply to a command of these words.
 fn call(rig: &mut Rig, client: ClientId, words: &[&str]) -> String {
     let words: Vec<Vec<u8>> = words.iter().map(|word| latin1(word)).collect();
@@ -63,11 +65,14 @@ fn scripts_answer_as_the_reference_server_did() {
                 .iter()
                 .map(|byte| char::from(*byte))
                 .collect();
-            assert_eq!(
-                Some(&*reply),
-                entry[field].as_str(),
-                "RESP{version}: {script}"
-            );
+            // Redis 8.8 and Valkey 9.1 no longer refuse these scripts.
+            let expected = match (script, version) {
+                ("return type(os)", _) => Some("$5\r\ntable\r\n"),
+                (XREAD_BLOCK, "2") => Some("$-1\r\n"),
+                (XREAD_BLOCK, _) => Some("_\r\n"),
+                _ => entry[field].as_str(),
+            };
+            assert_eq!(Some(&*reply), expected, "RESP{version}: {script}");
         }
     }
 }
@@ -323,4 +328,127 @@ fn a_script_that_waits_for_an_answer_can_be_killed() {
         (rig.read(client), rig.ask(other, "GET k")),
         (String::new(), "$-1\r\n".into())
     );
+}
+
+fn sha_of(script: &str) -> String {
+    String::from_utf8_lossy(&shoal_script::sha1_hex(script.as_bytes())).into_owned()
+}
+
+#[test]
+fn eval_beyond_500_scripts_evicts_least_recently_used() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let script = |n: usize| format!("return({n})");
+    call(&mut rig, client, &["SCRIPT", "LOAD", &script(0)]);
+    for n in 0..=500 {
+        call(&mut rig, client, &["EVAL", &script(n), "0"]);
+    }
+    // A script that does not compile evicts nothing.
+    call(&mut rig, client, &["EVAL", "return(", "0"]);
+    assert!(rig.ask(client, "INFO").contains("evicted_scripts:0\r\n"));
+    call(&mut rig, client, &["SCRIPT", "LOAD", &script(1)]);
+    call(&mut rig, client, &["EVALSHA", &sha_of(&script(2)), "0"]);
+    call(&mut rig, client, &["EVAL", &script(3), "0"]);
+    for n in 501..=503 {
+        call(&mut rig, client, &["EVAL_RO", &script(n), "0"]);
+    }
+    for (n, kept) in [(4, 0), (5, 0), (0, 1), (1, 1), (2, 1), (3, 1), (6, 1)] {
+        let reply = call(&mut rig, client, &["SCRIPT", "EXISTS", &sha_of(&script(n))]);
+        assert_eq!(reply, format!("*1\r\n:{kept}\r\n"), "script {n}");
+    }
+    for n in 504..1100 {
+        call(&mut rig, client, &["EVAL", &script(n), "0"]);
+    }
+    let mut evalsha = |n| call(&mut rig, client, &["EVALSHA", &sha_of(&script(n)), "0"]);
+    assert_eq!([evalsha(0), evalsha(1)], [":0\r\n", ":1\r\n"]);
+    assert!(evalsha(2).starts_with("-NOSCRIPT "));
+    let info = rig.ask(client, "INFO");
+    assert!(info.contains("number_of_cached_scripts:502\r\n"), "{info}");
+    assert!(info.contains("evicted_scripts:598\r\n"), "{info}");
+    rig.ask(client, "SCRIPT FLUSH");
+    assert_eq!(call(&mut rig, client, &["EVAL", &script(2), "0"]), ":2\r\n");
+    assert!(rig.ask(client, "INFO").contains("evicted_scripts:598\r\n"));
+    rig.ask(client, "CONFIG RESETSTAT");
+    assert!(rig.ask(client, "INFO").contains("evicted_scripts:0\r\n"));
+}
+
+/// Runs `body` as a script and as a function, and returns both replies.
+fn eval_and_fcall(rig: &mut Rig, client: ClientId, body: &str) -> [String; 2] {
+    let library = format!("#!lua name=l\nserver.register_function('f', function() {body} end)");
+    let loaded = call(rig, client, &["FUNCTION", "LOAD", "REPLACE", &library]);
+    assert_eq!(loaded, "$1\r\nl\r\n");
+    [["EVAL", body, "0"], ["FCALL", "f", "0"]].map(|words| call(rig, client, &words))
+}
+
+#[test]
+fn server_is_alias_of_redis_in_scripts_and_functions() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let body = "return {server == redis, server.call('ping')}";
+    let replies = eval_and_fcall(&mut rig, client, body);
+    assert_eq!(replies, ["*2\r\n:1\r\n+PONG\r\n"; 2]);
+}
+
+#[test]
+fn os_clock_follows_stopwatch_in_scripts_and_functions() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let mut nanos = 0;
+    rig.plane.lend_stopwatch(Box::new(move || {
+        nanos += 250_000_000;
+        nanos
+    }));
+    let body = "local start, n = os.clock(), 1 \
+                while os.clock() - start < 1 do n = n + 1 end return n";
+    assert_eq!(eval_and_fcall(&mut rig, client, body), [":4\r\n"; 2]);
+}
+
+#[test]
+fn os_clock_without_stopwatch_follows_virtual_time() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let script = "local start = os.clock() while os.clock() == start do end return 1";
+    assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
+    rig.advance_ms(10);
+    assert_eq!(rig.read(client), ":1\r\n");
+}
+
+#[test]
+fn blocking_command_in_script_replies_without_blocking() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    rig.ask(client, "XADD s 1-1 f v");
+    rig.ask(client, "XGROUP CREATE s g $");
+    for (command, expected) in [
+        ("XREAD BLOCK 0 STREAMS s $", "$-1\r\n"),
+        ("XREAD BLOCK 0 STREAMS s 0", "*1\r\n*2\r\n$1\r\ns\r\n"),
+        ("XREADGROUP GROUP g c BLOCK 0 STREAMS s >", "$-1\r\n"),
+        ("WAITAOF 0 1 0", "*2\r\n:0\r\n:0\r\n"),
+    ] {
+        let body = format!("return redis.call('{}')", command.replace(' ', "','"));
+        for reply in eval_and_fcall(&mut rig, client, &body) {
+            assert!(reply.starts_with(expected), "{command}: {reply}");
+        }
+    }
+    rig.ask(client, "CONFIG SET encoding-version 7.0");
+    let reply = call(&mut rig, client, &["EVAL", XREAD_BLOCK, "0"]);
+    assert!(reply.contains("not allowed with BLOCK option"), "{reply}");
+}
+
+#[test]
+fn touch_under_no_touch_updates_access_time_in_script_and_transaction() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    rig.ask(client, "MSET script 1 transaction 1 read 1");
+    rig.ask(client, "CLIENT NO-TOUCH ON");
+    rig.advance_ms(5000);
+    let body = "redis.call('TOUCH', 'script') redis.call('GET', 'read')";
+    eval_and_fcall(&mut rig, client, body);
+    for command in ["MULTI", "TOUCH transaction", "GET read", "EXEC"] {
+        rig.ask(client, command);
+    }
+    for (key, idle) in [("script", 0), ("transaction", 0), ("read", 5)] {
+        let reply = rig.ask(client, &format!("OBJECT IDLETIME {key}"));
+        assert_eq!(reply, format!(":{idle}\r\n"), "{key}");
+    }
 }

@@ -335,3 +335,17 @@ fn a_slot_that_goes_away_before_exec_takes_the_transaction_along() {
     assert_eq!(rig.ask(client, "EXEC"), "-MOVED 12182 127.0.0.1:21301\r\n");
     assert_eq!(rig.ask(client, "EXEC"), "-ERR EXEC without MULTI\r\n");
 }
+
+#[test]
+fn client_reply_inside_multi_aborts_transaction() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    for mode in ["ON", "OFF", "SKIP"] {
+        rig.ask(client, "MULTI");
+        let reply = rig.ask(client, &format!("CLIENT REPLY {mode}"));
+        assert_eq!(reply, "-ERR Command not allowed inside a transaction\r\n");
+        assert_eq!(rig.ask(client, "INCR n"), "+QUEUED\r\n");
+        assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
+        assert_eq!(rig.ask(client, "GET n"), "$-1\r\n");
+    }
+}

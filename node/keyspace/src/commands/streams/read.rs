@@ -98,7 +98,8 @@ impl<'a> Options<'a> {
     fn parse_option(&mut self, ctx: &Ctx<'a>, at: usize, grouped: bool) -> Result<usize, Refusal> {
         let (option, more) = (ctx.arg(at), ctx.args.len() - at - 1);
         if more > 0 && is_word(option, "BLOCK") {
-            if ctx.is_scripted() {
+            // Redis 7.0 refuses the option in scripts. Newer servers reply without blocking.
+            if ctx.is_scripted() && ctx.keyspace.options().encodings_of_7_0 {
                 let text = b" command is not allowed with BLOCK option from scripts";
                 return Err(Refusal::Quoting([b"ERR ", ctx.arg(0), text].concat()));
             }

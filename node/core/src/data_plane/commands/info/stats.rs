@@ -38,6 +38,7 @@ pub(super) fn stats(plane: &DataPlane, text: &mut String) {
             "expire_cycle_cpu_milliseconds": plane.expiry.spent().as_millis(),
             "evicted_keys": keys.evicted,
             "evicted_clients": plane.clients.memory.evicted,
+            "evicted_scripts": stats.evicted_scripts,
             "total_eviction_exceeded_time": plane.evictor.over_in_all(plane.outbox.now.instant).as_millis(),
             "current_eviction_exceeded_time": plane.evictor.over(plane.outbox.now.instant).as_millis(),
             "keyspace_hits": keys.hits,
