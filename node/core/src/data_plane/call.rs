@@ -5,6 +5,7 @@ use shoal_resp::Args;
 use shoal_slots::Now;
 
 use super::ClientId;
+use super::settings::Settings;
 
 pub(crate) use shoal_resp::canonical_integer as parse_i64;
 
@@ -49,6 +50,25 @@ pub(crate) enum Flow {
 /// Whether an argument is this word, in any case.
 pub(crate) fn is_word(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
+}
+
+/// Returns the database that the arguments of `SELECT` name.
+///
+/// # Errors
+/// Returns the error reply if the index is not a number or there is no such database.
+pub(crate) fn parse_database(settings: &Settings, args: Args<'_>) -> Result<usize, &'static str> {
+    let index = args.get(1).and_then(parse_i64);
+    let index = index.ok_or("ERR value is not an integer or out of range")?;
+    if i32::try_from(index).is_err() {
+        return Err("ERR value is out of range, value must between -2147483648 and 2147483647");
+    }
+    if settings.cluster_enabled && settings.databases == 1 && index != 0 {
+        return Err("ERR SELECT is not allowed in cluster mode");
+    }
+    usize::try_from(index)
+        .ok()
+        .filter(|index| *index < settings.databases)
+        .ok_or("ERR DB index is out of range")
 }
 
 /// Text for a log line or an error: bytes that are not printable become escapes.

@@ -164,8 +164,10 @@ impl DataPlane {
         request: Request<'_>,
         foreseen: Foreseen,
     ) -> Option<Flow> {
-        let caller = self.clients.get(client)?.flags;
         let Foreseen { spec, run, key } = foreseen;
+        let session = self.clients.get_mut(client)?;
+        session.last_command = Some(spec);
+        let caller = session.flags;
         let args = request.args;
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
@@ -284,7 +286,14 @@ impl DataPlane {
         request: Request<'_>,
     ) -> Flow {
         let args = request.args;
-        let spec = match self.names.resolve(args) {
+        let resolved = self.names.resolve(args);
+        if let Some(session) = self.clients.get_mut(client) {
+            session.last_command = match &resolved {
+                Ok(spec) => Some(*spec),
+                Err(error) => miscalled_command(error),
+            };
+        }
+        let spec = match resolved {
             Ok(spec) => spec,
             Err(_) if is_cross_protocol(args) => {
                 self.clients.refuse_cross_protocol(client, &mut self.outbox);
@@ -351,9 +360,6 @@ impl DataPlane {
         let is_replica = caller.contains(Flags::REPLICA);
         if is_replica && flags.intersects(TOUCHES_KEYS) {
             let text = "ERR Replica can't interact with the keyspace";
-            if let Some(session) = self.clients.get_mut(client) {
-                session.last_command = Some(spec);
-            }
             return self.reject(client, spec, text);
         }
         // Some client must be able to end a pause, and replicas are never held back.
@@ -368,7 +374,7 @@ impl DataPlane {
         {
             return Flow::Hold;
         }
-        if let Some(flow) = self.queue_command(client, spec, flags, request) {
+        if let Some(flow) = self.queue_command(client, spec, flags, request, attempt.asking) {
             self.slot_stats.count_queued(slot, request);
             return flow;
         }
@@ -524,7 +530,6 @@ impl DataPlane {
         keys: KnownKeys,
     ) -> Option<Ctx<'a>> {
         let session = self.clients.get_to_answer(client)?;
-        session.last_command = Some(spec);
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
         let all_keys = !session.flags.contains(Flags::LIMITED) || {
             let (selected, count) = (session.db, self.settings.databases);
@@ -625,11 +630,7 @@ impl DataPlane {
         args: Args<'_>,
     ) -> Flow {
         let began = self.timing.begin(self.outbox.now.instant, spec, 0);
-        let mut start = 0;
-        if let Some(session) = self.clients.get_mut(client) {
-            session.last_command = Some(spec);
-            start = session.output.len();
-        }
+        let start = self.clients.get(client).map_or(0, |it| it.output.len());
         let call = Call {
             now: self.outbox.now,
             client,
@@ -665,42 +666,44 @@ impl DataPlane {
         if let Some(text) = self.migrations.imports.rejection(client) {
             return Err(text);
         }
-        let request = RouteRequest {
-            kind: kind_of(spec, flags),
-            readonly_client: session.flags.contains(Flags::READONLY),
-            asking: asking || spec.flags.contains(CommandFlags::ASKING),
-            is_migrate: spec.name == "migrate",
-        };
-        match self.clients.transaction_to_execute(client, spec) {
-            Some(transaction) => self.route_keys(session, spec, &request, transaction.keys()),
-            None if spec.key_specs.is_empty() => Ok(None),
-            None => {
-                let keys = spec.keys(args).map(|position| position.key);
-                self.route_keys(session, spec, &request, keys)
-            }
+        let request = route_request_of(session, spec, flags, asking);
+        if let Some(transaction) = self.clients.transaction_to_execute(client, spec) {
+            let decide = || self.route_transaction(transaction, request);
+            return self.route_keys(session, transaction.keys(), decide);
         }
+        if spec.key_specs.is_empty() {
+            return Ok(None);
+        }
+        let keys = spec.keys(args).map(|position| position.key);
+        self.route_keys(session, keys.clone(), || {
+            if session.flags.contains(Flags::MULTI) && self.settings.databases > 1 {
+                // As in Valkey, only EXEC checks which keys of an open slot are present.
+                self.route_with(&request, spans_databases(spec), keys, |_| true)
+            } else {
+                self.route_in(session.db, spec, &request, keys)
+            }
+        })
     }
 
-    fn route_keys<'k>(
+    /// Returns the slot of `keys`, or the redirection. Calls `decide` unless all keys are in one
+    /// stable slot of this node.
+    fn route_keys<'k, 'v>(
         &self,
         session: &Session,
-        spec: &CommandSpec,
-        request: &RouteRequest,
         keys: impl Iterator<Item = &'k [u8]> + Clone,
+        decide: impl FnOnce() -> Route<'v>,
     ) -> Result<Option<Slot>, String> {
         if let Some(slot) = plain_slot(&self.view, keys.clone()) {
             return Ok(Some(slot));
         }
-        let decision = self.route_in(session.db, spec, request, keys.clone());
-        let decision = self.guard_imports(session.id, decision, keys.clone());
+        let decision = self.guard_imports(session.id, decide(), keys.clone());
         match self.refusal_for(session, &decision) {
             Some(text) => Err(text),
             None => Ok(self.slot_of_all(keys)),
         }
     }
 
-    /// Where a command on keys of this database runs. With `cluster-allow-cross-slot-keys` several slots are as good as one while all
-    /// of them have the same owner and stay with it.
+    /// Routes a command on keys of database `db`.
     pub(crate) fn route_in<'k>(
         &self,
         db: usize,
@@ -710,6 +713,20 @@ impl DataPlane {
     ) -> Route<'_> {
         let now = self.outbox.now.unix();
         let present = |key: &[u8]| self.keyspace.contains(db, key, now);
+        self.route_with(request, spans_databases(spec), keys, present)
+    }
+
+    /// Routes a request. `present` returns whether a key exists on this node.
+    ///
+    /// With `cluster-allow-cross-slot-keys`, several slots count as one if they have the same owner
+    /// and none of them is open.
+    pub(crate) fn route_with<'k>(
+        &self,
+        request: &RouteRequest,
+        spans_databases: bool,
+        keys: impl Iterator<Item = &'k [u8]> + Clone,
+        present: impl Fn(&[u8]) -> bool + Copy,
+    ) -> Route<'_> {
         let decision = route(&self.view, request, keys.clone(), present);
         if decision == Route::CrossSlot
             && self.settings.cross_slot_keys
@@ -717,8 +734,8 @@ impl DataPlane {
         {
             return route(&self.view, request, keys.take(1), present);
         }
-        // They are about two databases. While a slot is on the move, its keys may be here in one and gone from the other.
-        let about_two = matches!(spec.name, "move" | "copy") && self.settings.databases > 1;
+        // In an open slot, a key may have been migrated in one database but not in the other.
+        let about_two = spans_databases && self.settings.databases > 1;
         let slot = keys.map(Slot::of_key).next().filter(|_| about_two);
         match (&decision, slot) {
             (Route::Local | Route::Ask { .. }, Some(slot))
@@ -848,9 +865,7 @@ impl DataPlane {
                 self.abort_exec(client, &error.to_string())
             }
             _ => {
-                if let CommandError::WrongArity { name } = error
-                    && let Some(spec) = find_by_full_name(name.as_bytes())
-                {
+                if let Some(spec) = miscalled_command(error) {
                     self.timing.count_rejected(spec);
                 }
                 self.clients.fail_transaction(client);
@@ -961,9 +976,42 @@ pub(crate) fn reads_all_keys(
     !matches!(spec.name, "sort" | "sort_ro") || user.may_read_all_keys_in(databases, spec, args)
 }
 
+/// Returns the command of a request that has the wrong number of arguments.
+fn miscalled_command(error: &CommandError) -> Option<&'static CommandSpec> {
+    match error {
+        CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),
+        _ => None,
+    }
+}
+
+/// Describes a command of this client for the router.
+pub(crate) fn route_request_of(
+    session: &Session,
+    spec: &CommandSpec,
+    flags: CommandFlags,
+    asking: bool,
+) -> RouteRequest {
+    RouteRequest {
+        kind: kind_of(spec, flags),
+        readonly_client: session.flags.contains(Flags::READONLY),
+        asking: asking || spec.flags.contains(CommandFlags::ASKING),
+        is_migrate: spec.name == "migrate",
+    }
+}
+
+/// Returns whether a command can access keys in two databases.
+pub(crate) fn spans_databases(spec: &CommandSpec) -> bool {
+    matches!(spec.name, "move" | "copy")
+}
+
+/// Returns whether a command is routed by shard channels instead of keys.
+pub(crate) const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
+    spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty()
+}
+
 /// What a command does, as far as routing cares.
 pub(crate) const fn kind_of(spec: &CommandSpec, flags: CommandFlags) -> CommandKind {
-    if spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty() {
+    if is_shard_pubsub(spec) {
         CommandKind::ShardPubSub
     } else if flags.contains(CommandFlags::WRITE) {
         CommandKind::Write

@@ -340,13 +340,19 @@ impl DataPlane {
         let (Ok(spec), Some(session)) = (self.names.resolve(args), self.clients.get(client)) else {
             return sample;
         };
-        sample.db = session.db;
-        let keys = |spec: &CommandSpec| spec.keys(args).map(|it| it.key.to_vec()).collect();
-        sample.keys = match self.clients.transaction_to_execute(client, spec) {
-            Some(transaction) => transaction.keys().map(<[u8]>::to_vec).collect(),
-            None if session.flags.contains(Flags::MULTI) => Vec::new(),
-            None => keys(spec),
+        let mut add = |db: usize, spec: &CommandSpec, args: Args<'_>| {
+            let keys = spec.keys(args).map(|it| (db, it.key.to_vec()));
+            sample.keys.extend(keys);
         };
+        match self.clients.transaction_to_execute(client, spec) {
+            Some(transaction) => {
+                for (db, queued) in transaction.commands_with_db() {
+                    add(db, queued.spec, queued.args());
+                }
+            }
+            None if session.flags.contains(Flags::MULTI) => {}
+            None => add(session.db, spec, args),
+        }
         sample
     }
 

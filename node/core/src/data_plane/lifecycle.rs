@@ -269,25 +269,24 @@ impl DataPlane {
             return false;
         }
         let (keyspace, now) = (&self.keyspace, self.outbox.now);
-        let db = self.clients.get(client).map_or(0, |session| session.db);
-        let owed = |spec: &CommandSpec, args: Args<'_>| {
+        let owed = |db: usize, spec: &CommandSpec, args: Args<'_>| {
             let mut keys = spec.keys(args).map(|position| position.key);
             let owed = spec.flags.intersects(MAY_WRITE).then(|| {
                 keys.find(|key| keyspace.is_owed_to_snapshot(db, key, now.unix()))
-                    .map(<[u8]>::to_vec)
+                    .map(|key| (db, key.to_vec()))
             });
             owed.flatten()
         };
         let key = match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => transaction
-                .commands()
-                .find_map(|kept| owed(kept.spec, kept.args())),
+                .commands_with_db()
+                .find_map(|(db, kept)| owed(db, kept.spec, kept.args())),
             // It will only be queued.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
-            None => owed(spec, args),
+            None => owed(self.clients.db_of(client), spec, args),
         };
-        if let Some(key) = &key {
-            self.snapshots.hold(db, key, &mut self.keyspace, now);
+        if let Some((db, key)) = &key {
+            self.snapshots.hold(*db, key, &mut self.keyspace, now);
         }
         key.is_some()
     }

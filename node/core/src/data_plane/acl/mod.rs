@@ -331,13 +331,11 @@ impl DataPlane {
         spec: &'static CommandSpec,
         args: Args<'_>,
     ) -> Option<String> {
-        let session = self.clients.get_mut(client)?;
+        let session = self.clients.get(client)?;
         if !session.flags.contains(Flags::LIMITED) {
             return None;
         }
-        // The log of denials shows what the client tried.
-        session.last_command = Some(spec);
-        let (db, context) = (session.db, context_of(session.flags));
+        let (db, context) = (session.next_db(), context_of(session.flags));
         let (user, denied) = self.denied(client, db, spec, args, context)?;
         Some(denied.reply(&user, spec, self.access.users.policy()))
     }

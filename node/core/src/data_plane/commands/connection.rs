@@ -3,7 +3,7 @@
 use shoal_acl::UserFlags;
 use shoal_resp::Version;
 
-use crate::data_plane::call::{Call, Flow, is_word, parse_i64};
+use crate::data_plane::call::{Call, Flow, is_word, parse_database, parse_i64};
 use crate::data_plane::session::Flags;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
@@ -59,25 +59,11 @@ pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-const DB_INDEX_RANGE: &str =
-    "ERR value is out of range, value must between -2147483648 and 2147483647";
-
 /// `SELECT index`.
 pub(crate) fn select(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(index) = call.arg_i64(1) else {
-        return plane.error(call.client, "ERR value is not an integer or out of range");
-    };
-    if i32::try_from(index).is_err() {
-        return plane.error(call.client, DB_INDEX_RANGE);
-    }
-    if plane.settings.cluster_enabled && plane.settings.databases == 1 && index != 0 {
-        return plane.error(call.client, "ERR SELECT is not allowed in cluster mode");
-    }
-    let Some(index) = usize::try_from(index)
-        .ok()
-        .filter(|n| *n < plane.settings.databases)
-    else {
-        return plane.error(call.client, "ERR DB index is out of range");
+    let index = match parse_database(&plane.settings, call.args) {
+        Ok(index) => index,
+        Err(text) => return plane.error(call.client, text),
     };
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.db = index;

@@ -50,9 +50,8 @@ impl Wanted {
 /// A command that was looked at.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
-    pub(crate) db: usize,
-    /// The keys that it named.
-    pub(crate) keys: Vec<Vec<u8>>,
+    /// The keys of the command, each with its database.
+    pub(crate) keys: Vec<(usize, Vec<u8>)>,
     pub(crate) nanos: u64,
     /// Its request and its reply.
     pub(crate) bytes: u64,
@@ -168,7 +167,7 @@ struct HotKeySession {
 impl HotKeySession {
     fn add(&mut self, sample: &Sample, keyspace: &Keyspace) {
         let slots = &self.slots;
-        let looked_at = |key: &&Vec<u8>| {
+        let looked_at = |(_, key): &&(usize, Vec<u8>)| {
             let slots = slots.as_ref();
             slots.is_none_or(|slots| slots.contains(Slot::of_key(key)))
         };
@@ -184,8 +183,8 @@ impl HotKeySession {
             (&mut self.by_bytes, sample.bytes / share),
         ] {
             let Some(top) = top else { continue };
-            for key in &keys {
-                top.add(hash(keyspace, sample.db, key), sample.db, key, weight);
+            for (db, key) in &keys {
+                top.add(hash(keyspace, *db, key), *db, key, weight);
             }
         }
     }
@@ -243,9 +242,9 @@ impl HotKeys {
         if let Some(window) = &mut self.window
             && window.sampler.takes(executed, rng)
         {
-            for key in &sample.keys {
-                let hash = hash(keyspace, sample.db, key);
-                window.top.add(hash, sample.db, key, 1);
+            for (db, key) in &sample.keys {
+                let hash = hash(keyspace, *db, key);
+                window.top.add(hash, *db, key, 1);
             }
         }
         if let Some(session) = self.session.as_mut().filter(|it| it.end.is_none())

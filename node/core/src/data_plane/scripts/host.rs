@@ -294,14 +294,13 @@ impl<'a> Host<'a> {
             return;
         };
         let start = session.output.len();
-        let (version, last, blocked) = (session.version, session.last_command, session.blocked);
+        let (version, blocked) = (session.version, session.blocked);
         session.version = call.version;
         session.db = self.state.db;
         self.plane
             .run_on_node(self.state.client, spec, command, call.args);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
-            session.last_command = last;
             self.state.db = session.db;
             reply.extend_from_slice(session.output.get(start..).unwrap_or_default());
             session.output.truncate(start);

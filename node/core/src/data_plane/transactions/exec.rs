@@ -5,12 +5,12 @@
 //! them, and goes on when they are answered.
 
 use shoal_acl::Context;
-use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler};
+use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
 use shoal_slots::ReplOffset;
 
-use super::Transaction;
+use super::{Queued, Transaction};
 use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::call::{Call, Flow, parse_database};
 use crate::data_plane::execute::KnownKeys;
 use crate::data_plane::execute::Request;
 use crate::data_plane::monitor::Actor;
@@ -56,13 +56,23 @@ impl DataPlane {
         spec: &'static CommandSpec,
         flags: CommandFlags,
         request: Request<'_>,
+        asking: bool,
     ) -> Option<Flow> {
         let session = self.clients.get_mut(client)?;
         if !session.flags.contains(Flags::MULTI) || Transaction::is_about(spec) {
             return None;
         }
+        let db = session.next_db();
         let transaction = session.transaction.get_or_insert_default();
-        let queued = transaction.add(OwnedRequest::new(spec, request.args), flags);
+        transaction.asking = asking;
+        // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
+        if matches!(spec.handler, Handler::Node(NodeCommand::Select))
+            && let Ok(selected) = parse_database(&self.settings, request.args)
+        {
+            transaction.selected = Some(selected);
+        }
+        let request = OwnedRequest::new(spec, request.args);
+        let queued = transaction.add(Queued { db, request }, flags);
         // What is queued is input that was not executed yet.
         if queued > self.settings.query_buffer_max {
             self.clients.close_for_query_limit(client, &mut self.outbox);
@@ -115,14 +125,15 @@ impl DataPlane {
     fn execute_queued(&mut self, client: ClientId, mut transaction: Box<Transaction>) -> Flow {
         let offset = self.primary.offset();
         self.stream.begin_unit();
-        while let Some(request) = transaction.queue.pop_front() {
+        while let Some(queued) = transaction.queue.pop_front() {
+            let request = &queued.request;
             if self.migrations.holds_back(request.spec, request.args()) {
                 // An earlier command waited, and meanwhile a key began to move.
-                transaction.queue.push_front(request);
+                transaction.queue.push_front(queued);
                 self.clients.block(client, Blocked::Paused);
                 self.pause.hold(client);
             } else {
-                self.execute_one(client, &request);
+                self.execute_one(client, &queued, transaction.asking);
             }
             let Some(session) = self.clients.get_mut(client) else {
                 break;
@@ -155,7 +166,8 @@ impl DataPlane {
         }
     }
 
-    fn execute_one(&mut self, client: ClientId, request: &OwnedRequest) {
+    fn execute_one(&mut self, client: ClientId, queued: &Queued, asking: bool) {
+        let request = &queued.request;
         let Some(session) = self.clients.get(client) else {
             return;
         };
@@ -163,6 +175,14 @@ impl DataPlane {
         let (spec, args) = (request.spec, request.args());
         if let Some((_, denied)) = self.denied(client, db, spec, args, Context::Multi) {
             self.error(client, denied.reply_in_transaction());
+            return self.clients.count_error_at(client, start);
+        }
+        // A SELECT was denied because the ACL rules changed after it was queued, so EXEC looked for
+        // the keys of this command in another database.
+        if db != queued.db
+            && let Some(text) = self.reroute(client, request, asking)
+        {
+            self.error(client, &text);
             return self.clients.count_error_at(client, start);
         }
         self.stats.commands += 1;

@@ -6,6 +6,7 @@
 //! databases, another dataset.
 
 mod exec;
+mod route;
 mod watch;
 
 use std::collections::VecDeque;
@@ -17,7 +18,7 @@ use shoal_slots::UnixMillis;
 use super::DataPlane;
 use super::call::{Call, Flow};
 use super::owned_request::OwnedRequest;
-use super::session::Flags;
+use super::session::{Flags, Session};
 
 pub(crate) use exec::exec;
 use watch::WatchedKey;
@@ -35,7 +36,11 @@ const OF_ALL: CommandFlags = CommandFlags::STALE.union(CommandFlags::LOADING);
 /// What a session has begun, or watches before it begins.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    queue: VecDeque<OwnedRequest>,
+    queue: VecDeque<Queued>,
+    /// The database of the last valid queued `SELECT`.
+    selected: Option<usize>,
+    /// Whether the client sent `ASKING` before `MULTI`.
+    asking: bool,
     /// The memory of the queue.
     queued_bytes: usize,
     /// The flags of all queued commands together.
@@ -51,16 +56,33 @@ pub(crate) struct Transaction {
     watched_bytes: usize,
 }
 
+/// A command that waits for `EXEC`.
+#[derive(Debug)]
+struct Queued {
+    /// The database in which the command will run if the `SELECT`s before it succeed.
+    db: usize,
+    request: OwnedRequest,
+}
+
+impl Session {
+    /// Returns the database in which the next command of this client will run. Inside `MULTI`, a
+    /// queued `SELECT` overrides the database of the connection.
+    pub(crate) fn next_db(&self) -> usize {
+        let transaction = self.transaction.as_deref();
+        transaction.and_then(|it| it.selected).unwrap_or(self.db)
+    }
+}
+
 impl Transaction {
-    /// Queues a command. `flags` are those of the command; a script may have others than the table says. Returns how much
-    /// memory all that is queued takes.
-    pub(crate) fn add(&mut self, request: OwnedRequest, flags: CommandFlags) -> usize {
+    /// Queues a command and returns the memory of the queue, in bytes. `flags` differ from those in
+    /// the command table if a script declares its own.
+    fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
         // What will not be executed is not worth keeping.
         if !self.failed && !self.touched {
-            self.queued_bytes += request.memory();
+            self.queued_bytes += queued.request.memory() + size_of_val(&queued.db);
             self.any |= flags;
             self.missing |= !flags;
-            self.queue.push_back(request);
+            self.queue.push_back(queued);
         }
         self.queued_bytes
     }
@@ -90,14 +112,19 @@ impl Transaction {
         size_of::<Self>() + self.queued_bytes + self.watched_bytes
     }
 
-    /// All queued commands.
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &OwnedRequest> {
-        self.queue.iter()
+    /// Returns the queued commands.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &OwnedRequest> + Clone {
+        self.queue.iter().map(|queued| &queued.request)
     }
 
-    /// The keys of all queued commands.
+    /// Returns the queued commands, each with the database in which it will run.
+    pub(crate) fn commands_with_db(&self) -> impl Iterator<Item = (usize, &OwnedRequest)> {
+        self.queue.iter().map(|queued| (queued.db, &queued.request))
+    }
+
+    /// Returns the keys and shard channels of all queued commands.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &[u8]> + Clone {
-        self.queue.iter().flat_map(OwnedRequest::keys)
+        self.commands().flat_map(OwnedRequest::keys)
     }
 
     /// The flags of an `EXEC` of this transaction.

@@ -168,3 +168,15 @@ fn what_is_wrong_with_a_session_is_said() {
         assert_eq!(reply, format!("-ERR {expected}\r\n"), "{request}");
     }
 }
+
+#[test]
+fn hot_key_in_transaction_is_counted_in_selected_database() {
+    let options = "hotkey-top-k 1\nhotkey-window-seconds 1\nhotkey-sampling-percentage 100\n";
+    let mut rig = Rig::standalone(options);
+    let client = rig.client();
+    let transaction = ["MULTI", "SELECT 3", "GET a", "SELECT 0", "EXEC"];
+    rig.send(client, &transaction.map(encode).concat().repeat(10));
+    rig.advance_ms(1000);
+    let hot = rig.ask(client, "HOTKEYS GET");
+    assert_eq!(number(&hot, "db"), 3, "{hot}");
+}

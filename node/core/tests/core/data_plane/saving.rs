@@ -478,6 +478,20 @@ fn who_would_change_a_huge_value_waits_until_a_snapshot_has_it() {
 }
 
 #[test]
+fn exec_with_select_waits_for_snapshot_of_key_in_selected_database() {
+    let mut rig = rig("rdbcompression no");
+    add_hash(&mut rig, "huge", 20_000);
+    let (saver, writer) = (rig.client(), rig.client());
+    for command in ["SELECT 1", "MULTI", "SELECT 0", "HSET huge field:7 new"] {
+        rig.ask(writer, command);
+    }
+    rig.ask(saver, "BGSAVE");
+    assert_eq!(rig.ask(writer, "EXEC"), "");
+    rig.settle();
+    assert_eq!(rig.read(writer), "*2\r\n+OK\r\n:0\r\n");
+}
+
+#[test]
 fn nobody_waits_long_for_a_snapshot_that_waits_for_the_disk() {
     let mut rig = rig("rdbcompression no");
     add_hash(&mut rig, "huge", 100_000);

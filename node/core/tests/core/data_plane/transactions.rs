@@ -1,5 +1,7 @@
 //! `MULTI`, `EXEC` and `DISCARD`: what is queued, what is refused, and what becomes of it.
 
+mod routing;
+
 use crate::support;
 
 use std::sync::Arc;
@@ -348,4 +350,62 @@ fn client_reply_inside_multi_aborts_transaction() {
         assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
         assert_eq!(rig.ask(client, "GET n"), "$-1\r\n");
     }
+}
+
+#[test]
+fn queued_command_after_select_is_authorized_for_selected_database() {
+    let mut rig = Rig::standalone("");
+    let client = rig.client();
+    let rules = "(db=0 +@all -@read ~*) (db=2 +@all -@write ~*)";
+    rig.ask(client, &format!("ACL SETUSER app on nopass {rules}"));
+    assert_eq!(rig.ask(client, "AUTH app x"), "+OK\r\n");
+    for (selects, allowed, denied) in [
+        (&["2"][..], "GET k", "SET k v"),
+        (&["2", "0"], "SET k v", "GET k"),
+        // An invalid or denied SELECT leaves the database unchanged.
+        (&["2", "99", "x"], "GET k", "SET k v"),
+        (&["2", "1"], "GET k", "SET k v"),
+        // The SELECT of the previous, aborted transaction has no effect.
+        (&[], "SET k v", "GET k"),
+    ] {
+        rig.ask(client, "MULTI");
+        for index in selects {
+            rig.ask(client, &format!("SELECT {index}"));
+        }
+        assert_eq!(rig.ask(client, allowed), "+QUEUED\r\n", "{selects:?}");
+        let reply = rig.ask(client, denied);
+        assert!(reply.starts_with("-NOPERM "), "{selects:?}: {reply}");
+        assert!(rig.ask(client, "EXEC").starts_with("-EXECABORT "));
+    }
+}
+
+#[test]
+fn client_list_shows_last_received_command() {
+    let mut rig = Rig::standalone("");
+    let (client, other) = (rig.client(), rig.client());
+    let id = rig.ask(client, "CLIENT ID");
+    let list = format!("CLIENT LIST ID {}", id[1..].trim());
+    for (command, shown) in [
+        ("SET k v", "set"),
+        ("MULTI", "multi"),
+        ("GET k", "get"),
+        ("CONFIG GET port", "config|get"),
+        ("EXEC", "exec"),
+        ("NOSUCH", "NULL"),
+        ("GET", "get"),
+        ("EVAL return(redis.call('ping')) 0", "eval"),
+        ("MULTI", "multi"),
+        ("SAVE", "save"),
+        ("EXEC", "exec"),
+    ] {
+        rig.ask(client, command);
+        let line = rig.ask(other, &list);
+        assert!(
+            line.contains(&format!(" cmd={shown} ")),
+            "{command}: {line}"
+        );
+    }
+    rig.ask(client, "MULTI");
+    rig.ask(client, "CLIENT INFO");
+    assert!(rig.ask(client, "EXEC").contains(" cmd=exec "));
 }
