@@ -3,6 +3,7 @@
 //! It is a client of both sides: SCAN and DUMP here, RESTORE there. So it works with every server that speaks these commands, and
 //! needs no files of theirs. While some keys are written the next ones are read.
 
+mod budget;
 mod entry;
 mod functions;
 mod info;
@@ -26,6 +27,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::remote::{Address, Login};
 use crate::terminal::{self, say};
+use budget::Budget;
 use entry::{Databases, Entry, now_ms};
 use journal::{Journal, Rules};
 use names::MergedNames;
@@ -571,10 +573,12 @@ impl Import {
         // This pass meets every refused key again.
         self.refused = Refusals::default();
         let bar = self.begin_pass("comparing", source)?;
+        let budget = self.target.budget().await?;
         let mut batch = source.next().await?;
         while let Some(current) = batch {
             self.record_names(&current.entries);
-            let (next, differing) = tokio::join!(source.next(), self.differing(&current.entries));
+            let (next, differing) =
+                tokio::join!(source.next(), self.differing(&current.entries, budget));
             let differing = differing?;
             equal += (current.entries.len() - differing.len()) as u64;
             self.store(differing, &mut tally).await?;
@@ -600,15 +604,37 @@ impl Import {
     }
 
     /// Returns the entries that the target lacks or has with another value or TTL.
-    async fn differing(&mut self, entries: &[Entry]) -> Result<Vec<Entry>, String> {
+    async fn differing(
+        &mut self,
+        mut entries: &[Entry],
+        budget: Budget,
+    ) -> Result<Vec<Entry>, String> {
+        // The target's values may be much larger than those of the source.
+        let mut sizes = vec![0; entries.len()];
+        if budget.free.is_some() {
+            let replies = self
+                .ask(entries, 1, |_, key, out| Budget::measure(key, out))
+                .await?;
+            sizes = replies
+                .iter()
+                .map(|reply| budget.size_in(reply.last()))
+                .collect();
+        }
         let write = |_: usize, key: &[u8], out: &mut Vec<u8>| {
             write_command(out, &[b"PTTL", key]);
             write_command(out, &[b"DUMP", key]);
         };
-        let replies = self.ask(entries, 2, write).await?;
-        let pairs = entries.iter().zip(&replies);
-        let differing = pairs.filter(|(entry, reply)| !is_there(entry, reply));
-        Ok(differing.map(|(entry, _)| entry.clone()).collect())
+        let mut differing = Vec::new();
+        while !entries.is_empty() {
+            let count = budget.fitting(sizes.iter().copied());
+            sizes.drain(..count);
+            let pipeline = entries.split_off(..count).unwrap_or_default();
+            let replies = self.ask(pipeline, 2, write).await?;
+            let pairs = pipeline.iter().zip(&replies);
+            let found = pairs.filter(|(entry, reply)| !is_there(entry, reply));
+            differing.extend(found.map(|(entry, _)| entry.clone()));
+        }
+        Ok(differing)
     }
 }
 

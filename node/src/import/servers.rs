@@ -8,6 +8,7 @@ use shoal_resp::{Frame, write_command};
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{Slot, SlotMap};
 
+use super::budget::Budget;
 use super::entry::Entry;
 use super::functions;
 use super::info::Info;
@@ -17,14 +18,8 @@ use crate::remote::{Access, Address, Client, Failure, text_of};
 
 /// The largest COUNT of a SCAN.
 const KEYS: u64 = 1000;
-/// The bounds of the value bytes requested in one pipeline. Replies count against the source's
-/// `maxmemory`, except for those that fit into the buffer that every connection has anyway.
-const BUDGET_MIN: u64 = 12 << 10;
-const BUDGET_MAX: u64 = 2 << 20;
 /// The bytes of the budget that SCAN may use for each key name.
 const NAME_BYTES: u64 = 256;
-/// The size assumed for a value that cannot be measured, on a source without a memory limit.
-const UNKNOWN_SIZE: u64 = 16 << 10;
 
 /// The databases of one or more servers, read one after the other.
 pub(super) struct Servers {
@@ -47,8 +42,7 @@ struct Scan {
     next: Option<Bytes>,
     /// Keys that are still to be read, each with its size in bytes.
     waiting: VecDeque<(Bytes, u64)>,
-    /// The value bytes that one pipeline may request.
-    budget: u64,
+    budget: Budget,
 }
 
 /// A database of a server.
@@ -238,7 +232,7 @@ impl Scan {
             next: Some(cursor.clone()),
             cursor,
             waiting: VecDeque::new(),
-            budget: BUDGET_MIN,
+            budget: Budget::SMALLEST,
         }
     }
 
@@ -247,7 +241,7 @@ impl Scan {
         let Some(cursor) = self.next.take() else {
             return Ok(());
         };
-        let count = KEYS.min(self.budget / NAME_BYTES).to_string();
+        let count = KEYS.min(self.budget.bytes() / NAME_BYTES).to_string();
         let mut request = Vec::new();
         write_command(&mut request, &[b"INFO", b"memory"]);
         write_command(
@@ -261,20 +255,14 @@ impl Scan {
         let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
         let (next, keys) = frames.pop().and_then(scanned).ok_or_else(unexpected)?;
         let free = Info(frames.first().map(text_of).unwrap_or_default()).free_memory();
-        // Allocator overhead and other clients need their share of the free memory.
-        self.budget = free.map_or(BUDGET_MAX, |free| (free / 4).clamp(BUDGET_MIN, BUDGET_MAX));
+        self.budget = Budget { free };
 
         request.clear();
         for key in &keys {
-            // Sampling would miss a few large elements among small ones.
-            write_command(&mut request, &[b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]);
+            Budget::measure(key, &mut request);
         }
         let sizes = client.exchange(&request, keys.len()).await?;
-        let unknown = free.map_or(UNKNOWN_SIZE, |_| u64::MAX);
-        let sizes = sizes.iter().map(|size| {
-            let size = size.as_integer().and_then(|size| u64::try_from(size).ok());
-            size.unwrap_or(unknown)
-        });
+        let sizes = sizes.iter().map(|reply| self.budget.size_in(Some(reply)));
         self.waiting = keys.into_iter().zip(sizes).collect();
         self.cursor = cursor;
         self.next = (next != START).then_some(next);
@@ -283,12 +271,9 @@ impl Scan {
 
     /// Takes the waiting keys whose values fit into the budget, and at least one.
     fn take_keys(&mut self) -> Vec<Bytes> {
-        let mut total = 0_u64;
-        let fitting = self.waiting.iter().take_while(|(_, size)| {
-            total = total.saturating_add(*size);
-            total <= self.budget
-        });
-        let count = fitting.count().max(1).min(self.waiting.len());
+        let count = self
+            .budget
+            .fitting(self.waiting.iter().map(|(_, size)| *size));
         self.waiting.drain(..count).map(|(key, _)| key).collect()
     }
 }
@@ -365,16 +350,6 @@ fn scanned(reply: Frame) -> Option<(Bytes, Vec<Bytes>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pipeline_stays_within_budget_and_large_value_goes_alone() {
-        let mut scan = Scan::at(START);
-        scan.budget = 100;
-        let sizes = [40, 60, 1, 500, u64::MAX, u64::MAX, 1];
-        scan.waiting = sizes.map(|size| (Bytes::new(), size)).into();
-        let counts = [(); 7].map(|()| scan.take_keys().len());
-        assert_eq!(counts, [2, 1, 1, 1, 1, 1, 0]);
-    }
 
     #[test]
     fn a_key_that_expires_between_the_answers_does_not_live_for_ever() {

@@ -9,6 +9,7 @@ use shoal_slots::{Address as Place, Redirect, RedirectKind, SLOT_COUNT, Slot, Sl
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::budget::Budget;
 use super::info::Info;
 use crate::remote::{Access, Address, Client, Failure, text_of};
 
@@ -221,6 +222,16 @@ impl Target {
         let infos = self.info("keyspace").await?;
         let databases = infos.iter().flat_map(|(_, info)| info.databases());
         Ok(databases.map(|(_, keys)| keys).sum())
+    }
+
+    /// Returns the budget of the primary with the least free memory.
+    pub(super) async fn budget(&mut self) -> Result<Budget, String> {
+        let infos = self.info("memory").await?;
+        let free = infos
+            .iter()
+            .filter_map(|(_, info)| info.free_memory())
+            .min();
+        Ok(Budget { free })
     }
 
     /// Returns the number of keys evicted since the previous call, and 0 at the first call.

@@ -116,6 +116,35 @@ fn source_near_maxmemory_evicts_nothing() {
 }
 
 #[test]
+fn comparison_with_large_kept_values_evicts_nothing() {
+    let Some(peer) = peers().first() else {
+        return;
+    };
+    let cluster = Cluster::start_program(&peer.program, &["--rdbcompression", "no"]);
+    let setup = Setup::of(Server::start(&["--save", ""]), cluster);
+    let large = "x".repeat(100_000);
+    for number in 0..40 {
+        let key = format!("{{one slot}}{number}");
+        setup.run(&["SET", &key, "small"]);
+        assert_eq!(setup.cluster.text(&["SET", &key, &large]), "OK");
+    }
+    for node in &setup.cluster.0 {
+        let mut client = node.client();
+        let limit = (info_number(&mut client, "used_memory") + (1 << 20)).to_string();
+        client.text(&[
+            "CONFIG",
+            "SET",
+            "maxmemory-policy",
+            "allkeys-lru",
+            "maxmemory",
+            &limit,
+        ]);
+    }
+    succeeded(&setup.import(&["--keep"]));
+    assert_eq!(setup.cluster.size(), 40);
+}
+
+#[test]
 fn state_file_never_permits_overwriting() {
     let setup = Setup::new();
     setup.run(&["SET", "key", "source"]);

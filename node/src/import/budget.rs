@@ -1,0 +1,71 @@
+//! Limits the size of the replies to one pipeline of DUMP commands.
+//!
+//! Replies count against a server's `maxmemory`, so an unbounded pipeline makes it evict keys.
+
+use shoal_resp::{Frame, write_command};
+
+/// Replies of this size fit into the buffer that every connection has anyway.
+const BYTES_MIN: u64 = 12 << 10;
+const BYTES_MAX: u64 = 2 << 20;
+/// The size assumed for a value that cannot be measured, on a server without a memory limit.
+const UNKNOWN_SIZE: u64 = 16 << 10;
+
+/// The reply bytes that one pipeline may request from a server.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Budget {
+    /// The bytes left below the server's `maxmemory`; `None` if it has no limit.
+    pub(super) free: Option<u64>,
+}
+
+impl Budget {
+    /// The budget for a server whose free memory is not known yet.
+    pub(super) const SMALLEST: Self = Self { free: Some(0) };
+
+    pub(super) fn bytes(self) -> u64 {
+        // Allocator overhead and other clients need their share of the free memory.
+        self.free
+            .map_or(BYTES_MAX, |free| (free / 4).clamp(BYTES_MIN, BYTES_MAX))
+    }
+
+    /// Writes the command whose reply [`Self::size_in`] reads.
+    pub(super) fn measure(key: &[u8], out: &mut Vec<u8>) {
+        // Sampling would miss a few large elements among small ones.
+        write_command(out, &[b"MEMORY", b"USAGE", key, b"SAMPLES", b"0"]);
+    }
+
+    /// Returns the size of a value in bytes, given the reply to [`Self::measure`].
+    pub(super) fn size_in(self, reply: Option<&Frame>) -> u64 {
+        match reply {
+            Some(Frame::Integer(size)) => size.unsigned_abs(),
+            Some(Frame::Null) => 0,
+            _ if self.free.is_some() => u64::MAX,
+            _ => UNKNOWN_SIZE,
+        }
+    }
+
+    /// Returns how many of the first values go into one pipeline. An oversized value goes alone.
+    pub(super) fn fitting(self, sizes: impl IntoIterator<Item = u64>) -> usize {
+        let mut total = 0_u64;
+        let fitting = sizes.into_iter().enumerate().take_while(|(index, size)| {
+            total = total.saturating_add(*size);
+            *index == 0 || total <= self.bytes()
+        });
+        fitting.count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pipeline_stays_within_budget_and_oversized_value_goes_alone() {
+        let budget = Budget {
+            free: Some(400_000),
+        };
+        assert_eq!(budget.fitting([40_000, 60_000, 1]), 2);
+        assert_eq!(budget.fitting([1, 500_000]), 1);
+        assert_eq!(budget.fitting([u64::MAX, 0]), 1);
+        assert_eq!(budget.fitting([]), 0);
+    }
+}
