@@ -7,6 +7,7 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use crate::harness::peers::peers;
 use crate::harness::{Server, run, shoal, tool};
 use shoal_resp::Frame;
 
@@ -317,4 +318,28 @@ fn a_client_writes_no_lines_of_its_own_into_the_log() {
     let log = server.log();
     assert!(log.contains("x\\n1:M 21 Dec 2026"), "{log}");
     assert!(!log.lines().any(|line| line.starts_with("1:M")), "{log}");
+}
+
+#[test]
+fn config_file_with_every_option_of_a_peer_starts_a_node() {
+    for peer in peers() {
+        let server = Server::start_program(&peer.program, &["--save", ""]);
+        let options = server.client().ask(&["CONFIG", "GET", "*"]);
+        let mut text = Vec::new();
+        for (name, value) in options.as_pairs().unwrap() {
+            let name = name.as_bytes().unwrap();
+            // No server reads an empty `replicaof`, and the files belong to the running peer.
+            if [&b"replicaof"[..], b"slaveof", b"dir", b"pidfile"].contains(&name) {
+                continue;
+            }
+            text.extend_from_slice(name);
+            text.push(b' ');
+            shoal_config::quote(value.as_bytes().unwrap(), &mut text);
+            text.push(b'\n');
+        }
+        let file = server.home.path().join("all.conf");
+        std::fs::write(&file, text).unwrap();
+        let node = Server::start(&[file.to_str().unwrap()]);
+        assert_eq!(node.client().text(&["PING"]), "PONG", "{}", peer.name);
+    }
 }
