@@ -35,7 +35,7 @@ struct Options {
     nodes: Vec<Address>,
     /// Where to listen. Anywhere but on this machine alone, the page opens only with the token that is printed [default: 127.0.0.1:7980, or the
     /// next free port].
-    #[arg(long, value_name = "IP[:PORT]", value_parser = listen_address)]
+    #[arg(long, value_name = "IP[:PORT]|PORT", value_parser = listen_address)]
     listen: Option<SocketAddr>,
     #[command(flatten)]
     login: Login,
@@ -75,7 +75,26 @@ pub(crate) async fn open_here(access: Access, nodes: Vec<Address>) -> Result<Das
 fn listen_address(text: &str) -> Result<SocketAddr, String> {
     let whole = text.parse::<SocketAddr>().ok();
     let ip = || Some(SocketAddr::from((text.parse::<IpAddr>().ok()?, PORT)));
+    let port = || {
+        Some(SocketAddr::from((
+            Ipv4Addr::LOCALHOST,
+            text.parse::<u16>().ok()?,
+        )))
+    };
     whole
         .or_else(ip)
+        .or_else(port)
         .ok_or_else(|| "expected an address of this machine, such as 10.0.0.1:7980".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listen_with_bare_port_binds_loopback() {
+        let expected = SocketAddr::from((Ipv4Addr::LOCALHOST, 7990));
+        assert_eq!(listen_address("7990"), Ok(expected));
+        assert!(listen_address("70000").is_err());
+    }
 }
