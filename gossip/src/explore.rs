@@ -64,6 +64,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         send_meet,
         sought,
         noaddr,
+        address_lost_at: _,
         migrate_to,
         nofailover,
         extensions_supported,

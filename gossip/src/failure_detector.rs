@@ -164,6 +164,40 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
     true
 }
 
+/// Marks a suspected node without an address as FAIL if a majority of the voters cannot locate it.
+/// Returns whether it did.
+///
+/// Redis never reports a NOADDR node as failing, so reports alone may never reach the quorum. A
+/// voter that can reach the node would have gossiped its address. A voter therefore counts as
+/// agreeing if it is still in contact with us half a node timeout after the address was lost.
+pub(crate) fn fail_if_lost(
+    nodes: &mut NodeTable,
+    slots: &SlotTable,
+    cx: &mut Context,
+    id: &NodeId,
+) -> bool {
+    let Some(peer) = nodes.get(id) else {
+        return false;
+    };
+    let timeout = cx.config.node_timeout;
+    let last_seen = |peer: &Peer| nodes.last_pong(peer, &cx.config).max(peer.data_received);
+    let is_absent = cx.since(peer.address_lost_at) > timeout
+        && last_seen(peer).is_none_or(|at| cx.since(at) > timeout);
+    if !is_absent || !reaches_majority(nodes, slots) {
+        return false;
+    }
+    let contact_after = Some(peer.address_lost_at + timeout / 2);
+    let is_in_contact = |voter: &&Peer| voter.is_alive() && last_seen(voter) >= contact_after;
+    let voters = slots.owners().filter_map(|(voter, _)| nodes.get(voter));
+    let agreeing = voters.filter(|voter| voter.id == nodes.me().id || is_in_contact(voter));
+    if agreeing.count() < slots.quorum() {
+        return false;
+    }
+    cx.out.notice(Notice::LostNodeFailed { node: *id });
+    fail(nodes, cx, id);
+    true
+}
+
 fn fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
     let since = Some(cx.now.instant);
     nodes.set_liveness(id, Liveness::Failed { since });
@@ -223,6 +257,7 @@ fn begin_doubts_anew(nodes: &mut NodeTable, now: Instant) {
         nodes.set_liveness(&id, Liveness::Alive);
         if let Some(peer) = nodes.contact_mut(&id) {
             peer.ping_sent = Some(now);
+            peer.address_lost_at = now;
             peer.reports.clear();
         }
         nodes.look_at(&id, now);

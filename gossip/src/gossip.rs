@@ -660,6 +660,7 @@ impl Gossip {
                 Care::Nothing | Care::Await => {}
                 Care::Ping(link) => self.sender.heartbeat(&mut self.cluster, kind::PING, link),
                 Care::Doubt => self.suspect(id),
+                Care::CheckLost => self.fail_if_lost(id),
                 Care::DoubtGone => {
                     self.suspect(id);
                     // The others find out in the same moments, and none should wait for the next ping to learn that a
@@ -709,6 +710,18 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         if detector.suspect(nodes, slots, cx, id) {
+            let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
+            self.sender
+                .broadcast(cluster, mflags, Body::Fail(*id), false);
+        }
+    }
+
+    /// Marks a node without an address as FAIL once no voter can locate it, and broadcasts that.
+    fn fail_if_lost(&mut self, id: &NodeId) {
+        let Cluster {
+            cx, nodes, slots, ..
+        } = &mut self.cluster;
+        if detector::fail_if_lost(nodes, slots, cx, id) {
             let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
             self.sender
                 .broadcast(cluster, mflags, Body::Fail(*id), false);

@@ -197,7 +197,7 @@ fn lose_address(cluster: &mut Cluster, id: &NodeId, seen: NodeId) {
     let Some(peer) = nodes.get_mut(id) else {
         return;
     };
-    peer.lose_address();
+    peer.lose_address(cx.now.instant);
     if let Some(link) = peer.outbound {
         links.close(nodes, cx, link);
     }

@@ -75,16 +75,22 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             news.push(entry_about(nodes, cx, peer));
         }
     }
-    add_doubted(nodes, cx, &mut news);
-    if brief && let Some(lost) = cluster.lost.next(nodes) {
-        news.push(entry_about(nodes, cx, lost));
-    }
+    // Before the suspected nodes, because older versions answer only the first NOADDR entry.
+    let asked = brief.then(|| cluster.lost.next(nodes)).flatten();
+    news.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
+    add_doubted(nodes, cx, asked.map(|lost| lost.id), &mut news);
     set_right(nodes, slots, cx, receiver, &mut news);
     news
 }
 
-/// All nodes that we doubt, or as many as a packet takes; then each packet begins at another one.
-fn add_doubted(nodes: &NodeTable, cx: &mut Context, news: &mut Vec<GossipEntry>) {
+/// Appends the nodes in PFAIL, except `listed`. If there are more than fit into a packet, each
+/// packet starts at a random one.
+fn add_doubted(
+    nodes: &NodeTable,
+    cx: &mut Context,
+    listed: Option<NodeId>,
+    news: &mut Vec<GossipEntry>,
+) {
     let most = cx.config.limits.doubts_max;
     let start = match nodes.standings().count(Standing::Doubted) > most {
         true => NodeId::random(&mut cx.rng),
@@ -93,7 +99,7 @@ fn add_doubted(nodes: &NodeTable, cx: &mut Context, news: &mut Vec<GossipEntry>)
     let doubted = nodes.standing(Standing::Doubted, &start);
     doubted.take(most).for_each(prefetch_all);
     let doubted = nodes.standing(Standing::Doubted, &start);
-    let named = doubted.filter(|peer| !peer.handshake && !peer.noaddr);
+    let named = doubted.filter(|peer| !peer.handshake && Some(peer.id) != listed);
     news.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 
@@ -135,9 +141,9 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
 /// The sender asks where a member is ([`crate::lost`]). If that member answers our pings, our next packet tells its address.
 pub(crate) fn note_question(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
     let is_question = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
-    let asked = gossip.iter().find(is_question);
-    let found = asked.and_then(|entry| nodes.known(&entry.node));
-    let found = found.filter(|peer| peer.outbound.is_some() && peer.ping_sent.is_none());
+    let asked = gossip.iter().filter(is_question);
+    let mut known = asked.filter_map(|entry| nodes.known(&entry.node));
+    let found = known.find(|peer| peer.outbound.is_some() && peer.ping_sent.is_none());
     if let Some(found) = found.map(|peer| peer.id)
         && let Some(sender) = nodes.contact_mut(sender)
     {

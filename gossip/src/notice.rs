@@ -100,6 +100,11 @@ pub enum Notice {
         /// To whom.
         node: NodeId,
     },
+    /// A node was marked FAIL because no member supplied its address for a node timeout.
+    LostNodeFailed {
+        /// The failed node.
+        node: NodeId,
+    },
 }
 
 /// A node as an operator knows it: its id, and the name that it announces for humans.
@@ -153,6 +158,10 @@ impl fmt::Display for Notice {
                     "Ignoring a packet of {from}: epoch {epoch} is too far ahead to be true"
                 )
             }
+            Self::LostNodeFailed { node } => write!(
+                f,
+                "Marking node {node} as failing (no address for longer than the node timeout)"
+            ),
             Self::FailDecided {
                 node,
                 votes,

@@ -85,6 +85,8 @@ pub struct Peer {
     pub(crate) sought: bool,
     /// Its address turned out to be wrong; it is not connected to.
     pub noaddr: bool,
+    /// When the node last lost its address, or when it entered the table.
+    pub(crate) address_lost_at: Instant,
     /// A primary that may receive migrating replicas.
     pub migrate_to: bool,
     /// A replica that never stands for election.
@@ -149,6 +151,7 @@ impl Peer {
             send_meet: false,
             sought: false,
             noaddr: false,
+            address_lost_at: now,
             migrate_to: false,
             nofailover: false,
             extensions_supported: false,
@@ -269,9 +272,15 @@ impl Peer {
         [self.outbound, self.inbound].into_iter().flatten()
     }
 
-    /// Forgets where it is (NOADDR).
-    pub(crate) fn lose_address(&mut self) {
+    /// Returns whether the node has an address that can be dialed.
+    pub(crate) fn has_address(&self) -> bool {
+        !self.noaddr && self.address.is_dialable()
+    }
+
+    /// Clears the address and sets NOADDR.
+    pub(crate) fn lose_address(&mut self, now: Instant) {
         self.noaddr = true;
+        self.address_lost_at = now;
         self.address = Address::default();
     }
 }

@@ -27,11 +27,13 @@ const DIALS_MAX: usize = 100;
 pub(crate) enum Care {
     Nothing,
     Ping(LinkId),
-    /// A ping should go out, but the connection is still being made: its wait starts now.
+    /// A ping is due, but the node is not connected yet or has no address. The timeout starts now.
     Await,
     Doubt,
     /// No process listens there any more.
     DoubtGone,
+    /// The node is in PFAIL and has no address, so it may have to be marked FAIL without reports.
+    CheckLost,
 }
 
 /// Makes the connections that are missing, and ends those that are of no use. What is left for a later tick is
@@ -94,8 +96,7 @@ fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
     lost.note(peer);
     seeds.search_for(nodes, links, cx, id);
     nodes.get(id).is_some_and(|peer| {
-        let reachable = !peer.noaddr && peer.address.is_dialable();
-        peer.outbound.is_none() && reachable && peer.redial.is_due(cx.now.instant)
+        peer.outbound.is_none() && peer.has_address() && peer.redial.is_due(cx.now.instant)
     })
 }
 
@@ -118,7 +119,7 @@ fn free_overfull_links(cluster: &mut Cluster, id: &NodeId) {
 /// Frees a dead connection, and says what else there is to do.
 pub(crate) fn care_for(cluster: &mut Cluster, id: &NodeId) -> Care {
     let peer = cluster.nodes.get(id);
-    let Some(peer) = peer.filter(|peer| !peer.noaddr && !peer.handshake) else {
+    let Some(peer) = peer.filter(|peer| !peer.handshake) else {
         return Care::Nothing;
     };
     if let Some(link) = peer.outbound.filter(|_| has_dead_link(cluster, peer)) {
@@ -149,6 +150,14 @@ fn care_needed(cluster: &Cluster, peer: &Peer) -> Care {
                 true => Care::Ping(link),
                 false => Care::Await,
             };
+        }
+    }
+    if !peer.has_address() {
+        if peer.ping_sent.is_none() {
+            return Care::Await;
+        }
+        if peer.is_suspected() {
+            return Care::CheckLost;
         }
     }
     if !peer.is_alive() {
@@ -234,6 +243,8 @@ fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
         && proven_silence(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
+        // PFAIL is set up to one tick after the timeout, and `CheckLost` needs a later tick.
+        (!peer.has_address()).then(|| peer.address_lost_at + timeout + config.timing.tick * 2),
         peer.redial.not_before(),
         peer.search.map(|search| search.next()),
         link.map(|link| link.created() + timeout),

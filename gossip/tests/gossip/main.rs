@@ -17,6 +17,7 @@ mod faults;
 mod handshake;
 mod hostile;
 mod imports;
+mod lost_members;
 mod moves;
 mod nodes_conf;
 mod ownership;

@@ -1,0 +1,131 @@
+//! Failure detection for members without an address (NOADDR).
+
+#![allow(clippy::unwrap_used, reason = "a test that fails panics")]
+
+use core::time::Duration;
+
+use shoal_gossip::Event;
+use shoal_gossip::wire::{IpText, NodeFlags};
+use shoal_simnet::Faults;
+use shoal_slots::NodeId;
+
+use crate::common::{Cluster, T};
+
+/// Gives node `n` a new ID at the same address, and returns the old ID.
+fn replace(cluster: &mut Cluster, n: usize) -> NodeId {
+    let old = cluster.id(n);
+    cluster.call(n, |g, now| g.reset(now, true, false)).unwrap();
+    old
+}
+
+/// Restarts each observer from a nodes.conf in which its counterpart has no address and these flags.
+fn restart_without_address(cluster: &mut Cluster, pairs: &[(usize, usize)], flags: NodeFlags) {
+    for &(observer, lost) in pairs {
+        cluster.kill(observer);
+        let (mut conf, id) = (cluster.gossip(observer).nodes_conf(), cluster.id(lost));
+        let line = conf.nodes.iter_mut().find(|line| line.id == id).unwrap();
+        (line.ip, line.port, line.cport) = (IpText::EMPTY, 0, 0);
+        line.flags.insert(flags);
+        cluster.nodes[observer].saved = conf.to_string();
+    }
+    for &(observer, _) in pairs {
+        cluster.restart(observer);
+    }
+}
+
+fn has_failed(cluster: &Cluster, observer: usize, id: NodeId) -> bool {
+    cluster.nodes[observer].happened(|event| *event == Event::NodeFailed(id))
+}
+
+/// Runs until every node except `replaced` has marked `old` as FAIL. Returns the elapsed time.
+fn run_until_failed(cluster: &mut Cluster, replaced: usize, old: NodeId) -> Duration {
+    cluster.run_until("failed", |cluster| {
+        cluster.all(|cluster, n| n == replaced || has_failed(cluster, n, old))
+    })
+}
+
+#[test]
+fn replaced_member_fails_after_node_timeout() {
+    for (seed, rosters) in (0..10).zip([true, false].into_iter().cycle()) {
+        for replaced in [0, 3] {
+            let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
+            for n in 0..6 {
+                cluster.call(n, |g, _| g.config_mut().rosters = rosters);
+            }
+            let old = replace(&mut cluster, replaced);
+            let took = run_until_failed(&mut cluster, replaced, old);
+            assert!(T / 2 < took && took < T * 3 / 2, "{took:?}, seed {seed}");
+        }
+    }
+}
+
+/// Redis never suspects a NOADDR node. A very long node timeout has the same effect.
+#[test]
+fn replaced_primary_fails_without_reports_from_voters() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
+        for n in [1, 2, 4, 5] {
+            cluster.call(n, |g, _| g.config_mut().node_timeout = 1000 * T);
+        }
+        let old = replace(&mut cluster, 0);
+        let took = run_until_failed(&mut cluster, 0, old);
+        assert!(T < took && took < 2 * T, "{took:?}, seed {seed}");
+    }
+}
+
+#[test]
+fn member_without_address_in_nodes_conf_fails() {
+    for flags in [NodeFlags::NOADDR, NodeFlags::empty()] {
+        let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
+        cluster.kill(0);
+        restart_without_address(&mut cluster, &[(1, 0), (2, 0)], flags);
+        let old = cluster.id(0);
+        assert!(run_until_failed(&mut cluster, 0, old) < 2 * T);
+    }
+}
+
+#[test]
+fn lost_member_that_others_reach_does_not_fail() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
+        let (lost, observer) = (cluster.nodes[0].host, cluster.nodes[1].host);
+        cluster.net.cut(lost, observer);
+        cluster.net.cut(observer, lost);
+        restart_without_address(&mut cluster, &[(1, 0)], NodeFlags::NOADDR);
+        cluster.run_for(5 * T);
+        assert!(
+            cluster.all(|c, n| !has_failed(c, n, c.id(0))),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn isolated_node_does_not_fail_lost_member() {
+    for (seed, delay) in (0..10).zip(0..) {
+        let mut cluster = Cluster::of_primaries(seed, 5, Faults::default());
+        let old = replace(&mut cluster, 0);
+        cluster.run_until("lost", |c| c.gossip(1).node(&old).unwrap().noaddr);
+        cluster.run_for(T / 25 * delay);
+        cluster.isolate(1);
+        cluster.run_for(5 * T);
+        assert!(!has_failed(&cluster, 1, old), "seed {seed}");
+    }
+}
+
+#[test]
+fn mutually_lost_members_meet_again_without_failing() {
+    for seed in 0..10 {
+        let mut cluster = Cluster::of_primaries(seed, 7, Faults::default());
+        // A member that is gone for good competes for the address lookups.
+        let gone = replace(&mut cluster, 6);
+        run_until_failed(&mut cluster, 6, gone);
+        restart_without_address(&mut cluster, &[(0, 1), (1, 0)], NodeFlags::NOADDR);
+        cluster.run_for(3 * T);
+        for (observer, other) in [(0, cluster.id(1)), (1, cluster.id(0))] {
+            let peer = cluster.gossip(observer).node(&other).unwrap();
+            assert!(peer.is_alive() && !peer.noaddr, "seed {seed}");
+            assert!(!has_failed(&cluster, observer, other), "seed {seed}");
+        }
+    }
+}
