@@ -485,7 +485,11 @@ impl Gossip {
             if kind == kind::MEET && sender.is_none() {
                 handshake::meet_back(&mut self.cluster, link, header);
             }
-            self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
+            // After CLUSTER RESET SOFT the former peers keep pinging, and need our new shard ID.
+            let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
+            let all_extensions = is_reset && reads_extensions(header, news);
+            self.sender
+                .heartbeat_with(&mut self.cluster, kind::PONG, link, all_extensions);
         }
         let goes_on = handshake::settle_identity(&mut self.cluster, kind, link, sender, header);
         let Some(peer) = self.cluster.nodes.contact_mut(&header.sender) else {

@@ -64,7 +64,12 @@ impl Roles {
     ) {
         // No node copies itself.
         match header.primary.filter(|primary| *primary != header.sender) {
-            None => set_as_primary(nodes, slots, cx, &header.sender),
+            None => {
+                if header.slots.is_empty() {
+                    leave_shard(nodes, &header.sender);
+                }
+                set_as_primary(nodes, slots, cx, &header.sender);
+            }
             Some(primary) => self.set_as_replica(nodes, slots, cx, &header.sender, primary),
         }
     }
@@ -259,6 +264,19 @@ pub(crate) fn set_as_primary(
         peer.migrate_to = true;
     }
     role_changed(&mut cx.out, id);
+}
+
+/// Moves a replica that became a primary without slots, as after `CLUSTER RESET SOFT`, into a shard
+/// of its own. A shard ID in the same packet overrides this, but most servers send none to nodes
+/// that they have forgotten.
+fn leave_shard(nodes: &mut NodeTable, id: &NodeId) {
+    // Derived from the node ID, so that all observers choose the same shard ID.
+    if nodes.get(id).is_some_and(Peer::is_replica)
+        && let Ok(shard) = ShardId::parse(id.as_bytes())
+        && let Some(peer) = nodes.get_mut(id)
+    {
+        peer.shard = shard;
+    }
 }
 
 fn role_changed(out: &mut Outbox, id: &NodeId) {

@@ -55,12 +55,24 @@ impl Sender {
 
     /// Sends a PING, PONG or MEET. A PING on a link that we opened starts the wait for its pong.
     pub(crate) fn heartbeat(&self, cluster: &mut Cluster, kind: u16, link: LinkId) {
+        self.heartbeat_with(cluster, kind, link, false);
+    }
+
+    /// Like [`Self::heartbeat`]. With `all_extensions`, the packet carries every extension even if
+    /// the receiver is not in the node table.
+    pub(crate) fn heartbeat_with(
+        &self,
+        cluster: &mut Cluster,
+        kind: u16,
+        link: LinkId,
+        all_extensions: bool,
+    ) {
         if self.silent || !cluster.links.is_connected(link) {
             return;
         }
         let receiver = cluster.links.peer_of(link);
         let peer = receiver.and_then(|receiver| cluster.nodes.get(&receiver));
-        let reads_extensions = peer.is_some_and(|peer| peer.reads_extensions);
+        let reads_extensions = all_extensions || peer.is_some_and(|peer| peer.reads_extensions);
         let reads_rosters = peer.is_some_and(|peer| peer.reads_rosters);
         // A node that has not come to us by itself may not know us: it ended, or could not reach us, before it did.
         let is_unmet = !link.is_inbound() && peer.is_some_and(|peer| peer.send_meet);

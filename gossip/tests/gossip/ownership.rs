@@ -406,6 +406,29 @@ fn a_soft_reset_keeps_name_and_epochs() {
 }
 
 #[test]
+fn soft_reset_replica_leaves_its_shard_on_every_node() {
+    // A node that speaks the dialect of Redis 7.0 sends no shard ID.
+    for sends_shard_id in [true, false] {
+        let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
+        cluster.run_for(T);
+        if !sends_shard_id {
+            let dialect = shoal_gossip::wire::Dialect::Redis70;
+            cluster.call(3, |g, _| g.config_mut().dialect = dialect);
+        }
+        cluster
+            .call(3, |g, now| g.reset(now, false, false))
+            .unwrap();
+        cluster.run_for(T);
+        let shard_at = |n, of| cluster.gossip(n).node(&cluster.id(of)).unwrap().shard;
+        let authority = if sends_shard_id { 3 } else { 0 };
+        for n in [0, 1, 2, 4, 5] {
+            assert_ne!(shard_at(n, 3), shard_at(n, 0), "node {n}");
+            assert_eq!(shard_at(n, 3), shard_at(authority, 3), "node {n}");
+        }
+    }
+}
+
+#[test]
 fn a_restarted_node_remembers() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
