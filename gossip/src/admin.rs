@@ -359,9 +359,17 @@ impl Gossip {
         }
         // The mark is missing if the machine lost its power after it was set, and the owner if it did not come back.
         if slots.open.end_import(slot) || !mine {
-            if let Some(source) = before.filter(|id| *id != me) {
-                let now = cx.now.instant;
-                slots.open.note_arrival(nodes, now, slot, source);
+            let now = cx.now.instant;
+            match before {
+                Some(_) if mine => {}
+                Some(source) => slots.open.note_arrival(nodes, now, slot, source),
+                // Any node without slots may have been elected its owner, in an epoch that we have
+                // not seen yet.
+                None => {
+                    let ids = nodes.iter().map(|peer| peer.id);
+                    let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
+                    slots.open.note_arrival_from(unaware, now, slot);
+                }
             }
             // A new epoch makes all nodes believe that the slot is ours.
             epochs.bump(nodes, &mut cx.out);

@@ -629,6 +629,7 @@ impl Gossip {
         } = &mut self.cluster;
         let now = cx.now.instant;
         slots.note_ours(&nodes.me().head());
+        slots.open.expire_arrivals(cx);
         blacklist.remove_expired(now);
         if self.sender.is_silent() {
             return;

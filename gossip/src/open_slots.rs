@@ -214,7 +214,24 @@ impl OpenSlots {
         let replicas = nodes.get(&source).map(|peer| peer.replicas.iter());
         let mut unaware: BTreeSet<NodeId> = replicas.into_iter().flatten().copied().collect();
         unaware.insert(source);
+        self.note_arrival_from(unaware, now, slot);
+    }
+
+    /// Records that a slot is ours now, and that the nodes in `unaware` may still claim it.
+    pub(crate) fn note_arrival_from(
+        &mut self,
+        unaware: BTreeSet<NodeId>,
+        now: Instant,
+        slot: Slot,
+    ) {
         self.arrived.insert(slot, Arrival { unaware, at: now });
+    }
+
+    /// Drops arrivals older than the node timeout. A dead node would otherwise keep them forever.
+    pub(crate) fn expire_arrivals(&mut self, cx: &Context) {
+        let timeout = cx.config.node_timeout;
+        self.arrived
+            .retain(|_, arrival| cx.since(arrival.at) < timeout);
     }
 
     /// A node says which slots its shard has. What it leaves out it knows to have moved.

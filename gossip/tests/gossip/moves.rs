@@ -6,9 +6,10 @@ use core::time::Duration;
 
 use crate::common;
 
-use common::Cluster;
+use common::{Cluster, T};
 use shoal_gossip::{Event, Output, SetSlot};
 use shoal_simnet::Faults;
+use shoal_slots::Slot;
 
 /// Our primary may know of a failover that we have not heard of.
 #[test]
@@ -64,5 +65,50 @@ fn the_loss_of_a_slot_is_synced_unless_it_was_marked_for_that_node() {
         let mut events = cluster.nodes[0].events.iter();
         let synced = events.any(|(_, it)| matches!(it, Event::ConfigChanged { fsync: true }));
         assert_eq!(synced, is_synced, "marked for {marked_for:?}");
+    }
+}
+
+/// Returns a cluster whose first primary is dead, and one of its slots that has no owner in the
+/// table of node 1. Node 3 is the dead primary's replica.
+fn with_unowned_slot(seed: u64) -> (Cluster, Slot) {
+    let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
+    let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
+    cluster.kill(0);
+    cluster.call(1, |g, now| g.del_slots(now, &[slot])).unwrap();
+    (cluster, slot)
+}
+
+fn take_slot(cluster: &mut Cluster, n: usize, slot: Slot) {
+    let id = cluster.id(n).to_string();
+    let take = SetSlot::Node {
+        id: &id,
+        keys_here: 0,
+    };
+    cluster.call(n, |g, now| g.set_slot(now, slot, take).unwrap());
+}
+
+#[test]
+fn setslot_node_on_unowned_slot_takes_new_epoch() {
+    let (mut cluster, slot) = with_unowned_slot(1);
+    let before = cluster.gossip(1).current_epoch();
+    take_slot(&mut cluster, 1, slot);
+    assert!(cluster.gossip(1).config_epoch() > before);
+}
+
+#[test]
+fn setslot_node_on_unowned_slot_outbids_unknown_owner() {
+    for seed in 0..10 {
+        let (mut cluster, slot) = with_unowned_slot(seed);
+        // The replica wins its second election, in a greater epoch than node 1 is about to take.
+        cluster.call(3, |g, now| {
+            g.raise_current_epoch();
+            let epoch = g.raise_current_epoch();
+            g.promote_self(now, epoch);
+        });
+        take_slot(&mut cluster, 1, slot);
+        cluster.run_for(2 * T);
+        let owner = Some(cluster.id(1));
+        let agree = cluster.all(|c, n| c.gossip(n).slot_owner(slot) == owner);
+        assert!(agree, "seed {seed}:\n{}", cluster.picture());
     }
 }
