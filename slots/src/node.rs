@@ -92,6 +92,12 @@ impl ViewNode {
         if wanted == 0 { other } else { wanted }
     }
 
+    /// Returns whether clients can be redirected to this node. A node flagged `noaddr` has no port.
+    #[must_use]
+    pub const fn has_address(&self) -> bool {
+        self.port != 0 || self.tls_port != 0
+    }
+
     /// The host for a client, as a redirection writes it.
     #[must_use]
     pub fn client_host(&self, endpoint: EndpointType) -> &str {

@@ -53,7 +53,7 @@ impl RouteRequest {
 /// Why no node can serve a request now.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 pub enum DownReason {
-    /// No node owns the slot.
+    /// No node owns the slot, or the address of the node that serves it is unknown.
     #[error("CLUSTERDOWN Hash slot not served")]
     SlotUnbound,
     /// The cluster is down.
@@ -249,7 +249,7 @@ fn route_on_the_move<'v, 'k>(
     let presence = Presence::of(request.kind, keys, present);
     match migrating {
         Some(_) if presence.some_missing && presence.some_present => Some(Route::TryAgain),
-        Some(node) if presence.some_missing => Some(Route::Ask { slot, node }),
+        Some(node) if presence.some_missing => Some(redirect(node, Route::Ask { slot, node })),
         None if request.asking && presence.several && presence.some_missing => {
             Some(Route::TryAgain)
         }
@@ -268,7 +268,16 @@ fn route_settled<'v>(
     if view.is_mine(slot) || serves_as_replica(view, request, slot) {
         Route::Local
     } else {
-        Route::Moved { slot, node: owner }
+        redirect(owner, Route::Moved { slot, node: owner })
+    }
+}
+
+/// Returns `redirection`, or an error that clients retry if `target` has no address to send them to.
+const fn redirect<'v>(target: &ViewNode, redirection: Route<'v>) -> Route<'v> {
+    if target.has_address() {
+        redirection
+    } else {
+        Route::Down(DownReason::SlotUnbound)
     }
 }
 
@@ -299,7 +308,7 @@ pub fn route_blocked<'v>(
         return None;
     }
     Some(match view.owner(slot) {
-        Some(node) => Route::Moved { slot, node },
+        Some(node) => redirect(node, Route::Moved { slot, node }),
         None => Route::Down(DownReason::SlotUnbound),
     })
 }

@@ -374,3 +374,25 @@ fn a_blocked_client_is_sent_after_its_slot() {
         Route::Local
     ));
 }
+
+#[test]
+fn route_to_node_without_address_returns_clusterdown() {
+    let id = |letter| NodeId::parse(&[letter; 40]).unwrap();
+    let (moved, migrating) = (Slot::of_key(b"moved"), Slot::of_key(b"migrating"));
+    let mut builder = ClusterView::builder(ViewNode::new(id(b'a'), "127.0.0.1", 7000));
+    let (myself, lost) = (
+        builder.myself(),
+        builder.add(ViewNode::new(id(b'b'), "", 0)).unwrap(),
+    );
+    let table = builder.table_mut();
+    table.assign_range(moved..=moved, lost);
+    table.assign_range(migrating..=migrating, myself);
+    table.set_marks([(migrating, lost)], []);
+    builder.state(ClusterState::Ok);
+    let (view, request) = (builder.build(), RouteRequest::default());
+    let down = Route::Down(shoal_slots::DownReason::SlotUnbound);
+    for key in [&b"moved"[..], b"migrating"] {
+        assert_eq!(route(&view, &request, [key].into_iter(), |_| false), down);
+    }
+    assert_eq!(route_blocked(&view, &request, moved), Some(down));
+}

@@ -112,12 +112,12 @@ impl<'a> Topology<'a> {
         line.display(LineForm::ClusterNodes).to_string()
     }
 
-    /// Adjacent slots of one owner, ascending.
+    /// Returns the slot ranges in ascending order, without those whose owner has no address.
     fn owned_ranges(&self) -> Vec<(RangeInclusive<Slot>, &Peer)> {
         let owners = self
             .gossip
             .nodes()
-            .filter(|node| self.gossip.slot_count_of(&node.id) > 0);
+            .filter(|node| self.gossip.slot_count_of(&node.id) > 0 && !node.noaddr);
         let mut ranges: Vec<_> = owners
             .flat_map(|node| {
                 let slots = self.gossip.slots_of(&node.id);
@@ -152,9 +152,9 @@ impl<'a> Topology<'a> {
     }
 }
 
-/// Clients are not sent to replicas that are down, or have nothing yet.
+/// Clients are not sent to replicas that have failed, have no address, or have no data yet.
 fn is_listed(replica: &Peer) -> bool {
-    !replica.is_failed() && replica.repl_offset > ReplOffset(0)
+    !replica.is_failed() && !replica.noaddr && replica.repl_offset > ReplOffset(0)
 }
 
 fn client_port(node: &Peer, shown: Shown<'_>) -> u16 {
@@ -238,7 +238,7 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, shown: Shown<'_>) {
 
 fn health(node: &Peer) -> &'static str {
     match node {
-        node if node.is_failed() => "fail",
+        node if node.is_failed() || node.noaddr => "fail",
         node if node.is_replica() && node.repl_offset == ReplOffset(0) => "loading",
         _ => "online",
     }
