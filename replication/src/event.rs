@@ -1,7 +1,7 @@
 //! What the two PSYNC machines tell their driver.
 
 use bytes::Bytes;
-use shoal_slots::{ReplId, ReplOffset};
+use shoal_slots::{NodeId, ReplId, ReplOffset};
 
 use crate::error::{LineError, StreamError};
 
@@ -201,6 +201,13 @@ pub enum DisconnectReason {
     NotApplicable,
     /// The driver stopped the machine.
     Stopped,
+    /// The server is not the node named by [`Replica::expect_primary`](crate::Replica::expect_primary).
+    WrongPrimary {
+        /// The server's node ID, or `None` if it does not run in cluster mode.
+        found: Option<NodeId>,
+    },
+    /// The server did not report its node ID, and the driver did not confirm it in time.
+    PrimaryUnconfirmed,
 }
 
 impl DisconnectReason {

@@ -15,7 +15,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
-use shoal_slots::{Instant, Now, ReplOffset};
+use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
 use crate::config::ReplicaConfig;
 use crate::error::{LineError, StreamError};
@@ -52,6 +52,8 @@ enum Phase {
     Connecting,
     /// These answers of the handshake are still to come.
     Handshake(VecDeque<Answer>),
+    /// PSYNC is withheld until the driver calls [`Replica::confirm_primary`].
+    AwaitingConfirmation,
     /// PSYNC was sent.
     AwaitingPsync,
     /// The header of a payload is to come.
@@ -103,6 +105,10 @@ pub struct Replica {
     hand_over: bool,
     /// AUTH and REPLCONF have been sent on this connection.
     introduced: bool,
+    /// The cluster node that has to be at the other end, if any.
+    expected: Option<NodeId>,
+    /// The server on this connection has reported the expected node ID.
+    identified: bool,
     /// The beginning of a line.
     partial: BytesMut,
     stream: Box<Stream>,
@@ -131,6 +137,8 @@ impl Replica {
             incoming: None,
             hand_over: false,
             introduced: false,
+            expected: None,
+            identified: false,
             partial: BytesMut::new(),
             stream: Box::default(),
             spare: None,
@@ -174,7 +182,10 @@ impl Replica {
     pub fn link(&self) -> LinkState {
         match self.phase {
             Phase::Stopped | Phase::Waiting(_) => LinkState::Down,
-            Phase::Connecting | Phase::Handshake(_) | Phase::AwaitingPsync => LinkState::Connecting,
+            Phase::Connecting
+            | Phase::Handshake(_)
+            | Phase::AwaitingConfirmation
+            | Phase::AwaitingPsync => LinkState::Connecting,
             Phase::AwaitingPayload { .. } | Phase::Receiving(_) | Phase::Loading { .. } => {
                 LinkState::Syncing
             }
@@ -185,7 +196,10 @@ impl Replica {
     /// Whether the two sides are still introducing themselves, up to the answer to PSYNC.
     #[must_use]
     pub const fn is_in_handshake(&self) -> bool {
-        matches!(self.phase, Phase::Handshake(_) | Phase::AwaitingPsync)
+        matches!(
+            self.phase,
+            Phase::Handshake(_) | Phase::AwaitingConfirmation | Phase::AwaitingPsync
+        )
     }
 
     /// When something was last received from the primary.
@@ -310,6 +324,11 @@ impl Replica {
                         false
                     }
                 }
+            }
+            Phase::AwaitingConfirmation => {
+                // Every request has been answered, so these bytes violate the protocol.
+                self.leave(now, Some(DisconnectReason::Line(LineError::Unexpected)));
+                false
             }
             Phase::Receiving(_) => {
                 self.take_payload(input);
@@ -567,6 +586,7 @@ impl Replica {
                 Phase::Connecting | Phase::Handshake(_) | Phase::AwaitingPsync => {
                     DisconnectReason::HandshakeTimeout
                 }
+                Phase::AwaitingConfirmation => DisconnectReason::PrimaryUnconfirmed,
                 Phase::AwaitingPayload { .. } | Phase::Receiving(_) => {
                     DisconnectReason::PayloadTimeout
                 }
@@ -580,7 +600,9 @@ impl Replica {
 
     fn silence_deadline(&self) -> Instant {
         match self.phase {
-            Phase::Handshake(_) => self.last_io + self.config.handshake_timeout,
+            Phase::Handshake(_) | Phase::AwaitingConfirmation => {
+                self.last_io + self.config.handshake_timeout
+            }
             _ => self.last_io + self.config.timeout,
         }
     }

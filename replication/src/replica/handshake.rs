@@ -2,13 +2,17 @@
 //!
 //! PING is sent alone. What describes us (AUTH, REPLCONF) is written in one go after its answer; PSYNC follows
 //! when all of that has been answered.
+//!
+//! In a cluster, another server may have taken the primary's address, and a full resync from it
+//! would replace the last copy of the shard. PSYNC is therefore sent only after the server is
+//! identified, by `CLUSTER MYID` or by the driver.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 use shoal_resp::write_command;
-use shoal_slots::Now;
+use shoal_slots::{NodeId, Now};
 
 use super::{Phase, Replica};
 use crate::error::LineError;
@@ -24,14 +28,52 @@ pub(super) enum Answer {
     Auth,
     /// To a REPLCONF: an error is ignored.
     Replconf,
+    /// The first line of the reply to `CLUSTER MYID`: a bulk header or an error.
+    NodeIdHeader,
+    /// The second line of that reply.
+    NodeId,
 }
 
+/// The reply of a standalone server to every `CLUSTER` subcommand.
+const CLUSTER_DISABLED: &[u8] = b"-ERR This instance has cluster support disabled";
+
 impl Replica {
+    /// Sets the cluster node that the following handshakes have to reach. `None`, the default,
+    /// accepts any server.
+    ///
+    /// The handshake checks the node ID with `CLUSTER MYID`. If the server refuses that command,
+    /// the handshake stops before PSYNC until [`Replica::confirm_primary`] is called. With a
+    /// `masteruser` it always does: such users usually lack the permission, and each attempt would
+    /// be recorded in the primary's `ACL LOG`.
+    pub const fn expect_primary(&mut self, node: Option<NodeId>) {
+        self.expected = node;
+    }
+
+    /// Returns the expected primary while the handshake waits for [`Replica::confirm_primary`].
+    #[must_use]
+    pub const fn unconfirmed_primary(&self) -> Option<NodeId> {
+        match self.phase {
+            Phase::AwaitingConfirmation => self.expected,
+            _ => None,
+        }
+    }
+
+    /// Sends PSYNC if the handshake waits for confirmation, and does nothing otherwise.
+    ///
+    /// Call this only with evidence that is newer than the connection, such as the expected
+    /// node's reply to a cluster bus PING sent after [`Replica::unconfirmed_primary`] returned it.
+    pub fn confirm_primary(&mut self) {
+        if matches!(self.phase, Phase::AwaitingConfirmation) {
+            self.request_sync();
+        }
+    }
+
     pub(super) fn begin_handshake(&mut self) {
         let mut ping = Vec::new();
         write_command(&mut ping, &[b"PING"]);
         self.send(ping);
         self.introduced = false;
+        self.identified = false;
         self.partial.clear();
         self.phase = Phase::Handshake(VecDeque::from([Answer::Ping]));
     }
@@ -45,13 +87,32 @@ impl Replica {
             Some(Answer::Auth) if line.starts_with(b"-") => {
                 Some(DisconnectReason::AuthRefused(line))
             }
+            Some(Answer::NodeIdHeader) if line.starts_with(CLUSTER_DISABLED) => {
+                Some(DisconnectReason::WrongPrimary { found: None })
+            }
+            Some(Answer::NodeIdHeader) if line.starts_with(b"$") => {
+                awaited.push_front(Answer::NodeId);
+                None
+            }
+            Some(Answer::NodeId) => match NodeId::parse(&line).ok() {
+                None => Some(DisconnectReason::Line(LineError::Unexpected)),
+                found if found != self.expected => Some(DisconnectReason::WrongPrimary { found }),
+                Some(_) => {
+                    self.identified = true;
+                    None
+                }
+            },
             _ => None,
         };
         let all_answered = awaited.is_empty();
         if refused.is_some() {
             self.leave(now, refused);
         } else if all_answered && self.introduced {
-            self.request_sync();
+            if self.identified || self.expected.is_none() {
+                self.request_sync();
+            } else {
+                self.phase = Phase::AwaitingConfirmation;
+            }
         } else if all_answered {
             self.introduce();
         }
@@ -89,6 +150,11 @@ impl Replica {
             let words: [&[u8]; 3] = [b"REPLCONF", b"set-cluster-node-id", id.as_bytes()];
             write_command(&mut out, &words);
             awaited.push_back(Answer::Replconf);
+        }
+        let credentials = self.config.credentials.as_ref();
+        if self.expected.is_some() && credentials.is_none_or(|it| it.user.is_none()) {
+            write_command(&mut out, &[b"CLUSTER", b"MYID"]);
+            awaited.push_back(Answer::NodeIdHeader);
         }
         self.introduced = true;
         self.phase = Phase::Handshake(awaited);

@@ -6,6 +6,7 @@ mod backlog;
 mod captures;
 mod failover;
 mod hostile;
+mod identity;
 mod manual;
 mod pair;
 mod primary;

@@ -1,0 +1,124 @@
+//! A replica in a cluster identifies the server at its primary's address before it sends PSYNC.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use bytes::BytesMut;
+use shoal_replication::{
+    Credentials, DisconnectReason, History, Replica, ReplicaConfig, ReplicaEvent,
+};
+use shoal_slots::{NodeId, Now, ReplOffset};
+
+const PRIMARY: &str = "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
+const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb";
+const NOPERM: &str =
+    "-NOPERM User default has no permissions to run the 'cluster|myid' command\r\n";
+
+fn id(text: &str) -> NodeId {
+    text.parse().unwrap()
+}
+
+fn history() -> History {
+    History {
+        replid: "0123456789abcdef0123456789abcdef01234567".parse().unwrap(),
+        offset: ReplOffset(100),
+    }
+}
+
+fn feed(replica: &mut Replica, text: &str) {
+    replica.handle_bytes(Now::default(), &mut BytesMut::from(text));
+}
+
+fn sent(replica: &mut Replica) -> String {
+    let bytes = std::iter::from_fn(|| replica.poll_transmit()).flatten();
+    String::from_utf8(bytes.collect()).unwrap()
+}
+
+fn disconnect_reason(replica: &mut Replica) -> Option<DisconnectReason> {
+    std::iter::from_fn(|| replica.poll_event()).find_map(|event| match event {
+        ReplicaEvent::Disconnect(reason) => Some(reason),
+        _ => None,
+    })
+}
+
+fn connected(config: ReplicaConfig) -> Replica {
+    let mut replica = Replica::new(config, Some(history()), Now::default());
+    replica.expect_primary(Some(id(PRIMARY)));
+    replica.handle_connected(Now::default());
+    replica
+}
+
+/// Returns a replica that waits for the reply to `CLUSTER MYID`.
+fn awaiting_id() -> Replica {
+    let mut replica = connected(ReplicaConfig::new(7000));
+    feed(&mut replica, "+PONG\r\n+OK\r\n+OK\r\n");
+    assert!(sent(&mut replica).ends_with("MYID\r\n"));
+    replica
+}
+
+#[test]
+fn handshake_with_expected_id_sends_psync() {
+    let mut replica = awaiting_id();
+    feed(&mut replica, &format!("$40\r\n{PRIMARY}\r\n"));
+    assert!(sent(&mut replica).contains("PSYNC"));
+}
+
+#[test]
+fn handshake_with_other_server_keeps_history() {
+    let standalone = "-ERR This instance has cluster support disabled\r\n".to_owned();
+    let member = format!("$40\r\n{OTHER}\r\n");
+    for (reply, found) in [(standalone, None), (member, Some(id(OTHER)))] {
+        let mut replica = awaiting_id();
+        feed(&mut replica, &reply);
+        assert_eq!(sent(&mut replica), "");
+        let reason = DisconnectReason::WrongPrimary { found };
+        assert_eq!(disconnect_reason(&mut replica), Some(reason));
+        assert_eq!(replica.history(), Some(history()));
+    }
+}
+
+#[test]
+fn handshake_after_reconnect_checks_id_again() {
+    let mut replica = awaiting_id();
+    feed(&mut replica, &format!("$40\r\n{PRIMARY}\r\n+CONTINUE\r\n"));
+    replica.handle_closed(Now::default());
+    replica.handle_connected(Now::default());
+    feed(&mut replica, &format!("+PONG\r\n+OK\r\n+OK\r\n{NOPERM}"));
+    assert_eq!(replica.unconfirmed_primary(), Some(id(PRIMARY)));
+}
+
+#[test]
+fn handshake_with_denied_myid_waits_for_confirmation() {
+    let mut replica = awaiting_id();
+    feed(&mut replica, NOPERM);
+    assert_eq!(sent(&mut replica), "");
+    replica.confirm_primary();
+    assert!(sent(&mut replica).contains("PSYNC"));
+}
+
+#[test]
+fn handshake_with_masteruser_skips_myid_and_times_out_unconfirmed() {
+    let mut config = ReplicaConfig::new(7000);
+    config.credentials = Some(Credentials {
+        user: Some(b"repl".to_vec()),
+        password: b"secret".to_vec(),
+    });
+    let mut replica = connected(config);
+    feed(&mut replica, "+PONG\r\n+OK\r\n+OK\r\n+OK\r\n");
+    let requests = sent(&mut replica);
+    assert!(!requests.contains("MYID") && !requests.contains("PSYNC"));
+    replica.handle_timeout(Now {
+        instant: replica.poll_timeout().unwrap(),
+        unix_micros: 0,
+    });
+    let reason = DisconnectReason::PrimaryUnconfirmed;
+    assert_eq!(disconnect_reason(&mut replica), Some(reason));
+    assert_eq!(replica.history(), Some(history()));
+}
+
+#[test]
+fn unsolicited_resync_before_confirmation_disconnects() {
+    let mut replica = awaiting_id();
+    feed(&mut replica, &format!("{NOPERM}+FULLRESYNC {OTHER} 0\r\n"));
+    let reason = disconnect_reason(&mut replica);
+    assert!(matches!(reason, Some(DisconnectReason::Line(_))));
+}
