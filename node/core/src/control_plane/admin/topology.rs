@@ -54,7 +54,8 @@ impl<'a> Topology<'a> {
 
     /// `CLUSTER REPLICAS`
     pub(super) fn write_replicas(&self, node: &str, out: &mut ReplyWriter<'_>) -> Answer {
-        let replicas = self.gossip.replicas_of(node)?;
+        let mut replicas = self.gossip.replicas_of(node)?;
+        replicas.sort_unstable_by_key(|replica| replica.id);
         out.array(replicas.len());
         for replica in replicas {
             out.bulk(self.line_about(replica).as_bytes());
@@ -87,8 +88,19 @@ impl<'a> Topology<'a> {
         for node in self.gossip.nodes().filter(|node| !node.handshake) {
             shards.entry(node.shard).or_default().push(node);
         }
+        // Shard IDs cannot define the order: each node invents its own for a Redis 7.0 member.
+        let mut shards: Vec<Vec<&Peer>> = shards.into_values().collect();
+        shards.sort_by_cached_key(|nodes| {
+            let slots = nodes.iter().map(|node| self.gossip.slots_of(&node.id));
+            let first_slot = slots.filter_map(|slots| slots.first()).min();
+            (
+                first_slot.is_none(),
+                first_slot,
+                nodes.first().map(|node| node.id),
+            )
+        });
         out.array(shards.len());
-        for nodes in shards.values_mut() {
+        for nodes in &mut shards {
             nodes.sort_by_key(|node| (node.is_replica(), node.id));
             out.map(2);
             out.bulk(b"slots");
@@ -129,9 +141,10 @@ impl<'a> Topology<'a> {
         ranges
     }
 
-    /// In the order in which they were learnt.
+    /// Returns the replicas of `primary`, sorted by ID so that every node gives the same reply.
     fn replicas(&self, primary: &Peer) -> impl Iterator<Item = &Peer> {
-        let ids: Vec<NodeId> = primary.replicas.clone();
+        let mut ids: Vec<NodeId> = primary.replicas.clone();
+        ids.sort_unstable();
         ids.into_iter().filter_map(|id| self.gossip.node(&id))
     }
 
