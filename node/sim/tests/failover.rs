@@ -261,3 +261,21 @@ fn all_databases_fail_over_together() {
         assert_eq!(owner, first, "seed {seed}: it has its role again");
     }
 }
+
+/// Only primaries vote, so the manual must not recommend one shard for automatic failover.
+#[test]
+fn single_shard_cluster_fails_over_only_on_takeover() {
+    let options = Options {
+        nodes: 3,
+        ..Options::default()
+    };
+    let mut world = World::new(1, options);
+    world.form_cluster(1).expect("the cluster forms");
+    world.crash(HostId(0), Loss::Nothing);
+    let is_served = |world: &World| world.owner_of(b"user:1").is_some();
+    let elected = world.run_until(Duration::from_secs(30), is_served);
+    assert_eq!(elected, Err(shoal_sim::Stuck::TimedOut));
+    world.command(HostId(1), &["CLUSTER", "FAILOVER", "TAKEOVER"]);
+    let promoted = world.run_until(Duration::from_secs(5), is_served);
+    promoted.expect("the replica takes over");
+}
