@@ -59,6 +59,56 @@ const OF_REDIS: &[&str] = &[
     "DEL K",
 ];
 
+/// Commands that affect the `entries-read` and `lag` of consumer groups.
+const GROUP_COUNTERS: &[&str] = &[
+    "XADD k a-* f V",
+    "XADD k a-* f V",
+    "XADD k a-* f V",
+    "XADD k MAXLEN n a-* f V",
+    "XTRIM k MAXLEN n",
+    "XTRIM k MINID j",
+    "XDEL k j j j",
+    "XGROUP CREATE k g 0",
+    "XGROUP CREATE k g $",
+    "XGROUP SETID k g j",
+    "XREADGROUP GROUP g c COUNT 1 STREAMS k >",
+    "XREADGROUP GROUP g c COUNT 2 NOACK STREAMS k >",
+    "XREADGROUP GROUP g c COUNT n STREAMS k >",
+    "XINFO GROUPS k",
+    "XINFO GROUPS k",
+    "XINFO GROUPS k",
+    "XINFO GROUPS k",
+    "RENAME k k",
+];
+
+#[test]
+fn group_entries_read_and_lag_match_redis_8() {
+    let family = Family {
+        templates: GROUP_COUNTERS,
+        same: |_, _, _| None,
+        ..streams::family()
+    };
+    compare_newer(REDIS_8, family);
+}
+
+/// The lag is not compared: Valkey counts trimmed entries in it until the group's next read.
+#[test]
+fn group_entries_read_matches_valkey_9() {
+    fn without_lag(reply: &[u8]) -> Vec<&[u8]> {
+        let lines: Vec<&[u8]> = reply.split(|byte| *byte == b'\n').collect();
+        let kept = lines.windows(2).filter(|pair| pair[0] != b"lag\r");
+        kept.map(|pair| pair[1]).collect()
+    }
+    let family = Family {
+        templates: GROUP_COUNTERS,
+        same: |args, theirs, ours| {
+            (args[0] == b"XINFO").then(|| without_lag(theirs) == without_lag(ours))
+        },
+        ..streams::family()
+    };
+    compare_newer(VALKEY_9, family);
+}
+
 #[test]
 fn strings_answer_as_in_redis_8_6() {
     // There is no package of it for every system.

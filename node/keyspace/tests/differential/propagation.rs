@@ -74,10 +74,12 @@ fn propagated(node: &Node, args: &[&[u8]]) -> Vec<Command> {
         Propagation::Verbatim => vec![args.iter().map(|arg| arg.to_vec()).collect()],
         Propagation::Instead(commands) => commands.clone(),
     };
+    // Redis 7.0 and 7.2 propagate the position of a group only for reads with NOACK.
+    let claims = args[0] == b"XREADGROUP" && !args.contains(&&b"NOACK"[..]);
     let commands = commands
         .into_iter()
-        .filter(|command| !makes_consumer(command));
-    commands.map(without_times).collect()
+        .filter(|command| !(makes_consumer(command) || claims && command[0] == b"XGROUP"));
+    commands.map(normalized).collect()
 }
 
 /// The commands in a file, without the frames around them.
@@ -91,7 +93,7 @@ fn commands_of(file: &[u8]) -> Vec<Command> {
             .map(|item| item.as_bytes().unwrap().to_vec())
             .collect();
         if !matches!(&command[0][..], b"SELECT" | b"MULTI" | b"EXEC") && !makes_consumer(&command) {
-            commands.push(without_times(command));
+            commands.push(normalized(command));
         }
     }
     commands
@@ -103,8 +105,14 @@ fn makes_consumer(command: &Command) -> bool {
     word.is_some_and(|word| word.eq_ignore_ascii_case(b"CREATECONSUMER"))
 }
 
-/// A command without the time of its call.
-fn without_times(mut command: Command) -> Command {
+/// Masks the time of the call, and the `entries-read` of a group, which Redis 7 miscounts.
+fn normalized(mut command: Command) -> Command {
+    if let [_, subcommand, .., option, count] = &mut command[..]
+        && subcommand == b"SETID"
+        && option == b"ENTRIESREAD"
+    {
+        count.clear();
+    }
     for at in 1..command.len() {
         let recent = command[at].len() == 13 && command[at].starts_with(b"1");
         if recent && command[at - 1] == b"TIME" {

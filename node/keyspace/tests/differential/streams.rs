@@ -325,6 +325,8 @@ fn show(frame: &Frame, name: &str, old: bool) -> String {
     };
     match (name, frame.as_integer(), frame.as_items()) {
         ("radix-tree-nodes", ..) => "_".to_owned(),
+        // Redis 7 miscounts these. `newer.rs` compares them with Redis 8 and Valkey 9.
+        ("entries-read" | "lag", ..) => "_".to_owned(),
         ("consumers", ..) if old => "_".to_owned(),
         (_, Some(time), _) if time > TIME => "time".to_owned(),
         // Old enough for XCLAIM, or not.

@@ -78,7 +78,7 @@ fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
     ] {
         node.words(command, NOW);
     }
-    // As redis-server 7.2.6 has it; `$-1` is null: nobody knows.
+    // The replies of Redis 8.8. `$-1` is null: the value is unknown.
     for (command, read, lag) in [
         ("XLEN s", "$-1", ":5"),
         ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":1", ":4"),
@@ -86,9 +86,9 @@ fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
         ("XGROUP SETID s g 3-0", "$-1", "$-1"),
         ("XGROUP SETID s g 3-0 ENTRIESREAD 3", ":3", ":2"),
         ("XDEL s 4-0", ":3", "$-1"),
-        // It does not notice that it jumped over the hole.
-        ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":4", ":1"),
-        ("XADD s 6-0 x f", ":4", ":2"),
+        // The deleted entry counts as read once the group is past it.
+        ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":5", ":0"),
+        ("XADD s 6-0 x f", ":5", ":1"),
         ("XGROUP SETID s g 0", "$-1", "$-1"),
         // The hole lies before the first entry again.
         ("XTRIM s MINID 5-0", "$-1", ":2"),
@@ -96,6 +96,39 @@ fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
         node.words(command, NOW);
         assert_eq!(reading(&mut node), (read.into(), lag.into()), "{command}");
     }
+}
+
+#[test]
+fn lag_after_removal_of_unread_entries_returns_to_zero() {
+    for (removal, lag) in [
+        ("XTRIM s MAXLEN 2", ":2"),
+        ("XTRIM s MINID 9", ":2"),
+        ("XTRIM s MAXLEN 2 DELREF", ":2"),
+        ("XDEL s 1 2 3", ":7"),
+        ("XDEL s 3", "$-1"),
+        ("XDELEX s IDS 1 7", "$-1"),
+    ] {
+        let mut node = node();
+        for id in 1..=10 {
+            node.words(&format!("XADD s {id} f v"), NOW);
+        }
+        node.words("XGROUP CREATE s g 0", NOW);
+        node.words("XREADGROUP GROUP g c COUNT 2 STREAMS s >", NOW);
+        node.words(removal, NOW);
+        assert_eq!(reading(&mut node), (":2".into(), lag.into()), "{removal}");
+        node.words("XREADGROUP GROUP g c STREAMS s >", NOW);
+        assert_eq!(reading(&mut node), (":10".into(), ":0".into()), "{removal}");
+    }
+}
+
+#[test]
+fn entries_read_beyond_signed_range_becomes_unknown() {
+    let mut node = node();
+    node.words("XADD s 1 f v", NOW);
+    node.words("XADD s 2 f v", NOW);
+    node.words("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
+    node.words("XREADGROUP GROUP g c STREAMS s >", NOW);
+    assert_eq!(reading(&mut node), ("$-1".into(), ":0".into()));
 }
 
 #[test]

@@ -82,6 +82,22 @@ fn without_chance(asked: &[Vec<String>], mut command: Vec<String>) -> Vec<String
     command
 }
 
+/// Removes the `XGROUP SETID` that follows the claims of a read, which Redis 7.2 does not send, and
+/// the transaction around a claim that is then alone.
+fn without_group_position(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
+    let is_position = |pair: &[Vec<String>]| {
+        pair[0][0] == "XCLAIM" && pair[1].get(1).is_some_and(|word| word == "SETID")
+    };
+    while let Some(claim) = stream.windows(2).position(is_position) {
+        stream.remove(claim + 1);
+        if stream[claim - 1] == ["MULTI"] && stream[claim + 1] == ["EXEC"] {
+            stream.remove(claim + 1);
+            stream.remove(claim - 1);
+        }
+    }
+    stream
+}
+
 /// Whether a command may wait for data, while another client goes on.
 fn waits(command: &[String]) -> bool {
     let spec = lookup(command[0].as_bytes());
@@ -155,7 +171,7 @@ fn the_stream_is_the_captured_one() {
                 rig.advance_ms(60);
             }
         }
-        let stream: Vec<_> = commands(&rig.read_bytes(replica))
+        let stream: Vec<_> = without_group_position(commands(&rig.read_bytes(replica)))
             .into_iter()
             .map(|command| without_chance(&asked, without_clock(command)))
             .collect();

@@ -111,21 +111,15 @@ impl<'a> ReadGroup<'a> {
         let Some((last_id, entries_read)) = position else {
             return;
         };
-        if no_ack {
-            return tell_position(ctx, self.told(), last_id, entries_read);
+        if !no_ack {
+            for id in ids {
+                let text = id::IdText::new(id);
+                let (told, consumer) = (self.told(), self.consumer);
+                tell_claim(ctx, told, consumer, text.as_bytes(), delivery, id);
+            }
         }
-        for id in ids {
-            // Each tells how far the group was with it.
-            let text = id::IdText::new(id);
-            tell_claim(
-                ctx,
-                self.told(),
-                self.consumer,
-                text.as_bytes(),
-                delivery,
-                id,
-            );
-        }
+        // XCLAIM carries the last delivered ID, but not `entries-read`.
+        tell_position(ctx, self.told(), last_id, entries_read);
     }
 
     /// Writes what is pending for the consumer, which counts as delivered again.

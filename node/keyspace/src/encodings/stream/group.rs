@@ -127,7 +127,7 @@ impl Group {
     pub(crate) fn advance(&mut self, id: StreamId, numbers: &Numbers) -> bool {
         let further = id > self.last_id;
         if further {
-            self.entries_read = numbers.count_read(self.entries_read, id);
+            self.entries_read = numbers.count_read(self, id);
             self.last_id = id;
         }
         further

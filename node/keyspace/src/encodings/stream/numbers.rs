@@ -1,7 +1,8 @@
-//! What a stream remembers of its entries, and what that tells of its readers.
+//! The counters of a stream, and the `entries-read` and `lag` of consumer groups derived from them.
 //!
-//! A group counts what it reads. That number is only worth something while no entry was deleted in the middle
-//! of what it reads later, and it can be guessed anew at the ends of a stream.
+//! A group's `entries-read` is the number of entries ever added up to its last delivered ID,
+//! including removed ones. It can be incremented only while no unread entry has been removed.
+//! Otherwise it is unknown until the group reaches a position where it can be derived again.
 
 use super::group::Group;
 use super::id::{self, StreamId};
@@ -22,31 +23,33 @@ pub(crate) struct Numbers {
 }
 
 impl Numbers {
-    /// How many entries a group has not read yet, if that is known.
+    /// Returns the number of entries that a group has yet to read, if it is known.
     pub(crate) fn lag(&self, group: &Group) -> Option<i64> {
-        let read = match group.entries_read {
-            _ if self.entries_added == 0 => 0,
-            Some(read) if !self.has_deleted_from(group.last_id) => read,
-            _ => self.entries_up_to(group.last_id)?,
-        };
+        if self.entries_added == 0 || self.length == 0 {
+            return Some(0);
+        }
+        let read = self
+            .valid_counter(group)
+            .or_else(|| self.entries_up_to(group.last_id))?;
         Some(self.entries_added.wrapping_sub(read).cast_signed())
     }
 
-    /// What a group has read when it goes on to an entry.
-    pub(super) fn count_read(&self, entries_read: Option<u64>, id: StreamId) -> Option<u64> {
-        match entries_read {
-            Some(read) if !self.has_deleted_from(id) => Some(read.wrapping_add(1)),
-            _ if self.entries_added > 0 => self.entries_up_to(id),
-            unknown => unknown,
-        }
+    /// Returns the `entries-read` of a group after it reads `id`, its next entry.
+    pub(super) fn count_read(&self, group: &Group, id: StreamId) -> Option<u64> {
+        let read = match self.valid_counter(group) {
+            Some(read) => read.checked_add(1),
+            None => self.entries_up_to(id),
+        };
+        // Replicas reject an `ENTRIESREAD` argument that does not fit a signed integer.
+        read.filter(|read| i64::try_from(*read).is_ok())
     }
 
-    /// Whether an entry from `start` on was deleted, in the middle of the stream.
-    fn has_deleted_from(&self, start: StreamId) -> bool {
-        self.length > 0
-            && self.max_deleted_id != id::MIN
-            && self.first_id <= self.max_deleted_id
-            && start <= self.max_deleted_id
+    /// Returns the `entries-read` of a group, unless entries that it has not read may have been
+    /// trimmed or deleted.
+    fn valid_counter(&self, group: &Group) -> Option<u64> {
+        let trimmed = group.last_id < self.first_id;
+        let deleted = self.max_deleted_id != id::MIN && group.last_id <= self.max_deleted_id;
+        group.entries_read.filter(|_| !trimmed && !deleted)
     }
 
     /// How many entries were ever added up to an id, where that can be told: at the ends of the stream, and
