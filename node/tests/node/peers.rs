@@ -7,6 +7,8 @@
     reason = "a test may fail, and says how far it came"
 )]
 
+mod older_replicas;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 

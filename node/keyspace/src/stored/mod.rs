@@ -198,6 +198,25 @@ pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
     payload::write(version, true, |out| save(entry, out))
 }
 
+/// Converts a validated DUMP payload to [`PORTABLE_VERSION`], or returns `None` if it is not newer.
+///
+/// `entry` is the value that was loaded from the payload. It must not have field TTLs.
+pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>> {
+    /// The highest RDB value type of version 10.
+    const LAST_PORTABLE_TYPE: u8 = 19;
+    // The footer is a 16-bit version and a 64-bit checksum.
+    let (body, &[low, high, ..]) = original.split_last_chunk::<10>()?;
+    if u16::from_le_bytes([low, high]) <= PORTABLE_VERSION {
+        return None;
+    }
+    // The encoding of a type never changes, so replacing the footer avoids compressing again.
+    Some(if *body.first()? <= LAST_PORTABLE_TYPE {
+        payload::seal(body.to_vec(), PORTABLE_VERSION)
+    } else {
+        payload::write(PORTABLE_VERSION, true, |out| save(entry, out))
+    })
+}
+
 /// How a file that is loaded looks at keys.
 const fn loading(db: usize, now: UnixMillis) -> Access {
     Access {

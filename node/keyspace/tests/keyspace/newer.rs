@@ -58,10 +58,7 @@ impl Pair {
         for words in stream {
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             let is_newer = |word: &&[u8]| NEWER.iter().any(|newer| word == &newer.as_bytes());
-            assert!(
-                words[0] == b"BITOP" || !words.iter().any(is_newer),
-                "{command}: {words:?}"
-            );
+            assert!(!words.iter().any(is_newer), "{command}: {words:?}");
             let reply = self.replica.run(&words, NOW);
             assert_ne!(reply.first(), Some(&b'-'), "{command}: {words:?}");
         }

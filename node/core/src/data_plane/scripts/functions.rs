@@ -17,6 +17,8 @@ use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 /// A library that takes longer to load is refused. The reference server gives it half a second.
 const TICKS_MAX: u32 = 500;
+/// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
+const PROPAGATED_RDB_VERSION: u16 = 10;
 
 /// `FUNCTION subcommand`.
 pub(crate) fn function(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
@@ -46,8 +48,16 @@ fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow 
         Err(text) => plane.reply(call.client).error_bytes(&text),
         Ok(answer) => {
             plane.dirty += 1;
-            // In the words of the client.
-            let words: Vec<&[u8]> = call.args.iter().collect();
+            let mut words: Vec<&[u8]> = call.args.iter().collect();
+            let portable;
+            if sub == FunctionCommand::Restore
+                && let Some(payload) = words.get_mut(2)
+                && let Ok(body) = shoal_rdb::dump::open(payload)
+            {
+                // Libraries are encoded alike in all RDB versions; only the footer differs.
+                portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
+                *payload = &portable;
+            }
             plane.propagate_plain(0, &words);
             if !plane.stream.is_open() {
                 plane.note_offset(call.client);

@@ -98,6 +98,17 @@ fn without_group_position(mut stream: Vec<Vec<String>>) -> Vec<Vec<String>> {
     stream
 }
 
+/// Gives a captured `RESTORE` payload the RDB version that Shoal propagates.
+fn with_portable_payload(mut command: Vec<String>) -> Vec<String> {
+    for word in &mut command {
+        if let Ok(body) = shoal_rdb::dump::open(&latin1(word)) {
+            let payload = shoal_rdb::dump::seal(body.to_vec(), 10);
+            *word = payload.into_iter().map(char::from).collect();
+        }
+    }
+    command
+}
+
 /// Whether a command may wait for data, while another client goes on.
 fn waits(command: &[String]) -> bool {
     let spec = lookup(command[0].as_bytes());
@@ -177,6 +188,7 @@ fn the_stream_is_the_captured_one() {
             .collect();
         let expected = words(&entry["stream"])
             .into_iter()
+            .map(with_portable_payload)
             .map(|command| without_chance(&asked, without_clock(command)));
         // Redis does not tell of every new consumer, we do. `gone` was stored with a time in the past, and went when the captured server's clock ticked; `bl` was
         // tidied away between two entries. And what was left out here may have been the first in another database there.

@@ -46,8 +46,14 @@ fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
     let len = result.len();
     let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
     if len > 0 {
+        if !operation.is_portable() {
+            ctx.effects.instead(&[b"SET", key, &result]);
+        }
         store_computed(ctx, place, key, result);
     } else if ctx.keyspace.delete(place) {
+        if !operation.is_portable() {
+            ctx.effects.instead(&[b"DEL", key]);
+        }
         ctx.notify(EventClass::GENERIC, "del", key);
         ctx.effects.changed(1);
     }
@@ -71,6 +77,12 @@ fn parse(word: &[u8]) -> Result<Operation, Refusal> {
 }
 
 impl Operation {
+    /// Returns whether Redis 7.0 and Valkey implement the operation. If they do not, its result is
+    /// propagated instead of the command.
+    const fn is_portable(self) -> bool {
+        matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
+    }
+
     /// Whether the first source is set against all others.
     const fn parts_first(self) -> bool {
         matches!(self, Self::Diff | Self::Diff1 | Self::AndOr)

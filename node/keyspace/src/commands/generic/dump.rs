@@ -1,13 +1,16 @@
 //! DUMP and RESTORE: values as RDB writes them.
 
+use crate::commands::hashes::propagate_hash;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
+use crate::encodings::collection::Collection as _;
+use crate::encodings::hash::Hash;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::keyspace::Place;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
-use crate::stored::PORTABLE_VERSION;
+use crate::stored::{PORTABLE_VERSION, portable_payload};
 use crate::times::{TimeForm, is_past};
 
 /// DUMP key
@@ -148,16 +151,38 @@ fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, Refusal> {
     })
 }
 
-/// A relative time becomes an absolute one.
+/// Rewrites the command for replicas and the AOF: a relative TTL becomes absolute, and a payload
+/// is converted to the RDB version that every supported server reads.
 fn propagate(ctx: &mut Ctx<'_>, when: Option<i64>, options: Options) {
-    let Some(when) = when.filter(|_| !options.absolute) else {
+    if !ctx.effects.enabled {
+        return;
+    }
+    let key = ctx.arg(1);
+    let place = ctx.keyspace.locate(ctx.access(), key);
+    let Some(entry) = ctx.keyspace.entry(place) else {
         return;
     };
     let mut digits = itoa::Buffer::new();
-    let mut command: Vec<&[u8]> = ctx.args.iter().collect();
-    if let Some(ttl) = command.get_mut(2) {
-        *ttl = digits.format(when).as_bytes();
+    let time = when.map(|when| digits.format(when).as_bytes());
+    if let Some(hash) = Hash::view(entry).filter(|hash| hash.has_times()) {
+        // No RDB version with field TTLs is read by both Redis and Valkey.
+        propagate_hash(ctx.effects, key, hash);
+        if let Some(time) = time {
+            ctx.effects.instead(&[b"PEXPIREAT", key, time]);
+        }
+        return;
     }
-    command.push(b"ABSTTL");
+    let converted = portable_payload(ctx.arg(3), entry);
+    let resolved = time.filter(|_| !options.absolute);
+    if converted.is_none() && resolved.is_none() {
+        return;
+    }
+    let ttl = resolved.unwrap_or(ctx.arg(2));
+    let payload = converted.as_deref().unwrap_or(ctx.arg(3));
+    let mut command = vec![ctx.arg(0), key, ttl, payload];
+    command.extend(ctx.args.iter().skip(4));
+    if resolved.is_some() {
+        command.push(b"ABSTTL");
+    }
     ctx.effects.instead(&command);
 }

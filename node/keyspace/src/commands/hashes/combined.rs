@@ -4,6 +4,7 @@ use shoal_resp::Args;
 
 use super::expiry::{fields_expire, fields_expired, fields_over, persist_fields};
 use super::fields::{fields_alone, fields_and_options};
+use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Field, Hash, Lifetime};
@@ -192,37 +193,29 @@ fn set(
         None if options.keep_ttl => Lifetime::Kept,
         None => Lifetime::Forever,
     };
+    let propagates = ctx.effects.enabled;
     let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
         hash.expect(fields.len() / 2, tools);
         let mut words = fields.iter();
-        let mut over: Vec<&[u8]> = Vec::new();
+        let (mut expired, mut written) = (0, Vec::new());
         while let (Some(name), Some(value)) = (words.next(), words.next()) {
-            if hash.put(name, value, lifetime, tools) == Before::Over {
-                over.push(name);
+            expired += u64::from(hash.put(name, value, lifetime, tools) == Before::Over);
+            if propagates {
+                let expire_at = if lifetime == Lifetime::Kept {
+                    let field = hash.as_ref().find(name, tools.hasher);
+                    field.and_then(|field| field.expire_at)
+                } else {
+                    when
+                };
+                written.push((name, value, expire_at));
             }
         }
-        over
+        (expired, written)
     });
     ctx.effects.changed(fields.len() as u64 / 2);
-    let over = updated.result;
-    if options.keep_ttl && !over.is_empty() {
-        // Replicas still have their times, and would keep them.
-        ctx.effects.instead(&[&[b"HDEL", key], &over[..]].concat());
-    }
-    fields_expired(ctx, key, over.len() as u64);
-    let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
-    let count = count.format(fields.len() / 2).as_bytes();
-    let mut command: Vec<&[u8]> = match when {
-        Some(when) => {
-            let time = time.format(when).as_bytes();
-            vec![b"HSETEX", key, b"PXAT", time, b"FIELDS", count]
-        }
-        None if options.keep_ttl => vec![b"HSETEX", key, b"KEEPTTL", b"FIELDS", count],
-        // This is understood by older replicas, too.
-        None => vec![b"HSET", key],
-    };
-    command.extend(fields.iter());
-    ctx.effects.instead(&command);
+    let (expired, written) = updated.result;
+    fields_expired(ctx, key, expired);
+    propagate_fields(ctx.effects, key, written);
     ctx.notify(EventClass::HASH, "hset", key);
     if when.is_some() {
         ctx.notify(EventClass::HASH, "hexpire", key);

@@ -3,6 +3,7 @@
 use shoal_slots::UnixMillis;
 
 use super::fields::{fields_alone, fields_and_options};
+use super::propagate::propagate_expiry;
 use crate::commands::Outcome;
 use crate::commands::generic::Conditions;
 use crate::ctx::Ctx;
@@ -206,16 +207,7 @@ pub(super) fn fields_over(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], emptie
 /// These fields have got a time to live.
 pub(super) fn fields_expire(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
     ctx.effects.changed(names.len() as u64);
-    let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
-    let (time, count) = (time.format(when), count.format(names.len()));
-    let command = [
-        b"HPEXPIREAT",
-        key,
-        time.as_bytes(),
-        b"FIELDS",
-        count.as_bytes(),
-    ];
-    ctx.effects.instead(&[&command, names].concat());
+    propagate_expiry(ctx.effects, key, names, when);
     ctx.notify(EventClass::HASH, "hexpire", key);
 }
 

@@ -5,6 +5,7 @@ mod expiry;
 mod fields;
 mod get;
 mod numbers;
+mod propagate;
 mod random;
 mod scan;
 mod set;
@@ -15,6 +16,7 @@ pub(crate) use expiry::{
 };
 pub(crate) use get::{hexists, hget, hgetall, hkeys, hlen, hmget, hstrlen, hvals};
 pub(crate) use numbers::{hincrby, hincrbyfloat};
+pub(crate) use propagate::propagate_hash;
 pub(crate) use random::hrandfield;
 pub(crate) use scan::hscan;
 pub(crate) use set::{hdel, hmset, hset, hsetnx};

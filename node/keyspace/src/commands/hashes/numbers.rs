@@ -1,6 +1,7 @@
 //! Fields as numbers.
 
 use super::expiry::fields_expired;
+use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Hash, Lifetime};
@@ -56,15 +57,7 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     old.store(ctx, &new);
     let (key, field) = (ctx.arg(1), ctx.arg(2));
     ctx.notify(EventClass::HASH, "hincrbyfloat", key);
-    match old.expire_at {
-        Some(time) => {
-            let mut digits = itoa::Buffer::new();
-            let time = digits.format(time).as_bytes();
-            let command = [b"HSETEX", key, b"PXAT", time, b"FIELDS", b"1", field, &new];
-            ctx.effects.instead(&command);
-        }
-        None => ctx.effects.instead(&[b"HSET", key, field, &new]),
-    }
+    propagate_fields(ctx.effects, key, [(field, &new[..], old.expire_at)]);
     ctx.reply.bulk(&new);
     Ok(())
 }

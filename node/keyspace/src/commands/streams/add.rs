@@ -1,6 +1,6 @@
 //! XADD.
 
-use super::trim::{AddOrTrim, ParsedTrim};
+use super::trim::AddOrTrim;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
@@ -106,20 +106,8 @@ fn append(ctx: &mut Ctx<'_>, place: Place, id: StreamId, options: &AddOrTrim) ->
         return Ok(());
     }
     let id_given = options.id.is_some_and(|id| id.seq != Seq::Next);
-    let approximate = options.trim.as_ref().filter(|trim| trim.is_approximate());
-    if ctx.effects.enabled && !(id_given && approximate.is_none()) {
-        let mut command: Vec<&[u8]> = args.iter().collect();
-        if let Some(place) = command.get_mut(options.end).filter(|_| !id_given) {
-            *place = text.as_bytes();
-        }
-        let left = trimmed.map(|trimmed| trimmed.left);
-        ParsedTrim::make_exact(
-            approximate,
-            left.as_deref().unwrap_or_default(),
-            &mut command,
-        );
-        ctx.effects.instead(&command);
-    }
+    let threshold = trimmed.map(|trimmed| trimmed.left).unwrap_or_default();
+    options.propagate(ctx, (!id_given).then_some(text.as_bytes()), &threshold);
     ctx.signal(key);
     Ok(())
 }

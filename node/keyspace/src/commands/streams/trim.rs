@@ -19,7 +19,7 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
     let options = AddOrTrim::parse(ctx, false)?;
     let key = ctx.arg(1);
     let place = ctx.place_of::<Stream>(key)?;
-    let (Some(trim), true) = (options.trim, place.exists()) else {
+    let (Some(trim), true) = (&options.trim, place.exists()) else {
         ctx.reply.integer(0);
         return Ok(());
     };
@@ -31,10 +31,8 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.notify(EventClass::STREAM, "xtrim", key);
         if let Some(gone) = &trimmed.gone {
             gone.tell(ctx, key);
-        } else if ctx.effects.enabled && trim.is_approximate() {
-            let mut command: Vec<&[u8]> = ctx.args.iter().collect();
-            ParsedTrim::make_exact(Some(&trim), &trimmed.left, &mut command);
-            ctx.effects.instead(&command);
+        } else {
+            options.propagate(ctx, None, &trimmed.left);
         }
         ctx.effects.changed(trimmed.deleted);
     }
@@ -49,6 +47,8 @@ pub(super) struct AddOrTrim {
     pub(super) no_make: bool,
     /// What becomes of references to trimmed entries, if it is said.
     pub(super) references: Option<References>,
+    /// Index of the `KEEPREF`, `DELREF` or `ACKED` argument.
+    references_at: Option<usize>,
     /// The id that an entry is to have, if it is not `*`.
     pub(super) id: Option<Parsed>,
     /// Where the options end: the position of the id.
@@ -101,6 +101,7 @@ impl AddOrTrim {
                 && let Some(references) = References::parse(option)
             {
                 parsed.references = Some(references);
+                parsed.references_at = Some(at);
             } else if add {
                 parsed.id = Some(id::parse(option).ok_or(BAD_ID)?);
                 break;
@@ -112,6 +113,41 @@ impl AddOrTrim {
         parsed.end = at;
         parsed.limit(ctx, limit, add)?;
         Ok(parsed)
+    }
+
+    /// Rewrites the command for replicas and the AOF if it is not deterministic or not portable.
+    ///
+    /// `generated_id` replaces the ID argument of XADD, and `threshold` makes an approximate trim
+    /// exact. The reference option is dropped because only Redis 8.2 and newer accept it. A trim
+    /// whose result depends on that option must be propagated through [`Gone`] instead.
+    pub(super) fn propagate(
+        &self,
+        ctx: &mut Ctx<'_>,
+        generated_id: Option<&[u8]>,
+        threshold: &[u8],
+    ) {
+        let approximate = self.trim.as_ref().filter(|trim| trim.is_approximate());
+        let verbatim =
+            generated_id.is_none() && approximate.is_none() && self.references_at.is_none();
+        if verbatim || !ctx.effects.enabled {
+            return;
+        }
+        let threshold_at = approximate.map(|trim| trim.threshold_at);
+        let rewrite = |(at, arg)| {
+            if self.references_at == Some(at) {
+                None
+            } else if threshold_at == Some(at + 1) {
+                Some(&b"="[..])
+            } else if threshold_at == Some(at) {
+                Some(threshold)
+            } else if at == self.end {
+                generated_id.or(Some(arg))
+            } else {
+                Some(arg)
+            }
+        };
+        let command: Vec<&[u8]> = ctx.args.iter().enumerate().filter_map(rewrite).collect();
+        ctx.effects.instead(&command);
     }
 
     /// Decides how many entries may be trimmed.
@@ -172,7 +208,7 @@ impl ParsedTrim {
         Ok(Self { trim, threshold_at })
     }
 
-    pub(super) const fn is_approximate(&self) -> bool {
+    const fn is_approximate(&self) -> bool {
         self.trim.approximate
     }
 
@@ -195,23 +231,6 @@ impl ParsedTrim {
             deleted,
             left,
             gone: None,
-        }
-    }
-
-    /// Changes an approximate trim in a command into the exact one with the same result.
-    pub(super) fn make_exact<'c>(
-        approximate: Option<&Self>,
-        left: &'c [u8],
-        command: &mut [&'c [u8]],
-    ) {
-        let Some(trim) = approximate else {
-            return;
-        };
-        if let Some([operator, threshold]) =
-            command.get_mut(trim.threshold_at - 1..=trim.threshold_at)
-        {
-            *operator = b"=";
-            *threshold = left;
         }
     }
 }

@@ -113,13 +113,12 @@ impl CommandWriter {
     fn field(&mut self, key: &[u8], name: &[u8], field: Field<'_>) {
         let mut digits = itoa::Buffer::new();
         let value = field.value.text(&mut digits);
-        match field.expire_at {
-            None => self.command(&[b"HMSET", key, name, value]),
-            Some(time) => {
-                let mut digits = itoa::Buffer::new();
-                let time = digits.format(time).as_bytes();
-                self.command(&[b"HSETEX", key, b"PXAT", time, b"FIELDS", b"1", name, value]);
-            }
+        // Not `HSETEX`, which Redis 7.4 lacks.
+        self.command(&[b"HMSET", key, name, value]);
+        if let Some(time) = field.expire_at {
+            let mut digits = itoa::Buffer::new();
+            let time = digits.format(time).as_bytes();
+            self.command(&[b"HPEXPIREAT", key, time, b"FIELDS", b"1", name]);
         }
     }
 
