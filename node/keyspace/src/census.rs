@@ -3,6 +3,8 @@
 //! Sixteen thousand tables cannot be asked one by one when a random key is wanted, or the next table with keys.
 //! Two levels of sums answer both within a handful of cache lines, and cost two additions per inserted key.
 
+use crate::entry::Entry;
+
 /// Tables per group, the lower level.
 pub(crate) const GROUP: usize = 8;
 /// Tables per block, the upper level.
@@ -17,6 +19,18 @@ pub(crate) enum Among {
     Expiring,
     /// Hashes in which a field has one.
     Timed,
+}
+
+impl Among {
+    /// Returns whether the entry is of this kind. Reads only the tagged pointer.
+    #[inline]
+    pub(crate) fn includes(self, entry: &Entry) -> bool {
+        match self {
+            Self::All => true,
+            Self::Expiring => entry.has_expiry(),
+            Self::Timed => entry.has_timed_fields(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]

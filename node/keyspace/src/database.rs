@@ -81,7 +81,7 @@ impl Database {
         let mut index = index;
         loop {
             index = self.census.skip_empty(index, among)?;
-            if count(self.tables.get(index)?, among) > 0 {
+            if self.tables.get(index)?.count(among) > 0 {
                 return Some(index);
             }
             index += 1;
@@ -97,7 +97,7 @@ impl Database {
     pub(crate) fn index_of_nth(&self, nth: usize, among: Among) -> Option<usize> {
         let (first, mut left) = self.census.group_of_nth(nth, among)?;
         for (at, table) in self.tables.get(first..)?.iter().take(GROUP).enumerate() {
-            let here = count(table, among);
+            let here = table.count(among);
             if left < here {
                 return Some(first + at);
             }
@@ -213,13 +213,5 @@ impl Database {
                     .map(|entry| entry.key().to_vec())
                     .collect()
             })
-    }
-}
-
-fn count(table: &Table, among: Among) -> usize {
-    match among {
-        Among::All => table.len(),
-        Among::Expiring => table.expiring(),
-        Among::Timed => table.timed(),
     }
 }

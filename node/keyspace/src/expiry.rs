@@ -55,8 +55,10 @@ impl Lifetimes {
 }
 
 impl Keyspace {
-    /// Deletes keys that are past their time, going round all databases piece by piece. One unit of the
-    /// budget is one key looked at, or a handful of cells passed over. A replica does nothing.
+    /// Deletes expired keys, resuming a scan over all databases. Does nothing on a replica.
+    ///
+    /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys
+    /// without a TTL are skipped, so the cost of a full pass does not depend on their number.
     ///
     /// The deleted keys stand in `effects.expired`, if a replica or the log listens.
     pub fn expire_cycle(
@@ -135,7 +137,7 @@ impl Keyspace {
         let mut expired = Vec::new();
         let entries = self.databases.get(cycle.db).and_then(|db| db.table(table));
         let next = entries.map_or(END, |table| {
-            table.scan(cycle.position, &mut |entry| {
+            table.scan_among(cycle.position, Among::Expiring, &mut |entry| {
                 let Some(when) = entry.expiry() else {
                     return;
                 };

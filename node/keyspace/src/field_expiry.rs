@@ -14,6 +14,8 @@ use crate::table::END;
 
 /// How many fields of a large hash are removed in one go.
 const AT_ONCE: usize = 64;
+/// Number of fields without a TTL that a listpack can be read past for one unit of the budget.
+const SKIPPED_PER_UNIT: usize = 32;
 
 /// Where the cycle goes on.
 #[derive(Debug, Default)]
@@ -112,10 +114,8 @@ impl Keyspace {
         }
         let hashes = &mut cycle.hashes;
         let next = db.table(table).map_or(END, |table| {
-            table.scan(cycle.position, &mut |entry| {
-                if entry.has_timed_fields() {
-                    hashes.push(entry.key().to_vec());
-                }
+            table.scan_among(cycle.position, Among::Timed, &mut |entry| {
+                hashes.push(entry.key().to_vec());
             })
         });
         (cycle.table, cycle.position) = match next {
@@ -145,22 +145,30 @@ impl Keyspace {
             None => return (1, 0),
             Some(HashRef::Table(table)) => {
                 while checked < AT_ONCE && at != END {
-                    at = table.table().scan(at, &mut |entry| {
+                    let before = checked;
+                    at = table.table().scan_among(at, Among::Expiring, &mut |entry| {
                         checked += 1;
-                        if entry.has_expiry() && field_of(entry).is_some_and(|it| !it.is_alive(now))
-                        {
+                        if field_of(entry).is_some_and(|it| !it.is_alive(now)) {
                             over.push(entry.key().to_vec());
                         }
                     });
+                    // A step that finds nothing is work too.
+                    checked = checked.max(before + 1);
                 }
             }
             Some(small) => {
+                let mut skipped = 0;
                 small.for_each_field(|name, field| {
-                    checked += 1;
+                    if field.expire_at.is_some() {
+                        checked += 1;
+                    } else {
+                        skipped += 1;
+                    }
                     if !field.is_alive(now) {
                         over.push(name.to_vec());
                     }
                 });
+                checked += skipped / SKIPPED_PER_UNIT;
                 at = END;
             }
         }

@@ -57,8 +57,16 @@ impl DataPlane {
         self.effects.clear();
         let (now, effort) = (self.outbox.now, self.settings.expire_effort);
         let (keyspace, effects) = (&mut self.keyspace, &mut self.effects);
-        let db = self.expiry.run(portion, effort, now, keyspace, effects);
-        self.propagate_changes_of_nobody(db);
+        let mut work = self
+            .expiry
+            .expire_keys(portion, effort, now, keyspace, effects);
+        self.propagate_effects_of_nobody();
+        while let Some(db) =
+            self.expiry
+                .expire_fields(&mut work, now, &mut self.keyspace, &mut self.effects)
+        {
+            self.propagate_changes_of_nobody(db);
+        }
         self.watch_memory();
     }
 

@@ -50,6 +50,16 @@ pub(crate) struct Expiry {
     busy: bool,
 }
 
+/// The work on hash fields that is left in a cron tick or piece.
+#[derive(Debug)]
+pub(crate) struct FieldWork {
+    budget: usize,
+    /// Number of databases that have field TTLs and were not visited yet.
+    databases: usize,
+    /// Another piece follows if more than this percentage of the checked fields had expired.
+    stale_percent: usize,
+}
+
 impl Expiry {
     /// `DEBUG SET-ACTIVE-EXPIRE`.
     pub(crate) const fn enable(&mut self, on: bool) {
@@ -70,15 +80,15 @@ impl Expiry {
         self.piece_at = None;
     }
 
-    /// Deletes some keys and some fields of hashes whose time is over. Returns the database of the fields.
-    pub(crate) fn run(
+    /// Deletes some expired keys. Returns the work to pass to [`Self::expire_fields`].
+    pub(crate) fn expire_keys(
         &mut self,
         portion: Portion,
         effort: u32,
         now: Now,
         keyspace: &mut Keyspace,
         effects: &mut Effects,
-    ) -> usize {
+    ) -> FieldWork {
         // From 0 to 9.
         let effort = effort.clamp(1, 10) as usize - 1;
         let budget = match portion {
@@ -88,15 +98,38 @@ impl Expiry {
         let report = keyspace.expire_cycle(now.unix(), budget, effects);
         self.checked += report.checked;
         self.expired += report.expired;
-        let fields = keyspace.expire_fields(now.unix(), budget / KEYS_PER_FIELD, effects);
-        self.busy |= report.expired + fields.expired > 0;
-        let percent = STALE_PERCENT - effort;
-        let pause = match fields.is_behind(percent) {
-            true => Some(FIELDS_PAUSE),
-            false => report.is_behind(percent).then_some(PIECE_PAUSE),
-        };
-        self.piece_at = pause.map(|pause| now.instant + pause);
-        fields.db
+        self.busy |= report.expired > 0;
+        let stale_percent = STALE_PERCENT - effort;
+        let behind = report.is_behind(stale_percent);
+        self.piece_at = behind.then(|| now.instant + PIECE_PAUSE);
+        let databases = (0..keyspace.database_count()).filter(|db| keyspace.timed_hashes(*db) > 0);
+        FieldWork {
+            budget: budget / KEYS_PER_FIELD,
+            databases: databases.count(),
+            stale_percent,
+        }
+    }
+
+    /// Deletes some expired hash fields of one database and returns its number, or `None` if no
+    /// work is left. The caller must propagate `effects` in that database before the next call.
+    pub(crate) fn expire_fields(
+        &mut self,
+        work: &mut FieldWork,
+        now: Now,
+        keyspace: &mut Keyspace,
+        effects: &mut Effects,
+    ) -> Option<usize> {
+        if work.budget == 0 || work.databases == 0 {
+            return None;
+        }
+        let report = keyspace.expire_fields(now.unix(), work.budget, effects);
+        work.budget = work.budget.saturating_sub(report.checked);
+        work.databases -= 1;
+        self.busy |= report.expired > 0;
+        if report.is_behind(work.stale_percent) {
+            self.piece_at = Some(now.instant + FIELDS_PAUSE);
+        }
+        Some(report.db)
     }
 
     /// Ends a cron period: what was found in it counts for a twentieth.

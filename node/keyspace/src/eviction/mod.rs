@@ -22,7 +22,7 @@ use crate::table::END;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
-use sampling::{TOGETHER, is_among};
+use sampling::TOGETHER;
 
 /// How often samples are taken before keys count as rare.
 const ROUNDS: usize = 4;
@@ -169,7 +169,7 @@ impl Keyspace {
                 position,
             };
             let stands = self.entry(place).is_some_and(|entry| {
-                is_among(entry, among) && self.score(entry, order, now) >= best.score
+                among.includes(entry) && self.score(entry, order, now) >= best.score
             });
             if stands {
                 return Some(place);
@@ -224,15 +224,9 @@ impl Keyspace {
             let Some(entries) = database.table(next) else {
                 return;
             };
-            let after = entries.scan(position, &mut |entry| {
-                if is_among(entry, among) {
-                    found = Some((
-                        db,
-                        next,
-                        entry.key().to_vec(),
-                        self.score(entry, order, now),
-                    ));
-                }
+            let after = entries.scan_among(position, among, &mut |entry| {
+                let score = self.score(entry, order, now);
+                found = Some((db, next, entry.key().to_vec(), score));
             });
             self.evictor.sweep = match after {
                 END => Sweep {

@@ -11,8 +11,9 @@ use crate::table::{END, POSITION_BITS, Table};
 
 /// How many random cells are tried for one entry. Most cells are taken.
 const CELLS: usize = 4;
-/// How many places of the table are searched after that. Where few keys have an expiry the rest is up to the sweep.
-const PLACES: usize = 256;
+/// Number of neighboring entries that a search chooses from. With only one, the chance of an entry
+/// would be proportional to the gap before it.
+const NEIGHBORS: usize = 4;
 
 /// How many entries are looked for at the same time.
 pub(super) const TOGETHER: usize = 8;
@@ -64,8 +65,7 @@ impl<'k> Source<'k> {
     }
 }
 
-/// So many random entries, [`TOGETHER`] at most. Every key has nearly the same chance, wherever it lies. `None`: there is none,
-/// or they are so rare that it was not found.
+/// So many random entries, [`TOGETHER`] at most. Every key has nearly the same chance, wherever it lies. `None`: there is none.
 ///
 /// They lie far apart, and most of the time goes by until memory answers. So all cells are sent for first, then all entries.
 pub(super) fn sample<'k>(
@@ -84,7 +84,7 @@ pub(super) fn sample<'k>(
         let cells = sources.map(|source| source?.table.random_cell(rng));
         for ((source, cell), sample) in sources.iter_mut().zip(cells).zip(&mut samples) {
             if let Some(Some(entry)) = cell
-                && is_among(entry, among)
+                && among.includes(entry)
             {
                 *sample = source.take().map(|source| source.sample(entry));
             }
@@ -101,31 +101,22 @@ pub(super) fn sample<'k>(
     samples
 }
 
-/// Whether a policy for these keys may evict an entry. Does not touch its allocation.
-pub(super) fn is_among(entry: &Entry, among: Among) -> bool {
-    among == Among::All || entry.has_expiry()
-}
-
-/// A random entry of a table where they are rare: one of the first place with entries from a random one on.
+/// Returns a random entry of this kind from a table in which random cells did not hold one.
 fn search<'t>(table: &'t Table, among: Among, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
+    if among == Among::All {
+        return table.random(rng);
+    }
+    let wanted = NEIGHBORS.min(table.count(among));
     let mut position = rng.next_u64() >> (64 - POSITION_BITS);
-    let mut seen = 0;
-    let mut chosen = None;
-    for _ in 0..PLACES {
-        position = table.scan(position, &mut |entry| {
-            if is_among(entry, among) {
-                seen += 1;
-                if below(rng, seen) == 0 {
-                    chosen = Some(entry);
-                }
+    let (mut seen, mut chosen) = (0, None);
+    // The scan skips segments without such entries, so a few steps suffice.
+    while seen < wanted {
+        position = table.scan_among(position % END, among, &mut |entry| {
+            seen += 1;
+            if below(rng, seen) == 0 {
+                chosen = Some(entry);
             }
         });
-        if chosen.is_some() {
-            break;
-        }
-        if position == END {
-            position = 0;
-        }
     }
     chosen
 }

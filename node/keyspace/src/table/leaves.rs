@@ -2,6 +2,8 @@
 
 use super::segment::{FEW_ENTRIES, MAX_ENTRIES, Segment};
 use super::tag_at;
+use super::volatile::{VolatileCounts, VolatileIndex};
+use crate::census::Among;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 
@@ -24,6 +26,7 @@ pub(super) struct Leaves {
     directory: Vec<u32>,
     depth: u32,
     leaves: Vec<Leaf>,
+    volatile: VolatileIndex,
     len: usize,
     /// Memory of all cells.
     cell_bytes: usize,
@@ -38,6 +41,8 @@ impl Leaves {
     pub(super) fn new(single: Segment) -> Self {
         let (len, cell_bytes) = (single.len(), single.bytes());
         let cells_max = single.capacity();
+        let mut volatile = VolatileIndex::new(1);
+        volatile.set(0, single.volatile());
         let leaves = vec![Leaf {
             segment: single,
             prefix: 0,
@@ -47,6 +52,7 @@ impl Leaves {
             directory: vec![0],
             depth: 0,
             leaves,
+            volatile,
             len,
             cell_bytes,
             cells_max,
@@ -72,6 +78,7 @@ impl Leaves {
             directory: (0..1 << depth).collect(),
             depth,
             leaves: (0..1 << depth).map(leaf).collect(),
+            volatile: VolatileIndex::new(1 << depth),
             len: 0,
             cell_bytes: 0,
             cells_max: 0,
@@ -87,6 +94,7 @@ impl Leaves {
         self.cell_bytes
             + self.leaves.capacity() * size_of::<Leaf>()
             + self.directory.capacity() * size_of::<u32>()
+            + self.volatile.bytes()
     }
 
     /// The leaf for a hash.
@@ -103,6 +111,31 @@ impl Leaves {
     #[inline]
     pub(super) fn leaf_of(&self, hash: u64) -> Option<&Leaf> {
         self.leaves.get(self.index_of(hash) as usize)
+    }
+
+    /// Returns the leaf of `hash` if it has entries of this kind, or else the next one that may.
+    pub(super) fn leaf_with(&self, hash: u64, among: Among) -> Option<&Leaf> {
+        let leaf = self.leaf_of(hash)?;
+        if leaf.segment.count(among) > 0 {
+            return Some(leaf);
+        }
+        let end = self.first_slot(leaf.prefix + 1, leaf.depth);
+        let index = self.directory.get(self.volatile.next(end, among)?)?;
+        self.leaves.get(*index as usize)
+    }
+
+    /// Returns the first directory slot of the hashes that start with `prefix`.
+    const fn first_slot(&self, prefix: u32, depth: u32) -> usize {
+        (prefix as usize) << (self.depth - depth)
+    }
+
+    /// Updates the index after the volatile counts of a leaf changed.
+    #[inline]
+    pub(super) fn reindex(&mut self, index: u32) {
+        if let Some(leaf) = self.leaves.get(index as usize) {
+            let slot = self.first_slot(leaf.prefix, leaf.depth);
+            self.volatile.set(slot, leaf.segment.volatile());
+        }
     }
 
     #[inline]
@@ -153,9 +186,13 @@ impl Leaves {
             if leaf.segment.len() < MAX_ENTRIES || leaf.depth >= MAX_DEPTH {
                 entry.set_tag(tag_at(hash, leaf.depth));
                 let before = leaf.segment.bytes();
+                let volatile = !VolatileCounts::of(&entry).is_zero();
                 leaf.segment.insert_towards(entry, self.expected);
                 self.cell_bytes = self.cell_bytes + leaf.segment.bytes() - before;
                 self.cells_max = self.cells_max.max(leaf.segment.capacity());
+                if volatile {
+                    self.reindex(index);
+                }
                 return;
             }
             self.split(index, hasher);
@@ -205,8 +242,11 @@ impl Leaves {
                 .flat_map(|&leaf| [leaf, leaf])
                 .collect();
             self.depth = depth;
+            self.volatile = self.volatile.doubled(self.directory.len());
         }
         self.point(prefix | 1, depth, sibling);
+        self.reindex(index);
+        self.reindex(sibling);
     }
 
     /// Lets the directory point to a leaf for all hashes with this prefix.
@@ -226,6 +266,9 @@ impl Leaves {
         let few = segment.len() <= FEW_ENTRIES;
         self.len -= 1;
         self.cell_bytes = self.cell_bytes + after - before;
+        if !VolatileCounts::of(&entry).is_zero() {
+            self.reindex(leaf);
+        }
         if few {
             self.join(leaf);
         }
@@ -273,6 +316,9 @@ impl Leaves {
                 depth: depth - 1,
             };
         }
+        let upper_half = self.first_slot(prefix | 1, depth);
+        self.volatile.set(upper_half, VolatileCounts::default());
+        self.reindex(index);
         self.forget(sibling);
     }
 

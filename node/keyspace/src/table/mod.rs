@@ -12,15 +12,18 @@ mod scan;
 mod segment;
 #[cfg(test)]
 mod tests;
+mod volatile;
 
 pub(crate) use iter::TableIter;
 pub(crate) use scan::{END, POSITION_BITS, mirrored, position_of};
 pub(crate) use segment::Cells;
 
+use crate::census::Among;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
+use volatile::VolatileCounts;
 
 /// The tag of a hash in a segment that is reached by `depth` bits of it.
 #[inline]
@@ -71,6 +74,15 @@ impl Table {
     /// How many entries are hashes in which a field has a time to live.
     pub(crate) const fn timed(&self) -> usize {
         self.timed as usize
+    }
+
+    /// Returns the number of entries of one kind.
+    pub(crate) fn count(&self, among: Among) -> usize {
+        match among {
+            Among::All => self.len(),
+            Among::Expiring => self.expiring(),
+            Among::Timed => self.timed(),
+        }
     }
 
     /// The memory of the entries with all that they own.
@@ -168,17 +180,26 @@ impl Table {
             Some(leaves) => leaves.segment_mut(position.leaf)?,
         };
         let entry = segment.get_mut(position.cell as usize)?;
-        let (memory, expiring) = (entry.memory(), entry.has_expiry());
-        let timed = entry.has_timed_fields();
+        let (memory, before) = (entry.memory(), VolatileCounts::of(entry));
         let result = change(entry);
-        let is_timed = entry.note_timed_fields();
-        if timed != is_timed {
-            self.timed = (self.timed + u32::from(is_timed)).saturating_sub(u32::from(timed));
-        }
+        entry.note_timed_fields();
+        let after = VolatileCounts::of(entry);
         self.entry_bytes = (self.entry_bytes + entry.memory()).saturating_sub(memory);
-        self.expiring =
-            (self.expiring + u32::from(entry.has_expiry())).saturating_sub(u32::from(expiring));
+        if before != after {
+            segment.recount(before, after);
+            self.recount(position.leaf, before, after);
+        }
         Some(result)
+    }
+
+    /// Updates the totals and the index after an entry of `leaf` gained or lost a TTL.
+    fn recount(&mut self, leaf: u32, before: VolatileCounts, after: VolatileCounts) {
+        self.expiring =
+            (self.expiring + u32::from(after.expiring)).saturating_sub(before.expiring.into());
+        self.timed = (self.timed + u32::from(after.timed)).saturating_sub(before.timed.into());
+        if let Some(leaves) = &mut self.leaves {
+            leaves.reindex(leaf);
+        }
     }
 
     /// The entry of a key.

@@ -5,6 +5,7 @@
 //! time: growth only divides ranges that are still to come or already done.
 
 use super::{Table, tag_at};
+use crate::census::Among;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 
@@ -30,11 +31,32 @@ impl Table {
                 None => return END,
             },
         };
-        let start = u64::from(prefix) << (POSITION_BITS - depth);
-        match segment.scan(tag_at(hash, depth), visit) {
-            Some(tag) => start + (u64::from(tag) << (POSITION_BITS - depth - TAG_BITS)),
-            None => start + (1 << (POSITION_BITS - depth)),
+        position_after(prefix, depth, segment.scan(tag_at(hash, depth), visit))
+    }
+
+    /// Like [`Self::scan`], but visits only entries of one kind, about eight per call at most.
+    ///
+    /// For volatile entries, a complete scan takes at most one call per such entry plus one,
+    /// whatever the size of the table.
+    pub(crate) fn scan_among<'t>(
+        &'t self,
+        position: u64,
+        among: Among,
+        visit: &mut dyn FnMut(&'t Entry),
+    ) -> u64 {
+        if position >= END {
+            return END;
         }
+        let (segment, prefix, depth) = match &self.leaves {
+            None => (&self.single, 0, 0),
+            Some(leaves) => match leaves.leaf_with(hash_at(position), among) {
+                Some(leaf) => (&leaf.segment, leaf.prefix, leaf.depth),
+                None => return END,
+            },
+        };
+        let position = position.max(u64::from(prefix) << (POSITION_BITS - depth));
+        let from = tag_at(hash_at(position), depth);
+        position_after(prefix, depth, segment.scan_among(from, among, visit))
     }
 
     /// As `scan`, but a walk never meets an entry twice. Segments that were joined since the last call know fewer
@@ -52,6 +74,15 @@ impl Table {
                 visit(entry);
             }
         })
+    }
+}
+
+/// Returns the position of `tag` in a segment, or the position after the segment for `None`.
+fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
+    let start = u64::from(prefix) << (POSITION_BITS - depth);
+    match tag {
+        Some(tag) => start + (u64::from(tag) << (POSITION_BITS - depth - TAG_BITS)),
+        None => start + (1 << (POSITION_BITS - depth)),
     }
 }
 

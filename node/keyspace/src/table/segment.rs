@@ -7,6 +7,8 @@
 
 use shoal_prefetch::prefetch;
 
+use super::volatile::VolatileCounts;
+use crate::census::Among;
 use crate::entry::Entry;
 
 /// Cells per group.
@@ -38,7 +40,10 @@ pub(crate) type Cells = Box<[Option<Entry>]>;
 pub(super) struct Segment {
     cells: Cells,
     len: u32,
+    volatile: VolatileCounts,
 }
+
+const _: () = assert!(size_of::<Segment>() == 24);
 
 impl Segment {
     /// An empty one that takes `len` entries without growing.
@@ -46,8 +51,27 @@ impl Segment {
         let cells = if len == 0 { 0 } else { cells_for(len) };
         Self {
             cells: empty_cells(cells),
-            len: 0,
+            ..Self::default()
         }
+    }
+
+    pub(super) const fn volatile(&self) -> VolatileCounts {
+        self.volatile
+    }
+
+    /// Returns the number of entries of one kind.
+    pub(super) const fn count(&self, among: Among) -> usize {
+        match among {
+            Among::All => self.len(),
+            Among::Expiring => self.volatile.expiring as usize,
+            Among::Timed => self.volatile.timed as usize,
+        }
+    }
+
+    /// Updates the counts after an entry gained or lost a TTL.
+    pub(super) const fn recount(&mut self, before: VolatileCounts, after: VolatileCounts) {
+        self.volatile.subtract(before);
+        self.volatile.add(after);
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -178,6 +202,7 @@ impl Segment {
             let len = self.len() + 1;
             self.resize(expected.min(2 * len).max(len));
         }
+        self.volatile.add(VolatileCounts::of(&entry));
         self.place(entry);
         self.len += 1;
     }
@@ -229,6 +254,7 @@ impl Segment {
     pub(super) fn remove(&mut self, at: usize) -> Option<Entry> {
         let entry = self.cells.get_mut(at)?.take()?;
         self.len -= 1;
+        self.volatile.subtract(VolatileCounts::of(&entry));
         self.close_hole(at);
         if self.len == 0 {
             self.cells = Box::default();
@@ -278,6 +304,7 @@ impl Segment {
     /// Takes all entries out.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Entry> + use<> {
         self.len = 0;
+        self.volatile = VolatileCounts::default();
         core::mem::take(&mut self.cells).into_iter().flatten()
     }
 
@@ -302,6 +329,34 @@ impl Segment {
         } else {
             u16::try_from(self.first_tag(home + 1)).ok()
         }
+    }
+
+    /// Like [`Self::scan`], but visits only entries of one kind and covers as many home groups as
+    /// hold about eight of them.
+    pub(super) fn scan_among<'s>(
+        &'s self,
+        from: u16,
+        among: Among,
+        visit: &mut dyn FnMut(&'s Entry),
+    ) -> Option<u16> {
+        let groups = self.groups();
+        let home = self.home(from);
+        let span = (groups * GROUP).checked_div(self.count(among))?;
+        let span = span.min(groups - home).max(1);
+        let tags = u32::from(from)..self.first_tag(home + span);
+        for (step, group) in (home..groups).chain(0..home).enumerate() {
+            let cells = self.group(group);
+            for entry in cells.iter().flatten() {
+                if among.includes(entry) && tags.contains(&entry.tag().into()) {
+                    visit(entry);
+                }
+            }
+            // Entries overflow only past full groups.
+            if step + 1 >= span && cells.iter().any(Option::is_none) {
+                break;
+            }
+        }
+        u16::try_from(tags.end).ok()
     }
 }
 

@@ -6,7 +6,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::entry::{Payload, View};
+use crate::entry::{PackKind, Payload, View};
 
 fn key(n: u64) -> Vec<u8> {
     format!("key:{n}").into_bytes()
@@ -34,6 +34,62 @@ fn scan_all(table: &Table) -> BTreeMap<Vec<u8>, usize> {
     seen
 }
 
+/// Checks that a filtered scan visits each entry of its kind once, and skips the others cheaply.
+fn check_scan_among(table: &Table) {
+    for among in [Among::All, Among::Expiring, Among::Timed] {
+        let (mut seen, mut position, mut steps) = (Vec::new(), 0, 0);
+        while position < END {
+            let next = table.scan_among(position, among, &mut |entry| seen.push(entry.key()));
+            assert!(next > position);
+            (position, steps) = (next, steps + 1);
+        }
+        let expected = table.iter().filter(|entry| among.includes(entry));
+        let mut expected: Vec<_> = expected.map(Entry::key).collect();
+        expected.sort_unstable();
+        seen.sort_unstable();
+        assert_eq!(seen, expected, "{among:?}");
+        assert_eq!(seen.len(), table.count(among), "{among:?}");
+        assert!(among == Among::All || steps <= seen.len() + 1, "{steps}");
+    }
+}
+
+#[test]
+fn scan_among_with_few_volatile_entries_survives_edits_splits_and_joins() {
+    let size = if cfg!(miri) { 600 } else { 30_000 };
+    for presized in [0, size] {
+        let (hasher, mut table) = (KeyHasher::new(11), Table::default());
+        table.expect(presized as usize);
+        let edit = |table: &mut Table, n: u64, change: &dyn Fn(&mut Entry)| {
+            let position = table.find(hasher.hash(&key(n)), &key(n)).expect("present");
+            table.edit(position, change);
+        };
+        for n in 0..size {
+            let entry = Entry::new(&key(n), Payload::Int(0), (n % 1000 == 0).then_some(1));
+            table.insert(hasher.hash(&key(n)), entry, &hasher);
+            match n % 3000 {
+                1 => edit(&mut table, n, &|entry| entry.set_expiry(Some(1))),
+                2 => edit(&mut table, n, &|entry| {
+                    drop(entry.replace(Payload::Packed(PackKind::TimedHash, &[]), None));
+                }),
+                500 => check_scan_among(&table),
+                _ => {}
+            }
+        }
+        for n in (0..size).step_by(2000) {
+            edit(&mut table, n, &|entry| entry.set_expiry(None));
+        }
+        check_scan_among(&table);
+        // The volatile entries go last, so that they take part in the joins.
+        let (volatile, plain): (Vec<u64>, Vec<u64>) = (0..size).partition(|n| n % 1000 < 3);
+        for (removed, n) in plain.into_iter().chain(volatile).enumerate() {
+            assert!(table.remove(hasher.hash(&key(n)), &key(n)).is_some());
+            if removed % 2000 == 0 || table.len() < 100 {
+                check_scan_among(&table);
+            }
+        }
+    }
+}
+
 fn check(table: &Table, hasher: &KeyHasher, model: &BTreeSet<u64>) {
     assert_eq!(table.len(), model.len());
     assert_eq!(
@@ -48,6 +104,7 @@ fn check(table: &Table, hasher: &KeyHasher, model: &BTreeSet<u64>) {
     let seen = scan_all(table);
     assert!(seen.len() == model.len() && seen.values().all(|&times| times == 1));
     assert_eq!(table.iter().count(), model.len());
+    check_scan_among(table);
     let entries: usize = table.iter().map(Entry::memory).sum();
     assert_eq!(table.entry_bytes(), entries);
     let cells: usize = core::iter::once(table.single.bytes())

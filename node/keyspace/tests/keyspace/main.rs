@@ -14,5 +14,6 @@ mod newer;
 mod propagation;
 mod random_choice;
 mod signals;
+mod sparse_ttls;
 mod stored;
 mod streams;

@@ -1,0 +1,128 @@
+//! Finding the entries with a TTL in a table where most have none.
+//!
+//! An entry is *volatile* if it has a TTL or is a hash with field TTLs. Each segment counts its
+//! volatile entries, and a table with a directory has bitmaps of the segments whose counts are not
+//! zero. A scan therefore reads only segments that hold an entry it is looking for, and the index
+//! needs no memory per entry.
+
+use crate::census::Among;
+use crate::entry::Entry;
+
+/// Numbers of volatile entries in a segment. Fits in the padding of the segment.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(super) struct VolatileCounts {
+    /// Entries with a TTL.
+    pub(super) expiring: u16,
+    /// Hashes with field TTLs.
+    pub(super) timed: u16,
+}
+
+impl VolatileCounts {
+    /// Returns the contribution of one entry.
+    #[inline]
+    pub(super) fn of(entry: &Entry) -> Self {
+        Self {
+            expiring: entry.has_expiry().into(),
+            timed: entry.has_timed_fields().into(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn is_zero(self) -> bool {
+        self == Self::default()
+    }
+
+    // A segment holds about a thousand entries in the largest possible table, so neither wraps.
+    #[inline]
+    pub(super) const fn add(&mut self, other: Self) {
+        self.expiring = self.expiring.wrapping_add(other.expiring);
+        self.timed = self.timed.wrapping_add(other.timed);
+    }
+
+    #[inline]
+    pub(super) const fn subtract(&mut self, other: Self) {
+        self.expiring = self.expiring.wrapping_sub(other.expiring);
+        self.timed = self.timed.wrapping_sub(other.timed);
+    }
+}
+
+const WORD_BITS: usize = u64::BITS as usize;
+
+/// The bits of 64 consecutive directory slots.
+#[derive(Clone, Copy, Debug, Default)]
+struct Word {
+    expiring: u64,
+    timed: u64,
+}
+
+/// One bit per directory slot and kind of volatile entry. A bit is set if the slot is the first one
+/// of a segment that holds such an entry.
+///
+/// A word covers several thousand entries, so a linear search takes microseconds even in a table
+/// of a hundred million.
+#[derive(Clone, Debug)]
+pub(super) struct VolatileIndex(Box<[Word]>);
+
+impl VolatileIndex {
+    /// Creates an empty index for a directory with `slots` slots.
+    pub(super) fn new(slots: usize) -> Self {
+        Self(vec![Word::default(); slots.div_ceil(WORD_BITS)].into())
+    }
+
+    /// Returns the heap memory in bytes.
+    pub(super) const fn bytes(&self) -> usize {
+        size_of_val::<[Word]>(&self.0)
+    }
+
+    /// Records the counts of the segment that starts at `slot`.
+    #[inline]
+    pub(super) fn set(&mut self, slot: usize, counts: VolatileCounts) {
+        if let Some(word) = self.0.get_mut(slot / WORD_BITS) {
+            let shift = slot % WORD_BITS;
+            let with = |bits: u64, count: u16| bits & !(1 << shift) | u64::from(count > 0) << shift;
+            word.expiring = with(word.expiring, counts.expiring);
+            word.timed = with(word.timed, counts.timed);
+        }
+    }
+
+    /// Returns the first slot at or after `slot` where a segment with such entries may start.
+    pub(super) fn next(&self, slot: usize, among: Among) -> Option<usize> {
+        let first = slot / WORD_BITS;
+        let mut mask = u64::MAX << (slot % WORD_BITS);
+        for (index, word) in self.0.iter().enumerate().skip(first) {
+            let bits = mask
+                & match among {
+                    Among::All => u64::MAX,
+                    Among::Expiring => word.expiring,
+                    Among::Timed => word.timed,
+                };
+            if bits != 0 {
+                return Some(index * WORD_BITS + bits.trailing_zeros() as usize);
+            }
+            mask = u64::MAX;
+        }
+        None
+    }
+
+    /// Returns the index for the directory after it has doubled to `slots` slots.
+    pub(super) fn doubled(&self, slots: usize) -> Self {
+        let mut doubled = Self::new(slots);
+        for (halves, old) in doubled.0.chunks_mut(2).zip(&self.0) {
+            for (half, shift) in halves.iter_mut().zip([0, WORD_BITS / 2]) {
+                half.expiring = spread((old.expiring >> shift) as u32);
+                half.timed = spread((old.timed >> shift) as u32);
+            }
+        }
+        doubled
+    }
+}
+
+/// Moves bit `n` to bit `2 * n`.
+fn spread(mut bits: u32) -> u64 {
+    let mut spread = 0;
+    while bits != 0 {
+        spread |= 1 << (2 * bits.trailing_zeros());
+        bits &= bits - 1;
+    }
+    spread
+}
