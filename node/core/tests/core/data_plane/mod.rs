@@ -1,6 +1,7 @@
 //! One data plane, or a primary and its replicas.
 
 mod acl;
+mod active_expiry;
 mod batches;
 mod beside;
 mod blocking;

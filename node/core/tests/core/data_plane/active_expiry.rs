@@ -1,0 +1,65 @@
+//! The delay of active expiry, in virtual time.
+
+use shoal_core::ClientId;
+
+use crate::support::{Rig, whole_cluster};
+
+const OPTIONS: &str = "enable-debug-command yes";
+/// The TTL of 500 ms plus two cron ticks.
+const DEADLINE_MS: u64 = 700;
+
+fn assert_expired(rig: &mut Rig, client: ClientId, keys: usize, fields: usize) {
+    let stats = rig.ask(client, "INFO stats");
+    for line in [
+        format!("expired_keys:{keys}\r\n"),
+        format!("expired_fields:{fields}\r\n"),
+    ] {
+        assert!(stats.contains(&line), "no {line} in {stats}");
+    }
+}
+
+#[test]
+fn few_ttls_among_many_keys_expire_promptly() {
+    let rigs = [
+        (Rig::standalone(OPTIONS), false),
+        (Rig::standalone(OPTIONS), true),
+        (Rig::cluster(whole_cluster(), OPTIONS), false),
+    ];
+    for (mut rig, reload) in rigs {
+        let client = rig.client();
+        assert_eq!(rig.ask(client, "DEBUG POPULATE 40000 {tag}"), "+OK\r\n");
+        for n in 0..20 {
+            rig.ask(client, &format!("SET {{tag}}k{n} v PX 500"));
+            rig.ask(client, &format!("HSETEX {{tag}}h{n} PX 500 FIELDS 1 f v"));
+        }
+        if reload {
+            let mut reply = rig.ask(client, "DEBUG RELOAD");
+            rig.settle();
+            reply += &rig.read(client);
+            assert_eq!(reply, "+OK\r\n");
+        }
+        rig.advance_ms(DEADLINE_MS);
+        assert_expired(&mut rig, client, 20, 20);
+        assert_eq!(rig.ask(client, "DBSIZE"), ":40000\r\n");
+    }
+}
+
+#[test]
+fn ttls_in_many_databases_expire_promptly() {
+    let mut rig = Rig::standalone(OPTIONS);
+    let client = rig.client();
+    for db in 0..16 {
+        rig.ask(client, &format!("SELECT {db}"));
+        rig.ask(client, "SET k v EX 1000");
+        rig.ask(client, "HSETEX h EX 1000 FIELDS 1 f v");
+    }
+    // Each database in turn has the only entries that expire, so the position of the scan when
+    // they do cannot hide a delay.
+    for db in (0..16).rev() {
+        rig.ask(client, &format!("SELECT {db}"));
+        rig.ask(client, "SET short v PX 500");
+        rig.ask(client, "HSETEX h PX 500 FIELDS 1 short v");
+        rig.advance_ms(DEADLINE_MS);
+        assert_expired(&mut rig, client, 16 - db, 16 - db);
+    }
+}
