@@ -31,10 +31,11 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
         say("Introducing the nodes to each other and giving out slots ...");
         form_cluster(&mut members, usize::from(options.primaries)).await?;
     } else if known.iter().any(|known| *known != members.len()) {
+        let first_port = nodes.0.iter().map(|node| node.port).min();
         return Err(format!(
             "The files in {} are of another cluster (its nodes know {known:?} nodes, not {}).\n\
              Choose another --dir, or remove that directory.",
-            options.directory().display(),
+            options.directory(first_port.unwrap_or_default()).display(),
             members.len()
         ));
     } else {

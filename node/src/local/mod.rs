@@ -6,6 +6,7 @@
 mod conf;
 mod form;
 mod nodes;
+mod ports;
 mod table;
 mod typed;
 mod watch;
@@ -33,9 +34,9 @@ pub(crate) struct Options {
     /// How many replicas each primary has.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(0..=100))]
     replicas: u16,
-    /// The port of the first node; the others follow. Bus ports are 10000 higher.
-    #[arg(long, default_value_t = 7000)]
-    base_port: u16,
+    /// The port of the first node; the others follow. Bus ports are 10000 higher [default: the first free of 7000, 7100, ...].
+    #[arg(long)]
+    base_port: Option<u16>,
     /// After how many milliseconds of silence a node is suspected [default: 2000, or what CONFIG REWRITE kept].
     #[arg(long)]
     node_timeout: Option<u32>,
@@ -45,23 +46,24 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// All ports: first the primaries', then the replicas'.
+    /// Returns the client ports: first those of the primaries, then those of the replicas.
     fn ports(&self) -> Result<Vec<u16>, String> {
         let count = u32::from(self.primaries) * (1 + u32::from(self.replicas));
-        let last = u32::from(self.base_port) + count - 1;
-        if self.base_port == 0 || last > u32::from(u16::MAX - 10_000) {
-            return Err(format!(
-                "Ports {} to {last} do not leave room for bus ports, 10000 higher",
-                self.base_port
+        if let Some(base) = self.base_port {
+            return ports::range(base, count);
+        }
+        let base = ports::choose_base(count, self.dir.as_deref(), ports::is_free)?;
+        if base != ports::DEFAULT_BASE {
+            say(&format!(
+                "The first port is {base} instead of {}.",
+                ports::DEFAULT_BASE
             ));
         }
-        Ok((u32::from(self.base_port)..=last)
-            .filter_map(|port| u16::try_from(port).ok())
-            .collect())
+        ports::range(base, count)
     }
 
-    fn directory(&self) -> PathBuf {
-        let default = || std::env::temp_dir().join(format!("shoal-local-{}", self.base_port));
+    fn directory(&self, first_port: u16) -> PathBuf {
+        let default = || std::env::temp_dir().join(format!("shoal-local-{first_port}"));
         self.dir.clone().unwrap_or_else(default)
     }
 }

@@ -46,7 +46,7 @@ pub(crate) struct Nodes(pub(crate) Vec<Node>);
 impl Nodes {
     /// Starts a process per port.
     pub(crate) fn start(options: &Options, ports: &[u16]) -> Result<Self, String> {
-        let directory = options.directory();
+        let directory = options.directory(ports.first().copied().unwrap_or_default());
         say(&format!(
             "Starting {} nodes in {} ...",
             ports.len(),

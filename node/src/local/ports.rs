@@ -1,0 +1,115 @@
+//! Selection of the ports of a local cluster.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+use socket2::{Domain, Socket, Type};
+
+/// The first port, unless it is in use. On macOS the AirPlay receiver listens on it.
+pub(super) const DEFAULT_BASE: u16 = 7000;
+/// Distance between a node's client port and its bus port.
+const BUS_OFFSET: u16 = 10_000;
+/// Distance between the base ports that are tried.
+const STEP: u16 = 100;
+/// Number of base ports that are tried.
+const CANDIDATES: u16 = 30;
+
+/// Returns `count` consecutive client ports, starting at `base`.
+///
+/// # Errors
+/// Fails if `base` is 0 or a bus port would exceed 65535.
+pub(super) fn range(base: u16, count: u32) -> Result<Vec<u16>, String> {
+    let last = u32::from(base) + count - 1;
+    match u16::try_from(last) {
+        Ok(last) if base > 0 && last <= u16::MAX - BUS_OFFSET => Ok((base..=last).collect()),
+        _ => Err(format!(
+            "Ports {base} to {last} do not leave room for bus ports, {BUS_OFFSET} higher"
+        )),
+    }
+}
+
+/// Returns the first of 7000, 7100, ... from which `count` client and bus ports are free.
+///
+/// If `dir` already holds a cluster, returns that cluster's base port, whether free or not: other
+/// ports would start an empty cluster next to its data.
+///
+/// # Errors
+/// Fails if no range is free.
+pub(super) fn choose_base(
+    count: u32,
+    dir: Option<&Path>,
+    is_free: impl Fn(u16) -> bool,
+) -> Result<u16, String> {
+    let mut bases = (0..CANDIDATES).map(|index| DEFAULT_BASE + index * STEP);
+    let has_cluster = |base: &u16| dir.is_some_and(|dir| dir.join(base.to_string()).is_dir());
+    if let Some(base) = bases.clone().find(has_cluster) {
+        return Ok(base);
+    }
+    // Report a cluster that is too large as such, not as a lack of free ports.
+    range(DEFAULT_BASE, count)?;
+    let is_pair_free = |port: &u16| is_free(*port) && is_free(port + BUS_OFFSET);
+    let found = bases.find(|base| range(*base, count).is_ok_and(|it| it.iter().all(is_pair_free)));
+    found.ok_or_else(|| {
+        format!("No {count} free ports from {DEFAULT_BASE} upward; choose some with --base-port")
+    })
+}
+
+/// Returns `true` if no socket listens on `port` of the loopback interface.
+pub(super) fn is_free(port: u16) -> bool {
+    // BSD lets a socket bind the loopback address while another listens on the wildcard address.
+    [Ipv4Addr::LOCALHOST, Ipv4Addr::UNSPECIFIED]
+        .into_iter()
+        .all(|ip| {
+            let bound = Socket::new(Domain::IPV4, Type::STREAM, None).and_then(|socket| {
+                socket.set_reuse_address(true)?;
+                socket.bind(&SocketAddr::from((ip, port)).into())
+            });
+            bound.is_ok()
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn choose_base_skips_ranges_with_a_client_or_bus_port_in_use() {
+        for (taken, base) in [
+            (&[][..], 7000),
+            (&[7006], 7000),
+            (&[7000], 7100),
+            (&[7005, 17_103], 7200),
+        ] {
+            let chosen = choose_base(6, None, |port| !taken.contains(&port));
+            assert_eq!(chosen, Ok(base), "{taken:?}");
+        }
+    }
+
+    #[test]
+    fn choose_base_keeps_the_ports_of_an_existing_cluster() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("7100")).unwrap();
+        assert_eq!(choose_base(6, Some(dir.path()), |_| true), Ok(7100));
+        assert_eq!(choose_base(6, Some(dir.path()), |_| false), Ok(7100));
+    }
+
+    #[test]
+    fn choose_base_without_free_ports_names_the_option() {
+        let error = choose_base(6, None, |_| false).unwrap_err();
+        assert!(error.contains("--base-port"), "{error}");
+    }
+
+    #[test]
+    fn range_beyond_the_last_bus_port_is_refused() {
+        assert_eq!(range(55_534, 2), Ok(vec![55_534, 55_535]));
+        assert!(range(55_535, 2).is_err() && range(0, 1).is_err());
+    }
+
+    #[test]
+    fn port_with_a_listener_is_not_free() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        assert!(!is_free(listener.local_addr().unwrap().port()));
+    }
+}
