@@ -10,6 +10,13 @@ use crate::entry::Entry;
 use crate::keyspace::Keyspace;
 
 const CLOCK_MASK: u32 = 0x00ff_ffff;
+/// The clocks wrap around, so an access time after a step back of the wall clock looks like the
+/// distant past. An access time up to this far in the future counts as the present instead.
+const STEP_BACK_MAX_SECS: u32 = 24 * 60 * 60;
+/// The longest idle time that can be represented, in seconds: 193 days.
+const IDLE_MAX_SECS: u32 = CLOCK_MASK - STEP_BACK_MAX_SECS;
+/// The longest time over which an LFU counter decays, in minutes: 44 days.
+const DECAY_MAX_MINUTES: u32 = 0xffff - STEP_BACK_MAX_SECS / 60;
 /// Where the counter of a new key begins, so that it is not the first to be evicted.
 const LFU_INIT: u32 = 5;
 
@@ -85,7 +92,7 @@ impl Keyspace {
         match (self.options.policy.counts_uses(), idle_secs, freq) {
             (true, _, Some(freq)) => entry.set_clock((minutes(now) << 8) | u32::from(freq)),
             (false, Some(secs), _) => {
-                let idle = u32::try_from(secs).unwrap_or(CLOCK_MASK).min(CLOCK_MASK);
+                let idle = u32::try_from(secs).unwrap_or(u32::MAX).min(IDLE_MAX_SECS);
                 entry.set_clock(lru_clock(now).wrapping_sub(idle) & CLOCK_MASK);
             }
             _ => {}
@@ -97,13 +104,17 @@ impl Keyspace {
 pub(crate) fn frequency(entry: &Entry, now: UnixMillis, decay_minutes: u32) -> u32 {
     let (then, counter) = (entry.clock() >> 8, entry.clock() & 0xff);
     let elapsed = minutes(now).wrapping_sub(then) & 0xffff;
-    match decay_minutes {
-        0 => counter,
-        decay => counter.saturating_sub(elapsed / decay),
+    if decay_minutes == 0 || elapsed > DECAY_MAX_MINUTES {
+        return counter;
     }
+    counter.saturating_sub(elapsed / decay_minutes)
 }
 
 /// For how many milliseconds the entry was not used.
 pub(crate) fn idle_millis(entry: &Entry, now: UnixMillis) -> u64 {
-    u64::from(lru_clock(now).wrapping_sub(entry.clock()) & CLOCK_MASK) * 1000
+    let idle = lru_clock(now).wrapping_sub(entry.clock()) & CLOCK_MASK;
+    if idle > IDLE_MAX_SECS {
+        return 0;
+    }
+    u64::from(idle) * 1000
 }

@@ -58,3 +58,17 @@ fn failed_save_is_retried_after_a_step_back() {
     rig.advance_ms(7_000);
     assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
 }
+
+#[test]
+fn key_stays_recently_used_after_a_step_back() {
+    for (policy, command, expected) in [
+        ("allkeys-lru", "OBJECT IDLETIME a", ":0\r\n"),
+        ("allkeys-lfu", "OBJECT FREQ a", ":5\r\n"),
+    ] {
+        let mut rig = start(&format!("maxmemory-policy {policy}"));
+        let client = rig.client();
+        rig.ask(client, "SET a 1");
+        rig.now.unix_micros -= HOUR_MICROS;
+        assert_eq!(rig.ask(client, command), expected);
+    }
+}
