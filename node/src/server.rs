@@ -155,7 +155,7 @@ fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
     plane.lend_stopwatch(clock.stopwatch());
     let mut secret = [0; 32];
-    if let Ok(32) = rustix::rand::getrandom(&mut secret, rustix::rand::GetRandomFlags::empty()) {
+    if getrandom::fill(&mut secret).is_ok() {
         plane.set_secret(secret);
     }
     let file = plane
@@ -228,10 +228,8 @@ fn start_control(
 type FromControlReceiver = mpsc::UnboundedReceiver<ToData>;
 
 fn seed() -> u64 {
-    let mut bytes = [0; 8];
-    // Without the kernel's randomness the time has to do: the seed need not be secret, only different.
-    match rustix::rand::getrandom(&mut bytes, rustix::rand::GetRandomFlags::empty()) {
-        Ok(8) => u64::from_ne_bytes(bytes),
-        _ => crate::clock::unix_micros() ^ u64::from(std::process::id()).rotate_left(32),
-    }
+    // The seed only has to differ between processes, so the time is an adequate fallback.
+    getrandom::u64().unwrap_or_else(|_| {
+        crate::clock::unix_micros() ^ u64::from(std::process::id()).rotate_left(32)
+    })
 }

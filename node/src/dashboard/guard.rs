@@ -9,7 +9,6 @@ use std::net::IpAddr;
 
 use axum::http::header::{CONTENT_TYPE, HOST, ORIGIN};
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
-use rustix::rand::{GetRandomFlags, getrandom};
 use sha2::{Digest, Sha256};
 
 /// The header in which our page sends the token.
@@ -35,10 +34,8 @@ impl Guard {
     /// There is no randomness to make a token of.
     pub(super) fn new(listens: IpAddr, secret: bool) -> Result<Self, String> {
         let mut bytes = [0; 16];
-        match getrandom(&mut bytes, GetRandomFlags::empty()) {
-            Ok(16) => {}
-            _ => return Err("the system gives no random bytes for a token".into()),
-        }
+        getrandom::fill(&mut bytes)
+            .map_err(|error| format!("cannot generate the dashboard's token: {error}"))?;
         let local = listens.is_loopback();
         Ok(Self {
             token: bytes.iter().map(|byte| format!("{byte:02x}")).collect(),

@@ -4,6 +4,7 @@ mod affinity;
 mod crash;
 mod oom;
 mod title;
+pub(crate) mod usage;
 
 use std::path::Path;
 

@@ -304,11 +304,13 @@ fn a_mixed_cluster_with_redis_server_serves() {
 
 /// How often a thread has gone to sleep, and how often it has read something.
 #[derive(Clone, Copy)]
+#[cfg(target_os = "linux")]
 struct Habits {
     sleeps: u64,
     reads: u64,
 }
 
+#[cfg(target_os = "linux")]
 impl Habits {
     fn of(pid: u32, thread: u32) -> Option<Self> {
         let number = |file: &str, name: &str| {

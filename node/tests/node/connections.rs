@@ -96,6 +96,7 @@ fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn io_uring_is_switched_while_clients_stay() {
     let rings = |server: &Server| {
         let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid())).unwrap();

@@ -44,11 +44,13 @@ fn replies_keep_the_order_of_requests_on_every_connection() {
             }
         }
     }
-    let threads = std::fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap();
-    let names =
-        threads.map(|task| std::fs::read_to_string(task.unwrap().path().join("comm")).unwrap());
-    let workers = names.filter(|name| name.starts_with("shoal-io-"));
-    assert_eq!(workers.count(), 3);
+    if cfg!(target_os = "linux") {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap();
+        let names =
+            threads.map(|task| std::fs::read_to_string(task.unwrap().path().join("comm")).unwrap());
+        let workers = names.filter(|name| name.starts_with("shoal-io-"));
+        assert_eq!(workers.count(), 3);
+    }
     let info = server.client().text(&["INFO", "server"]);
     assert!(info.contains("io_threads_active:1\r\n"));
 }
@@ -145,6 +147,7 @@ fn replies_of_visits_never_overtake_those_of_the_data_thread() {
 }
 
 /// The most descriptors that one thread of the node watches.
+#[cfg(target_os = "linux")]
 pub(crate) fn most_watched(server: &Server) -> usize {
     let open = std::fs::read_dir(format!("/proc/{}/fdinfo", server.pid())).unwrap();
     let texts = open.filter_map(|entry| std::fs::read_to_string(entry.ok()?.path()).ok());
@@ -155,6 +158,7 @@ pub(crate) fn most_watched(server: &Server) -> usize {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn connections_move_between_threads_and_lose_nothing() {
     const CLIENTS: usize = 24;
     let server = Server::start(THREADS);

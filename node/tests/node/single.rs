@@ -298,6 +298,7 @@ fn without_an_address_only_the_unix_socket_serves() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn a_replica_dials_from_the_address_that_it_is_given() {
     let primary = Server::start(&[]);
     let of = format!("127.0.0.1 {}", primary.port);

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::harness::{PATIENCE, Server, free_port, redis_cli, shoal, tool, wait_for};
+#[cfg(target_os = "linux")]
 use crate::io_threads::most_watched;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair,
@@ -168,6 +169,7 @@ fn ping() -> Vec<u8> {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn encrypted_connections_move_between_threads() {
     let authority = Authority::new();
     let threads = ["--io-threads", "4", "--io-threads-always-active", "yes"];

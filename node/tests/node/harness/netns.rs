@@ -4,15 +4,11 @@
 //! out of the bridge, so packets vanish without a word, as they do when a real network fails. Nothing is changed
 //! in the namespace of this machine, and everything ends with the namespaces.
 
-use std::fs::File;
 use std::net::TcpStream;
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
-
-use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::{Client, PATIENCE};
 
@@ -58,13 +54,28 @@ impl Place {
         let (name, address) = (spaces.name(*index), address.to_owned());
         // Only the thread moves; the socket stays where it was made.
         std::thread::spawn(move || {
-            let space = File::open(format!("/run/netns/{name}")).ok()?;
-            move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).ok()?;
+            enter_namespace(&name)?;
             connect(&address)
         })
         .join()
         .unwrap()
     }
+}
+
+/// Moves the calling thread into a network namespace.
+#[cfg(target_os = "linux")]
+fn enter_namespace(name: &str) -> Option<()> {
+    use std::os::fd::AsFd;
+
+    use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+    let space = std::fs::File::open(format!("/run/netns/{name}")).ok()?;
+    move_into_link_name_space(space.as_fd(), Some(LinkNameSpaceType::Network)).ok()
+}
+
+#[cfg(not(target_os = "linux"))]
+fn enter_namespace(_name: &str) -> Option<()> {
+    None
 }
 
 fn connect(address: &str) -> Option<Client> {

@@ -1,0 +1,85 @@
+//! CPU time and memory usage of this process, as the operating system reports them.
+
+use std::mem::MaybeUninit;
+use std::time::Duration;
+
+/// CPU time consumed so far.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CpuTime {
+    pub(crate) user: Duration,
+    pub(crate) system: Duration,
+}
+
+impl CpuTime {
+    /// Returns the CPU time of all threads.
+    pub(crate) fn of_process() -> Option<Self> {
+        Self::of(libc::RUSAGE_SELF)
+    }
+
+    /// Returns the CPU time of the calling thread. Only Linux reports it.
+    pub(crate) fn of_thread() -> Option<Self> {
+        #[cfg(target_os = "linux")]
+        return Self::of(libc::RUSAGE_THREAD);
+        #[cfg(not(target_os = "linux"))]
+        None
+    }
+
+    fn of(who: libc::c_int) -> Option<Self> {
+        let mut usage = MaybeUninit::<libc::rusage>::zeroed();
+        // SAFETY: the pointer is valid for writing one `rusage`.
+        if unsafe { libc::getrusage(who, usage.as_mut_ptr()) } != 0 {
+            return None;
+        }
+        // SAFETY: `rusage` consists of integers, so it was initialized when it was zeroed.
+        let usage = unsafe { usage.assume_init() };
+        let duration = |time: libc::timeval| {
+            let seconds = Duration::from_secs(u64::try_from(time.tv_sec).ok()?);
+            Some(seconds + Duration::from_micros(u64::try_from(time.tv_usec).ok()?))
+        };
+        Some(Self {
+            user: duration(usage.ru_utime)?,
+            system: duration(usage.ru_stime)?,
+        })
+    }
+}
+
+/// Returns the physical memory of the machine, in bytes.
+pub(crate) fn system_memory() -> Option<u64> {
+    // SAFETY: `sysconf` has no preconditions.
+    let pages = unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) };
+    Some(u64::try_from(pages).ok()? * rustix::param::page_size() as u64)
+}
+
+/// Returns the resident set size, in bytes.
+#[cfg(not(target_os = "macos"))]
+pub(crate) fn resident_memory() -> Option<u64> {
+    let statm = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let pages: u64 = statm.split_whitespace().nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size() as u64)
+}
+
+/// Returns the resident set size, in bytes.
+#[cfg(target_os = "macos")]
+pub(crate) fn resident_memory() -> Option<u64> {
+    let mut info = MaybeUninit::<libc::proc_taskinfo>::zeroed();
+    let size = libc::c_int::try_from(size_of::<libc::proc_taskinfo>()).ok()?;
+    let pid = rustix::process::getpid().as_raw_pid();
+    let buffer = info.as_mut_ptr().cast();
+    // SAFETY: `buffer` is valid for writing `size` bytes.
+    let written = unsafe { libc::proc_pidinfo(pid, libc::PROC_PIDTASKINFO, 0, buffer, size) };
+    // SAFETY: `proc_taskinfo` consists of integers, so it was initialized when it was zeroed.
+    (written == size).then(|| unsafe { info.assume_init() }.pti_resident_size)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_of_a_running_process_is_plausible() {
+        let cpu = CpuTime::of_process().unwrap();
+        assert!(cpu.user + cpu.system > Duration::ZERO);
+        let resident = resident_memory().unwrap();
+        assert!((1 << 20..system_memory().unwrap()).contains(&resident));
+    }
+}
