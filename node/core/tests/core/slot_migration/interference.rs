@@ -116,6 +116,20 @@ fn import_ended_by_source_is_dropped_at_once() {
 }
 
 #[test]
+fn flush_on_source_ends_import_at_once() {
+    let mut town = filled();
+    migrate(&mut town);
+    while town.command(TARGET, "CLUSTER GETSLOTMIGRATIONS") == "*0\r\n" {
+        town.advance(Duration::from_micros(50));
+    }
+    assert_eq!(town.command(SOURCE, "FLUSHALL"), OK);
+    town.advance_ms(20);
+    assert_failed(&mut town, SOURCE, "Data was flushed");
+    assert_failed(&mut town, TARGET, "Connection lost to source");
+    assert_no_copies(&mut town);
+}
+
+#[test]
 fn import_with_broken_connection_is_dropped_at_once() {
     let kill: fn(&mut Town) = |town| drop(town.command(TARGET, "CLIENT KILL TYPE normal"));
     for disconnect in [kill, |town| town.crash(SOURCE)] {
@@ -411,6 +425,33 @@ fn commit_delayed_until_source_resumes_writes_is_refused() {
     town.advance_ms(3000);
     assert_has_all_keys(&mut town, SOURCE);
     assert_eq!(town.command(SOURCE, "GET {a}:late"), "$1\r\nx\r\n");
+}
+
+#[test]
+fn migration_to_node_that_just_started_succeeds() {
+    let mut town = town_with(&[], "");
+    fill(&mut town, KEYS);
+    town.crash(TARGET);
+    town.advance_ms(10);
+    town.restart(TARGET);
+    town.advance_ms(300);
+    assert_eq!(begin(&mut town), OK);
+    town.advance_ms(100);
+    let info = town.command(TARGET, "CLUSTER INFO");
+    assert!(info.contains("cluster_state:fail"), "{info}");
+    town.advance(2 * NODE_TIMEOUT);
+    assert_succeeds(&mut town);
+}
+
+#[test]
+fn migration_while_a_primary_is_down_fails() {
+    let mut town = filled();
+    town.crash(THIRD);
+    town.advance(3 * NODE_TIMEOUT);
+    assert_eq!(begin(&mut town), OK);
+    town.advance_ms(100);
+    assert_failed(&mut town, SOURCE, "CLUSTERDOWN");
+    assert_eq!(count(&mut town, SOURCE), format!(":{KEYS}\r\n"));
 }
 
 #[test]
