@@ -23,6 +23,8 @@ pub(crate) struct Member {
     pub(super) ip: IpAddr,
     access: Access,
     client: Option<Client>,
+    /// Whether a `SELECT` has succeeded.
+    has_selected: bool,
     pub(super) id: NodeId,
     /// Its CLUSTER NODES.
     pub(crate) nodes: Vec<NodeLine>,
@@ -72,6 +74,7 @@ impl Member {
             ip,
             access: access.clone(),
             client: Some(client),
+            has_selected: false,
             id,
             nodes: Vec::new(),
         };
@@ -106,6 +109,27 @@ impl Member {
                 Err(failure) => Err(failure),
             };
         }
+        result.map_err(|failure| format!("{}: {}: {failure}", self.address, words.join(" ")))
+    }
+
+    /// Selects database `db`. Sends nothing as long as only database 0 is used, so that the user
+    /// needs no permission for `SELECT` then.
+    pub(crate) async fn select(&mut self, db: &str) -> Result<(), String> {
+        if db != "0" || self.has_selected {
+            self.ask(&["SELECT", db]).await?;
+            self.has_selected = true;
+        }
+        Ok(())
+    }
+
+    /// Selects database `db` and runs a command in it. Unlike [`Self::ask_frame`], does not retry
+    /// the command on a new connection, which would use database 0.
+    pub(crate) async fn ask_in(&mut self, db: &str, words: &[&str]) -> Result<Frame, String> {
+        self.select(db).await?;
+        let result = match &mut self.client {
+            Some(client) => client.ask_frame(words).await,
+            None => Err(Failure::Unreachable("not connected".into())),
+        };
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, words.join(" ")))
     }
 

@@ -4,6 +4,7 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
@@ -232,6 +233,78 @@ fn slots_move_key_by_key_between_others() {
             assert_eq!(owner.text(&["GET", key]), "v", "{}", peer.name);
         }
     }
+}
+
+/// Starts two primaries with the given numbers of databases, and their replicas. The first primary
+/// gets 150 keys of its last slot in each of the databases 0 and 2; these keys are returned.
+fn cluster_with_databases(programs: [&Path; 2], databases: [u8; 2]) -> (Cluster, Vec<String>) {
+    let start = |n: usize| {
+        let databases = format!("cluster-databases {}", databases[n % 2]);
+        let lines = [databases.as_str(), "repl-diskless-sync-delay 0"];
+        Node::start(programs[n % 2].to_owned(), &lines)
+    };
+    let cluster = Cluster::form((0..4).map(start).collect());
+    let tag = (0u32..).find(|n| shoal_slots::Slot::of_key(n.to_string().as_bytes()).get() == 8191);
+    let keys: Vec<String> = (0..150)
+        .map(|n| format!("{{{}}}{n}", tag.unwrap()))
+        .collect();
+    let mut client = cluster.nodes[0].client();
+    for db in ["0", "2"] {
+        assert_eq!(client.text(&["SELECT", db]), "OK");
+        for key in &keys {
+            assert_eq!(client.text(&["SET", key, db]), "OK");
+        }
+    }
+    (cluster, keys)
+}
+
+/// Moves the last three slots of the first primary to the second, and returns the final report.
+fn move_last_slots(cluster: &Cluster) -> String {
+    let [from, to] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
+    let dashboard = Dashboard::start(&[&cluster.nodes[0].address()]);
+    let mut feed = dashboard.feed();
+    let body = format!(r#"{{"do":"move-slots","from":"{from}","to":"{to}","slots":3}}"#);
+    let answer = dashboard.act(&body);
+    assert_eq!(status(&answer), 200, "{answer}");
+    let kinds = [r#""kind":"done""#, r#""kind":"refused""#];
+    let report = feed.find(|line| kinds.iter().any(|kind| line.contains(kind)));
+    report.unwrap()
+}
+
+fn assert_has_both_databases(node: &Node, keys: &[String]) {
+    let mut client = node.client();
+    for db in ["0", "2"] {
+        assert_eq!(client.text(&["SELECT", db]), "OK");
+        for key in keys {
+            assert_eq!(client.text(&["GET", key]), db);
+        }
+    }
+}
+
+fn valkey() -> Option<&'static Path> {
+    let peer = peers().iter().find(|peer| peer.name == "Valkey 9")?;
+    Some(&peer.program)
+}
+
+#[test]
+fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
+    let Some(valkey) = valkey() else { return };
+    let shoal = shoal();
+    for programs in [[valkey, &shoal], [&shoal, valkey]] {
+        let (cluster, keys) = cluster_with_databases(programs, [4, 4]);
+        let report = move_last_slots(&cluster);
+        assert!(report.contains("Slots 8189-8191 moved"), "{report}");
+        assert_has_both_databases(&cluster.nodes[1], &keys);
+    }
+}
+
+#[test]
+fn slot_move_to_node_with_fewer_databases_is_refused() {
+    let Some(valkey) = valkey() else { return };
+    let (cluster, keys) = cluster_with_databases([valkey, &shoal()], [4, 2]);
+    let report = move_last_slots(&cluster);
+    assert!(report.contains("has keys in database 2"), "{report}");
+    assert_has_both_databases(&cluster.nodes[0], &keys);
 }
 
 #[test]

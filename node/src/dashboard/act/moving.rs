@@ -126,6 +126,7 @@ async fn move_keys(
     slots: &SlotSet,
 ) -> Result<(), String> {
     let mut target = find(access, &to.address).await?;
+    check_databases(source, &mut target, to, slots).await?;
     // Where the source reaches the target, which may not be where we do.
     let place = source.nodes.iter().find(|line| line.id.as_str() == to.id);
     let place = place.map(|line| (line.ip.as_str().to_owned(), line.port.to_string()));
@@ -179,9 +180,38 @@ async fn move_slot(
     source
         .ask(&["CLUSTER", "SETSLOT", slot, "MIGRATING", &to.id])
         .await?;
+    // The source deletes the keys of a slot that it loses, so repeat until no database has any.
+    loop {
+        let databases = databases_with_keys(source, slot).await?;
+        if databases.is_empty() {
+            break;
+        }
+        for db in databases {
+            // If the target refuses `SELECT`, Valkey's `MIGRATE` writes to another database.
+            target.select(&db).await?;
+            move_database(access, source, (host, port), slot, &db).await?;
+        }
+    }
+    // The new owner first: a client that asks the old one in between is sent on, and not away.
+    for member in [target, source] {
+        member
+            .ask(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])
+            .await?;
+    }
+    Ok(())
+}
+
+/// Moves the keys that one database has in an open slot.
+async fn move_database(
+    access: &Access,
+    source: &mut Member,
+    (host, port): (&str, &str),
+    slot: &str,
+    db: &str,
+) -> Result<(), String> {
     loop {
         let keys = source
-            .ask_frame(&["CLUSTER", "GETKEYSINSLOT", slot, KEYS_AT_ONCE])
+            .ask_in(db, &["CLUSTER", "GETKEYSINSLOT", slot, KEYS_AT_ONCE])
             .await?;
         let keys: Vec<&[u8]> = keys
             .as_items()
@@ -190,10 +220,10 @@ async fn move_slot(
             .filter_map(Frame::as_bytes)
             .collect();
         if keys.is_empty() {
-            break;
+            return Ok(());
         }
         let login = access.auth_words();
-        let mut words: Vec<&[u8]> = ["MIGRATE", host, port, "", "0", MIGRATE_MAX]
+        let mut words: Vec<&[u8]> = ["MIGRATE", host, port, "", db, MIGRATE_MAX]
             .map(str::as_bytes)
             .into();
         words.extend(login.iter().map(String::as_bytes));
@@ -203,13 +233,53 @@ async fn move_slot(
         write_command(&mut request, &words);
         source.send(&request).await?;
     }
-    // The new owner first: a client that asks the old one in between is sent on, and not away.
-    for member in [target, source] {
-        member
-            .ask(&["CLUSTER", "SETSLOT", slot, "NODE", &to.id])
-            .await?;
+}
+
+/// Fails if `slots` have keys in a database that the target lacks, before any slot is opened.
+async fn check_databases(
+    source: &mut Member,
+    target: &mut Member,
+    to: &Node,
+    slots: &SlotSet,
+) -> Result<(), String> {
+    for db in used_databases(source).await? {
+        let Err(why) = target.select(&db).await else {
+            continue;
+        };
+        for slot in slots.iter() {
+            if has_keys(source, &db, &slot.to_string()).await? {
+                return Err(format!(
+                    "No slot was moved: slot {slot} has keys in database {db}, which {} cannot \
+                     select ({why}). Check its cluster-databases",
+                    to.address
+                ));
+            }
+        }
     }
     Ok(())
+}
+
+/// Returns the databases of a node that have keys in `slot`.
+async fn databases_with_keys(node: &mut Member, slot: &str) -> Result<Vec<String>, String> {
+    let mut found = Vec::new();
+    for db in used_databases(node).await? {
+        if has_keys(node, &db, slot).await? {
+            found.push(db);
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the databases of a node that have any key.
+async fn used_databases(node: &mut Member) -> Result<Vec<String>, String> {
+    let info = node.ask(&["INFO", "keyspace"]).await?;
+    let number = |line: &str| Some(line.strip_prefix("db")?.split_once(':')?.0.to_owned());
+    Ok(info.lines().filter_map(number).collect())
+}
+
+async fn has_keys(node: &mut Member, db: &str, slot: &str) -> Result<bool, String> {
+    let words = ["CLUSTER", "COUNTKEYSINSLOT", slot];
+    Ok(node.ask_in(db, &words).await?.as_integer() != Some(0))
 }
 
 #[cfg(test)]
