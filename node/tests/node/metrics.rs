@@ -272,3 +272,40 @@ fn metrics_after_failover_migration_and_script_error_are_valid() {
     }
     assert!(pages.contains("\nredis_cluster_stats_messages_auth_req_sent "));
 }
+
+#[test]
+fn metrics_port_ignores_renames_pauses_and_busy_scripts() {
+    let port = free_port();
+    let server = Server::start(&[
+        "--metrics-port",
+        &port.to_string(),
+        "--busy-reply-threshold",
+        "1",
+        "--rename-command",
+        "INFO",
+        "HIDDEN",
+    ]);
+    let assert_complete = || {
+        assert_eq!(get(port, "/health").0, 200);
+        let (status, page) = get(port, "/metrics");
+        assert_eq!(status, 200);
+        assert_valid(&page);
+        for series in ["\nredis_total_error_replies 0\n", "{role=\"master\","] {
+            assert!(page.contains(series), "{series}\n{page}");
+        }
+    };
+    let mut script = server.client();
+    script.send(b"EVAL \"while true do end\" 0\r\n");
+    wait_for("the script to become busy", || {
+        get(port, "/ready").1.starts_with("BUSY ").then_some(())
+    });
+    assert_complete();
+    let mut client = server.client();
+    assert_eq!(client.text(&["SCRIPT", "KILL"]), "OK");
+    script.receive();
+
+    assert_eq!(client.text(&["CONFIG", "RESETSTAT"]), "OK");
+    assert_eq!(client.text(&["CLIENT", "PAUSE", "600000", "ALL"]), "OK");
+    assert_eq!(get(port, "/ready").0, 200);
+    assert_complete();
+}

@@ -239,6 +239,11 @@ impl DataPlane {
 
     /// The slow path.
     fn execute_slowly(&mut self, client: ClientId, request: Request<'_>) -> Flow {
+        if self.clients.flags_of(client).contains(Flags::OWN)
+            && let Some(flow) = self.execute_own_query(client, request.args)
+        {
+            return flow;
+        }
         let Some(session) = self.clients.get_mut(client) else {
             return Flow::Stop;
         };
@@ -780,7 +785,7 @@ impl DataPlane {
     }
 
     /// What the state of the node forbids this client.
-    fn state_refusal(
+    pub(super) fn state_refusal(
         &self,
         caller: Flags,
         spec: &CommandSpec,

@@ -60,6 +60,7 @@ mod names;
 mod outbox;
 mod output;
 mod own_keys;
+mod own_queries;
 mod owned_request;
 mod pause;
 mod pending_work;
@@ -439,13 +440,21 @@ impl DataPlane {
     /// The node itself has questions, which `peer` made it ask: for metrics. This client may do everything, and `maxclients` does
     /// not stop it, since a server that has too many clients is looked into.
     ///
+    /// The client's monitoring queries (`PING`, `INFO`, `CLUSTER INFO`, `CONFIG GET` and reads of the
+    /// slow log and latency data) ignore `rename-command`, pauses and running scripts, and are not
+    /// counted as commands or errors.
+    ///
     /// # Errors
     /// [`Rejected`] when protected mode forbids the peer.
     pub fn connect_own(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         self.protect_from(&peer)?;
         let user = Arc::new(User::default_user(Policy::default()));
-        Ok(self.clients.connect(peer, &user, now))
+        let client = self.clients.connect(peer, &user, now);
+        if let Some(session) = self.clients.get_mut(client) {
+            session.flags.insert(Flags::OWN);
+        }
+        Ok(client)
     }
 
     /// Bytes arrived from a client. Everything complete in them is executed; replies are in `output`.

@@ -1,5 +1,7 @@
 //! Text from users in `INFO`, and the queries that the node sends to itself for metrics.
 
+use shoal_core::PeerInfo;
+
 use crate::support::Rig;
 
 #[test]
@@ -34,4 +36,28 @@ fn info_with_line_breaks_in_addresses_gains_no_fields() {
     assert_eq!(rig.ask(client, "REPLICAOF b\r\nforged:1 1"), "+OK\r\n");
     let info = rig.ask(client, "INFO replication");
     assert!(info.contains("master_host:b__forged:1\r\n"), "{info}");
+}
+
+#[test]
+fn own_queries_bypass_renames_and_leave_no_trace() {
+    let mut rig = Rig::standalone("rename-command PING \"\"\nslowlog-log-slower-than 0");
+    let peer = PeerInfo {
+        addr: "127.0.0.1:50000".into(),
+        ..PeerInfo::default()
+    };
+    let own = rig.plane.connect_own(rig.now, peer).expect("a local peer");
+    let monitor = rig.client();
+    rig.ask(monitor, "MONITOR");
+    let slow = rig.ask(own, "SLOWLOG LEN");
+
+    assert_eq!(rig.ask(own, "PING"), "+PONG\r\n");
+    assert!(rig.ask(own, "CLUSTER INFO").starts_with("-ERR"));
+    let info = rig.ask(own, "INFO all");
+    assert!(info.contains("total_commands_processed:1\r\n"), "{info}");
+    assert!(
+        !info.contains("errorstat_") && !info.contains("cmdstat_ping"),
+        "{info}"
+    );
+    assert_eq!(rig.ask(own, "SLOWLOG LEN"), slow);
+    assert_eq!(rig.read(monitor), "");
 }

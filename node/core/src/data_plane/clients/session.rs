@@ -73,6 +73,8 @@ bitflags! {
         const FOLLOWS = 1 << 20;
         /// It is closed without the output that it has not read yet.
         const CUT_OFF = 1 << 21;
+        /// The node opened this session itself, for metrics or a probe (`own_queries.rs`).
+        const OWN = 1 << 31;
     }
 }
 
