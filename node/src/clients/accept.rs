@@ -3,21 +3,22 @@
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use shoal_core::{ClientId, PeerInfo, Rejected};
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
-use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
 
 use super::ClientStream;
 use crate::data::Data;
-use crate::{log, neighbours, socket};
+use crate::gate::Gate;
+use crate::tls::HANDSHAKE_MAX;
+use crate::{descriptors, log, neighbours, socket};
 
-/// How many TLS handshakes may be under way at a time. More clients wait in the system's queue.
-const HANDSHAKES_MAX: usize = 256;
+/// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
+/// real clients that connect in a burst do not evict each other.
+const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 /// How long to wait when the system has no more descriptors for us.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -81,13 +82,11 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
 /// Accepts clients over TLS for as long as the listener lives. A handshake takes a while: other clients come in meanwhile.
 pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
     let io_threads = &data.shell.io_threads;
-    let under_way = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let under_way = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_MAX);
     loop {
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, true);
-        let Ok(permit) = under_way.clone().acquire_owned().await else {
-            return;
-        };
+        let permit = under_way.admit(descriptors::pool_size()).await;
         if io_threads.borrow().are_on() {
             if let Ok(stream) = stream.into_std() {
                 io_threads.borrow_mut().secure(stream, peer, permit);
@@ -97,10 +96,9 @@ pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
         let data = data.clone();
         spawn_local(async move {
             // Why it failed was logged, and the client was told by TLS itself.
-            if let Ok(stream) = data.shell.tls.accept(stream).await {
+            if let Some(Ok(stream)) = permit.run(data.shell.tls.accept(stream)).await {
                 serve(&data, stream, peer);
             }
-            drop(permit);
         });
     }
 }

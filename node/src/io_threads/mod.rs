@@ -22,9 +22,9 @@ mod worker;
 use bytes::Bytes;
 use shoal_core::{ClientId, PeerInfo};
 use tokio::runtime::Handle;
-use tokio::sync::OwnedSemaphorePermit;
 
 use crate::clients::{Batch, ClientStream, Close};
+use crate::gate::Permit;
 use backlog::{Backlog, Progress};
 
 pub(crate) use pool::{IoThreads, serve};
@@ -54,7 +54,7 @@ enum Order {
     /// The connection of a client that was admitted.
     Serve(ClientId, std::net::TcpStream),
     /// A connection that needs a TLS handshake first.
-    Handshake(std::net::TcpStream, PeerInfo, OwnedSemaphorePermit),
+    Handshake(std::net::TcpStream, PeerInfo, Permit),
     /// The client of [`Report::Secured`] was admitted, or that of [`Report::Left`] arrives.
     Adopt(ClientId, Traveller),
     /// How many workers serve clients.

@@ -10,7 +10,6 @@ use std::task::Poll;
 use shoal_config::Config;
 use shoal_core::{ClientId, DataPlane, PeerInfo};
 use tokio::runtime::Handle;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::backlog::{Backlog, Progress};
@@ -19,6 +18,7 @@ use super::{Order, Part, Report, Traveller, Visitor, WINDOW, worker};
 use crate::clients::{self, Batch, ClientTable, Close, Connections};
 use crate::data::Data;
 use crate::fairness::continue_after_others;
+use crate::gate::Permit;
 use crate::outbox::Bell;
 use crate::tls::Tls;
 
@@ -182,12 +182,7 @@ impl IoThreads {
     }
 
     /// Gives a TLS connection to the next worker: it is no client yet, and has no home.
-    pub(crate) fn secure(
-        &mut self,
-        stream: std::net::TcpStream,
-        peer: PeerInfo,
-        permit: OwnedSemaphorePermit,
-    ) {
+    pub(crate) fn secure(&mut self, stream: std::net::TcpStream, peer: PeerInfo, permit: Permit) {
         self.handshakes = self.handshakes.wrapping_add(1);
         self.threads[self.handshakes % self.crew.size()]
             .order(Order::Handshake(stream, peer, permit));

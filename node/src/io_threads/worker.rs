@@ -150,11 +150,10 @@ impl Worker {
                 tokio::spawn(async move {
                     // Why it failed was logged, and the client was told by TLS itself.
                     if let Ok(stream) = TcpStream::from_std(stream)
-                        && let Ok(stream) = tls.accept(stream).await
+                        && let Some(Ok(stream)) = permit.run(tls.accept(stream)).await
                     {
                         let _ = reports.send((number, Report::Secured(Box::new(stream), peer)));
                     }
-                    drop(permit);
                 });
             }
             Order::Adopt(client, Traveller { stream, backlog }) => {

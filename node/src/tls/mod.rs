@@ -31,7 +31,7 @@ pub(crate) use stream::Stream;
 use crate::{log, socket};
 
 /// How long a peer may take to agree with us on keys. It holds a descriptor meanwhile, and is not known yet.
-const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+pub(crate) const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// How a TLS connection begins (RFC 8446, 5.1). To a peer that begins otherwise, an alert of TLS is noise: it is not sent.
 const HANDSHAKE: u8 = 22;

@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 
-use crate::harness::{Server, free_port, shoal, wait_for};
+use crate::harness::{Server, free_port, run, shoal, wait_for};
 use crate::metrics::get;
 
 /// The limit on open files of the nodes under test, and the pool size that results from it.
@@ -123,4 +123,43 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
     let saved = std::fs::read_to_string(node.home.path().join("nodes.conf")).unwrap();
     assert!(saved.contains(" connected 7\n"), "{saved}");
+}
+
+#[test]
+fn tls_port_flooded_with_stalled_handshakes_accepts_clients() {
+    let directory = tempfile::tempdir().unwrap();
+    let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let write = |name: &str, pem: String| {
+        let path = directory.path().join(name);
+        std::fs::write(&path, pem).unwrap();
+        path.to_str().unwrap().to_owned()
+    };
+    let cert = write("node.crt", identity.cert.pem());
+    let key = write("node.key", identity.signing_key.serialize_pem());
+    for threads in ["1", "2"] {
+        let port = free_port();
+        let server = start_limited(&[
+            "--tls-port",
+            &port.to_string(),
+            "--tls-cert-file",
+            &cert,
+            "--tls-key-file",
+            &key,
+            "--tls-auth-clients",
+            "no",
+            "--io-threads",
+            threads,
+        ]);
+        // Silence, and the first byte of a handshake.
+        let mut idle = flood(port, 2 * POOL, &["", "\x16"]);
+        wait_until_open_at_most(&mut idle, POOL);
+        assert!(
+            !idle.is_empty(),
+            "older handshakes are evicted before newer ones time out"
+        );
+        assert_eq!(server.client().text(&["SAVE"]), "OK");
+        let address = format!(":{port}");
+        let ping = ["ping", "--wait", "20", "--tls", "--cacert", &cert, &address];
+        assert!(run(&shoal(), &ping).status.success());
+    }
 }
