@@ -201,6 +201,12 @@ impl Coordinator {
         Ok(self.gossip.count_failure_reports(now, node)?)
     }
 
+    /// Sends a PING to a node if the outbound link to it is connected: [`Gossip::ping`].
+    pub fn ping(&mut self, now: Now, node: NodeId) {
+        self.now = now;
+        self.gossip.ping(now, node);
+    }
+
     /// The next thing to do. The order matters: see [`Output::Save`].
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {

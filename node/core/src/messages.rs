@@ -100,6 +100,8 @@ pub enum ToData {
         /// Whether it came from `SPUBLISH`.
         shard: bool,
     },
+    /// The primary answered the PING requested by [`ToControl::ConfirmPrimary`] with this ticket.
+    PrimaryConfirmed(Ticket),
 }
 
 /// A message of the data plane to the control plane.
@@ -174,6 +176,14 @@ pub enum ToControl {
     /// The loop of the data plane turned. Sent once per cron tick; a control plane that misses it for a
     /// whole node timeout stops answering on the bus.
     Heartbeat,
+    /// Asks for proof that the replication link leads to this replica's primary. The control plane
+    /// pings the primary on the bus and replies with [`ToData::PrimaryConfirmed`] if it answers.
+    ConfirmPrimary {
+        /// Identifies the request in the reply.
+        ticket: Ticket,
+        /// The node that the link has to lead to.
+        primary: NodeId,
+    },
 }
 
 /// What the control plane must know of replication: it goes into bus headers and decides elections.

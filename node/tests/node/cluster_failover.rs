@@ -6,11 +6,14 @@
 #![allow(clippy::print_stdout, reason = "and says what it measured")]
 
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
 use crate::harness::load::{ClusterClient, Kept, Load, Outcome, Seen, keys_in};
-use crate::harness::text_of;
+use crate::harness::netns::Place;
+use crate::harness::peers::peers;
+use crate::harness::{shoal, text_of};
 
 const LINES: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// The aim is a median of 3.5 seconds on a quiet machine; a test among others must not fail for a busy one.
@@ -278,5 +281,51 @@ fn a_takeover_works_when_most_primaries_are_gone() {
                 (state == "ok").then_some(())
             });
         }
+    }
+}
+
+/// Replaces the first primary by a server without files, started with `extra_line`, and checks
+/// that its replica takes over with the data. The primaries run `program`; the replicas run Shoal.
+fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line: &str) {
+    let lines = [&LINES, lines, &["repl-diskless-sync-delay 0"]].concat();
+    let programs = [program.to_owned(), shoal()];
+    let nodes = (0..6).map(|n| Node::start(programs[n / 3].clone(), &lines));
+    let mut nodes = Cluster::form(nodes.collect()).nodes;
+    // The key is in slot 0.
+    assert_eq!(nodes[0].text(&["SET", "{06S}", "kept"]), "OK");
+    wait_long("the key to be replicated", || {
+        (nodes[3].text(&["DBSIZE"]) == "1").then_some(())
+    });
+
+    nodes[0].kill();
+    let lines = [&lines[..], &[extra_line]].concat();
+    let _replacement = Node::start_at(program.to_owned(), Place::here(), nodes[0].port, &lines);
+    let redirection = format!("MOVED 0 {}", nodes[3].address());
+    wait_long("the replica to take over", || {
+        let reply = nodes[1].text(&["GET", "{06S}"]);
+        assert!(!reply.ends_with(":0"), "{reply}");
+        reply.ends_with(&redirection).then_some(())
+    });
+    let value = wait_long("the new primary to serve", || {
+        Some(nodes[3].text(&["GET", "{06S}"])).filter(|reply| !reply.contains("CLUSTERDOWN"))
+    });
+    assert_eq!(value, "kept");
+}
+
+#[test]
+fn primary_replaced_by_standalone_server_fails_over_with_data() {
+    assert_replaced_primary_fails_over(&shoal(), &[], "cluster-enabled no");
+}
+
+#[test]
+fn primary_replaced_by_empty_node_fails_over_with_minimal_masteruser() {
+    let lines = [
+        "user repl on >secret +psync +replconf +ping",
+        "masteruser repl",
+        "masterauth secret",
+    ];
+    let others = peers().iter().map(|peer| peer.program.clone());
+    for program in others.chain([shoal()]) {
+        assert_replaced_primary_fails_over(&program, &lines, "");
     }
 }

@@ -14,6 +14,7 @@ mod event;
 mod imports;
 mod names;
 mod options;
+mod primary_probe;
 mod views;
 
 use std::collections::VecDeque;
@@ -35,6 +36,7 @@ use barrier::Barrier;
 use chronicle::Chronicle;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
 pub use names::Lookup;
+use primary_probe::{PrimaryProbe, Progress};
 
 /// Few lines of the log are longer.
 const USUAL_LINE_LEN: usize = 192;
@@ -61,6 +63,7 @@ pub struct ControlPlane {
     imports: imports::Imports,
     /// How many replicas the data plane said to be online.
     replicas_online: u32,
+    primary_probe: PrimaryProbe,
     barrier: Barrier,
     views: views::ViewPacer,
     chronicle: Chronicle,
@@ -95,6 +98,7 @@ impl ControlPlane {
             imports: imports::Imports::default(),
             config,
             replicas_online: 0,
+            primary_probe: PrimaryProbe::default(),
             barrier: Barrier::default(),
             views: views::ViewPacer::default(),
             chronicle: Chronicle::default(),
@@ -197,6 +201,9 @@ impl ControlPlane {
             ToControl::AbortImport { name, reason } => self.undo_import(&name, &reason),
             ToControl::Copied => self.report(Input::Copied),
             ToControl::Heartbeat => self.report(Input::DataTurned(now.instant)),
+            ToControl::ConfirmPrimary { ticket, primary } => {
+                self.primary_probe.start(ticket, primary);
+            }
         }
         self.settle();
     }
@@ -396,8 +403,18 @@ impl ControlPlane {
         }
     }
 
-    /// Ends a call: carries outputs until the coordinator is quiet.
+    /// Finishes a call: drains the coordinator and advances the probe of the primary.
     fn settle(&mut self) {
+        // First, so that a change of the primary's address precedes the confirmation.
+        self.drain_coordinator();
+        match self.primary_probe.advance(self.now, &mut self.coordinator) {
+            Progress::Idle => {}
+            Progress::Pinged => self.drain_coordinator(),
+            Progress::Confirmed(ticket) => self.tell(ToData::PrimaryConfirmed(ticket)),
+        }
+    }
+
+    fn drain_coordinator(&mut self) {
         while let Some(output) = self.coordinator.poll_output() {
             match output {
                 Output::Transmit(transmit) => self.barrier.transmit(transmit),

@@ -4,10 +4,10 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use shoal_replication::{ReplicaInfo, ReplicaStage};
-use shoal_slots::{Role, SlotSet};
+use shoal_slots::{ClusterView, Role, SlotSet};
 
 use super::DataPlane;
-use super::event::LogLevel;
+use super::event::{DataEvent, LogLevel, PrimaryLinkInput};
 use super::lifecycle::slots_with_keys;
 use super::pubsub::Topic;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
@@ -19,7 +19,12 @@ impl DataPlane {
     pub(crate) fn take_control(&mut self, message: ToData) {
         match message {
             ToData::View(view) => {
-                self.view = view;
+                let previous = core::mem::replace(&mut self.view, view);
+                if has_lost_primary(&self.view) && !has_lost_primary(&previous) {
+                    // A primary that was reset keeps its connections under a new node ID. The next
+                    // handshake checks the ID.
+                    self.close_primary_link();
+                }
                 self.end_pause_of_demoted();
                 self.redirect_blocked();
                 self.pubsub
@@ -47,6 +52,12 @@ impl DataPlane {
                 self.follow(&host, port);
                 if let Some(upstream) = &mut self.upstream {
                     upstream.set_node(primary);
+                }
+            }
+            ToData::PrimaryConfirmed(ticket) => {
+                if let Some(upstream) = &mut self.upstream {
+                    upstream.confirm(ticket);
+                    self.serve_link();
                 }
             }
             // Another replica than our successor wants the role. It follows the winner, or tries again.
@@ -102,6 +113,15 @@ impl DataPlane {
         self.look_at_shutdown();
     }
 
+    /// Closes the connection to the primary, if there is one. The link then reconnects.
+    pub(crate) fn close_primary_link(&mut self) {
+        // No connection is made while the dataset is loaded at startup.
+        if self.is_replica() && !self.loading.is_starting() {
+            self.outbox.push(DataEvent::ClosePrimaryLink);
+            self.take_link_input(PrimaryLinkInput::Closed);
+        }
+    }
+
     /// The pause of a manual failover ends when this node has lost its role, in the view as well as in
     /// fact: then the held-back writes are told where to go.
     pub(crate) fn end_pause_of_demoted(&mut self) {
@@ -128,6 +148,11 @@ impl DataPlane {
     #[must_use]
     pub fn replication_status(&self) -> ReplicationStatus {
         let link = match &self.upstream {
+            // A replica that starts without its primary's address has no link, but may have the data.
+            None if has_lost_primary(&self.view) => PrimaryLinkStatus::Down {
+                since: None,
+                has_data: self.keyspace.total_keys() > 0,
+            },
             None => PrimaryLinkStatus::None,
             Some(upstream) => upstream.status(self.keyspace.total_keys() > 0),
         };
@@ -200,7 +225,13 @@ impl DataPlane {
 
     /// The view in force.
     #[must_use]
-    pub const fn view(&self) -> &Arc<shoal_slots::ClusterView> {
+    pub const fn view(&self) -> &Arc<ClusterView> {
         &self.view
     }
+}
+
+/// Returns whether this node is a replica whose primary has no known address.
+fn has_lost_primary(view: &ClusterView) -> bool {
+    view.my_primary()
+        .is_some_and(|primary| !primary.has_address())
 }

@@ -605,6 +605,9 @@ impl DataPlane {
             if let Some(upstream) = self.upstream.take() {
                 let mut fresh = self.new_upstream(&upstream.host, upstream.port, Some(history));
                 fresh.link.select_db(stream_db);
+                if let Some(node) = upstream.node() {
+                    fresh.set_node(node);
+                }
                 self.upstream = Some(Box::new(fresh));
             }
         }

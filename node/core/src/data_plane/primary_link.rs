@@ -18,7 +18,7 @@ use super::event::{DataEvent, LogLevel, PeerInfo, PrimaryLinkInput};
 use super::loading::IncomingCopy;
 use super::outbox::Outbox;
 use super::session::Session;
-use crate::messages::PrimaryLinkStatus;
+use crate::messages::{PrimaryLinkStatus, Ticket, ToControl};
 
 /// Whose rights our primary has, as `CLIENT LIST` says it.
 const SUPERUSER: &[u8] = b"(superuser)";
@@ -35,6 +35,8 @@ pub(crate) struct PrimaryLink {
     pub(crate) incoming: Option<Box<IncomingCopy>>,
     /// The control plane waits until the stream is applied up to here.
     awaited: Option<ReplOffset>,
+    /// The request to confirm the primary on the cluster bus, if this connection needed one.
+    confirmation: Option<Ticket>,
     /// The shell was told not to read on.
     paused: bool,
     /// When it was connected last, and when a snapshot then began to arrive.
@@ -64,6 +66,7 @@ impl PrimaryLink {
             link: Replica::new(config, history, now),
             incoming: None,
             awaited: None,
+            confirmation: None,
             paused: false,
             asked: None,
             ends: PeerInfo::default(),
@@ -109,15 +112,30 @@ impl PrimaryLink {
         self.link.poll_event()
     }
 
-    /// Sends what is to be sent.
+    /// Sends pending bytes, and asks the control plane to confirm the primary if necessary.
     pub(crate) fn send(&mut self, outbox: &mut Outbox) {
         while let Some(bytes) = self.link.poll_transmit() {
             outbox.push(DataEvent::PrimaryLinkWrite(bytes));
         }
+        if let Some(primary) = self.link.unconfirmed_primary()
+            && self.confirmation.is_none()
+        {
+            let ticket = *self.confirmation.insert(outbox.draw_ticket());
+            outbox.tell_control(ToControl::ConfirmPrimary { ticket, primary });
+        }
     }
 
-    /// Asks for a connection.
-    pub(crate) fn connect(&mut self, outbox: &mut Outbox) {
+    /// Continues the handshake, unless the confirmation was requested for an earlier connection.
+    pub(crate) fn confirm(&mut self, ticket: Ticket) {
+        if self.confirmation == Some(ticket) {
+            self.link.confirm_primary();
+        }
+    }
+
+    /// Requests a connection. In a cluster, `expected` is the node that has to answer.
+    pub(crate) fn connect(&mut self, expected: Option<NodeId>, outbox: &mut Outbox) {
+        self.link.expect_primary(expected);
+        self.confirmation = None;
         self.paused = false;
         let (host, port) = (self.host.clone(), self.port);
         let text = format!("Connecting to MASTER {host}:{port}");
@@ -377,6 +395,18 @@ fn describe(reason: &DisconnectReason) -> Option<String> {
         }
         DisconnectReason::NotApplicable => {
             "This replica has not what its master has any more: it will copy everything anew."
+                .to_owned()
+        }
+        DisconnectReason::WrongPrimary { found } => {
+            let found = found.map_or("a standalone server".to_owned(), |id| format!("node {id}"));
+            format!(
+                "Not replicating: the master's address now belongs to {found}. Keeping the data \
+                 until a failover or until the master returns."
+            )
+        }
+        DisconnectReason::PrimaryUnconfirmed => {
+            "Not replicating: the master does not answer on the cluster bus, so the server at its \
+             address cannot be identified. Check that the master's bus port is reachable."
                 .to_owned()
         }
         other => format!("Disconnected from MASTER: {other:?}"),

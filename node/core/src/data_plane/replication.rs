@@ -327,7 +327,8 @@ impl DataPlane {
 impl ReplicaEventHandler for DataPlane {
     fn connect(&mut self) {
         if let Some(upstream) = &mut self.upstream {
-            upstream.connect(&mut self.outbox);
+            let expected = self.view.my_primary().map(|primary| primary.id);
+            upstream.connect(expected, &mut self.outbox);
         }
     }
 

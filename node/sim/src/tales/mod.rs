@@ -3,6 +3,8 @@
 
 mod failover;
 mod members;
+#[cfg(test)]
+mod replaced;
 mod slots;
 mod succession;
 

@@ -81,6 +81,14 @@ impl World {
         }
         self.run_until(PATIENCE, Self::is_well)
     }
+
+    /// Deletes all files of a stopped machine, so that it restarts as a new node.
+    #[cfg(test)]
+    pub(crate) fn erase_disk(&mut self, host: HostId) {
+        if let Some(node) = self.node_mut(host) {
+            node.disk = crate::disk::Disk::default();
+        }
+    }
 }
 
 /// All nodes meet each other, starting from the first.

@@ -4,11 +4,11 @@ use core::time::Duration;
 
 use shoal_slots::Instant;
 
+use crate::data_plane::DataPlane;
 use crate::data_plane::call::{Call, Flow, is_word};
 use crate::data_plane::client_filter::ClientFilter;
 use crate::data_plane::pause::PauseKind;
 use crate::data_plane::primary_link::PrimaryLink;
-use crate::data_plane::{DataEvent, DataPlane, PrimaryLinkInput};
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -37,9 +37,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let upstream = plane.upstream.as_deref();
     let primary = upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
     if primary {
-        // The link comes back as after any other end.
-        plane.outbox.push(DataEvent::ClosePrimaryLink);
-        plane.take_link_input(PrimaryLinkInput::Closed);
+        plane.close_primary_link();
     }
     let count = doomed.len() + usize::from(primary);
     match (old_form, count) {

@@ -1,0 +1,178 @@
+//! Tests in which another node appears at the address of a member.
+
+use core::time::Duration;
+
+use shoal_simnet::HostId;
+use shoal_slots::NodeId;
+
+use super::{answer, is_primary, must, seconds};
+use crate::disk::Loss;
+use crate::world::{Options, World};
+
+const PRIMARY: HostId = HostId(0);
+const REPLICA: HostId = HostId(3);
+const OBSERVER: HostId = HostId(1);
+/// A key in slot 0, which belongs to `PRIMARY`.
+const KEY: &str = "{06S}";
+
+/// Lines of redis.conf. With `masteruser` the replica identifies its primary on the bus, and
+/// otherwise with `CLUSTER MYID`.
+const CONFIGS: [&str; 3] = [
+    "",
+    "cluster-rosters no\n",
+    "masteruser repl\nmasterauth secret\n",
+];
+
+/// Starts `host` if it is stopped, and creates the `masteruser` with minimal permissions.
+fn restart(world: &mut World, host: HostId) {
+    world.restart(host).unwrap();
+    let words: Vec<&str> = "ACL SETUSER repl on >secret +psync +replconf +ping"
+        .split(' ')
+        .collect();
+    must(world, host, &words).unwrap();
+}
+
+/// Runs `test` on a cluster of three shards with `KEY` replicated, for each configuration.
+fn for_each_cluster(extra: &str, test: impl Fn(&mut World)) {
+    for (seed, conf) in (0..6).zip(CONFIGS.iter().cycle()) {
+        let options = Options {
+            conf: format!("{conf}{extra}"),
+            ..Options::default()
+        };
+        let mut world = World::new(seed, options);
+        for host in world.hosts() {
+            restart(&mut world, host);
+        }
+        world.form_cluster(3).unwrap();
+        world.run_for(seconds(2)).unwrap();
+        must(&mut world, PRIMARY, &["SET", KEY, "kept"]).unwrap();
+        world.run_for(seconds(1)).unwrap();
+        test(&mut world);
+    }
+}
+
+/// Restarts `host` at once with an empty disk, and returns its old ID.
+fn replace(world: &mut World, host: HostId) -> NodeId {
+    let old = world.id_of(host).unwrap();
+    world.crash(host, Loss::Nothing);
+    world.erase_disk(host);
+    restart(world, host);
+    old
+}
+
+fn key_count(world: &World, host: HostId) -> usize {
+    world.data(host).unwrap().keyspace().total_keys()
+}
+
+fn reply(world: &mut World, host: HostId, words: &[&str]) -> String {
+    String::from_utf8(world.command(host, words).unwrap()).unwrap()
+}
+
+/// Asserts that no reply of `OBSERVER` sends a client to port 0 while `time` passes.
+fn assert_no_empty_address(world: &mut World, time: Duration) {
+    for _ in 0..20 {
+        let redirection = answer(world, OBSERVER, &["GET", KEY]).unwrap();
+        assert!(!redirection.ends_with(":0"), "{redirection}");
+        let slots = reply(world, OBSERVER, &["CLUSTER", "SLOTS"]);
+        assert!(!slots.contains("$0\r\n\r\n:0\r\n"), "{slots}");
+        world.run_for(time / 20).unwrap();
+    }
+}
+
+fn assert_replica_takes_over(world: &mut World) {
+    let promoted = world.run_until(seconds(10), |world| {
+        is_primary(world, REPLICA.0) && world.gossip(REPLICA).unwrap().slot_counts().failed == 0
+    });
+    assert_eq!(promoted, Ok(()), "seed {}\n{}", world.seed(), world.log());
+    assert_eq!(answer(world, REPLICA, &["GET", KEY]).unwrap(), "kept");
+}
+
+#[test]
+fn primary_replaced_by_empty_node_fails_over_with_data() {
+    for_each_cluster("", |world| {
+        replace(world, PRIMARY);
+        assert_no_empty_address(world, seconds(3));
+        assert_replica_takes_over(world);
+    });
+}
+
+#[test]
+fn replica_keeps_data_before_bus_notices_replacement() {
+    for_each_cluster("", |world| {
+        // Type 1 is PONG, so the replica never sees the new node ID on the bus.
+        must(
+            world,
+            REPLICA,
+            &["DEBUG", "DROP-CLUSTER-PACKET-FILTER", "1"],
+        )
+        .unwrap();
+        replace(world, PRIMARY);
+        world.run_for(seconds(8)).unwrap();
+        assert_eq!(key_count(world, REPLICA), 1);
+        must(
+            world,
+            REPLICA,
+            &["DEBUG", "DROP-CLUSTER-PACKET-FILTER", "-1"],
+        )
+        .unwrap();
+        assert_replica_takes_over(world);
+    });
+}
+
+#[test]
+fn primary_reset_hard_stops_feeding_its_replica() {
+    for_each_cluster("cluster-replica-no-failover yes\n", |world| {
+        must(world, PRIMARY, &["FLUSHALL"]).unwrap();
+        must(world, PRIMARY, &["CLUSTER", "RESET", "HARD"]).unwrap();
+        must(world, PRIMARY, &["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]).unwrap();
+        assert_no_empty_address(world, seconds(6));
+        // The node is now the only member of another cluster.
+        must(world, PRIMARY, &["SET", KEY, "foreign"]).unwrap();
+        world.run_for(seconds(3)).unwrap();
+        assert_eq!(key_count(world, REPLICA), 0);
+        let option = ["CONFIG", "SET", "cluster-replica-no-failover", "no"];
+        must(world, REPLICA, &option).unwrap();
+        let promoted = world.run_until(seconds(5), |world| is_primary(world, REPLICA.0));
+        assert_eq!(promoted, Ok(()), "{}", world.log());
+    });
+}
+
+#[test]
+fn primaries_that_swap_addresses_keep_their_replicas() {
+    for_each_cluster("appendonly yes\nappendfsync always\n", |world| {
+        for host in [PRIMARY, OBSERVER] {
+            world.crash(host, Loss::Nothing);
+        }
+        world.swap_addresses(PRIMARY, OBSERVER);
+        for host in [PRIMARY, OBSERVER] {
+            restart(world, host);
+        }
+        let other_replica = HostId(4);
+        let leaked = world.run_until(seconds(10), |world| key_count(world, other_replica) > 0);
+        assert!(leaked.is_err() && world.is_well(), "{}", world.log());
+        assert_eq!(key_count(world, REPLICA), 1);
+    });
+}
+
+#[test]
+fn replica_restarted_after_replacement_stays_eligible() {
+    let conf = "cluster-replica-validity-factor 0\nappendonly yes\nappendfsync always\n";
+    for_each_cluster(conf, |world| {
+        let old = replace(world, PRIMARY);
+        world.run_for(seconds(1)).unwrap();
+        assert!(world.gossip(REPLICA).unwrap().node(&old).unwrap().noaddr);
+        world.crash(REPLICA, Loss::Nothing);
+        restart(world, REPLICA);
+        assert_replica_takes_over(world);
+    });
+}
+
+#[test]
+fn replica_replaced_by_empty_node_is_marked_failed() {
+    for_each_cluster("", |world| {
+        let old = replace(world, REPLICA);
+        assert_no_empty_address(world, seconds(4));
+        let observer = world.gossip(OBSERVER).unwrap();
+        assert!(observer.node(&old).unwrap().is_failed());
+    });
+}
