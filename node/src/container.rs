@@ -2,19 +2,57 @@
 //! system ends the process one day, and nothing in our log will say why.
 
 use std::fs::read_to_string;
+use std::hint::black_box;
 use std::path::Path;
 
 use shoal_config::Config;
+use shoal_keyspace::KeyspaceConfig;
 
-use crate::log;
+use crate::{facts, log};
 
 /// Says so at the start if the configuration lets the data outgrow the container.
 pub(crate) fn compare_memory(config: &Config) {
-    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
-    let limit = memory_limit(Path::new("/sys/fs/cgroup"), &groups);
-    if let Some(text) = limit.and_then(|limit| advice(limit, config.maxmemory())) {
+    if let Some(text) = own_limit().and_then(|limit| advice(limit, config.maxmemory())) {
         log::warning(&text);
     }
+}
+
+/// Checks that the empty databases fit in the machine, the container and the address space.
+///
+/// A cluster node allocates a table for each slot of each database when it starts.
+pub(crate) fn check_databases(config: &Config) -> Result<(), String> {
+    let databases = config.databases();
+    if !config.cluster_enabled() || databases == 1 {
+        return Ok(());
+    }
+    let mut keyspace = KeyspaceConfig::cluster();
+    keyspace.databases = u16::try_from(databases).unwrap_or(u16::MAX);
+    let needed = keyspace.table_memory();
+    let machine = Some(facts::fixed(None).system_memory_bytes).filter(|bytes| *bytes > 0);
+    let mut limits = [machine, own_limit()].into_iter().flatten();
+    if limits.all(|limit| needed <= limit) && can_allocate(needed) {
+        return Ok(());
+    }
+    Err(format!(
+        "cluster-databases {databases} is too large: the empty databases need {} MiB, which is \
+         more memory than this process can use. Lower cluster-databases.",
+        needed >> 20
+    ))
+}
+
+/// Returns whether an allocation of this size succeeds. The memory is never touched.
+fn can_allocate(bytes: u64) -> bool {
+    let mut probe = Vec::<u8>::new();
+    let fits = usize::try_from(bytes).is_ok_and(|bytes| probe.try_reserve_exact(bytes).is_ok());
+    // The compiler may remove an unused allocation and assume that it succeeds.
+    black_box(&probe);
+    fits
+}
+
+/// Returns the memory limit of this process's control group, in bytes.
+fn own_limit() -> Option<u64> {
+    let groups = read_to_string("/proc/self/cgroup").unwrap_or_default();
+    memory_limit(Path::new("/sys/fs/cgroup"), &groups)
 }
 
 /// The lowest limit of our group and of those that it belongs to, in bytes. Both generations of control groups may be there.

@@ -82,6 +82,7 @@ async fn serve(node: Node) -> Result<Served, String> {
         start,
         supervisor,
     } = node;
+    container::check_databases(&config)?;
     let file = config
         .cluster_enabled()
         .then(|| open_nodes_file(&config))

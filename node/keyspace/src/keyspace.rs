@@ -15,7 +15,7 @@ use crate::hashing::KeyHasher;
 use crate::options::Options;
 use crate::signals::Signals;
 use crate::stored::{Packing, Unpacking};
-use crate::table::{END, Position, mirrored};
+use crate::table::{END, Position, Table, mirrored};
 use crate::text::Lent;
 
 /// What a keyspace is made for.
@@ -48,6 +48,21 @@ impl KeyspaceConfig {
             cluster: false,
             databases,
             options: Options::default(),
+        }
+    }
+
+    /// Returns the bytes that [`Keyspace::new`] allocates for empty tables.
+    #[must_use]
+    pub fn table_memory(&self) -> u64 {
+        (self.tables() * size_of::<Table>()) as u64 * u64::from(self.databases.max(1))
+    }
+
+    /// Returns the number of tables in each database.
+    fn tables(&self) -> usize {
+        if self.cluster {
+            usize::from(SLOT_COUNT)
+        } else {
+            1
         }
     }
 }
@@ -139,10 +154,7 @@ impl Keyspace {
     /// An empty keyspace. The seed decides the order of iteration and everything random.
     #[must_use]
     pub fn new(config: KeyspaceConfig, seed: u64) -> Self {
-        let tables = match config.cluster {
-            true => usize::from(SLOT_COUNT),
-            false => 1,
-        };
+        let tables = config.tables();
         Self {
             databases: Databases::new(config.databases.max(1), tables),
             cluster: config.cluster,

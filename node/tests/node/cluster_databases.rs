@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::keys_in;
-use crate::harness::{Client, shoal, tool};
+use crate::harness::{Client, free_port, shoal, tool};
 
 const LINES: [&str; 4] = [
     "cluster-databases 3",
@@ -218,4 +218,23 @@ fn a_log_with_more_databases_is_loaded_whole_or_not_at_all() {
     let (succeeded, _) = run_to_end(command);
     assert!(!succeeded);
     assert!(node.log().contains("keys of database 2"), "{}", node.log());
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "only Linux enforces ulimit -v")]
+fn databases_beyond_address_space_are_refused_at_startup() {
+    // 2,000 databases fit in most machines, so only the address space limit refuses them.
+    for databases in ["2000", "2000000000"] {
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", "ulimit -v 1000000 && exec \"$@\"", "sh"])
+            .arg(shoal())
+            .args(["--bind", "127.0.0.1", "--port", &free_port().to_string()])
+            .args(["--cluster-enabled", "yes", "--cluster-databases", databases])
+            .current_dir(directory.path());
+        let (succeeded, output) = run_to_end(command);
+        let refusal = format!("cluster-databases {databases} is too large");
+        assert!(!succeeded && output.contains(&refusal), "{output}");
+    }
 }
