@@ -20,7 +20,7 @@ impl Host for NoFiles {
 }
 
 /// As a redis.conf of a cluster node would have it, with these lines at its end.
-pub(super) fn config(node_timeout: Duration, lines: &str) -> Result<Config, String> {
+pub(crate) fn config(node_timeout: Duration, lines: &str) -> Result<Config, String> {
     let text = format!(
         "port {CLIENT_PORT}\ncluster-enabled yes\ncluster-node-timeout {}\nprotected-mode no\n\
          repl-diskless-sync-delay 0\nenable-debug-command yes\ncluster-allow-reads-when-down yes\n{lines}",

@@ -1,7 +1,7 @@
 //! One simulated machine: both planes, their queues, their connections, their disk.
 
 mod arrivals;
-mod config;
+pub(crate) mod config;
 mod operator;
 mod shell;
 

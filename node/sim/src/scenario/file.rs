@@ -4,14 +4,34 @@ use core::fmt;
 use core::str::FromStr;
 use core::time::Duration;
 
-use shoal_config::read_text;
+use shoal_config::{Config, read_text};
 
 use super::time::{self, Time};
 use super::{Scenario, words};
+use crate::node::config::config;
 use crate::world::Options;
 
 /// So many nodes are simulated at most.
 const NODES_MAX: u32 = 5000;
+/// The largest number of databases on all nodes together. Each one takes about 800 kB when empty.
+const DATABASES_MAX: u64 = NODES_MAX as u64;
+
+/// Refuses options whose empty databases would exhaust the memory.
+pub(super) fn check_databases(options: &Options) -> Result<(), String> {
+    // An invalid configuration is reported when the first node starts.
+    let config = config(options.node_timeout, &options.conf).ok();
+    let databases = config
+        .filter(Config::cluster_enabled)
+        .map_or(1, |it| it.databases());
+    let nodes = options.nodes;
+    if databases > 1 && u64::from(databases) * u64::from(nodes) > DATABASES_MAX {
+        return Err(format!(
+            "cluster-databases {databases} is too large for {nodes} nodes: all nodes together \
+             may have at most {DATABASES_MAX} databases"
+        ));
+    }
+    Ok(())
+}
 
 /// Why a text is no scenario.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -117,6 +137,7 @@ impl Reader {
             let shards = self.scenario.shards;
             return Err(format!("{shards} primaries are more than {nodes} nodes"));
         }
+        check_databases(&self.scenario.options)?;
         Ok(self.scenario)
     }
 }
@@ -260,6 +281,19 @@ mod tests {
             error("at 5s explode").split(';').next(),
             Some("line 1: unknown word \"explode\"")
         );
+    }
+
+    #[test]
+    fn scenario_with_too_many_databases_is_refused() {
+        let refusal = error("nodes 6\nconfig cluster-databases 2000000000\n");
+        assert!(refusal.starts_with("line 2: cluster-databases 2000000000 is too large"));
+        assert!(error("config CLUSTER-DATABASES 16\nnodes 1000").contains("for 1000 nodes"));
+
+        // The command line can raise the number of nodes after the file was read.
+        let mut scenario: Scenario = "config cluster-databases 500".parse().expect("it is valid");
+        scenario.options.nodes = 1000;
+        let result = scenario.run(&mut |_| {}).outcome.result;
+        assert!(result.is_err_and(|error| error.to_string().contains("is too large")));
     }
 
     #[test]

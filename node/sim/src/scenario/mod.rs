@@ -121,6 +121,10 @@ impl Scenario {
     ) -> Report {
         let portrait = show.map(Portrait::new);
         let mut report = Report::default();
+        if let Err(reason) = file::check_databases(&self.options) {
+            report.outcome.result = Err(Stuck::CannotStart(reason));
+            return report;
+        }
         let world = match self.meet {
             true => Ok(World::new(self.seed, self.options.clone())),
             false => World::founded(self.seed, self.options.clone(), self.shards),
