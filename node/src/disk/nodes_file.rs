@@ -4,7 +4,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -95,27 +95,49 @@ impl NodesFile {
     /// Replaces the content. Returns the old file if it is still open. The caller should close it
     /// on another thread, because freeing its blocks takes longer than a save without `sync`.
     pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
-        let write = || replace(&self.path, text.as_bytes(), sync, true);
-        let is_exhausted = |error: &io::Error| {
-            matches!(
-                Errno::from_io_error(error),
-                Some(Errno::MFILE | Errno::NFILE)
-            )
-        };
-        let result = write();
-        let old = if result.as_ref().is_err_and(is_exhausted) {
-            self.reserve = None;
-            // Close the old file now: its descriptor is needed to refill the reserve.
-            self.locked = write()?;
-            None
-        } else {
-            Some(std::mem::replace(&mut self.locked, result?))
+        let old = match replace(&self.path, text.as_bytes(), sync, true) {
+            Err(error) if is_out_of_descriptors(&error) => {
+                self.save_from_reserve(text, sync)?;
+                None
+            }
+            result => Some(std::mem::replace(&mut self.locked, result?)),
         };
         if self.reserve.is_none() {
             self.reserve = UnixStream::pair().ok();
         }
         Ok(old)
     }
+
+    fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
+        self.reserve = None;
+        match replace(&self.path, text.as_bytes(), sync, true) {
+            // Another thread took the released descriptors.
+            Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
+            // Closes the old file now, because its descriptor is needed to refill the reserve.
+            result => result.map(|new| self.locked = new),
+        }
+    }
+
+    /// Writes through the open descriptor. This is the last resort, because a power cut can tear
+    /// the write. Padding with empty lines keeps the file valid until it is truncated.
+    fn overwrite(&self, text: &str, sync: bool) -> io::Result<()> {
+        let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
+        let mut padded = text.as_bytes().to_vec();
+        padded.resize(old_len.max(text.len()), b'\n');
+        self.locked.write_all_at(&padded, 0)?;
+        self.locked.set_len(text.len() as u64)?;
+        if sync {
+            self.locked.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+fn is_out_of_descriptors(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
 }
 
 /// Opens and locks the file that has this name now; `None` if another process has locked it.

@@ -34,6 +34,8 @@ fn write_aside(
     locked: bool,
 ) -> io::Result<File> {
     let mut file = create_to_replace(aside, path)?;
+    // Open every descriptor first, so that running out of them leaves the old file in place.
+    let directory = sync.then(|| open_directory_of(path)).transpose()?;
     if locked {
         lock(&file)?;
     }
@@ -42,19 +44,27 @@ fn write_aside(
         file.sync_all()?;
     }
     std::fs::rename(aside, path)?;
-    if sync {
-        sync_directory_of(path)?;
+    if let Some(directory) = directory {
+        sync_directory(&directory)?;
     }
     Ok(file)
 }
 
 /// Makes a change of names in the directory of this path last, where the file system can do that.
 pub(super) fn sync_directory_of(path: &Path) -> io::Result<()> {
+    sync_directory(&open_directory_of(path)?)
+}
+
+fn open_directory_of(path: &Path) -> io::Result<File> {
     let directory = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty())
         .unwrap_or(Path::new("."));
-    match File::open(directory)?.sync_all() {
+    File::open(directory)
+}
+
+fn sync_directory(directory: &File) -> io::Result<()> {
+    match directory.sync_all() {
         // File systems of networks, and folders shared with another system, answer so if they know no sync of directories.
         // Every attempt would fail, and the names last as long as that system makes them.
         Err(error)

@@ -108,12 +108,12 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     let mut client = node.client();
     assert_eq!(client.text(&["PING"]), "PONG");
     // Lowering the limit of the running process defeats its budget.
-    let limit = Rlimit {
-        current: Some(64),
-        maximum: Some(64),
+    let limit = |files| Rlimit {
+        current: Some(files),
+        maximum: Some(files),
     };
     let pid = Pid::from_raw(node.pid().try_into().unwrap());
-    prlimit(pid, Resource::Nofile, limit).unwrap();
+    prlimit(pid, Resource::Nofile, limit(64)).unwrap();
     let _clients = flood(node.port, 100, &[""]);
     wait_for("descriptors to run out", || {
         let open = std::fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap();
@@ -121,8 +121,15 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     });
     assert_eq!(client.text(&["CLUSTER", "ADDSLOTS", "7"]), "OK");
     assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
-    let saved = std::fs::read_to_string(node.home.path().join("nodes.conf")).unwrap();
-    assert!(saved.contains(" connected 7\n"), "{saved}");
+    let saved = || std::fs::read_to_string(node.home.path().join("nodes.conf")).unwrap();
+    assert!(saved().contains(" connected 7\n"), "{}", saved());
+
+    // Under this limit even the reserve is of no use. The new content is shorter than the old.
+    prlimit(pid, Resource::Nofile, limit(3)).unwrap();
+    assert_eq!(client.text(&["CLUSTER", "DELSLOTS", "7"]), "OK");
+    assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
+    assert!(saved().contains(" connected\n"), "{}", saved());
+    assert!(!saved().ends_with("\n\n"), "{}", saved());
 }
 
 #[test]
