@@ -2,7 +2,7 @@
 
 use crate::support;
 
-use shoal_core::MemoryDisk;
+use shoal_core::{DataPlane, MemoryDisk};
 use shoal_resp::write_command;
 use support::Rig;
 use support::files::fatal;
@@ -118,4 +118,18 @@ fn evalsha_in_aof_finds_script_after_many_other_scripts() {
     let mut rig = start("", log(&commands));
     let client = rig.client();
     assert_eq!(rig.ask(client, "GET n"), "$1\r\n2\r\n");
+}
+
+#[test]
+fn eval_in_aof_after_refused_eval_is_cached_under_its_own_sha() {
+    let mut rig = Rig::standalone("");
+    rig.plane = DataPlane::from_disk(support::config("appendonly yes"), 2, rig.now);
+    rig.disk = log(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);
+    rig.disk_stalls = true;
+    let client = rig.client();
+    assert!(rig.ask(client, "EVAL return(7) 0").starts_with("-LOADING "));
+    rig.disk_stalls = false;
+    rig.settle();
+    assert_eq!(rig.ask(client, "EVAL return(7) 0"), ":7\r\n");
+    assert_eq!(rig.ask(client, "GET n"), "$1\r\n1\r\n");
 }
