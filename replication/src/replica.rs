@@ -501,7 +501,11 @@ impl Replica {
     fn find_command(&mut self, now: Now, stream: &mut Stream) -> bool {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
-                Ok(Advance::Command) => return true,
+                Ok(Advance::Command) => {
+                    // The driver may postpone the command, so count the bytes before it now.
+                    self.note_offset(stream.offset());
+                    return true;
+                }
                 Ok(Advance::Nothing) => {
                     self.note_offset(stream.offset());
                     return false;

@@ -179,18 +179,20 @@ impl Primary {
     /// Zero also when no snapshot is running.
     #[must_use]
     pub fn snapshot_room(&self) -> usize {
-        let Some(snapshot) = &self.snapshot else {
+        if self.snapshot.is_none() {
             return 0;
-        };
-        let queued = snapshot
-            .members
-            .iter()
-            .filter_map(|key| self.peers.get(key))
-            .map(|peer| peer.queued)
-            .max();
-        self.config
-            .snapshot_queue_len
-            .saturating_sub(queued.unwrap_or(0))
+        }
+        let queued = self.slowest_receiver().map_or(0, |(_, queued)| queued);
+        self.config.snapshot_queue_len.saturating_sub(queued)
+    }
+
+    /// Returns the receiver of the running snapshot with the most unwritten bytes, and their count.
+    #[must_use]
+    pub fn slowest_receiver(&self) -> Option<(ReplicaKey, usize)> {
+        let members = self.snapshot.as_ref()?.members.iter();
+        members
+            .filter_map(|key| Some((*key, self.peers.get(key)?.queued)))
+            .max_by_key(|(_, queued)| *queued)
     }
 
     /// How many replicas receive the running snapshot.
