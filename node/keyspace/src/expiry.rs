@@ -75,7 +75,9 @@ impl Keyspace {
         let mut lifetimes = Lifetimes::default();
         // Going round once is enough, even if the budget would allow more.
         let mut rounds = 0;
-        while left > 0 && rounds <= self.databases.len() {
+        let snapshot_limit = self.snapshot_batch_limit();
+        while left > 0 && rounds <= self.databases.len() && self.snapshot_memory() <= snapshot_limit
+        {
             let Some(table) = self.next_expiring_table() else {
                 rounds += 1;
                 self.end_of_database(&mut lifetimes);

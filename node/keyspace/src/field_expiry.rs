@@ -85,7 +85,8 @@ impl Keyspace {
             db: self.field_cycle.db,
             ..FieldCycleReport::default()
         };
-        while report.checked < budget {
+        let snapshot_limit = self.snapshot_batch_limit();
+        while report.checked < budget && self.snapshot_memory() <= snapshot_limit {
             let (checked, expired) = match self.field_cycle.hashes.pop() {
                 Some(key) => self.expire_fields_of(key, now, effects),
                 None if self.find_timed_hashes() => (1, 0),

@@ -21,6 +21,9 @@ use shoal_slots::UnixMillis;
 
 use crate::keyspace::{Access, Keyspace};
 
+/// The bytes of old values after which a batch of expiry or eviction stops.
+const BATCH_MAX: usize = 1024 * 1024;
+
 /// What is written of the keys.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SnapshotOptions {
@@ -100,6 +103,21 @@ impl Keyspace {
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.databases.snapshot().map_or(0, Snapshot::memory)
+    }
+
+    /// Returns the part of [`Self::snapshot_memory`] that belongs to removed tables, in bytes.
+    #[must_use]
+    pub fn snapshot_flushed_memory(&self) -> usize {
+        self.databases
+            .snapshot()
+            .map_or(0, Snapshot::detached_bytes)
+    }
+
+    /// Returns a value of [`Self::snapshot_memory`] at which a batch of deletions should stop, so
+    /// that the caller can take the old values before more are serialized.
+    #[must_use]
+    pub fn snapshot_batch_limit(&self) -> usize {
+        self.snapshot_memory() + BATCH_MAX
     }
 
     /// Takes what was written since the last time.

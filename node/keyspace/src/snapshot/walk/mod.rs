@@ -101,6 +101,10 @@ impl Snapshot {
         self.output.memory() + self.detached_bytes
     }
 
+    pub(super) const fn detached_bytes(&self) -> usize {
+        self.detached_bytes
+    }
+
     /// How many large values were written.
     pub(super) const fn large_done(&self) -> u64 {
         self.large_done
