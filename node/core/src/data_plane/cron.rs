@@ -46,6 +46,8 @@ timers! { |plane|
     plane.pause.deadline() => plane.end_pauses(),
     plane.clients.waiting().next_deadline() => plane.time_out_blocked(),
     plane.migrations.due() => plane.migrations_timeout(),
+    // Before replication, which applies the primary's stream when the pause has ended.
+    plane.snapshot_backlog_due() => plane.check_snapshot_backlog(),
     plane.replication_due() => plane.replication_timers(),
     plane.scripts.due() => plane.advance_script(),
     plane.large_payloads.due() => plane.advance_payload(),

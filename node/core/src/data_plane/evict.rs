@@ -84,9 +84,13 @@ impl Evictor {
         gone: &mut Vec<(usize, Vec<u8>)>,
     ) -> Room {
         let goal = (keyspace.memory_used() as u64).saturating_sub(excess);
+        let snapshot_limit = keyspace.snapshot_batch_limit();
         for _ in 0..keys_per_turn(tenacity) {
             if keyspace.memory_used() as u64 <= goal {
                 return Room::Enough;
+            }
+            if keyspace.snapshot_memory() > snapshot_limit {
+                break;
             }
             match keyspace.evict(now.unix(), effects) {
                 Eviction::Evicted { db, key } => gone.push((db, key)),

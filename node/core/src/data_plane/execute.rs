@@ -367,6 +367,7 @@ impl DataPlane {
             let text = "ERR Replica can't interact with the keyspace";
             return self.reject(client, spec, text);
         }
+        self.throttle_for_snapshot();
         // Some client must be able to end a pause, and replicas are never held back.
         let paused = self.slow_path.contains(SlowPath::PAUSED)
             && !is_replica

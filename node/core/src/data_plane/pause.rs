@@ -1,5 +1,6 @@
 //! Holding commands back: `CLIENT PAUSE`, the pauses of a manual failover and of `FAILOVER`, that before the end, and
-//! those for a disk which takes the append-only log more slowly than it grows, and for a replica that can hardly keep up.
+//! those for a disk which takes the append-only log more slowly than it grows, for a replica that can hardly keep up,
+//! and for a snapshot with too large a backlog.
 //!
 //! They are independent, and what either holds is held. A command that is held was parsed but not
 //! executed: its bytes stay in the session's pending input, and the session waits here in the order in
@@ -29,6 +30,7 @@ pub(crate) struct Pause {
     shutdown: bool,
     disk: bool,
     replicas: bool,
+    snapshot: bool,
     held: VecDeque<ClientId>,
 }
 
@@ -95,9 +97,19 @@ impl Pause {
         self.replicas
     }
 
+    /// Starts or ends the pause for the backlog of a snapshot.
+    pub(crate) const fn by_snapshot(&mut self, on: bool) {
+        self.snapshot = on;
+    }
+
+    /// Returns whether a buffer is full, so that the primary's stream must wait like a client.
+    pub(crate) const fn for_full_buffer(&self) -> bool {
+        self.snapshot || self.disk
+    }
+
     /// Whether anything is held back: keys do not expire meanwhile, so that the stream stands still.
     pub(crate) const fn is_active(&self) -> bool {
-        let waits = self.shutdown || self.disk || self.replicas;
+        let waits = self.shutdown || self.replicas || self.for_full_buffer();
         self.client.is_some() || self.for_failover() || waits
     }
 

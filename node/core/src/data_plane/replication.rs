@@ -261,11 +261,21 @@ impl DataPlane {
     }
 
     fn apply_received(&mut self, received: &mut Received) -> bool {
-        let (mut any, mut in_unit) = (false, false);
+        let (mut any, mut in_unit, mut last_offset) = (false, false, None);
         while !self.pause.for_client()
             && let Some(upstream) = &mut self.upstream
             && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
         {
+            // The offset does not move within a transaction.
+            let offset = Some(upstream.offset());
+            if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
+                self.limit_snapshot_backlog();
+            } else {
+                self.throttle_for_snapshot();
+                if self.pause.for_full_buffer() {
+                    break;
+                }
+            }
             any = true;
             let (db, alone) = (command.db as usize, !command.in_transaction);
             if in_unit && alone {

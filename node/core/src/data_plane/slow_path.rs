@@ -35,7 +35,7 @@ bitflags! {
         const SCRIPT = 1 << 9;
         /// A dataset is being loaded beside an older state of itself, which is shown meanwhile.
         const ASYNC_LOADING = 1 << 10;
-        /// A snapshot is being made: huge values are not to be changed before it has them.
+        /// A snapshot is running: writes may have to wait for it.
         const SNAPSHOT = 1 << 11;
         /// It is counted what each slot costs.
         const SLOT_STATS = 1 << 12;
@@ -75,7 +75,7 @@ impl DataPlane {
         slow.set(SlowPath::DISK, self.disk_refusal().is_some());
         slow.set(SlowPath::MONITORED, !self.monitors.is_empty());
         slow.set(SlowPath::SCRIPT, self.scripts.is_suspended());
-        slow.set(SlowPath::SNAPSHOT, self.snapshots.is_holding());
+        slow.set(SlowPath::SNAPSHOT, self.snapshots.is_writing());
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = self.is_recorded();

@@ -109,3 +109,19 @@ fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
     assert_eq!(rig.ask(client, "INCR n"), ":22\r\n");
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[1]));
 }
+
+#[test]
+fn replica_with_stalled_disk_pauses_stream() {
+    let (mut net, client) = servers();
+    net.rigs[1].disk_stalls = true;
+    write_mebibytes(&mut net, client, 80);
+    let buffered: usize = info(&mut net.rigs[1], "aof_buffer_length")
+        .parse()
+        .expect("a number");
+    assert!(buffered < 70 * MIB, "{buffered}");
+    net.rigs[1].disk_stalls = false;
+    net.advance_ms(2000);
+    assert!(is_synced(&mut net, client));
+    assert_eq!(info(&mut net.rigs[0], "sync_full"), "1");
+    assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[0]));
+}

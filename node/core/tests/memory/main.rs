@@ -5,6 +5,7 @@
 mod allocator;
 mod aof;
 mod replies;
+mod snapshots;
 #[path = "../core/support/mod.rs"]
 mod support;
 

@@ -352,6 +352,7 @@ impl ScriptHost for Host<'_> {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
+        self.plane.limit_snapshot_backlog();
         let actor = Actor::Script(self.state.client);
         self.plane.show_command(actor, true, spec, call.args);
         let start = reply.len();

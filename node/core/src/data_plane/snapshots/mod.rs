@@ -4,6 +4,7 @@
 //! bounded piece per call, for as long as the disk or the replicas have room for more. Another snapshot that is wanted
 //! meanwhile waits in line, or is refused as the reference server refuses.
 
+mod backlog;
 mod file;
 mod header;
 mod pace;
@@ -30,10 +31,13 @@ use super::outbox::{Followup, Outbox};
 use super::settings::Saving;
 use crate::disk::FileKey;
 use crate::messages::Ticket;
+use backlog::{Backlog, Throttle};
 use pace::Stride;
 
 /// How much is handed over at a time, at least.
 const PIECE: usize = 64 * 1024;
+/// The longest single write to a file, so that progress within a large value is visible.
+const WRITE_MAX: usize = 1024 * 1024;
 /// How long after a failure nothing is tried again without being asked for.
 const RETRY_DELAY_SECS: u64 = 5;
 /// How long a command is held back at most.
@@ -160,15 +164,49 @@ struct Job {
     /// The most memory that was kept for it, in bytes.
     memory_peak: u64,
     file: Option<SnapshotFile>,
+    /// The total number of bytes queued for the disk or the replicas.
+    handed_over: u64,
+    /// The result of [`Self::queued`] at the last check.
+    queued_memory: usize,
+    backlog: Backlog,
+    /// The backlog could not be bounded, so the snapshot will not be completed.
+    aborted: bool,
 }
 
 impl Job {
     /// Gives bytes to the disk, or to replicas.
     fn hand_over(&mut self, bytes: Vec<u8>, primary: &mut Primary, outbox: &mut Outbox) {
+        self.handed_over += bytes.len() as u64;
+        let mut bytes = Bytes::from(bytes);
         match &mut self.file {
-            Some(file) => file.write(Bytes::from(bytes), outbox),
+            Some(file) => {
+                while !bytes.is_empty() {
+                    file.write(bytes.split_to(bytes.len().min(WRITE_MAX)), outbox);
+                }
+            }
             None if bytes.is_empty() => {}
-            None => primary.snapshot_chunk(Bytes::from(bytes)),
+            None => primary.snapshot_chunk(bytes),
+        }
+    }
+
+    /// Returns the number of bytes that wait for the disk or the slowest replica.
+    fn queued(&self, primary: &Primary) -> usize {
+        match &self.file {
+            Some(file) => file.outstanding(),
+            None => primary.slowest_receiver().map_or(0, |(_, queued)| queued),
+        }
+    }
+
+    /// Returns the number of bytes that the disk or the slowest replica has accepted.
+    fn consumed(&self, primary: &Primary) -> u64 {
+        self.handed_over.saturating_sub(self.queued(primary) as u64)
+    }
+
+    /// Returns whether the queue is short enough for the walk to continue.
+    fn has_room(&self, primary: &Primary) -> bool {
+        match &self.file {
+            Some(file) => file.has_room(),
+            None => primary.snapshot_room() > 0,
         }
     }
 }
@@ -198,6 +236,7 @@ pub(crate) struct Snapshots {
     /// `BGSAVE` is to begin as soon as it can.
     scheduled: bool,
     holding: Holding,
+    throttle: Throttle,
     stride: Stride,
     status: SaveStatus,
 }
@@ -209,6 +248,7 @@ impl Snapshots {
             line: VecDeque::new(),
             scheduled: false,
             holding: Holding::default(),
+            throttle: Throttle::default(),
             stride: Stride::default(),
             status: SaveStatus {
                 last_save: seconds(now),
@@ -254,11 +294,15 @@ impl Snapshots {
 
     /// The memory that the snapshot keeps: what forked servers call copy-on-write. In bytes.
     ///
-    /// That is what [the keyspace](Keyspace::snapshot_memory) keeps for it, and what is on its way to the disk.
+    /// That is what [the keyspace](Keyspace::snapshot_memory) keeps for it, plus the bytes queued
+    /// for the disk or the replicas.
     pub(crate) fn memory(&self, keyspace: &Keyspace) -> u64 {
         let job = self.job.as_ref();
-        let on_its_way = job.and_then(|job| Some(job.file.as_ref()?.outstanding()));
-        (keyspace.snapshot_memory() + on_its_way.unwrap_or(0)) as u64
+        let queued = job.map_or(0, |job| {
+            let file = job.file.as_ref();
+            file.map_or(job.queued_memory, SnapshotFile::outstanding)
+        });
+        (keyspace.snapshot_memory() + queued) as u64
     }
 
     /// The most that the job has kept so far, in bytes.
@@ -361,6 +405,10 @@ impl Snapshots {
             pace: Pace::from(now.instant),
             memory_peak: 0,
             file: new.file,
+            handed_over: 0,
+            queued_memory: 0,
+            backlog: Backlog::new(keyspace.memory_used()),
+            aborted: false,
         }));
         let what = match purpose {
             Purpose::Background | Purpose::SyncByFile(_) => {
@@ -378,11 +426,13 @@ impl Snapshots {
     /// When the job wants to go on; `None` while it waits for the disk or a replica.
     pub(crate) fn due(&self, primary: &Primary, saving: &Saving) -> Option<Instant> {
         let job = self.job.as_ref().filter(|job| job.writing)?;
-        let room = match &job.file {
-            Some(file) => file.has_room(),
-            None => primary.snapshot_room() > 0,
+        // `rdb-key-save-delay` must not prolong a pause of writes.
+        let delay = if self.throttle.is_pausing_writes() {
+            0
+        } else {
+            saving.key_delay
         };
-        room.then(|| job.pace.next(saving.key_delay))
+        job.has_room(primary).then(|| job.pace.next(delay))
     }
 
     /// Writes a piece, if it is time and there is room. Returns how the job ended, if it did.
@@ -410,6 +460,7 @@ impl Snapshots {
         job.paced = done;
         if keyspace.snapshot_buffered() >= PIECE || !more {
             job.hand_over(keyspace.take_snapshot_bytes(), primary, outbox);
+            job.backlog.walk_advanced();
         }
         if more {
             self.look_after_held(keyspace, outbox);
@@ -419,6 +470,7 @@ impl Snapshots {
         let rest = rest.unwrap_or_else(|| core::mem::take(&mut job.without_keys));
         job.hand_over(rest, primary, outbox);
         job.writing = false;
+        self.throttle.snapshot_completed();
         if let Some(file) = &job.file {
             file.finish(outbox);
             self.release_held(outbox);
@@ -513,9 +565,14 @@ impl Snapshots {
         }
     }
 
+    /// Returns whether writes have to save old values for a snapshot.
+    pub(crate) fn is_writing(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.writing)
+    }
+
     /// Whether commands have to ask if the job needs what they would change.
     pub(crate) fn is_holding(&self) -> bool {
-        !self.holding.over && self.job.as_ref().is_some_and(|job| job.writing)
+        !self.holding.over && self.is_writing()
     }
 
     /// A command waits until the job has this value, which is written next.

@@ -187,6 +187,7 @@ impl DataPlane {
         }
         self.stats.commands += 1;
         self.scripts.forget_at_hand();
+        self.limit_snapshot_backlog();
         self.show_command(Actor::Client(client), false, spec, args);
         match spec.handler {
             Handler::Keyspace(run) => {
