@@ -302,7 +302,8 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
     let _replacement = Node::start_at(program.to_owned(), Place::here(), nodes[0].port, &lines);
     let redirection = format!("MOVED 0 {}", nodes[3].address());
     wait_long("the replica to take over", || {
-        let reply = nodes[1].text(&["GET", "{06S}"]);
+        // Ask a Shoal node, because Redis does redirect to `:0`.
+        let reply = nodes[4].text(&["GET", "{06S}"]);
         assert!(!reply.ends_with(":0"), "{reply}");
         reply.ends_with(&redirection).then_some(())
     });
