@@ -1,7 +1,6 @@
 //! Where a node may be found: a name to be looked up, and ports.
 
 use alloc::string::String;
-use core::net::Ipv4Addr;
 
 /// The host and ports of a node: `db`, `db:7000`, `db:7000@17000`, `[::1]:7000`, or `7000` for a
 /// port of the local machine.
@@ -53,7 +52,7 @@ impl NamedPlace {
             }
         };
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:%".contains(&byte);
-        let named = !host.is_empty() && host.bytes().all(is_name) && !Self::is_malformed_ip(host);
+        let named = !host.is_empty() && host.bytes().all(is_name) && !Self::is_bare_number(host);
         named.then(|| Self {
             host: host.into(),
             port,
@@ -61,19 +60,15 @@ impl NamedPlace {
         })
     }
 
-    /// Returns whether `host` consists of numbers but is not a dotted-decimal IPv4 address.
+    /// Returns whether `host` is a single positive number, which is probably a misplaced port.
     ///
-    /// Resolvers turn such text into an unexpected address: `7100` into 0.0.27.188, `10.1` into
-    /// 10.0.0.1 and `010.0.0.1` into 8.0.0.1.
+    /// Resolvers turn such text into an unexpected address: `7100` into 0.0.27.188. The shorthands
+    /// `0` and `127.1` are not affected.
     #[must_use]
-    pub fn is_malformed_ip(host: &str) -> bool {
-        let is_number = |label: &str| match label.as_bytes() {
-            [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
-            digits => digits.iter().all(u8::is_ascii_digit),
-        };
-        // `inet_aton` ignores everything from the first whitespace on.
-        let word = host.split_ascii_whitespace().next();
-        word.is_some_and(|word| word.split('.').all(is_number)) && host.parse::<Ipv4Addr>().is_err()
+    pub fn is_bare_number(host: &str) -> bool {
+        host.trim_ascii()
+            .parse::<u64>()
+            .is_ok_and(|number| number > 0)
     }
 }
 
@@ -93,8 +88,8 @@ mod tests {
     }
 
     #[test]
-    fn numeric_host_that_is_not_an_ip_is_rejected() {
-        for word in ["0", "70000", "7000:7000", "10.1", "010.0.0.1", "0x7f.1"] {
+    fn bare_number_as_host_is_rejected() {
+        for word in ["0", "70000", "7000:7000"] {
             assert_eq!(NamedPlace::parse(word.as_bytes()), None, "{word}");
         }
     }

@@ -63,7 +63,7 @@ impl FromStr for Address {
         match host {
             "" if text.is_empty() => Err(wrong("the host is missing")),
             "" => Ok(Self::here(port)),
-            host if NamedPlace::is_malformed_ip(host) => Err(wrong(&format!(
+            host if NamedPlace::is_bare_number(host) => Err(wrong(&format!(
                 "'{host}' is neither a host name nor an IP address"
             ))),
             host => Ok(Self {
@@ -122,24 +122,22 @@ mod tests {
     }
 
     #[test]
-    fn numeric_host_that_is_not_an_ip_is_rejected() {
-        for text in [
-            "7100:7100",
-            "[7100]",
-            "7100 ",
-            "10.1",
-            "10.0.1:7000",
-            "127.0.0.1.7000",
-            "010.0.0.1",
-            "0x7f000001",
-            "0X7f.1:7000",
-            "10.0.0.256",
-        ] {
+    fn bare_number_as_host_is_rejected() {
+        for text in ["7100:7100", "[7100]", "7100 "] {
             let error = text.parse::<Address>().unwrap_err();
             assert!(error.contains("neither a host name"), "{text}: {error}");
         }
-        for host in ["1db", "1.example", "abc", "3f2a9c01d4e7", "0xygen"] {
-            assert_eq!(host.parse::<Address>().unwrap().host, host);
+        for host in [
+            "1db",
+            "1.example",
+            "abc",
+            "3f2a9c01d4e7",
+            "0xygen",
+            "0",
+            "127.1",
+        ] {
+            let address: Address = format!("{host}:7000").parse().unwrap();
+            assert_eq!(address.host, host);
         }
     }
 }
