@@ -25,8 +25,9 @@ use crate::reach::{How, Reach};
 use crate::run::Outcome;
 use crate::vm::Shared;
 
-/// The stack of a script, in bytes. Only what is used of it takes memory.
-const STACK: usize = 4 * 1024 * 1024;
+/// Stack size of a script, in bytes. Only touched pages use memory. In an unoptimized build, the
+/// deepest MessagePack nesting that is accepted needs about 10 MiB.
+const STACK: usize = 16 * 1024 * 1024;
 
 /// A script from its first instruction to its reply. It gets the function that reaches the host.
 pub(crate) type Job = Box<dyn FnOnce(&Rc<RegistryKey>) -> Finished>;
