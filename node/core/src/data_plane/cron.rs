@@ -135,7 +135,7 @@ impl DataPlane {
         let patience = self.settings.lost_data_patience;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);
         self.lost_data.look(&self.view, patience, primary, outbox);
-        self.save_in_turn();
+        self.begin_due_snapshots();
         if self.settings.cluster_enabled {
             self.look_at_slot_changes();
             self.report_progress();

@@ -171,6 +171,9 @@ impl DataPlane {
 
     /// What waits for its turn begins: snapshots first, then a rewrite of the log, then a full synchronisation.
     pub(crate) fn begin_next_job(&mut self) {
+        if self.scripts.is_suspended() {
+            return;
+        }
         if let Some(purpose) = self.snapshots.next_in_line() {
             self.begin_snapshot(purpose);
         }
@@ -180,10 +183,21 @@ impl DataPlane {
         self.begin_sync_if_wanted();
     }
 
+    /// Starts the snapshots that are due, including those postponed while a script was suspended.
+    ///
+    /// A snapshot must not start between two slices of a script. It would contain the script's
+    /// first writes, which the AOF and the replicas receive again when the script ends.
+    pub(crate) fn begin_due_snapshots(&mut self) {
+        if !self.scripts.is_suspended() && !self.stream.is_open() {
+            self.begin_next_job();
+            self.save_in_turn();
+        }
+    }
+
     /// Replicas may wait for a snapshot: makes one of this moment, unless another is being made.
     pub(crate) fn begin_sync_if_wanted(&mut self) {
         let now = self.outbox.now;
-        if self.snapshots.is_busy() || self.is_loading() {
+        if self.snapshots.is_busy() || self.is_loading() || self.scripts.is_suspended() {
             return;
         }
         let timed_fields = self.keyspace.has_timed_fields();
@@ -246,7 +260,7 @@ impl DataPlane {
     }
 
     /// Saves what a save point or `BGSAVE SCHEDULE` wants saved. Called in every turn of the cron.
-    pub(crate) fn save_in_turn(&mut self) {
+    fn save_in_turn(&mut self) {
         let free = !self.is_loading() && !self.is_rewriting_log();
         let saving = &self.settings.saving;
         if free

@@ -142,7 +142,7 @@ impl DataPlane {
 
     /// Begins the snapshot that a rewrite waits for, unless another one is being made.
     pub(crate) fn begin_queued_rewrite(&mut self) {
-        if self.aof.wants_snapshot() && !self.snapshots.is_busy() {
+        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
             self.want_snapshot(Purpose::Rewrite);
             self.aof.cut(&mut self.outbox);
             // The next change may be the first that is logged.

@@ -126,6 +126,8 @@ impl DataPlane {
             self.reply_late(client, |reply| reply.raw(&finished.reply));
             self.enforce_reply_limit(client, start);
             self.clients.unblock(client, self.outbox.now.instant);
+            // Before the next script, which could otherwise postpone them indefinitely.
+            self.begin_due_snapshots();
         }
         self.release_held();
         self.serve_ready();

@@ -37,6 +37,7 @@ mod renames;
 mod replication;
 mod restoring;
 mod saving;
+mod script_snapshots;
 mod scripts;
 mod shell;
 mod slow_replica;

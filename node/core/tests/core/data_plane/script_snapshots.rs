@@ -1,0 +1,78 @@
+//! A snapshot never starts between two slices of a script.
+
+use shoal_core::{ClientId, MemoryDisk};
+use shoal_resp::write_command;
+
+use crate::support::Rig;
+use crate::support::files::{ask, info};
+
+/// Increments `n` twice, with at least 11 ms of virtual time in between.
+const SCRIPT: &str =
+    "redis.call('incr', 'n') for _ = 1, 30000000 do end return redis.call('incr', 'n')";
+
+fn start(config: &str, disk: MemoryDisk) -> Rig {
+    let mut rig = Rig::from_disk(&format!("hz 500\n{config}"), disk);
+    rig.settle();
+    rig
+}
+
+fn begin_script(rig: &mut Rig) -> ClientId {
+    let (client, mut command) = (rig.client(), Vec::new());
+    write_command(&mut command, &[b"EVAL", SCRIPT.as_bytes(), b"0"]);
+    assert_eq!(rig.send(client, &command), "");
+    client
+}
+
+fn finish_script(rig: &mut Rig, client: ClientId) {
+    rig.advance_ms(300);
+    assert_eq!(rig.read(client), ":2\r\n");
+}
+
+fn value_after_restart(rig: &Rig, config: &str) -> String {
+    let mut restarted = start(config, rig.disk.clone());
+    let client = restarted.client();
+    restarted.ask(client, "GET n")
+}
+
+#[test]
+fn aof_rewrite_due_during_script_applies_its_writes_once() {
+    let mut rig = start("appendonly yes\nsave \"\"", MemoryDisk::default());
+    let operator = rig.client();
+    rig.disk_stalls = true;
+    // The rewrite waits for the save, which ends during the script.
+    rig.ask(operator, "BGSAVE");
+    rig.ask(operator, "BGREWRITEAOF");
+    let client = begin_script(&mut rig);
+    rig.disk_stalls = false;
+    finish_script(&mut rig, client);
+    assert_eq!(info(&mut rig, "aof_rewrites"), "1");
+    assert_eq!(value_after_restart(&rig, "appendonly yes"), "$1\r\n2\r\n");
+}
+
+#[test]
+fn save_point_reached_during_script_saves_all_its_writes() {
+    let mut rig = start("save 1 1", MemoryDisk::default());
+    let operator = rig.client();
+    ask(&mut rig, operator, "SET other 1");
+    rig.advance_ms(1995);
+    let client = begin_script(&mut rig);
+    finish_script(&mut rig, client);
+    assert_eq!(value_after_restart(&rig, ""), "$1\r\n2\r\n");
+}
+
+#[test]
+fn full_resync_due_during_script_starts_after_it() {
+    let mut rig = start("repl-diskless-sync-delay 1", MemoryDisk::default());
+    let replica = rig.client();
+    rig.ask(replica, "REPLCONF capa eof");
+    rig.ask(replica, "PSYNC ? -1");
+    rig.advance_ms(995);
+    let client = begin_script(&mut rig);
+    finish_script(&mut rig, client);
+    let mut received = rig.read(replica);
+    rig.advance_ms(100);
+    received += &rig.read(replica);
+    received += &rig.ask(replica, "REPLCONF ACK 0");
+    assert!(received.contains("FULLRESYNC"), "{received:?}");
+    assert!(!received.to_lowercase().contains("incr"), "{received:?}");
+}
