@@ -225,7 +225,10 @@ fn limit_target(town: &mut Town, policy: &str) {
     }
     let info = town.command(TARGET, "INFO memory");
     let used = info.lines().find_map(|it| it.strip_prefix("used_memory:"));
-    let limit = used.unwrap().parse::<u64>().unwrap() + 50_000;
+    let limit = used
+        .and_then(|used| used.parse::<u64>().ok())
+        .expect("used_memory")
+        + 50_000;
     let command = format!("CONFIG SET maxmemory {limit} maxmemory-policy {policy}");
     assert_eq!(town.command(TARGET, &command), OK);
 }
