@@ -84,12 +84,12 @@ fn advice(limit: u64, maxmemory: u64) -> Option<String> {
     let megabytes = |bytes: u64| bytes >> 20;
     let may_take = match maxmemory {
         0 => "'maxmemory' is not set".to_owned(),
-        bytes if bytes > limit => format!("'maxmemory' is {} MB", megabytes(bytes)),
+        bytes if bytes > limit => format!("'maxmemory' is {} MiB", megabytes(bytes)),
         _ => return None,
     };
     Some(format!(
-        "WARNING: This process may take {} MB of memory, and {may_take}: when the data grows to that limit the system ends the \
-         process. Set 'maxmemory' to {} MB or less, which leaves room for clients and replicas.",
+        "WARNING: This process may take {} MiB of memory, and {may_take}: when the data grows to that limit the system ends the \
+         process. Set 'maxmemory' to {} MiB or less, which leaves room for clients and replicas.",
         megabytes(limit),
         megabytes(limit / 4 * 3),
     ))
@@ -126,7 +126,7 @@ mod tests {
     fn data_that_cannot_outgrow_the_container_is_no_matter() {
         let (gigabyte, said) = (1 << 30, |text: Option<String>| text.unwrap_or_default());
         assert_eq!(advice(gigabyte, gigabyte), None);
-        assert!(said(advice(gigabyte, 0)).contains("to 768 MB or less"));
-        assert!(said(advice(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MB"));
+        assert!(said(advice(gigabyte, 0)).contains("to 768 MiB or less"));
+        assert!(said(advice(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MiB"));
     }
 }

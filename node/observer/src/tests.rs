@@ -440,7 +440,7 @@ fn a_replica_that_does_not_follow_is_found() {
     servers.change(&primary, "master_repl_offset", "99000000");
     servers.expect(
         Level::Warning,
-        &format!("The replica {replica} is 94 MB behind its primary {primary}"),
+        &format!("The replica {replica} is 94 MiB behind its primary {primary}"),
     );
     servers.change(&replica, "master_link_status", "down");
     servers.run(Duration::from_secs(2));

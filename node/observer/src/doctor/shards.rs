@@ -64,7 +64,7 @@ pub(super) fn replicas_that_do_not_follow(picture: &Picture, _: Instant, finding
                 Level::Warning,
                 &[*id],
                 format!(
-                    "The replica {address} is {} MB behind its primary {primary}",
+                    "The replica {address} is {} MiB behind its primary {primary}",
                     lag >> 20
                 ),
                 "Its network or processor is too slow for what is written. What it does not have is lost if the primary fails",
