@@ -1,6 +1,6 @@
 //! A replica bounds its AOF buffer while the disk is full or stalled.
 
-use shoal_core::ClientId;
+use shoal_core::{ClientId, DataEvent};
 
 use crate::MIB;
 use crate::allocator::assert_growth_below;
@@ -108,6 +108,27 @@ fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
     rig.advance_ms(6000);
     assert_eq!(rig.ask(client, "INCR n"), ":22\r\n");
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[1]));
+}
+
+#[test]
+fn shutdown_with_discarded_aof_is_refused_only_on_a_primary() {
+    for (role, shutdown, exits) in [
+        ("REPLICAOF NO ONE", "SHUTDOWN", false),
+        ("REPLICAOF NO ONE", "SHUTDOWN FORCE", true),
+        ("ROLE", "SHUTDOWN", true),
+    ] {
+        let (mut net, client) = servers();
+        net.rigs[1].disk_is_full = true;
+        write_mebibytes(&mut net, client, 20);
+        let rig = &mut net.rigs[1];
+        let client = rig.client();
+        rig.ask(client, role);
+        rig.ask(client, shutdown);
+        rig.advance_ms(200);
+        let is_exit = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
+        assert_eq!(rig.events.iter().any(is_exit), exits, "{role}, {shutdown}");
+        assert!(rig.logged(if exits { "Exit anyway" } else { "can't exit" }));
+    }
 }
 
 #[test]

@@ -454,8 +454,19 @@ impl Aof {
         if self.appender.state() == State::Off {
             return LogAtEnd::Safe;
         }
+        if self.appender.has_discarded() {
+            // A replica recovers the discarded writes from its primary. A primary would restart
+            // without them and then replace its replicas' data.
+            if !force && !around.replica {
+                let text = "The AOF is out of date and has not been rewritten yet, can't exit. \
+                            Free disk space and try again, or use SHUTDOWN FORCE to lose the data.";
+                outbox.log(LogLevel::Warning, text);
+                return LogAtEnd::Unfinished;
+            }
+            outbox.log(LogLevel::Warning, "The AOF is out of date. Exit anyway.");
+        }
         if self.is_rewriting() {
-            if self.appender.state() == State::Waiting {
+            if self.appender.state() == State::Waiting && !self.appender.has_discarded() {
                 let what = match force {
                     true => ". Exit anyway.",
                     false => ", can't exit.",
