@@ -3,11 +3,11 @@
 //! A ready node serves clients and, if it is a replica, can take over from its primary. A rolling
 //! restart can therefore stop the next node once the previous one is ready.
 //!
-//! The check uses standard fields only, so it also works with Redis and Valkey. Callers must send
+//! The check requires standard fields only, so it also works with Redis and Valkey. Callers must send
 //! `CLUSTER INFO` before `INFO`: a restarted primary reports `cluster_state:ok` as soon as it is
 //! demoted, and an earlier `INFO` would still show it as a primary.
 
-/// Checks the replication and shutdown state in the reply to `INFO`.
+/// Checks the replication, AOF and shutdown state in the reply to `INFO`.
 ///
 /// # Errors
 /// Returns the reason why the node is not ready.
@@ -15,8 +15,16 @@ pub(crate) fn check_node(info: &str) -> Result<(), String> {
     if field(info, "shutdown_in_milliseconds").is_some() {
         return Err("is shutting down".into());
     }
-    if field(info, "master_link_status").is_none_or(|status| status == "up") {
+    let Some(link) = field(info, "master_link_status") else {
         return Ok(());
+    };
+    if link == "up" {
+        // After a full resync the files hold older data until the first rewrite completes. If the
+        // replica were promoted and then crashed, it would restart with that data.
+        return match field(info, "aof_awaiting_base") {
+            Some("1") => Err("aof_awaiting_base:1 (the AOF is not written yet)".into()),
+            _ => Ok(()),
+        };
     }
     let reason = if field(info, "master_sync_in_progress") == Some("1") {
         "full resync in progress"

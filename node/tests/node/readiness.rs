@@ -51,6 +51,25 @@ fn replica_without_data_or_link_is_not_ready() {
 }
 
 #[test]
+fn replica_writing_its_first_aof_is_not_ready() {
+    let primary = Server::start(&["--repl-diskless-sync-delay", "0"]);
+    let mut writer = primary.client();
+    for key in 0..1000 {
+        writer.text(&["SET", &key.to_string(), "value"]);
+    }
+    let replica = Server::start(&["--appendonly", "yes", "--rdb-key-save-delay", "200000"]);
+    let mut client = replica.client();
+    client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
+    client.wait_until(&["INFO"], |info| info.contains("master_link_status:up"));
+    let (is_ready, output) = ping(replica.port, &[]);
+    assert!(!is_ready && output.contains("the AOF"), "{output}");
+
+    client.text(&["CONFIG", "SET", "rdb-key-save-delay", "0"]);
+    assert!(ping(replica.port, &["--wait", "60"]).0);
+    assert!(!client.text(&["INFO"]).contains("aof_rewrite_in_progress:1"));
+}
+
+#[test]
 fn node_answering_clusterdown_passes_only_ping_before_creation() {
     let metrics = free_port();
     let node = Server::start_node(&["--metrics-port", &metrics.to_string()]);

@@ -223,6 +223,9 @@ impl Aof {
             "aof_pending_rewrite": u8::from(self.rewrite.is_scheduled()),
         };
         lines.extend(self.appender.lines());
+        if self.appender.state() == State::Waiting {
+            lines.extend(lines! { "aof_awaiting_base": 1 });
+        }
         lines
     }
 
