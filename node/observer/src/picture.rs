@@ -144,7 +144,11 @@ impl Picture {
 
     /// How people call a node.
     pub(crate) fn address(&self, id: NodeId) -> String {
-        let member = self.members.get(&id);
+        // A node flagged `noaddr` has port 0, and is named by its ID instead.
+        let member = self
+            .members
+            .get(&id)
+            .filter(|it| !it.address.ends_with(":0"));
         member.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 

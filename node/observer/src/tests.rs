@@ -403,6 +403,18 @@ fn slots_of_a_failed_primary_are_found() {
 }
 
 #[test]
+fn failed_primary_without_address_is_named_by_id() {
+    let mut servers = Servers::new(&REDIS_7);
+    let line = servers.nodes.lines().find(|it| it.contains(" 5461-10922"));
+    let fields: Vec<&str> = line.unwrap().split(' ').take(3).collect();
+    let (id, before) = (fields[0].to_owned(), fields.join(" "));
+    let after = format!("{id} :0@0 master,fail,noaddr");
+    servers.nodes = servers.nodes.replace(&before, &after);
+    servers.silent.push(":0".into());
+    servers.expect(Level::Error, &format!("their primary {id} has failed"));
+}
+
+#[test]
 fn open_slots_are_found() {
     let mut servers = Servers::new(&VALKEY_9);
     let (first, other) = (
@@ -424,6 +436,17 @@ fn open_slots_are_found() {
         "{advice}"
     );
     assert_eq!(servers.node(&first).moving[0].slot, 7);
+}
+
+#[test]
+fn importing_slot_advice_warns_of_stale_copies() {
+    let mut servers = Servers::new(&VALKEY_9);
+    let first = servers.at(" 0-5460");
+    let other = servers.nodes.lines().next().unwrap()[..40].to_owned();
+    let marked = format!(" 0-5460 [9000-<-{other}]");
+    servers.nodes = servers.nodes.replace(" 0-5460", &marked);
+    let advice = servers.expect(Level::Warning, &format!("{first} is taking slots"));
+    assert!(advice.contains("CLUSTER FLUSHSLOT"), "{advice}");
 }
 
 #[test]

@@ -80,9 +80,20 @@ pub(super) fn on_the_move(picture: &Picture, _: Instant, findings: &mut Findings
                 SlotMark::Importing { slot, .. } => coming.insert(*slot),
             };
         }
-        for (slots, what) in [(leaving, "is giving away"), (coming, "is taking")] {
+        let address = picture.address(*id);
+        let fix = format!("redis-cli --cluster fix {address}");
+        let finish = format!("If no tool is moving them now, finish the move: {fix}");
+        // `fix` would make the copies of a failed atomic migration live, and restore deleted keys.
+        let discard_or_finish = format!(
+            "If CLUSTER MIGRATESLOTS was interrupted, the keys here are stale copies: send CLUSTER \
+             FLUSHSLOT and CLUSTER SETSLOT ... STABLE for each slot to the primary of this shard. \
+             Only if the keys were being moved one by one, finish the move: {fix}"
+        );
+        for (slots, what, advice) in [
+            (leaving, "is giving away", finish),
+            (coming, "is taking", discard_or_finish),
+        ] {
             if !slots.is_empty() {
-                let address = picture.address(*id);
                 findings.push(finding(
                     Level::Warning,
                     &[*id],
@@ -90,9 +101,7 @@ pub(super) fn on_the_move(picture: &Picture, _: Instant, findings: &mut Findings
                         "{address} {what} slots that have not arrived: {}",
                         short(&slots)
                     ),
-                    format!(
-                        "If no operator moves them now, finish it: redis-cli --cluster fix {address}"
-                    ),
+                    advice,
                 ));
             }
         }
