@@ -511,6 +511,14 @@ impl Import {
             say(&format!("{} libraries of functions copied", outcome.copied));
         }
         let mut errors = outcome.refused;
+        for error in &mut errors {
+            if error.starts_with("ERR Function ") && error.ends_with("already exists") {
+                error.push_str(
+                    " in another library of the cluster; remove that library with FUNCTION DELETE \
+                     on every primary, and run the command again",
+                );
+            }
+        }
         for error in outcome.taken {
             if self.existing == Existing::Keep {
                 say(&format!(

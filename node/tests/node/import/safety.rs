@@ -194,6 +194,13 @@ fn libraries_are_updated_only_with_replace() {
     setup.run(&["FUNCTION", "LOAD", &library("another", "f", 3)]);
     succeeded(&setup.import(&["--replace"]));
     assert_eq!([call("g"), call("f")], ["2", "3"]);
+
+    // A renamed library conflicts with its old copy, because deletions are not imported.
+    setup.run(&["FUNCTION", "DELETE", "another"]);
+    setup.run(&["FUNCTION", "LOAD", &library("renamed", "f", 4)]);
+    let output = setup.import(&["--replace"]);
+    assert!(!output.status.success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("FUNCTION DELETE"));
 }
 
 #[test]
