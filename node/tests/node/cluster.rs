@@ -4,9 +4,8 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
-use std::time::Instant;
 
-use crate::harness::{Client, Server, free_ports, redis_cli, shoal, tool, wait_for};
+use crate::harness::{Client, Server, free_ports, redis_cli, shoal, tool};
 
 /// Three primaries with all slots between them, met and serving.
 fn three_primaries() -> Vec<Server> {
@@ -330,6 +329,10 @@ impl Habits {
 #[test]
 #[cfg(target_os = "linux")]
 fn an_idle_node_does_little() {
+    use std::time::Instant;
+
+    use crate::harness::wait_for;
+
     const TURNS: u64 = 60;
     let node = Server::start_node(&[]);
     let mut client = node.client();
