@@ -7,9 +7,9 @@ use shoal_replication::{ReplicaInfo, ReplicaStage};
 use shoal_slots::{ClusterView, Role, SlotSet};
 
 use super::DataPlane;
+use super::clients::pubsub::Topic;
 use super::event::{DataEvent, LogLevel, PrimaryLinkInput};
-use super::lifecycle::slots_with_keys;
-use super::pubsub::Topic;
+use super::persistence::lifecycle::slots_with_keys;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
 
 /// How long the control plane hears nothing of replication while nothing changes.

@@ -9,13 +9,13 @@ use core::time::Duration;
 use shoal_slots::{Instant, Now};
 
 use super::DataPlane;
-use super::aof::LogLoader;
-use super::blocked::Blocked;
-use super::handover::Target;
-use super::large_payloads::LargePayloads;
+use super::clients::blocked::Blocked;
+use super::dataset::large_payloads::LargePayloads;
 use super::outbox::Followup;
 use super::pending_work::PendingWork;
-use super::snapshots::Purpose;
+use super::persistence::aof::LogLoader;
+use super::persistence::snapshots::Purpose;
+use super::replication::handover::Target;
 use crate::messages::ToControl;
 
 /// How much of the tables may be moved in a second, in bytes: about a thousandth of a processor's time.

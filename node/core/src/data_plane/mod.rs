@@ -31,59 +31,20 @@
 //! | other servers | `stream`, `replication`, `primary_link`, `handover`, `migration`, `slot_changes` |
 //! | figures | `stats`, `timing`, `slot_stats`, `hot_keys` |
 
-mod acl;
-mod aof;
-mod apply;
-mod blocking;
-mod call;
 mod clients;
 mod commands;
 mod control;
 mod cron;
 mod dataset;
 mod event;
-mod evict;
-mod execute;
-mod expire;
-mod files;
-mod handover;
-mod hot_keys;
-mod input;
-mod large_payloads;
-mod lifecycle;
-mod loading;
-mod lost_data;
-mod memory;
-mod migration;
-mod monitor;
-mod names;
+mod execution;
 mod outbox;
-mod output;
-mod own_keys;
-mod own_queries;
-mod owned_request;
-mod pause;
 mod pending_work;
 mod persistence;
-mod prefetch;
-mod primary_link;
-mod pubsub;
 mod replication;
-mod scripts;
 mod settings;
 mod shell_options;
-mod shutdown;
-mod slot_changes;
-mod slot_stats;
-mod slow_path;
-mod snapshots;
 mod stats;
-mod stream;
-mod timing;
-mod tracking;
-mod transactions;
-mod unapplied;
-mod waits;
 
 use std::sync::Arc;
 
@@ -107,23 +68,29 @@ pub use event::{
     MemoryFacts, PeerInfo, PrimaryLinkInput, ProcessFacts, Rejected, ShutdownRequest,
 };
 pub use shell_options::{Concern, NotApplied, ShellOption};
-pub use timing::Stopwatch;
+pub use stats::timing::Stopwatch;
 
-use call::Flow;
-pub(crate) use call::{is_word, parse_i64};
-use clients::{Clients, Written, blocked, filter as client_filter, line as client_line, session};
-use expire::Expiry;
-use memory::MemoryWatch;
+use clients::pause::Pause;
+use clients::session::Flags;
+use clients::{Clients, Written};
+use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
+use dataset::expire::Expiry;
+use dataset::memory::MemoryWatch;
+use dataset::{evict, large_payloads, own_keys, scripts};
+use execution::call::Flow;
+pub(crate) use execution::call::{is_word, parse_i64};
+use execution::names;
+use execution::prefetch::Batch;
+use execution::slow_path::SlowPath;
 use outbox::Outbox;
-use pause::Pause;
 use pending_work::PendingWork;
-use prefetch::Batch;
-use primary_link::PrimaryLink;
+use persistence::{aof, loading, lost_data, shutdown, snapshots};
 use replication::key_of;
-use session::Flags;
+use replication::primary_link::PrimaryLink;
+use replication::{handover, migration, slot_changes, stream};
 use settings::Settings;
-use slow_path::SlowPath;
 use stats::Stats;
+use stats::{hot_keys, slot_stats, timing};
 
 /// The version of Redis whose behaviour clients may expect.
 pub const REDIS_VERSION: &str = shoal_config::REDIS_VERSION;

@@ -8,9 +8,9 @@ use shoal_slots::Now;
 
 use super::ClientId;
 use super::event::{DataEvent, LogLevel};
-use super::files::DiskPurpose;
-use super::handover::Target;
-use super::loading::LoadedPart;
+use super::persistence::files::DiskPurpose;
+use super::persistence::loading::LoadedPart;
+use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
 

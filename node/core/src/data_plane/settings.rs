@@ -6,11 +6,11 @@
 use core::time::Duration;
 
 use super::clients::memory;
-use super::clients::reply_limit::ReplyLimits;
-use super::hot_keys;
-use super::pubsub::Notifications;
-use super::timing::Thresholds;
-use super::unapplied::OnError;
+use super::clients::pubsub::Notifications;
+use super::clients::replies::reply_limit::ReplyLimits;
+use super::replication::unapplied::OnError;
+use super::stats::hot_keys;
+use super::stats::timing::Thresholds;
 use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, OptionId};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
 use shoal_rdb::Family;
@@ -265,6 +265,6 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
     });
     settings.timeout = config.repl_timeout();
     // Without it Valkey 9 sends an older form, and nothing at all if that cannot hold one of its values.
-    settings.announce_version = Some(super::slot_changes::UNDERSTOOD.to_owned());
+    settings.announce_version = Some(super::replication::slot_changes::UNDERSTOOD.to_owned());
     settings
 }

@@ -7,8 +7,8 @@ use shoal_config::{Change, OptionId, SetError, TABLE};
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::Now;
 
-use super::blocked::Blocked;
-use super::call::Flow;
+use super::clients::blocked::Blocked;
+use super::execution::call::Flow;
 use super::{ClientId, DataEvent, DataPlane};
 use crate::messages::Ticket;
 

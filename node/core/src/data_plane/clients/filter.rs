@@ -7,7 +7,7 @@ use shoal_slots::Instant;
 
 use super::line::{ClientType, flag_letters};
 use super::session::{Flags, Session};
-use crate::data_plane::call::{Call, is_word};
+use crate::data_plane::execution::call::{Call, is_word};
 
 /// All letters that the flags of a client can have, here or in Valkey.
 const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use shoal_resp::Version;
 use shoal_slots::Instant;
 
+use super::pubsub::Topic;
 use super::session::{Flags, Session};
-use crate::data_plane::pubsub::Topic;
-use crate::data_plane::tracking::ClientTracking;
+use super::tracking::ClientTracking;
 
 /// The classes of clients that filters name.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -5,19 +5,23 @@
 //! count for `maxmemory`, and other parts keep lists with a client that closes. The plane looks after that as soon
 //! as they have returned (`DataPlane::settle_clients`).
 
+pub(crate) mod acl;
 pub(crate) mod blocked;
+pub(crate) mod blocking;
 mod buffers;
-mod echo;
-mod errors;
 pub(crate) mod filter;
 pub(crate) mod line;
 pub(crate) mod memory;
+pub(crate) mod monitor;
+pub(crate) mod output;
+pub(crate) mod pause;
 pub(crate) mod pending;
-mod pending_push;
-pub(crate) mod reply_limit;
+pub(crate) mod pubsub;
+pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
-mod shared_output;
+pub(crate) mod tracking;
+pub(crate) mod transactions;
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -30,25 +34,25 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{ReplyWriter, RequestError, RequestParser, Version};
 use shoal_slots::{Instant, Now};
 
-use super::blocking::Waiter;
-use super::call::printable;
 use super::event::{DataEvent, LogLevel, PeerInfo};
+use super::execution::call::printable;
 use super::outbox::Outbox;
-use super::pubsub::{Message, Subscriptions};
 use super::settings::Settings;
-use super::tracking::ClientTracking;
-use super::transactions::Transaction;
 use blocked::{Blocked, Waiting};
+use blocking::Waiter;
 use buffers::Buffers;
-use echo::Echo;
-use errors::ErrorCounts;
 use line::client_line;
 use memory::ClientMemory;
 use pending::Pending;
-use pending_push::PendingPushes;
+use pubsub::{Message, Subscriptions};
+use replies::echo::Echo;
+use replies::errors::ErrorCounts;
+use replies::pending_push::PendingPushes;
+use replies::shared_output::{LARGE_PIECE, SharedOutput};
 use session::{Flags, Session};
 use sessions::Sessions;
-use shared_output::{LARGE_PIECE, SharedOutput};
+use tracking::ClientTracking;
+use transactions::Transaction;
 
 pub use sessions::ClientId;
 

@@ -14,16 +14,16 @@ use shoal_resp::{Limits, RequestParser, Version};
 use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::blocked::Blocked;
+use super::blocking::Waiter;
 use super::memory::Counted;
 use super::pending::Pending;
+use super::pubsub::{Subscriptions, Topic};
+use super::replies::shared_output::SharedOutput;
 use super::sessions::ClientId;
-use super::shared_output::SharedOutput;
-use crate::data_plane::aof::HeldOutput;
-use crate::data_plane::blocking::Waiter;
+use super::tracking::ClientTracking;
+use super::transactions::Transaction;
 use crate::data_plane::event::PeerInfo;
-use crate::data_plane::pubsub::{Subscriptions, Topic};
-use crate::data_plane::tracking::ClientTracking;
-use crate::data_plane::transactions::Transaction;
+use crate::data_plane::persistence::aof::HeldOutput;
 
 bitflags! {
     /// States of a connection that make a command take the slow path.

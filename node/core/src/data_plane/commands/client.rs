@@ -1,12 +1,12 @@
 //! `CLIENT …`: names, identity, and what a connection wants of its replies.
 
+use super::connection::is_plain_text;
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow, is_word};
-use crate::data_plane::client_filter::ClientFilter;
-use crate::data_plane::client_line::client_line;
-use crate::data_plane::commands::connection::is_plain_text;
-use crate::data_plane::owned_request::encoded_len;
-use crate::data_plane::session::{Flags, Session};
+use crate::data_plane::clients::filter::ClientFilter;
+use crate::data_plane::clients::line::client_line;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::execution::owned_request::encoded_len;
 
 /// `CLIENT ID`.
 pub(crate) fn id(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

@@ -5,10 +5,10 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow, is_word};
-use crate::data_plane::client_filter::ClientFilter;
-use crate::data_plane::pause::PauseKind;
-use crate::data_plane::primary_link::PrimaryLink;
+use crate::data_plane::clients::filter::ClientFilter;
+use crate::data_plane::clients::pause::PauseKind;
+use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::replication::primary_link::PrimaryLink;
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
 pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

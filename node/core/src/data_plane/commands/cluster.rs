@@ -10,10 +10,10 @@ use shoal_slots::Slot;
 
 use crate::cluster_request::{self, ClusterCall, ClusterRequest};
 use crate::data_plane::DataPlane;
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow, is_word};
-use crate::data_plane::owned_request::OwnedRequest;
-use crate::data_plane::session::Flags;
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::execution::owned_request::OwnedRequest;
 use crate::messages::ToControl;
 
 /// `CLUSTER FLUSHSLOT` deletes so many keys at once.

@@ -8,7 +8,7 @@ use shoal_slots::Slot;
 
 use super::cluster::{INVALID_SLOT, NO_CLUSTER, slot};
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow, is_word};
+use crate::data_plane::execution::call::{Call, Flow, is_word};
 
 /// How many keys are looked at unless the client says otherwise.
 const COUNT: usize = 10;

@@ -2,10 +2,10 @@
 
 use shoal_config::{Allowed, Change, OptionId, SetContext, SetError, TABLE, Value};
 
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::session::Flags;
+use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::{Ticket, ToControl};

@@ -3,8 +3,8 @@
 use shoal_acl::UserFlags;
 use shoal_resp::Version;
 
-use crate::data_plane::call::{Call, Flow, is_word, parse_database, parse_i64};
-use crate::data_plane::session::Flags;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::call::{Call, Flow, is_word, parse_database, parse_i64};
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 /// `PING [message]`.

@@ -1,7 +1,7 @@
 //! What `CLIENT HELP`, `CONFIG HELP` and `MEMORY HELP` answer.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// Usage and effect of each subcommand.
 pub(crate) type Lines = &'static [(&'static str, &'static str)];

@@ -4,9 +4,11 @@ use rand_core::Rng;
 use shoal_slots::Slot;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
-use crate::data_plane::migration::{Credentials, Manner, Order, Request, SlotOrder, SlotRequest};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::replication::migration::{
+    Credentials, Manner, Order, Request, SlotOrder, SlotRequest,
+};
 use crate::slot_migration::SlotMigration;
 
 /// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password] [KEYS key …]`

@@ -21,10 +21,13 @@ use shoal_keyspace::command::{
 };
 
 use super::DataPlane;
-use super::call::{Call, Flow};
-use super::clients::reply_limit::REPLY_TOO_LARGE;
-use super::slot_stats::slot_stats;
-use super::{acl, hot_keys, monitor, pubsub, scripts, timing, tracking, transactions, waits};
+use super::clients::replies::reply_limit::REPLY_TOO_LARGE;
+use super::clients::{acl, monitor, pubsub, tracking, transactions};
+use super::dataset::scripts;
+use super::execution::call::{Call, Flow};
+use super::replication::waits;
+use super::stats::slot_stats::slot_stats;
+use super::stats::{hot_keys, timing};
 
 /// Executes a command that passed every check.
 pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>, command: NodeCommand) -> Flow {

@@ -4,8 +4,8 @@ use shoal_keyspace::command::ModuleCommand;
 
 use super::help;
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
 use crate::data_plane::event::LogLevel;
+use crate::data_plane::execution::call::{Call, Flow};
 
 const CLOSED: &str = "ERR MODULE command not allowed. If the enable-module-command option is set to \"local\", you \
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \

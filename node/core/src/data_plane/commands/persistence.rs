@@ -1,11 +1,11 @@
 //! `SAVE`, `BGSAVE`, `LASTSAVE`, `BGREWRITEAOF`.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::session::Flags;
-use crate::data_plane::snapshots::Purpose;
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::persistence::snapshots::Purpose;
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \

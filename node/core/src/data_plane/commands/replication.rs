@@ -6,11 +6,11 @@ use shoal_replication::{
     PsyncAnswer, PsyncRefusal, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
 };
 
-use crate::data_plane::call::{Call, Flow, is_word, parse_i64};
+use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::handover::{Patience, Target};
+use crate::data_plane::execution::call::{Call, Flow, is_word, parse_i64};
+use crate::data_plane::replication::handover::{Patience, Target};
 use crate::data_plane::replication::key_of;
-use crate::data_plane::session::Flags;
 use crate::data_plane::{DataEvent, DataPlane};
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";

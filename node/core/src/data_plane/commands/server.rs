@@ -1,8 +1,8 @@
 //! Commands about the server as a whole: `TIME`, `SHUTDOWN`, `LOLWUT`.
 
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::ShutdownRequest;
+use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
 /// `TIME`: seconds and microseconds, as text.

@@ -3,8 +3,8 @@
 use super::ok;
 use crate::cluster_request::ClusterRequest;
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
 use crate::data_plane::commands::cluster::ask_control;
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// `DEBUG DROP-CLUSTER-PACKET-FILTER type`: packets of this type are not heard; -1: all are.
 pub(super) fn packet_filter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

@@ -1,7 +1,7 @@
 //! `DEBUG CLIENT-EVICTION`: how many clients hold how much.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// Clients with less than this are counted together; each further class begins at twice as much.
 const SMALLEST_LOG: u32 = 15;

@@ -2,10 +2,10 @@
 
 use super::ok;
 use crate::data_plane::DataPlane;
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::snapshots::{Purpose, ReloadOptions};
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::persistence::snapshots::{Purpose, ReloadOptions};
 
 const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
 

@@ -1,8 +1,8 @@
 //! `DEBUG HELP`.
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
 use crate::data_plane::commands::help::help as answer;
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// `DEBUG HELP`.
 pub(super) fn help(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

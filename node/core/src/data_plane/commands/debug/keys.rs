@@ -3,8 +3,8 @@
 use shoal_keyspace::KeyFacts;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
 use crate::data_plane::event::LogLevel;
+use crate::data_plane::execution::call::{Call, Flow};
 
 const NO_SUCH_KEY: &str = "ERR no such key";
 

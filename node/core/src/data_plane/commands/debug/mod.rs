@@ -10,7 +10,7 @@ mod protocol;
 mod switches;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow, is_word};
+use crate::data_plane::execution::call::{Call, Flow, is_word};
 
 const CLOSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you \
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \

@@ -3,10 +3,10 @@
 use core::time::Duration;
 
 use super::ok;
-use crate::data_plane::call::{Call, Flow, printable};
 use crate::data_plane::commands::memory::ask_allocator;
 use crate::data_plane::commands::server::shut_down;
 use crate::data_plane::event::{AllocatorRequest, LogLevel, ShutdownRequest};
+use crate::data_plane::execution::call::{Call, Flow, printable};
 use crate::data_plane::{DataEvent, DataPlane};
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";

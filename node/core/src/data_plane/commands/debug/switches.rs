@@ -2,7 +2,7 @@
 
 use super::{is_on, ok};
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// `DEBUG SET-ACTIVE-EXPIRE 0|1`.
 pub(super) fn active_expire(plane: &mut DataPlane, call: &Call<'_>) -> Flow {

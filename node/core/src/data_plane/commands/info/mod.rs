@@ -10,7 +10,7 @@ mod server;
 mod stats;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow, is_word};
+use crate::data_plane::execution::call::{Call, Flow, is_word};
 
 /// Lines of one section.
 pub(crate) type Lines = Vec<(&'static str, String)>;

@@ -6,7 +6,7 @@ use shoal_replication::ReplicaStage;
 
 use super::{lines, put};
 use crate::data_plane::DataPlane;
-use crate::data_plane::primary_link::PrimaryLink;
+use crate::data_plane::replication::primary_link::PrimaryLink;
 
 pub(super) fn replication(plane: &DataPlane, text: &mut String) {
     match &plane.upstream {

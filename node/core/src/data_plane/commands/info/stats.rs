@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use super::{lines, put};
 use crate::data_plane::DataPlane;
-use crate::data_plane::pubsub::Topic;
-use crate::data_plane::timing::percentiles;
+use crate::data_plane::clients::pubsub::Topic;
+use crate::data_plane::stats::timing::percentiles;
 
 pub(super) fn stats(plane: &DataPlane, text: &mut String) {
     let stats = &plane.stats;

@@ -2,7 +2,7 @@
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// With less than this nothing can be said.
 const LITTLE: u64 = 5 << 20;

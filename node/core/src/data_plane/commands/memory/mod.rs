@@ -9,9 +9,9 @@ use shoal_keyspace::command::MemoryCommand;
 pub(crate) use overhead::{Overhead, ratio};
 
 use super::help;
-use crate::data_plane::blocked::Blocked;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::{AllocatorAnswer, AllocatorRequest};
+use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::Ticket;
 

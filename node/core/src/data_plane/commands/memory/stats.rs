@@ -4,7 +4,7 @@ use shoal_resp::ReplyWriter;
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
-use crate::data_plane::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, Flow};
 
 /// A number of `MEMORY STATS`.
 enum Figure {

@@ -1,0 +1,195 @@
+//! `ACL LOAD` and `ACL SAVE`: the file is read, or replaced, on the disk's own thread, and the client waits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use shoal_acl::User;
+use shoal_resp::{ReplyWriter, Version};
+
+use super::{Access, users_removed};
+use crate::data_plane::ClientId;
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::session::Session;
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::disk::{DiskDone, DiskError, DiskOperation, FileKey, Lane};
+use crate::messages::Ticket;
+
+const NOT_SAVED: &str = "ERR There was an error trying to save the ACLs. Please check the server logs for more \
+     information";
+
+/// What the disk is doing with the ACL file.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum AclStep {
+    /// Tells how long it is.
+    Measure,
+    /// Reads it.
+    Read,
+    /// Makes the new one.
+    Create(FileKey),
+    /// Writes it.
+    Write(FileKey),
+    /// Waits until it is on the disk.
+    Sync(FileKey),
+    /// Closes it.
+    Close,
+    /// Gives it its name.
+    Rename,
+}
+
+impl AclStep {
+    /// What the log says when it fails.
+    const fn failure(self) -> &'static str {
+        match self {
+            Self::Measure | Self::Read => "Reading ACL file for ACL LOAD",
+            Self::Create(_) => "Opening temp ACL file for ACL SAVE",
+            Self::Write(_) => "Writing ACL file for ACL SAVE",
+            Self::Sync(_) | Self::Close => "Syncing ACL file for ACL SAVE",
+            Self::Rename => "Renaming ACL file for ACL SAVE",
+        }
+    }
+}
+
+/// The ACL file, and the number under which a client waits until it is read or replaced.
+#[derive(Debug)]
+pub(crate) struct AclFile {
+    path: String,
+    /// A file beside it, which will replace it.
+    new_path: String,
+    ticket: Ticket,
+}
+
+impl AclFile {
+    pub(crate) fn new(path: String, process: u32, ticket: Ticket) -> Self {
+        let new_path = format!("{path}.tmp-{process}-{}", ticket.0);
+        Self {
+            path,
+            new_path,
+            ticket,
+        }
+    }
+
+    /// `ACL LOAD`
+    pub(super) fn load(&self, outbox: &mut Outbox) {
+        let path = self.path.clone();
+        self.ask(DiskOperation::Length { path }, AclStep::Measure, outbox);
+    }
+
+    /// `ACL SAVE`
+    pub(super) fn save(&self, outbox: &mut Outbox) {
+        let file = outbox.name_file();
+        let create = DiskOperation::CreateToReplace {
+            file,
+            path: self.new_path.clone(),
+            replaced: self.path.clone(),
+        };
+        self.ask(create, AclStep::Create(file), outbox);
+    }
+
+    fn ask(&self, operation: DiskOperation, step: AclStep, outbox: &mut Outbox) {
+        let ticket = self.ticket;
+        outbox.ask_disk(Lane::Load, operation, DiskPurpose::Acl { step, ticket });
+    }
+
+    /// The disk did its step.
+    pub(crate) fn step_done(
+        &self,
+        step: AclStep,
+        result: DiskResult,
+        access: &mut Access,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        match (result, step) {
+            (Ok(DiskDone::Length { len }), AclStep::Measure) => {
+                let read = DiskOperation::Read {
+                    path: self.path.clone(),
+                    offset: 0,
+                    len: usize::try_from(len).unwrap_or(usize::MAX),
+                };
+                self.ask(read, AclStep::Read, outbox);
+            }
+            (Ok(DiskDone::Read { bytes }), AclStep::Read) => {
+                self.loaded(&bytes, access, clients, outbox);
+            }
+            (Ok(_), _) => self.go_on_saving(step, access, outbox),
+            (Err(error), AclStep::Measure | AclStep::Read) => {
+                let path = &self.path;
+                let text = format!("ERR Error loading ACLs, opening file '{path}': {error}");
+                self.answer(Err(&text), outbox);
+            }
+            (Err(error), _) => self.saving_failed(step, &error, outbox),
+        }
+    }
+
+    /// Replaces all users with those of the file. Clients of a user that still exists get its new
+    /// rules, and clients of a removed user are closed.
+    fn loaded(&self, text: &[u8], access: &mut Access, clients: &mut Clients, outbox: &mut Outbox) {
+        let by_name = |user: &Arc<User>| (user.name().to_vec(), Arc::clone(user));
+        let old: BTreeMap<_, _> = access.users.iter().map(by_name).collect();
+        if let Err(why) = access.load(text, &self.path) {
+            return self.answer(Err(&format!("ERR {why}")), outbox);
+        }
+        let issuer = clients
+            .waiting()
+            .holder(self.ticket)
+            .unwrap_or(ClientId::NOBODY);
+        let replacement = |session: &Session| {
+            let name = session.user.name();
+            // A closing client of a deleted user must not inherit a later user of the same name.
+            let is_current = name == b"default" || Arc::ptr_eq(old.get(name)?, &session.user);
+            access.users.get(name).filter(|_| is_current)
+        };
+        let lost_channel = access.update_sessions(replacement, issuer, clients, outbox);
+        let is_removed = |name: &Vec<u8>| access.users.get(name).is_none();
+        let removed: Vec<_> = old.into_keys().filter(is_removed).collect();
+        let lost_user = users_removed(&removed, issuer, clients, outbox);
+        self.answer(Ok(()), outbox);
+        if lost_channel || lost_user {
+            outbox.then(Followup::CloseAfterReply(issuer));
+        }
+    }
+
+    fn go_on_saving(&self, step: AclStep, access: &Access, outbox: &mut Outbox) {
+        let (operation, next) = match step {
+            AclStep::Create(file) => {
+                let bytes = Bytes::from(access.users.save());
+                (DiskOperation::Write { file, bytes }, AclStep::Write(file))
+            }
+            AclStep::Write(file) => (DiskOperation::Sync { file }, AclStep::Sync(file)),
+            AclStep::Sync(file) => (DiskOperation::Close { file }, AclStep::Close),
+            AclStep::Close => {
+                let (from, to) = (self.new_path.clone(), self.path.clone());
+                (DiskOperation::Rename { from, to }, AclStep::Rename)
+            }
+            AclStep::Rename | AclStep::Measure | AclStep::Read => {
+                return self.answer(Ok(()), outbox);
+            }
+        };
+        self.ask(operation, next, outbox);
+    }
+
+    fn saving_failed(&self, step: AclStep, error: &DiskError, outbox: &mut Outbox) {
+        outbox.log(LogLevel::Warning, format!("{}: {error}", step.failure()));
+        if let AclStep::Write(file) | AclStep::Sync(file) = step {
+            let close = DiskOperation::Close { file };
+            outbox.ask_disk(Lane::Load, close, DiskPurpose::Cleanup);
+        }
+        let path = self.new_path.clone();
+        let remove = DiskOperation::Remove { path };
+        outbox.ask_disk(Lane::Load, remove, DiskPurpose::Cleanup);
+        self.answer(Err(NOT_SAVED), outbox);
+    }
+
+    fn answer(&self, result: Result<(), &str>, outbox: &mut Outbox) {
+        let mut reply = Vec::new();
+        let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+        match result {
+            Ok(()) => writer.ok(),
+            Err(text) => writer.error(text),
+        }
+        outbox.answer(self.ticket, reply);
+    }
+}

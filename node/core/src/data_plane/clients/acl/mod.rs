@@ -1,0 +1,398 @@
+//! Which client may do what on this node.
+//!
+//! Every session holds its user, as it is now: when a rule changes a user, the sessions of that user get the new one.
+//! A user that may do everything is not asked about at all; a session of any other one carries a flag.
+
+mod commands;
+mod file;
+mod help;
+mod reply;
+
+use std::sync::Arc;
+
+use shoal_acl::{
+    Changed, Context, Databases, Denied, Entry, Log, Policy, Reason, Tokens, User, Users,
+};
+use shoal_config::{Config, OptionId, read_text};
+use shoal_keyspace::command::CommandSpec;
+use shoal_resp::Args;
+
+use super::Clients;
+use super::pubsub::Topic;
+use super::session::{Flags, Session};
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::execution::owned_request::encoded_len;
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::{ClientId, DataPlane};
+
+pub(crate) use commands::acl;
+pub(crate) use file::{AclFile, AclStep};
+
+const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \
+     invalid. This setup is very likely to lead to configuration errors and security holes, please define either an \
+     ACL file or declare users directly in your redis.conf, but not both.";
+
+/// Users, and what was denied to them.
+#[derive(Debug)]
+pub(crate) struct Access {
+    users: Users,
+    log: Log,
+    /// `acllog-max-len`
+    log_len_max: usize,
+    tokens: Tokens,
+    denials: Denials,
+}
+
+/// How often something was denied, by its reason.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Denials {
+    pub(crate) auth: u64,
+    pub(crate) commands: u64,
+    pub(crate) keys: u64,
+    pub(crate) channels: u64,
+    pub(crate) databases: u64,
+}
+
+impl Access {
+    /// The user `default` with the configured password; `seed` makes passwords that are only fit for tests.
+    pub(crate) fn new(config: &Config, seed: u64) -> Self {
+        let mut users = Users::new(policy(config));
+        if let Some(password) = config.requirepass() {
+            users.set_default_password(Some(&password));
+        }
+        let mut secret = [0; 32];
+        for (place, byte) in secret.iter_mut().zip(seed.to_le_bytes()) {
+            *place = byte;
+        }
+        Self {
+            users,
+            log: Log::default(),
+            log_len_max: log_len_max(config),
+            tokens: Tokens::new(secret),
+            denials: Denials::default(),
+        }
+    }
+
+    /// The options have changed.
+    pub(crate) fn follow(&mut self, config: &Config) {
+        self.users.set_policy(policy(config));
+        self.log_len_max = log_len_max(config);
+    }
+
+    pub(crate) const fn users(&self) -> &Users {
+        &self.users
+    }
+
+    pub(crate) const fn denials(&self) -> Denials {
+        self.denials
+    }
+
+    /// `CONFIG RESETSTAT`.
+    pub(crate) fn reset_stats(&mut self) {
+        self.denials = Denials::default();
+    }
+
+    /// What `ACL GENPASS` makes passwords of.
+    pub(crate) fn set_secret(&mut self, secret: [u8; 32]) {
+        self.tokens = Tokens::new(secret);
+    }
+
+    /// Makes the users of the configuration's `user` lines, or those of the ACL file at `path`: what is in it, or why that cannot
+    /// be read.
+    pub(crate) fn start(
+        &mut self,
+        lines: &[Vec<Vec<u8>>],
+        path: Option<String>,
+        file: Option<Result<Vec<u8>, String>>,
+        outbox: &mut Outbox,
+    ) -> Result<(), String> {
+        if path.is_some() && !lines.is_empty() {
+            return Err(BOTH.to_owned());
+        }
+        let remarks = self.users.configure(lines);
+        for remark in
+            remarks.map_err(|why| format!("{why}\nCritical error while loading ACLs. Exiting."))?
+        {
+            outbox.log(LogLevel::Notice, remark);
+        }
+        let Some((path, file)) = path.zip(file) else {
+            return Ok(());
+        };
+        let loaded = match file {
+            Ok(text) => self.load(&text, &path),
+            Err(why) => Err(format!("Error loading ACLs, opening file '{path}': {why}")),
+        };
+        loaded.map_err(|why| format!("Aborting Shoal startup because of ACL errors: {why}"))
+    }
+
+    /// Takes the users from an ACL file, `path` being its name for errors.
+    fn load(&mut self, file: &[u8], path: &str) -> Result<(), String> {
+        let text = read_text(file).map_err(|error| format!("{path}: {error}"))?;
+        self.users.load(&text, path)
+    }
+
+    /// All users as `user` lines of the configuration, without that word.
+    pub(crate) fn lines(&self) -> Vec<Vec<u8>> {
+        let line = |line: Vec<u8>| line.strip_prefix(b"user ").map(<[u8]>::to_vec);
+        let users = self.users.iter();
+        users
+            .filter_map(|user| line(user.line(self.users.policy())))
+            .collect()
+    }
+
+    /// `CONFIG SET requirepass`
+    pub(crate) fn set_default_password(
+        &mut self,
+        password: Option<&[u8]>,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        let changed = self.users.set_default_password(password);
+        self.user_changed(&changed, ClientId::NOBODY, clients, outbox);
+    }
+
+    /// Applies a changed user to its clients. Returns the same as [`Self::update_sessions`].
+    fn user_changed(
+        &self,
+        changed: &Changed,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let replacement = |session: &Session| is_of(session, changed).then_some(&changed.after);
+        self.update_sessions(replacement, issuer, clients, outbox)
+    }
+
+    /// Gives each session the user that `replacement` returns for it, and closes the sessions that
+    /// lose access to a channel to which they are subscribed.
+    ///
+    /// Returns whether `issuer` is one of those. The caller must then close it after its reply.
+    fn update_sessions<'u>(
+        &self,
+        replacement: impl Fn(&Session) -> Option<&'u Arc<User>>,
+        issuer: ClientId,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) -> bool {
+        let mut doomed = Vec::new();
+        // No client has to authenticate as long as `default` is open.
+        let open = !self.users.must_authenticate();
+        for id in clients.ids() {
+            let Some(session) = clients.get_mut(id) else {
+                continue;
+            };
+            if let Some(user) = replacement(session) {
+                if loses(session, &session.user, user) {
+                    doomed.push(id);
+                }
+                session.become_user(user);
+            }
+            if open {
+                session.flags.remove(Flags::UNAUTHENTICATED);
+            }
+        }
+        close_all(&doomed, issuer, clients, outbox)
+    }
+
+    /// Makes a session that of the user `default`, which may have to say so first.
+    pub(crate) fn make_default(&self, session: &mut Session) {
+        let user = self.users.default_user();
+        session.become_user(user);
+        session.flags.set(Flags::UNAUTHENTICATED, !user.is_open());
+    }
+
+    /// Notes that something was denied.
+    fn note_denied(&mut self, reason: Reason, entry: Entry) {
+        match reason {
+            Reason::Auth => self.denials.auth += 1,
+            Reason::Command => self.denials.commands += 1,
+            Reason::Key => self.denials.keys += 1,
+            Reason::Channel => self.denials.channels += 1,
+            Reason::Database => self.denials.databases += 1,
+        }
+        self.log.add(entry, self.log_len_max);
+    }
+}
+
+fn policy(config: &Config) -> Policy {
+    Policy {
+        open_channels: config.word(OptionId::AclPubsubDefault) == 1,
+        as_7_0: config.word(OptionId::EncodingVersion) == 1,
+    }
+}
+
+fn log_len_max(config: &Config) -> usize {
+    usize::try_from(config.size(OptionId::AcllogMaxLen)).unwrap_or(usize::MAX)
+}
+
+/// Closes the clients of users that are no more. Returns whether `issuer` is among them, as `user_changed`.
+fn users_removed(
+    names: &[Vec<u8>],
+    issuer: ClientId,
+    clients: &mut Clients,
+    outbox: &mut Outbox,
+) -> bool {
+    let is_removed = |session: &&Session| {
+        !session.is_closing() && names.iter().any(|name| name == session.user.name())
+    };
+    let doomed: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
+    for id in &doomed {
+        // The rest of a transaction is still executed, and `default` may have rights that its sender never had.
+        if let Some(session) = clients.get_mut(*id) {
+            let without_rights = User::new(session.user.name(), Policy::default());
+            session.become_user(&Arc::new(without_rights));
+            session.flags.insert(Flags::UNAUTHENTICATED);
+        }
+    }
+    close_all(&doomed, issuer, clients, outbox)
+}
+
+fn close_all(
+    doomed: &[ClientId],
+    issuer: ClientId,
+    clients: &mut Clients,
+    outbox: &mut Outbox,
+) -> bool {
+    for id in doomed.iter().filter(|id| **id != issuer) {
+        clients.close_now(*id, outbox);
+    }
+    doomed.contains(&issuer)
+}
+
+/// Whether this session is that of a user that was changed. A removed user's is not, whatever has that name by now.
+fn is_of(session: &Session, changed: &Changed) -> bool {
+    match &changed.before {
+        Some(before) if before.name() != b"default" => Arc::ptr_eq(before, &session.user),
+        _ => changed.after.name() == b"default" && session.user.name() == b"default",
+    }
+}
+
+/// Whether this subscriber listens to something that its user may not hear any more.
+fn loses(session: &Session, before: &User, after: &User) -> bool {
+    if !session.flags.contains(Flags::SUBSCRIBED) || after.hears_all_of(before) {
+        return false;
+    }
+    let Some(subscriptions) = &session.subscriptions else {
+        return false;
+    };
+    [Topic::Pattern, Topic::Channel, Topic::Shard]
+        .into_iter()
+        .any(|topic| {
+            let is_pattern = topic == Topic::Pattern;
+            let mut names = subscriptions.of(topic).keys();
+            names.any(|name| !after.may_hear(name, is_pattern))
+        })
+}
+
+/// Where a client sent a request that is denied.
+const fn context_of(flags: Flags) -> Context {
+    match flags.contains(Flags::MULTI) {
+        true => Context::Multi,
+        false => Context::Toplevel,
+    }
+}
+
+impl DataPlane {
+    /// The user whose rights a client has. A script goes on when its caller has left, with the rights that it began
+    /// with. None for our primary and for logs, which are obeyed.
+    pub(crate) fn user_of(&self, client: ClientId) -> Option<&Arc<User>> {
+        if client.is_nobody() {
+            return None;
+        }
+        let session = self.clients.get(client).map(|session| &session.user);
+        session.or_else(|| self.scripts.user())
+    }
+
+    /// The databases, of which this one is selected.
+    pub(crate) const fn databases_from(&self, selected: usize) -> Databases {
+        Databases {
+            selected,
+            count: self.settings.databases,
+        }
+    }
+
+    /// Whether the user of this client may make this request in a database; asked for those that may not do everything.
+    #[cold]
+    pub(crate) fn permits(
+        &self,
+        client: ClientId,
+        db: usize,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) -> bool {
+        let (user, databases) = (self.user_of(client), self.databases_from(db));
+        user.is_none_or(|user| user.check_in(databases, spec, args).is_ok())
+    }
+
+    /// Why a request is denied to its client.
+    pub(crate) fn permission_refusal(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Option<String> {
+        let session = self.clients.get(client)?;
+        if !session.flags.contains(Flags::LIMITED) {
+            return None;
+        }
+        let (db, context) = (session.next_db(), context_of(session.flags));
+        let (user, denied) = self.denied(client, db, spec, args, context)?;
+        Some(denied.reply(&user, spec, self.access.users.policy()))
+    }
+
+    /// Looks whether a request is denied, and notes it if it is.
+    pub(crate) fn denied(
+        &mut self,
+        client: ClientId,
+        db: usize,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+        context: Context,
+    ) -> Option<(Arc<User>, Denied)> {
+        let user = self.user_of(client)?;
+        let denied = user.check_in(self.databases_from(db), spec, args).err()?;
+        let user = Arc::clone(user);
+        let object = match denied.reason {
+            Reason::Command | Reason::Auth => spec.name.as_bytes(),
+            Reason::Database if denied.index == 0 => spec.name.as_bytes(),
+            Reason::Database | Reason::Key | Reason::Channel => {
+                args.get(denied.index).unwrap_or_default()
+            }
+        };
+        let now = self.outbox.now;
+        let line = self.clients.line_of(client, now.instant, encoded_len(args));
+        let entry = Entry::new(
+            denied.reason,
+            context,
+            object,
+            user.name(),
+            line,
+            now.unix(),
+        );
+        self.access.note_denied(denied.reason, entry);
+        Some((user, denied))
+    }
+
+    /// `AUTH` and `HELLO … AUTH`: whether the client is this user from now on.
+    pub(crate) fn authenticate(
+        &mut self,
+        client: ClientId,
+        name: &[u8],
+        password: &[u8],
+        args: Args<'_>,
+    ) -> bool {
+        let user = self.access.users.authenticate(name, password);
+        if let (Some(user), Some(session)) = (user, self.clients.get_mut(client)) {
+            session.become_user(user);
+            session.flags.remove(Flags::UNAUTHENTICATED);
+            return true;
+        }
+        let (reason, now) = (Reason::Auth, self.outbox.now);
+        let context = context_of(self.clients.flags_of(client));
+        let object = args.first().unwrap_or_default();
+        let line = self.clients.line_of(client, now.instant, encoded_len(args));
+        let entry = Entry::new(reason, context, object, name, line, now.unix());
+        self.access.note_denied(reason, entry);
+        false
+    }
+}

@@ -1,0 +1,86 @@
+//! `MONITOR`: clients that see every command as it is executed.
+//!
+//! While one does, all commands take the slow path; otherwise nothing here is asked.
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+
+use shoal_config::quote;
+use shoal_keyspace::command::CommandSpec;
+use shoal_resp::Args;
+
+use super::Clients;
+use super::session::Flags;
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::stats::timing::redacted;
+use crate::data_plane::{ClientId, DataPlane};
+
+/// What executes a command.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Actor {
+    /// This client itself.
+    Client(ClientId),
+    /// A script that this client runs.
+    Script(ClientId),
+    /// Our primary, in this database.
+    Primary(usize),
+}
+
+/// The clients that watch.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors {
+    clients: BTreeSet<ClientId>,
+}
+
+impl Monitors {
+    /// Whether no client does.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.clients.is_empty()
+    }
+
+    /// This client does not watch any more.
+    pub(crate) fn forget(&mut self, client: ClientId) {
+        self.clients.remove(&client);
+    }
+
+    /// Shows a command.
+    #[cold]
+    pub(crate) fn show(
+        &self,
+        (db, address): (usize, &str),
+        spec: &CommandSpec,
+        args: Args<'_>,
+        clients: &mut Clients,
+        outbox: &mut Outbox,
+    ) {
+        let micros = outbox.now.unix_micros;
+        let (seconds, rest) = (micros / 1_000_000, micros % 1_000_000);
+        let mut line = String::new();
+        // Writing to a string cannot fail.
+        let _ = write!(line, "{seconds}.{rest:06} [{db} {address}]");
+        let mut line = line.into_bytes();
+        for arg in redacted(spec, args) {
+            line.push(b' ');
+            quote(arg, &mut line);
+        }
+        // What was quoted is ASCII.
+        let line = String::from_utf8_lossy(&line);
+        for &watcher in &self.clients {
+            clients.reply(watcher).simple(&line);
+            if !clients.enforce_output_limit(watcher, outbox) {
+                clients.announce(watcher, outbox);
+            }
+        }
+    }
+}
+
+/// `MONITOR`.
+pub(crate) fn monitor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    plane.monitors.clients.insert(call.client);
+    if let Some(session) = plane.clients.get_mut(call.client) {
+        session.flags.insert(Flags::MONITOR);
+    }
+    plane.reply(call.client).ok();
+    Flow::Next
+}

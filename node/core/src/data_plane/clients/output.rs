@@ -1,0 +1,246 @@
+//! What clients are told: replies, messages, news of keys and of commands. The parts that know what to say get `&mut Clients`; here
+//! they are asked in order, and what that means for others is looked after.
+
+use shoal_keyspace::KeyEvent;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_resp::{Args, ReplyWriter};
+use shoal_slots::Slot;
+
+use super::Registrations;
+use super::monitor::Actor;
+use super::pubsub::Topic;
+use super::tracking::{limit_remembered_keys, remember_keys};
+use crate::data_plane::execution::slow_path::SlowPath;
+use crate::data_plane::replication::key_of;
+use crate::data_plane::{ClientId, DataEvent, DataPlane};
+
+impl DataPlane {
+    /// A writer at the end of this client's output.
+    #[inline]
+    pub(crate) fn reply(&mut self, client: ClientId) -> ReplyWriter<'_> {
+        self.clients.reply(client)
+    }
+
+    /// Delivers a reply to a client whose command was executed earlier.
+    pub(crate) fn reply_late(
+        &mut self,
+        client: ClientId,
+        write: impl FnOnce(&mut ReplyWriter<'_>),
+    ) {
+        self.clients.reply_late(client, &mut self.outbox, write);
+        self.settle_clients();
+    }
+
+    /// Tells the shell that there is something to write.
+    pub(crate) fn announce(&mut self, client: ClientId) {
+        self.clients.announce(client, &mut self.outbox);
+        self.settle_clients();
+    }
+
+    /// Closes a client once its output is written.
+    pub(crate) fn close_after_reply(&mut self, client: ClientId) {
+        self.clients.close_after_reply(client);
+        self.settle_clients();
+    }
+
+    /// Closes a client without writing what it has not yet got.
+    pub(crate) fn close_now(&mut self, client: ClientId) {
+        self.clients.close_now(client, &mut self.outbox);
+        self.settle_clients();
+    }
+
+    /// Closes the clients that hold the most, until the rest is within `maxmemory-clients`.
+    pub(crate) fn evict_clients(&mut self) {
+        self.clients.evict(&mut self.outbox);
+        self.settle_clients();
+    }
+
+    /// Executes something for a client, whose pushes wait meanwhile.
+    pub(crate) fn execute_for<T>(
+        &mut self,
+        client: ClientId,
+        execute: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        self.clients.begin_command(client);
+        let result = execute(self);
+        self.clients.end_command(client, &mut self.outbox);
+        self.settle_clients();
+        result
+    }
+
+    /// Looks after what was done to clients: what they are told may have to wait for the disk, buffers count for `maxmemory`, and
+    /// those that close are forgotten.
+    #[inline]
+    pub(crate) fn settle_clients(&mut self) {
+        if self.clients.take_unsettled() {
+            self.settle_clients_now();
+        }
+    }
+
+    fn settle_clients_now(&mut self) {
+        while let Some(client) = self.clients.next_unheld() {
+            self.hold_output(client);
+        }
+        while let Some(client) = self.clients.next_closing() {
+            self.hold_output(client);
+            // Otherwise it is closed when the disk has what its last replies tell of.
+            let session = self.clients.get(client);
+            if session.is_some_and(|session| !session.is_held()) {
+                self.outbox.push(DataEvent::Close(client));
+            }
+        }
+        while let Some(ended) = self.clients.next_ended() {
+            self.forget_registrations(ended);
+        }
+        self.watch_memory();
+    }
+
+    fn forget_registrations(&mut self, ended: Registrations) {
+        let client = ended.client;
+        if self.clients.get(client).is_none_or(|it| it.is_closing()) {
+            self.migrations.imports.disconnect(client, &mut self.outbox);
+        }
+        if let Some(mut waiter) = ended.waiter {
+            self.blocked_clients.forget(&mut waiter, &mut self.keyspace);
+        }
+        if let Some(mut transaction) = ended.transaction {
+            self.watched_keys
+                .forget(client, &mut transaction, &mut self.keyspace);
+        }
+        if let Some(subscriptions) = ended.subscriptions {
+            self.pubsub.forget(&subscriptions);
+        }
+        if let Some(tracking) = ended.tracking {
+            self.tracking.forget(client, &tracking, &mut self.keyspace);
+        }
+        if ended.monitors {
+            self.monitors.forget(client);
+        }
+        if ended.replica {
+            // The stream keeps nothing for a replica that will not read it.
+            self.primary.detach(self.outbox.now, key_of(client));
+        }
+    }
+
+    /// Tells clients that watch keys or have copies of them what was touched. `changed`: the command at hand changed something;
+    /// `author`: the client that sent it.
+    pub(crate) fn settle_touched(&mut self, changed: bool, author: Option<ClientId>) {
+        let flushed = self.keyspace.take_flushed();
+        if flushed {
+            let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
+            self.tracking
+                .invalidate_everything(clients, keyspace, &mut self.outbox);
+            let text = "Data was flushed";
+            self.migrations.fail_slots(text, &mut self.outbox);
+        }
+        for name in self.keyspace.take_tended(changed) {
+            if !flushed {
+                self.migrations.touch(name.db, &name.key);
+            }
+        }
+        for name in self.keyspace.take_touched(changed) {
+            if !flushed {
+                let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
+                self.tracking
+                    .invalidate(&name, author, clients, keyspace, &mut self.outbox);
+                self.migrations.touch(name.db, &name.key);
+            }
+            let now = self.outbox.now.unix();
+            self.watched_keys
+                .touch(&name, &mut self.clients, &mut self.keyspace, now);
+        }
+        self.settle_clients();
+    }
+
+    /// Gives a message to all clients here that want it, and returns how many those were.
+    pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
+        let (clients, outbox) = (&mut self.clients, &mut self.outbox);
+        let delivered = self
+            .pubsub
+            .deliver(topic, channel, message, clients, outbox);
+        self.settle_clients();
+        if topic == Topic::Shard && self.settings.slot_stats {
+            self.slot_stats
+                .count_sent(Some(Slot::of_key(channel)), delivered.bytes);
+        }
+        delivered.receivers
+    }
+
+    /// Publishes what happened to keys.
+    #[cold]
+    pub(crate) fn publish_events(&mut self, events: &[KeyEvent]) {
+        let notifications = self.settings.notifications;
+        for event in events {
+            notifications.publish(event, &self.pubsub, &mut self.clients, &mut self.outbox);
+            self.settle_clients();
+        }
+    }
+
+    /// After a command that a client executed, itself, in a transaction or in a script: remembers what it has read.
+    /// `selected`: the database of a script, if it may be another one than the client's.
+    pub(crate) fn track_reads(
+        &mut self,
+        client: ClientId,
+        selected: Option<usize>,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) {
+        let session = self.clients.get(client);
+        if let Some(session) = session.filter(|session| session.remembers_keys_of(spec)) {
+            let db = selected.unwrap_or(session.db);
+            remember_keys(client, db, spec, args, &mut self.keyspace);
+            self.limit_tracking_table();
+        }
+    }
+
+    /// Forgets keys that clients have read, if there are more than `tracking-table-max-keys`.
+    pub(crate) fn limit_tracking_table(&mut self) {
+        let max = self.settings.tracking_keys_max;
+        let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
+        limit_remembered_keys(max, clients, keyspace, &mut self.outbox);
+        self.settle_clients();
+    }
+
+    /// Shows a command that was executed to clients in `MONITOR`. One that calls others is shown before it is executed, and they
+    /// after it.
+    #[inline]
+    pub(crate) fn show_command(
+        &mut self,
+        actor: Actor,
+        executed: bool,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) {
+        let calls_others = spec.flags.contains(CommandFlags::SKIP_MONITOR);
+        if self.slow_path.contains(SlowPath::MONITORED)
+            && calls_others != executed
+            && !(executed && spec.flags.contains(CommandFlags::ADMIN))
+            && !self.is_loading()
+        {
+            let Some((db, address)) = self.place_of_actor(actor) else {
+                return;
+            };
+            let (clients, outbox) = (&mut self.clients, &mut self.outbox);
+            self.monitors
+                .show((db, &address), spec, args, clients, outbox);
+            self.settle_clients();
+        }
+    }
+
+    /// The database in which an actor executes a command, and what it is called by `MONITOR`.
+    #[cold]
+    fn place_of_actor(&self, actor: Actor) -> Option<(usize, String)> {
+        let db_of = |client| self.clients.get(client).map(|session| session.db);
+        Some(match actor {
+            Actor::Client(client) => {
+                let session = self.clients.get(client)?;
+                (session.db, session.about.peer.addr.clone())
+            }
+            Actor::Script(client) => (db_of(client)?, "lua".to_owned()),
+            Actor::Primary(db) => {
+                let upstream = self.upstream.as_ref()?;
+                (db, format!("{}:{}", upstream.host, upstream.port))
+            }
+        })
+    }
+}

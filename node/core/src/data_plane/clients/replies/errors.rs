@@ -1,0 +1,90 @@
+//! Error replies by their codes, for `INFO errorstats`.
+
+use std::collections::BTreeMap;
+
+/// How many different error codes are counted; the reference server's bound, so that scripts that invent codes cannot grow it.
+const KINDS_MAX: usize = 128;
+/// Maximum length of an error code in bytes, as in Redis.
+const CODE_MAX: usize = 30;
+
+/// Everything counted since the start or `CONFIG RESETSTAT`.
+#[derive(Debug, Default)]
+pub(crate) struct ErrorCounts {
+    all: u64,
+    by_code: BTreeMap<String, u64>,
+    /// The next reply is that of a script which has counted its error.
+    counted: bool,
+}
+
+impl ErrorCounts {
+    /// Counts an error by its code, the first word of the text.
+    ///
+    /// As in Redis, the code is `ERR` unless a space follows a short first word, and characters
+    /// that have a meaning in `INFO` are replaced by `_`.
+    pub(crate) fn count(&mut self, text: &[u8]) {
+        self.all += 1;
+        let mut head = text.iter().take(CODE_MAX + 1);
+        let end = head.position(|byte| b" \r\n".contains(byte));
+        let code = match end.and_then(|end| text.split_at_checked(end)) {
+            Some((code, [b' ', ..])) => code,
+            _ => b"ERR",
+        };
+        let mut code = String::from_utf8_lossy(code);
+        if code.contains([':', '#']) {
+            code = code.replace([':', '#'], "_").into();
+        }
+        if let Some(count) = self.by_code.get_mut(code.as_ref()) {
+            *count += 1;
+        } else if self.by_code.len() < KINDS_MAX {
+            self.by_code.insert(code.into_owned(), 1);
+        }
+    }
+
+    /// Counts a reply, if it is an error.
+    pub(crate) fn count_reply(&mut self, reply: &[u8]) {
+        if core::mem::take(&mut self.counted) {
+            return;
+        }
+        if let [b'-', text @ ..] = reply {
+            self.count(text);
+        }
+    }
+
+    /// Whether the next reply is that of a script which has counted its error.
+    pub(crate) const fn set_counted(&mut self, counted: bool) {
+        self.counted = counted;
+    }
+
+    /// How many there were.
+    pub(crate) const fn all(&self) -> u64 {
+        self.all
+    }
+
+    pub(crate) fn by_code(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.by_code
+            .iter()
+            .map(|(code, count)| (code.as_str(), *count))
+    }
+
+    /// `CONFIG RESETSTAT`.
+    pub(crate) fn reset(&mut self) {
+        self.all = 0;
+        self.by_code.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invented_error_codes_are_bounded() {
+        let mut errors = ErrorCounts::default();
+        for n in 0..1000 {
+            errors.count(format!("CODE{n} text").as_bytes());
+        }
+        assert_eq!((errors.all(), errors.by_code().count()), (1000, KINDS_MAX));
+        errors.count(b"CODE5 text\r\n");
+        assert_eq!(errors.by_code["CODE5"], 2);
+    }
+}

@@ -1,0 +1,79 @@
+//! Limits that apply while a reply is being built.
+//!
+//! A short request can produce a reply of any size, for example `MGET` with one key repeated. The
+//! reply writer therefore stops at the size at which the client would be disconnected anyway. An
+//! incomplete reply must never be sent, so every use of a limited writer is followed by
+//! [`DataPlane::enforce_reply_limit`].
+
+use shoal_config::BufferLimit;
+
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::{ClientId, DataPlane};
+
+/// The error that a script receives in place of an oversized reply.
+pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this client: request less \
+     data, or raise client-output-buffer-limit or maxmemory-clients";
+
+/// The largest unsent output in bytes, indexed by `[is subscribed][is exempt from eviction]`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplyLimits([[usize; 2]; 2]);
+
+impl ReplyLimits {
+    /// Combines the hard limits of `client-output-buffer-limit` with `maxmemory-clients`.
+    pub(crate) fn new(output_limits: [BufferLimit; 3], memory_max: Option<u64>) -> Self {
+        let bytes = |limit: Option<u64>| {
+            limit.map_or(usize::MAX, |it| usize::try_from(it).unwrap_or(usize::MAX))
+        };
+        let [normal, _, subscriber] = output_limits;
+        Self([normal, subscriber].map(|limit| {
+            let hard = bytes(Some(limit.hard).filter(|hard| *hard > 0));
+            [hard.min(bytes(memory_max)), hard]
+        }))
+    }
+
+    /// Returns the size of the largest reply for a client with these flags, or `usize::MAX`.
+    #[inline]
+    pub(crate) fn of_reply(&self, flags: Flags) -> usize {
+        let has = |flag| usize::from(flags.contains(flag));
+        self.0[has(Flags::SUBSCRIBED)][has(Flags::NO_EVICT)]
+    }
+
+    /// Returns the largest length of a session's output buffer, including the part already sent.
+    #[inline]
+    pub(crate) fn of_buffer(&self, session: &Session) -> usize {
+        session.sent.saturating_add(self.of_reply(session.flags))
+    }
+}
+
+impl DataPlane {
+    /// Disconnects a client if the reply that begins at `start` may be incomplete.
+    ///
+    /// A client that has switched replies off stays connected, and the reply is discarded.
+    pub(crate) fn enforce_reply_limit(&mut self, client: ClientId, start: usize) {
+        let limits = &self.settings.reply_limits;
+        let session = self.clients.get_mut(client);
+        let Some(session) = session.filter(|it| it.output.len() > limits.of_buffer(it)) else {
+            return;
+        };
+        if session.flags.is_mute() {
+            session.output.truncate(start);
+            session.output.shrink_to_fit();
+            return;
+        }
+        // Logs and counts the limit that was exceeded.
+        self.clients.limit_output(client, &mut self.outbox);
+        self.close_now(client);
+    }
+
+    /// Returns the size of the largest reply that a script of this client may receive.
+    ///
+    /// A script may read more than its client could receive and return a summary, so the limit
+    /// leaves room for any reply that does not repeat data.
+    pub(crate) fn reply_limit_in_script(&self, client: ClientId) -> usize {
+        let flags = self.clients.flags_of(client);
+        match self.settings.reply_limits.of_reply(flags) {
+            usize::MAX => usize::MAX,
+            limit => limit.saturating_add(self.keyspace.memory_used().saturating_mul(2)),
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! `EXEC`: what was queued, one after the other.
+//!
+//! Everything happens in one go, and its effects enter the stream as one unit. The exception are commands that the
+//! control plane answers (`CLUSTER RESET` and its like) and those that wait for the shell: the transaction waits with
+//! them, and goes on when they are answered.
+
+use shoal_acl::Context;
+use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
+use shoal_slots::ReplOffset;
+
+use super::{Queued, Transaction};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::execution::call::{Call, Flow, parse_database};
+use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::execution::{KnownKeys, Request};
+use crate::data_plane::{ClientId, DataPlane};
+
+/// `EXEC`.
+pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let client = call.client;
+    let Some(session) = plane.clients.get_mut(client) else {
+        return Flow::Stop;
+    };
+    if !session.flags.contains(Flags::MULTI) {
+        return plane.error(client, "ERR EXEC without MULTI");
+    }
+    let Some(mut transaction) = session.transaction.take() else {
+        return Flow::Stop;
+    };
+    let expired = transaction.watches_expired_key(&plane.keyspace, call.now.unix());
+    plane
+        .watched_keys
+        .forget(client, &mut transaction, &mut plane.keyspace);
+    if transaction.failed {
+        plane.clients.end_transaction(client);
+        let text = "EXECABORT Transaction discarded because of previous errors.";
+        return plane.error(client, text);
+    }
+    if transaction.touched || expired {
+        plane.clients.end_transaction(client);
+        plane.reply(client).null_array();
+        return Flow::Next;
+    }
+    plane.reply(client).array(transaction.queue.len());
+    plane.execute_queued(client, transaction)
+}
+
+impl DataPlane {
+    /// Keeps a command for `EXEC`, if its client has begun a transaction and the command does not concern that.
+    pub(crate) fn queue_command(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        flags: CommandFlags,
+        request: Request<'_>,
+        asking: bool,
+    ) -> Option<Flow> {
+        let session = self.clients.get_mut(client)?;
+        if !session.flags.contains(Flags::MULTI) || Transaction::is_about(spec) {
+            return None;
+        }
+        let db = session.next_db();
+        let transaction = session.transaction.get_or_insert_default();
+        transaction.asking = asking;
+        // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
+        if matches!(spec.handler, Handler::Node(NodeCommand::Select))
+            && let Ok(selected) = parse_database(&self.settings, request.args)
+        {
+            transaction.selected = Some(selected);
+        }
+        let request = OwnedRequest::new(spec, request.args);
+        let queued = transaction.add(Queued { db, request }, flags);
+        // What is queued is input that was not executed yet.
+        if queued > self.settings.query_buffer_max {
+            self.clients.close_for_query_limit(client, &mut self.outbox);
+            return Some(Flow::Stop);
+        }
+        self.reply(client).simple("QUEUED");
+        Some(Flow::Next)
+    }
+
+    /// Refuses a command. A transaction that it was to be part of fails; one that it was to execute is over.
+    pub(crate) fn reject(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        text: &str,
+    ) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            return self.abort_exec(client, text);
+        }
+        self.clients.fail_transaction(client);
+        self.error(client, text)
+    }
+
+    /// Sends a client to another node, or tells it that there is none.
+    pub(crate) fn redirect(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        text: &str,
+    ) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            self.clients.end_transaction(client);
+        } else {
+            self.clients.fail_transaction(client);
+        }
+        self.error(client, text)
+    }
+
+    /// `EXEC` cannot be executed.
+    pub(crate) fn abort_exec(&mut self, client: ClientId, reason: &str) -> Flow {
+        self.clients.end_transaction(client);
+        let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
+        let text = format!("EXECABORT Transaction discarded because of: {reason}");
+        self.error(client, &text)
+    }
+
+    /// Executes what is left of a transaction. A command that waits keeps the rest waiting.
+    fn execute_queued(&mut self, client: ClientId, mut transaction: Box<Transaction>) -> Flow {
+        let offset = self.primary.offset();
+        self.stream.begin_unit();
+        while let Some(queued) = transaction.queue.pop_front() {
+            let request = &queued.request;
+            if self.migrations.holds_back(request.spec, request.args()) {
+                // An earlier command waited, and meanwhile a key began to move.
+                transaction.queue.push_front(queued);
+                self.clients.block(client, Blocked::Paused);
+                self.pause.hold(client);
+            } else {
+                self.execute_one(client, &queued, transaction.asking);
+            }
+            let Some(session) = self.clients.get_mut(client) else {
+                break;
+            };
+            if session.blocked.is_some() {
+                session.transaction = Some(transaction);
+                let in_script = session.blocked == Some(Blocked::Script);
+                session.flags.insert(Flags::EXECUTING);
+                // Nothing gets between the slices of a script: its effects stay with those before them.
+                if !in_script {
+                    self.end_unit_of(client, offset);
+                }
+                return Flow::Stop;
+            }
+        }
+        self.end_unit_of(client, offset);
+        self.clients.end_transaction(client);
+        if self.clients.flags_of(client).contains(Flags::CLOSING) {
+            Flow::Stop
+        } else {
+            Flow::Next
+        }
+    }
+
+    /// The effects enter the stream, which stood at `offset` before.
+    pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
+        self.end_unit();
+        if self.primary.offset() > offset {
+            self.note_offset(client);
+        }
+    }
+
+    fn execute_one(&mut self, client: ClientId, queued: &Queued, asking: bool) {
+        let request = &queued.request;
+        let Some(session) = self.clients.get(client) else {
+            return;
+        };
+        let (start, db) = (session.output.len(), session.db);
+        let (spec, args) = (request.spec, request.args());
+        if let Some((_, denied)) = self.denied(client, db, spec, args, Context::Multi) {
+            self.error(client, denied.reply_in_transaction());
+            return self.clients.count_error_at(client, start);
+        }
+        // A SELECT was denied because the ACL rules changed after it was queued, so EXEC looked for
+        // the keys of this command in another database.
+        if db != queued.db
+            && let Some(text) = self.reroute(client, request, asking)
+        {
+            self.error(client, &text);
+            return self.clients.count_error_at(client, start);
+        }
+        self.stats.commands += 1;
+        self.scripts.forget_at_hand();
+        self.limit_snapshot_backlog();
+        self.show_command(Actor::Client(client), false, spec, args);
+        match spec.handler {
+            Handler::Keyspace(run) => {
+                let keys = KnownKeys::default();
+                self.run_on_keyspace(client, spec, run, request.request(), keys);
+                self.track_reads(client, None, spec, args);
+            }
+            Handler::Node(command) => {
+                self.run_on_node(client, spec, command, args);
+            }
+            Handler::Container => {}
+        }
+        self.show_command(Actor::Client(client), true, spec, args);
+        self.clients.count_error_at(client, start);
+        let output = self.clients.get(client).map_or(0, |it| it.output.len());
+        self.note_reply(client, args, output.saturating_sub(start));
+        self.clients
+            .limit_output_in_transaction(client, start, &mut self.outbox);
+        self.settle_clients();
+    }
+
+    /// Goes on with a transaction whose command was answered.
+    pub(crate) fn resume_transaction(&mut self, client: ClientId) {
+        let Some(session) = self.clients.get_mut(client) else {
+            return;
+        };
+        session.flags.remove(Flags::EXECUTING);
+        let start = session.output.len();
+        let Some(transaction) = session.transaction.take() else {
+            return;
+        };
+        self.execute_for(client, |plane| plane.execute_queued(client, transaction));
+        let waits = |session: &Session| session.blocked.is_some();
+        if !self.clients.get(client).is_some_and(waits) {
+            self.finish_command(client, start);
+        }
+        self.announce(client);
+        self.serve_ready();
+    }
+}

@@ -1,0 +1,155 @@
+//! `WATCH`: optimistic locking.
+//!
+//! A key that is missing (or past its time, which is the same to a client) when it is watched may be removed, replaced
+//! by another key past its time, and so on: as long as it is missing, nothing has happened to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_keyspace::{Interest, KeyName, Keyspace};
+use shoal_slots::UnixMillis;
+
+use super::Transaction;
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::{ClientId, DataPlane};
+
+/// A key that a session watches.
+#[derive(Debug)]
+pub(super) struct WatchedKey {
+    name: KeyName,
+    /// There was no such key when it was watched.
+    missing: bool,
+}
+
+impl WatchedKey {
+    fn memory(&self) -> usize {
+        size_of::<Self>() + self.name.key.capacity()
+    }
+
+    /// Whether it was there when it was watched, and is not now.
+    pub(super) fn is_gone(&self, keyspace: &Keyspace, now: UnixMillis) -> bool {
+        !self.missing && !keyspace.contains(self.name.db, &self.name.key, now)
+    }
+}
+
+/// Which clients watch which key.
+#[derive(Debug, Default)]
+pub(crate) struct WatchedKeys {
+    clients: BTreeMap<KeyName, BTreeSet<ClientId>>,
+}
+
+impl WatchedKeys {
+    /// A client watches a key of its database from now on.
+    fn watch(
+        &mut self,
+        session: &mut Session,
+        key: &[u8],
+        keyspace: &mut Keyspace,
+        now: UnixMillis,
+    ) {
+        let db = session.db;
+        let name = KeyName {
+            db,
+            key: key.to_vec(),
+        };
+        if !self
+            .clients
+            .entry(name.clone())
+            .or_default()
+            .insert(session.id)
+        {
+            return;
+        }
+        keyspace.attend(db, key, Interest::Watched);
+        let missing = !keyspace.contains(db, key, now);
+        let transaction = session.transaction.get_or_insert_default();
+        let watched = WatchedKey { name, missing };
+        transaction.watched_bytes += watched.memory();
+        transaction.watched.push(watched);
+    }
+
+    /// Ends all watches of a client.
+    pub(crate) fn forget(
+        &mut self,
+        client: ClientId,
+        transaction: &mut Transaction,
+        keyspace: &mut Keyspace,
+    ) {
+        transaction.watched_bytes = 0;
+        for WatchedKey { name, .. } in transaction.watched.drain(..) {
+            if let Some(clients) = self.clients.get_mut(&name) {
+                clients.remove(&client);
+                if clients.is_empty() {
+                    self.clients.remove(&name);
+                }
+            }
+            keyspace.neglect(name.db, &name.key, Interest::Watched);
+        }
+    }
+
+    /// A command laid hands on a key: transactions that depend on it will do nothing.
+    pub(crate) fn touch(
+        &mut self,
+        name: &KeyName,
+        clients: &mut Clients,
+        keyspace: &mut Keyspace,
+        now: UnixMillis,
+    ) {
+        let Some(watching) = self.clients.get(name) else {
+            return;
+        };
+        let missing = !keyspace.contains(name.db, &name.key, now);
+        for client in watching.clone() {
+            let session = clients.get_mut(client);
+            let Some(transaction) = session.and_then(|session| session.transaction.as_deref_mut())
+            else {
+                continue;
+            };
+            let unchanged =
+                |watched: &WatchedKey| watched.name == *name && watched.missing && missing;
+            if !transaction.watched.iter().any(unchanged) {
+                transaction.touched = true;
+                // It cannot become worse.
+                self.forget(client, transaction, keyspace);
+            }
+        }
+    }
+}
+
+/// `WATCH key [key ...]`.
+pub(crate) fn watch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let Some(session) = plane.clients.get_mut(call.client) else {
+        return Flow::Stop;
+    };
+    if session.flags.contains(Flags::MULTI) {
+        return plane.error(call.client, "ERR WATCH inside MULTI is not allowed");
+    }
+    if !session.transaction.as_ref().is_some_and(|it| it.touched) {
+        for key in call.args.iter().skip(1) {
+            plane
+                .watched_keys
+                .watch(session, key, &mut plane.keyspace, call.now.unix());
+        }
+    }
+    plane.reply(call.client).ok();
+    Flow::Next
+}
+
+/// `UNWATCH`.
+pub(crate) fn unwatch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if let Some(session) = plane.clients.get_mut(call.client)
+        && let Some(transaction) = &mut session.transaction
+    {
+        transaction.touched = false;
+        plane
+            .watched_keys
+            .forget(call.client, transaction, &mut plane.keyspace);
+        // In a transaction UNWATCH is executed by EXEC, which has forgotten everything before.
+        if !session.flags.contains(Flags::MULTI) {
+            session.transaction = None;
+        }
+    }
+    plane.reply(call.client).ok();
+    Flow::Next
+}

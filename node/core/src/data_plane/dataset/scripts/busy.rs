@@ -1,0 +1,260 @@
+//! Scripts that take long.
+//!
+//! A script runs in slices. Between two of them the loop of the plane turns, so that time passes and a client may end
+//! the script; but nothing is executed meanwhile that could see what a script has half done. Commands wait, and when
+//! the script has run for longer than `busy-reply-threshold` they are refused with `BUSY`.
+
+use core::time::Duration;
+
+use send_wrapper::SendWrapper;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_script::{Execution, Finished};
+use shoal_slots::{Instant, Now, ReplOffset};
+
+use super::applied::applied_script_ended;
+use super::host::{Host, State};
+use super::{BUSY_FUNCTION, BUSY_SCRIPT, Running, Scripting};
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::execution::call::{Flow, printable};
+use crate::data_plane::outbox::Outbox;
+
+/// How long others have their turn between two slices, which take several times as long.
+const BETWEEN_SLICES: Duration = Duration::from_millis(1);
+/// Flags of a session that a script may change for itself.
+const KEPT: Flags = Flags::READONLY.union(Flags::ASKING);
+
+/// A script on its way, with what has to be put right at its end.
+#[derive(Debug)]
+pub(crate) struct Suspended {
+    pub(super) execution: Execution,
+    pub(super) state: State,
+    pub(super) kept_flags: Flags,
+    pub(super) kept_db: usize,
+    /// Its effects are a unit of their own, not part of a transaction.
+    pub(super) opens_unit: bool,
+    /// Where the stream stood before it.
+    pub(super) offset: ReplOffset,
+    /// Time stands still in it.
+    pub(super) now: Now,
+}
+
+impl Suspended {
+    /// Runs the script until it ends, or others should have their turn.
+    fn run_slice(&mut self, plane: &mut DataPlane) -> Option<Finished> {
+        let mut host = Host::new(plane, &mut self.state);
+        self.execution.resume(&mut host)
+    }
+}
+
+impl DataPlane {
+    /// Runs the first slice of a script.
+    pub(super) fn begin_script(&mut self, mut script: Suspended) -> Flow {
+        let client = script.state.client;
+        if script.opens_unit {
+            self.stream.begin_unit();
+        }
+        if let Some(session) = self.clients.get(client) {
+            let limit = self.settings.reply_limits.of_reply(session.flags);
+            script.execution.limit_reply(limit);
+        }
+        match script.run_slice(self) {
+            Some(finished) => {
+                self.end_script(script, finished.outcome.error_counted);
+                let mut reply = self.reply(client);
+                let start = reply.len();
+                reply.raw(&finished.reply);
+                self.enforce_reply_limit(client, start);
+                Flow::Next
+            }
+            None => {
+                self.scripts.suspended = Some(SendWrapper::new(Box::new(script)));
+                self.clients.block(client, Blocked::Script);
+                Flow::Stop
+            }
+        }
+    }
+
+    /// The next slice of the script that stands still, if there is one.
+    pub(crate) fn advance_script(&mut self) {
+        let now = self.outbox.now.instant;
+        if self.scripts.due().is_none_or(|due| due > now) {
+            return;
+        }
+        if self.scripts.awaited.is_none() {
+            return self.go_on_with_script();
+        }
+        let killed = |running: &Running| running.killed;
+        match self.scripts.running.as_ref().is_some_and(killed) {
+            true => self.answer_script(b"-ERR Script killed by user with SCRIPT KILL...\r\n"),
+            false => self.note_slow_script(),
+        }
+    }
+
+    /// The answer is there for which the script stands still.
+    pub(crate) fn answer_script(&mut self, reply: &[u8]) {
+        self.scripts.awaited = None;
+        if let Some(error) = reply.strip_prefix(b"-") {
+            self.clients.errors.count(error);
+        }
+        if let Some(script) = &mut self.scripts.suspended {
+            script.execution.answer(reply);
+        }
+        self.go_on_with_script();
+    }
+
+    fn go_on_with_script(&mut self) {
+        let Some(mut script) = self.scripts.suspended.take() else {
+            return;
+        };
+        let now = core::mem::replace(&mut self.outbox.now, script.now);
+        let finished = self.execute_for(script.state.client, |plane| script.run_slice(plane));
+        self.outbox.now = now;
+        let Some(finished) = finished else {
+            self.scripts.suspended = Some(script);
+            return self.note_slow_script();
+        };
+        let client = script.state.client;
+        self.end_script(*script.take(), finished.outcome.error_counted);
+        self.stats.commands += 1;
+        if client.is_nobody() {
+            applied_script_ended(&mut self.outbox, &finished.reply);
+        } else {
+            let start = self.clients.get(client).map_or(0, |it| it.output.len());
+            self.reply_late(client, |reply| reply.raw(&finished.reply));
+            self.enforce_reply_limit(client, start);
+            self.clients.unblock(client, self.outbox.now.instant);
+            // Before the next script, which could otherwise postpone them indefinitely.
+            self.begin_due_snapshots();
+        }
+        self.release_held();
+        self.serve_ready();
+    }
+
+    /// A script has come to its end.
+    fn end_script(&mut self, script: Suspended, error_counted: bool) {
+        let client = script.state.client;
+        let is_eval = self
+            .scripts
+            .running
+            .take()
+            .is_some_and(|running| running.is_eval);
+        if script.opens_unit {
+            self.end_unit_of(client, script.offset);
+        }
+        if let Some(session) = self.clients.get_mut(client) {
+            // What the script changed about it is as before.
+            session.flags = (session.flags - KEPT) | (script.kept_flags & KEPT);
+            session.db = script.kept_db;
+        }
+        self.slot_stats
+            .count_script_for(script.state.rights.only_slot());
+        match is_eval {
+            true => self.scripts.scripts.recycle(script.execution),
+            false => self.scripts.functions.libraries.recycle(script.execution),
+        }
+        self.clients.errors.set_counted(error_counted);
+    }
+
+    /// Time passed for the script at hand. Clients that wait learn when it was too much.
+    fn note_slow_script(&mut self) {
+        let threshold = self.settings.busy_reply_threshold;
+        if self.scripts.note_time(threshold, &mut self.outbox) {
+            self.release_held();
+        }
+    }
+}
+
+/// What becomes of a command while a script stands still.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Busy {
+    /// It waits.
+    Hold,
+    /// It is told this.
+    Refuse(&'static str),
+}
+
+impl Scripting {
+    /// When the next slice is due.
+    pub(crate) fn due(&self) -> Option<Instant> {
+        self.suspended.as_ref()?;
+        let running = self.running.as_ref();
+        running.map(|running| running.seen + BETWEEN_SLICES)
+    }
+
+    /// Notes that time passed for the script at hand. Returns whether it has become too much.
+    fn note_time(&mut self, threshold: Duration, outbox: &mut Outbox) -> bool {
+        let now = outbox.now.instant;
+        let Some(running) = &mut self.running else {
+            return false;
+        };
+        running.seen = now;
+        if running.is_slow || now.since(running.started) < threshold {
+            return false;
+        }
+        running.is_slow = true;
+        let text = format!(
+            "Slow script detected: still in execution after {} milliseconds. You can try killing the script using the \
+             {} command. Script name is: {}.",
+            running.elapsed_millis(),
+            if running.is_eval {
+                "SCRIPT KILL"
+            } else {
+                "FUNCTION KILL"
+            },
+            printable(&running.name),
+        );
+        outbox.log(LogLevel::Warning, text);
+        true
+    }
+
+    /// What becomes of a command now; `None` if it may be executed. `loading`: a dataset is being loaded.
+    pub(crate) fn is_busy_for(&self, spec: &CommandSpec, loading: bool) -> Option<Busy> {
+        let running = self.running.as_ref()?;
+        if loading && !spec.flags.contains(CommandFlags::LOADING) {
+            // What is said of that comes first.
+            return None;
+        }
+        if !running.is_slow {
+            return Some(Busy::Hold);
+        }
+        let allowed = spec.flags.contains(CommandFlags::ALLOW_BUSY);
+        (!allowed).then(|| Busy::Refuse(running.busy_text()))
+    }
+
+    /// Ends the script that runs. `is_eval`: the client means a script, not a function.
+    ///
+    /// # Errors
+    /// Why it goes on.
+    pub(super) fn kill(&mut self, is_eval: bool) -> Result<(), &'static str> {
+        match &mut self.running {
+            None => Err("NOTBUSY No scripts in execution right now."),
+            Some(running) if running.obeyed => Err(
+                "UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be \
+                 killed.",
+            ),
+            Some(running) if running.wrote => Err(
+                "UNKILLABLE Sorry the script already executed write commands against the dataset. You can either wait \
+                 the script termination or kill the server in a hard way using the SHUTDOWN NOSAVE command.",
+            ),
+            Some(running) if running.is_eval != is_eval => Err(running.busy_text()),
+            Some(running) => {
+                running.killed = true;
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Running {
+    /// What others are told.
+    pub(crate) const fn busy_text(&self) -> &'static str {
+        if self.is_eval {
+            BUSY_SCRIPT
+        } else {
+            BUSY_FUNCTION
+        }
+    }
+}

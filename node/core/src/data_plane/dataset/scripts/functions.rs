@@ -1,0 +1,385 @@
+//! `FUNCTION` and its subcommands, and libraries that come from elsewhere: from a primary, a log or a snapshot.
+
+use bytes::Bytes;
+use shoal_keyspace::command::FunctionCommand;
+use shoal_keyspace::glob_matches;
+use shoal_rdb::{VERSION_MAX, dump_functions};
+use shoal_resp::{Args, ReplyWriter};
+use shoal_script::{
+    HostCall, Libraries, Library, LoadLibraryError, LogLevel, Refused, ScriptHost, Tick,
+};
+
+use super::help;
+use super::manage::kill;
+use crate::data_plane::execution::call::{Call, Flow, is_word, printable};
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::{DataPlane, REDIS_VERSION};
+
+/// A library that takes longer to load is refused. The reference server gives it half a second.
+const TICKS_MAX: u32 = 500;
+/// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
+const PROPAGATED_RDB_VERSION: u16 = 10;
+
+/// `FUNCTION subcommand`.
+pub(crate) fn function(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
+    match sub {
+        FunctionCommand::Dump => dump(plane, call),
+        FunctionCommand::Help => help::function(plane, call),
+        FunctionCommand::Kill => kill(plane, call, false),
+        FunctionCommand::List => list(plane, call),
+        FunctionCommand::Stats => stats(plane, call),
+        FunctionCommand::Delete
+        | FunctionCommand::Flush
+        | FunctionCommand::Load
+        | FunctionCommand::Restore => change(plane, call, sub),
+    }
+}
+
+/// What the subcommands that change something answer.
+enum Answer {
+    Ok,
+    Name(Vec<u8>),
+}
+
+/// Changes the libraries, for a client, and tells replicas.
+fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
+    let functions = &mut plane.scripts.functions;
+    match functions.change(sub, call.args, false, &mut plane.outbox) {
+        Err(text) => plane.reply(call.client).error_bytes(&text),
+        Ok(answer) => {
+            plane.dirty += 1;
+            let mut words: Vec<&[u8]> = call.args.iter().collect();
+            let portable;
+            if sub == FunctionCommand::Restore
+                && let Some(payload) = words.get_mut(2)
+                && let Ok(body) = shoal_rdb::dump::open(payload)
+            {
+                // Libraries are encoded alike in all RDB versions; only the footer differs.
+                portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
+                *payload = &portable;
+            }
+            plane.propagate_plain(0, &words);
+            if !plane.stream.is_open() {
+                plane.note_offset(call.client);
+            }
+            match answer {
+                Answer::Ok => plane.reply(call.client).ok(),
+                Answer::Name(name) => plane.reply(call.client).bulk(&name),
+            }
+        }
+    }
+    Flow::Next
+}
+
+fn dump(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let payload =
+        dump_functions::write(VERSION_MAX.min(11), true, plane.scripts.functions.sources());
+    plane.reply(call.client).bulk(&payload);
+    Flow::Next
+}
+
+fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let (mut with_code, mut pattern) = (false, None);
+    let mut args = call.args.iter().skip(2);
+    while let Some(arg) = args.next() {
+        if !with_code && is_word(arg, "WITHCODE") {
+            with_code = true;
+        } else if pattern.is_none() && is_word(arg, "LIBRARYNAME") {
+            pattern = args.next();
+            if pattern.is_none() {
+                return plane.error(call.client, "ERR library name argument was not given");
+            }
+        } else {
+            let text = [b"ERR Unknown argument ", arg].concat();
+            plane.reply(call.client).error_bytes(&text);
+            return Flow::Next;
+        }
+    }
+    let libraries = plane.scripts.functions.libraries.clone();
+    let wanted = |library: &&Library| {
+        pattern.is_none_or(|pattern| {
+            let (name, pattern) = (
+                library.name.to_ascii_lowercase(),
+                pattern.to_ascii_lowercase(),
+            );
+            glob_matches(&pattern, &name)
+        })
+    };
+    let chosen: Vec<&Library> = libraries.iter().filter(wanted).collect();
+    let mut reply = plane.reply(call.client);
+    reply.array(chosen.len());
+    for library in chosen {
+        show(&mut reply, library, with_code);
+    }
+    Flow::Next
+}
+
+fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
+    reply.map(if with_code { 4 } else { 3 });
+    reply.bulk(b"library_name");
+    reply.bulk(&library.name);
+    reply.bulk(b"engine");
+    reply.bulk(b"LUA");
+    reply.bulk(b"functions");
+    reply.array(library.functions.len());
+    for (name, function) in &library.functions {
+        reply.map(3);
+        reply.bulk(b"name");
+        reply.bulk(name);
+        reply.bulk(b"description");
+        match &function.description {
+            Some(text) => reply.bulk(text),
+            None => reply.null(),
+        }
+        reply.bulk(b"flags");
+        let flags = function.flags.names();
+        reply.set(flags.clone().count());
+        for flag in flags {
+            reply.simple(flag);
+        }
+    }
+    if with_code {
+        reply.bulk(b"library_code");
+        reply.bulk(&library.source);
+    }
+}
+
+fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let facts = plane.scripts.facts();
+    if plane.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
+        return plane.error(call.client, super::BUSY_SCRIPT);
+    }
+    let running = plane.scripts.running.take();
+    let elapsed = running
+        .as_ref()
+        .map_or(0, |running| running.elapsed_millis());
+    let mut reply = plane.reply(call.client);
+    reply.map(2);
+    reply.bulk(b"running_script");
+    match &running {
+        None => reply.null(),
+        Some(running) => {
+            reply.map(3);
+            reply.bulk(b"name");
+            reply.bulk(&running.name);
+            reply.bulk(b"command");
+            reply.array(running.command.len());
+            for word in &running.command {
+                reply.bulk(word);
+            }
+            reply.bulk(b"duration_ms");
+            reply.integer(elapsed);
+        }
+    }
+    reply.bulk(b"engines");
+    reply.map(1);
+    reply.bulk(b"LUA");
+    reply.map(2);
+    for (name, count) in [
+        ("libraries_count", facts.libraries),
+        ("functions_count", facts.functions),
+    ] {
+        reply.bulk(name.as_bytes());
+        reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+    plane.scripts.running = running;
+    Flow::Next
+}
+
+/// The libraries of functions.
+#[derive(Debug)]
+pub(crate) struct Functions {
+    pub(super) libraries: Libraries,
+}
+
+impl Default for Functions {
+    fn default() -> Self {
+        Self {
+            libraries: Libraries::new(REDIS_VERSION),
+        }
+    }
+}
+
+impl Functions {
+    /// The sources of all libraries, for snapshots.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &[u8]> {
+        let libraries = self.libraries.iter();
+        libraries.map(|library| library.source.as_slice())
+    }
+
+    /// Loads a library of a snapshot.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub(crate) fn load(
+        &mut self,
+        source: &[u8],
+        replace: bool,
+        outbox: &mut Outbox,
+    ) -> Result<(), String> {
+        let mut view = LibraryView::new(outbox, true);
+        let loaded = self.libraries.load(&mut view, source, replace);
+        loaded.map(|_| ()).map_err(|error| printable(&error.0))
+    }
+
+    /// Whether these libraries could take the place of ours.
+    ///
+    /// # Errors
+    /// What is wrong with one of them.
+    pub(crate) fn try_all(&mut self, sources: &[Bytes], outbox: &mut Outbox) -> Result<(), String> {
+        let mut beside = self.libraries.beside();
+        for source in sources {
+            let loaded = beside.load(&mut LibraryView::new(outbox, true), source, false);
+            loaded.map_err(|error| printable(&error.0))?;
+        }
+        Ok(())
+    }
+
+    /// Forgets all libraries, because another dataset comes.
+    pub(crate) fn forget(&mut self) {
+        self.libraries.flush();
+    }
+
+    /// Changes the libraries as a subcommand of `FUNCTION` says. An error has its code. `obeyed`: it comes from our primary, or
+    /// from a log.
+    fn change(
+        &mut self,
+        sub: FunctionCommand,
+        args: Args<'_>,
+        obeyed: bool,
+        outbox: &mut Outbox,
+    ) -> Result<Answer, Vec<u8>> {
+        let mut view = LibraryView::new(outbox, obeyed);
+        match sub {
+            FunctionCommand::Delete => {
+                let name = args.get(2).unwrap_or_default();
+                match self.libraries.delete(name) {
+                    true => Ok(Answer::Ok),
+                    false => Err(b"ERR Library not found".to_vec()),
+                }
+            }
+            FunctionCommand::Flush => {
+                match args.get(2) {
+                    _ if args.len() > 3 => return Err(wrong_usage("flush")),
+                    None => {}
+                    Some(word) if is_word(word, "SYNC") || is_word(word, "ASYNC") => {}
+                    Some(_) => {
+                        let text = b"ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
+                        return Err(text.to_vec());
+                    }
+                }
+                self.libraries.flush();
+                Ok(Answer::Ok)
+            }
+            FunctionCommand::Load => {
+                let options = args.slice(2..args.len().saturating_sub(1));
+                for option in options {
+                    if !is_word(option, "REPLACE") {
+                        return Err([b"ERR Unknown option given: ", option].concat());
+                    }
+                }
+                let code = args.last().unwrap_or_default();
+                let loaded = self.libraries.load(&mut view, code, !options.is_empty());
+                loaded.map(Answer::Name).map_err(|error| with_code(&error))
+            }
+            FunctionCommand::Restore => self.restore(args, &mut view),
+            _ => Err(b"ERR syntax error".to_vec()),
+        }
+    }
+
+    /// All libraries of the payload are taken, or none.
+    fn restore(&mut self, args: Args<'_>, view: &mut LibraryView<'_>) -> Result<Answer, Vec<u8>> {
+        let policy = args.get(3).unwrap_or(b"append");
+        let (flush, replace) = (is_word(policy, "FLUSH"), is_word(policy, "REPLACE"));
+        if args.len() > 4 {
+            return Err(wrong_usage("restore"));
+        }
+        if !flush && !replace && !is_word(policy, "APPEND") {
+            return Err(
+                b"ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+                    .to_vec(),
+            );
+        }
+        let payload = args.get(2).unwrap_or_default();
+        let sources = dump_functions::read(payload, u64::MAX)
+            .map_err(|error| format!("ERR {error}").into_bytes())?;
+        let mut restored = self.libraries.beside();
+        for source in sources {
+            let loaded = restored.load(view, &source, false);
+            loaded.map_err(|error| with_code(&error))?;
+        }
+        if flush {
+            self.libraries = restored;
+        } else {
+            let joined = self.libraries.join(&restored, replace);
+            joined.map_err(|error| with_code(&error))?;
+        }
+        Ok(Answer::Ok)
+    }
+}
+
+/// What a library sees of the server while it is loaded. It only registers its functions, which takes no time.
+struct LibraryView<'a> {
+    outbox: &'a mut Outbox,
+    /// It may take as long as it likes.
+    obeyed: bool,
+    ticks: u32,
+}
+
+impl<'a> LibraryView<'a> {
+    const fn new(outbox: &'a mut Outbox, obeyed: bool) -> Self {
+        Self {
+            outbox,
+            obeyed,
+            ticks: 0,
+        }
+    }
+}
+
+impl ScriptHost for LibraryView<'_> {
+    fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
+        Err(Refused::new(
+            "This Redis command is not allowed from script",
+        ))
+    }
+
+    fn log(&mut self, level: LogLevel, text: &[u8]) {
+        let text = String::from_utf8_lossy(text);
+        self.outbox.log(level, text);
+    }
+
+    fn is_allowed(&mut self, _: Args<'_>) -> Option<bool> {
+        None
+    }
+
+    fn tick(&mut self) -> Tick {
+        self.ticks += 1;
+        match !self.obeyed && self.ticks > TICKS_MAX {
+            true => Tick::Kill("FUNCTION LOAD timeout"),
+            false => Tick::Continue,
+        }
+    }
+}
+
+impl DataPlane {
+    /// `FUNCTION` of our primary, or of a log.
+    pub(crate) fn apply_function(
+        &mut self,
+        sub: FunctionCommand,
+        args: Args<'_>,
+    ) -> Result<(), String> {
+        self.dirty += 1;
+        let functions = &mut self.scripts.functions;
+        let changed = functions.change(sub, args, true, &mut self.outbox);
+        changed.map(|_| ()).map_err(|text| printable(&text))
+    }
+}
+
+fn with_code(error: &LoadLibraryError) -> Vec<u8> {
+    [b"ERR ", &error.0[..]].concat()
+}
+
+fn wrong_usage(sub: &str) -> Vec<u8> {
+    format!("ERR unknown subcommand or wrong number of arguments for '{sub}'. Try FUNCTION HELP.")
+        .into_bytes()
+}

@@ -1,0 +1,443 @@
+//! The server that a running script sees.
+//!
+//! A command of a script passes the checks in the order of the reference server, which is not the order of those for
+//! clients. Commands on keys answer straight into the script's own memory; those about the node use the session of
+//! the script's caller, and what they wrote there is taken back.
+
+use core::time::Duration;
+use std::borrow::Cow;
+
+use shoal_acl::Context;
+use shoal_keyspace::command::{
+    ClusterCommand, CommandError, CommandFlags, CommandSpec, Handler, KeyspaceHandler,
+    MemoryCommand, NodeCommand,
+};
+use shoal_keyspace::{Blocking, Ctx, Propagation};
+use shoal_resp::{Args, ReplyWriter, Version};
+use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
+use shoal_slots::{RouteRequest, Slot, plain_slot};
+
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::slow_path::SlowPath;
+use crate::data_plane::execution::{Request, kind_of, only_key, reads_all_keys};
+use crate::data_plane::replication::stream::Told;
+use crate::data_plane::{ClientId, DataPlane};
+
+/// After so many looks at a script (100,000 instructions each) everything else gets its turn.
+const TICKS_PER_SLICE: u32 = 10;
+
+/// What a script may do.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rights {
+    /// Its caller said that it changes nothing.
+    pub(crate) read_only: bool,
+    pub(crate) flags: ScriptFlags,
+    /// The memory was used up when it began.
+    pub(crate) out_of_memory: bool,
+    /// Its caller said `ASKING`.
+    pub(crate) asking: bool,
+    /// Where its keys are, if it has to stay in one slot.
+    pub(crate) slot: Option<Slot>,
+}
+
+impl Rights {
+    fn may_only_read(&self) -> bool {
+        let declared = !self.flags.contains(ScriptFlags::UNDECLARED);
+        self.read_only || declared && self.flags.contains(ScriptFlags::NO_WRITES)
+    }
+
+    /// The slot of all keys that it used, if it had to stay in one.
+    pub(super) fn only_slot(&self) -> Option<Slot> {
+        self.slot.filter(|_| !self.may_cross_slots())
+    }
+
+    pub(super) fn may_cross_slots(&self) -> bool {
+        let free = ScriptFlags::UNDECLARED | ScriptFlags::ALLOW_CROSS_SLOT_KEYS;
+        self.flags.intersects(free)
+    }
+}
+
+/// What the plane knows of a script on its way.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct State {
+    pub(crate) client: ClientId,
+    pub(crate) rights: Rights,
+    /// The database that the script has selected.
+    pub(crate) db: usize,
+    /// It has called a command that may write: from here on it cannot be stopped half-way.
+    wrote: bool,
+    /// How often it was asked whether it goes on.
+    ticks: u32,
+}
+
+impl State {
+    pub(crate) const fn new(client: ClientId, rights: Rights, db: usize) -> Self {
+        Self {
+            client,
+            rights,
+            db,
+            wrote: false,
+            ticks: 0,
+        }
+    }
+}
+
+/// The plane on behalf of a script.
+pub(crate) struct Host<'a> {
+    pub(super) plane: &'a mut DataPlane,
+    pub(super) state: &'a mut State,
+}
+
+impl<'a> Host<'a> {
+    pub(crate) const fn new(plane: &'a mut DataPlane, state: &'a mut State) -> Self {
+        Self { plane, state }
+    }
+
+    /// Everything that may forbid a command, and the slot of its keys.
+    fn check(
+        &mut self,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Result<Option<Slot>, Cow<'static, str>> {
+        let waits = spec.flags.contains(CommandFlags::BLOCKING) && !spec.name.starts_with("xread");
+        let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
+        let denied =
+            spec.flags.contains(CommandFlags::NOSCRIPT) && !self.plane.scripts.deny_nothing;
+        let repeated = self.state.client.is_nobody();
+        if denied || cannot_be_scripted(spec, repeated) || waits && as_7_0 {
+            return Err("This Redis command is not allowed from script".into());
+        }
+        if self.state.client.is_nobody() {
+            return Ok(None);
+        }
+        let (client, lua) = (self.state.client, Context::Lua);
+        if let Some((user, denied)) = self.plane.denied(client, self.state.db, spec, args, lua) {
+            let policy = self.plane.access.users().policy();
+            return Err(denied.text_in_script(&user, spec, policy).into());
+        }
+        let stale = self.plane.slow_path.contains(SlowPath::STALE);
+        if stale && !spec.flags.contains(CommandFlags::STALE) {
+            return Err("Can not execute the command on a stale replica".into());
+        }
+        self.check_write(spec)?;
+        // The keys that the script declared were waited for; this one it did not declare.
+        if self.plane.migrations.holds_back(spec, args) {
+            return Err("-TRYAGAIN A key is on its way to another server".into());
+        }
+        let may_fill = self.state.rights.flags.contains(ScriptFlags::ALLOW_OOM) || self.state.wrote;
+        if self.state.rights.out_of_memory
+            && !may_fill
+            && spec.flags.contains(CommandFlags::DENYOOM)
+        {
+            return Err("-OOM command not allowed when used memory > 'maxmemory'.".into());
+        }
+        if spec.flags.contains(CommandFlags::WRITE) {
+            self.state.wrote = true;
+            if let Some(running) = &mut self.plane.scripts.running {
+                running.wrote = true;
+            }
+        }
+        self.route(spec, args).map_err(Cow::Borrowed)
+    }
+
+    fn check_write(&self, spec: &CommandSpec) -> Result<(), Cow<'static, str>> {
+        let may_change = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
+        if self.state.rights.may_only_read() && spec.flags.intersects(may_change) {
+            return Err("Write commands are not allowed from read-only scripts.".into());
+        }
+        if !spec.flags.contains(CommandFlags::WRITE) || self.state.wrote {
+            return Ok(());
+        }
+        let plane = &self.plane;
+        let obeyed = plane
+            .clients
+            .flags_of(self.state.client)
+            .contains(Flags::REPLICA);
+        if plane.is_replica() && plane.settings.replica_read_only && !obeyed {
+            return Err("-READONLY You can't write against a read only replica.".into());
+        }
+        if plane.slow_path.contains(SlowPath::DISK)
+            && !obeyed
+            && let Some(text) = plane.disk_refusal()
+        {
+            return Err(Cow::Owned(format!("-{text}")));
+        }
+        if plane.lacks_replicas() {
+            return Err("-NOREPLICAS Not enough good replicas to write.".into());
+        }
+        Ok(())
+    }
+
+    /// In a cluster a script may only touch keys that this node serves, and only those of one slot unless it said
+    /// otherwise.
+    fn route(&mut self, spec: &CommandSpec, args: Args<'_>) -> Result<Option<Slot>, &'static str> {
+        if !self.plane.settings.cluster_enabled || spec.key_specs.is_empty() {
+            return Ok(None);
+        }
+        let plane = &*self.plane;
+        let keys = || spec.keys(args).map(|position| position.key);
+        let mut slot = match only_key(spec) {
+            Some(index) => plain_slot(&plane.view, args.get(index).into_iter()),
+            None => plain_slot(&plane.view, keys()),
+        };
+        if slot.is_none() {
+            let flags = plane.clients.flags_of(self.state.client);
+            let request = RouteRequest {
+                kind: kind_of(spec, spec.flags),
+                readonly_client: flags.contains(Flags::READONLY),
+                asking: self.state.rights.asking,
+                is_migrate: false,
+            };
+            let route = plane.route_in(self.state.db, spec, &request, keys());
+            let route = plane.guard_imports(self.state.client, route, keys());
+            if let Some(text) = route.script_error_text() {
+                return Err(text);
+            }
+            slot = plane.slot_of_all(keys());
+        }
+        if let (Some(slot), false) = (slot, self.state.rights.may_cross_slots()) {
+            let first = *self.state.rights.slot.get_or_insert(slot);
+            if first != slot {
+                return Err("Script attempted to access keys that do not hash to the same slot");
+            }
+        }
+        Ok(slot)
+    }
+
+    fn run_on_keyspace(
+        &mut self,
+        spec: &'static CommandSpec,
+        run: KeyspaceHandler,
+        call: &HostCall<'_>,
+        slot: Option<Slot>,
+        reply: &mut Vec<u8>,
+    ) {
+        let plane = &mut *self.plane;
+        let as_7_0 = plane.keyspace.options().encodings_of_7_0;
+        if self.state.client.is_nobody() {
+            let writer = ReplyWriter::new(reply, call.version).with_seventeen_digits(as_7_0);
+            return plane.apply_on_keyspace(
+                self.state.db,
+                call.args,
+                run,
+                Blocking::Scripted,
+                writer,
+            );
+        }
+        let guess = plane.timing.guess(spec);
+        let began = guess
+            .is_none()
+            .then(|| plane.timing.begin_alone(plane.outbox.now.instant));
+        let caller = plane.clients.get(self.state.client);
+        let user = plane.user_of(self.state.client);
+        let databases = plane.databases_from(self.state.db);
+        let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
+        let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
+            && spec.name != "touch";
+        plane.keyspace.set_untouched(untouched);
+        let limit = plane.reply_limit_in_script(self.state.client);
+        run(&mut Ctx {
+            keyspace: &mut plane.keyspace,
+            args: call.args,
+            reply: ReplyWriter::new(reply, call.version)
+                .limited(limit)
+                .with_seventeen_digits(as_7_0),
+            db: self.state.db,
+            slot,
+            hash: None,
+            now: plane.outbox.now.unix(),
+            from_primary: false,
+            all_keys,
+            blocking: Blocking::Scripted,
+            effects: &mut plane.effects,
+        });
+        if reply.len() > limit {
+            reply.clear();
+            ReplyWriter::new(reply, call.version).error(REPLY_TOO_LARGE);
+        }
+        if !call.to_replicas && !call.to_log {
+            plane.effects.propagation = Propagation::Nothing;
+        }
+        plane.stream.tell(Told {
+            replicas: call.to_replicas,
+            log: call.to_log,
+        });
+        let request = Request {
+            args: call.args,
+            raw: Some(call.encoded),
+        };
+        plane.after_handler(self.state.client, spec, request, self.state.db);
+        plane.track_reads(self.state.client, Some(self.state.db), spec, call.args);
+        plane.stream.tell(Told::default());
+        let failed = reply.first() == Some(&b'-');
+        if let Some(began) = began {
+            plane.end_timing(self.state.client, spec, call.args, began, failed);
+        } else if let Some(nanos) = guess {
+            plane.timing.count_guessed(spec, nanos, failed);
+        }
+    }
+
+    fn run_on_node(
+        &mut self,
+        spec: &'static CommandSpec,
+        command: NodeCommand,
+        call: &HostCall<'_>,
+        reply: &mut Vec<u8>,
+    ) {
+        if self.state.client.is_nobody() {
+            return self.apply_on_node(spec, command, call, reply);
+        }
+        let Some(session) = self.plane.clients.get_mut(self.state.client) else {
+            return;
+        };
+        let start = session.output.len();
+        let (version, blocked) = (session.version, session.blocked);
+        session.version = call.version;
+        session.db = self.state.db;
+        self.plane
+            .run_on_node(self.state.client, spec, command, call.args);
+        if let Some(session) = self.plane.clients.get_mut(self.state.client) {
+            session.version = version;
+            self.state.db = session.db;
+            reply.extend_from_slice(session.output.get(start..).unwrap_or_default());
+            session.output.truncate(start);
+        }
+        self.wait_as_script(blocked, call.version);
+    }
+
+    /// A command that waits for an answer from outside lets the script stand still. Its caller waits for the script, as before.
+    fn wait_as_script(&mut self, before: Option<Blocked>, version: Version) {
+        let client = self.state.client;
+        let session = self.plane.clients.get(client);
+        let now = session.and_then(|session| session.blocked);
+        let Some(Blocked::Admin(ticket) | Blocked::Shell(ticket)) = now.filter(|_| now != before)
+        else {
+            return;
+        };
+        self.plane.clients.forget_block(client);
+        if let Some(before) = before {
+            self.plane.clients.block(client, before);
+        }
+        self.plane.scripts.awaited = Some((ticket, version));
+    }
+
+    fn refuse(&mut self, spec: Option<&'static CommandSpec>, text: &str) -> Refused {
+        let counted = text.strip_prefix('-').unwrap_or("ERR");
+        self.plane.clients.errors.count(counted.as_bytes());
+        if let Some(spec) = spec {
+            self.plane.timing.count_rejected(spec);
+        }
+        Refused::new(text)
+    }
+}
+
+impl ScriptHost for Host<'_> {
+    fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
+        let spec = match self.plane.names.resolve(call.args) {
+            Ok(spec) => spec,
+            Err(error) => {
+                let text = match *error {
+                    CommandError::WrongArity { .. } => {
+                        "Wrong number of args calling Redis command from script"
+                    }
+                    _ => "Unknown Redis command called from script",
+                };
+                return Err(self.refuse(None, text));
+            }
+        };
+        let slot = match self.check(spec, call.args) {
+            Ok(slot) => slot,
+            Err(text) => return Err(self.refuse(Some(spec), &text)),
+        };
+        self.plane.limit_snapshot_backlog();
+        let actor = Actor::Script(self.state.client);
+        self.plane.show_command(actor, true, spec, call.args);
+        let start = reply.len();
+        match spec.handler {
+            Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
+            Handler::Node(command) => self.run_on_node(spec, command, call, reply),
+            Handler::Container => {}
+        }
+        self.plane.stats.commands += 1;
+        if let Some([b'-', text @ ..]) = reply.get(start..) {
+            self.plane.clients.errors.count(text);
+        }
+        Ok(())
+    }
+
+    fn waits(&mut self) -> bool {
+        self.plane.scripts.awaited.is_some()
+    }
+
+    fn log(&mut self, level: LogLevel, text: &[u8]) {
+        let text = String::from_utf8_lossy(text);
+        self.plane.outbox.log(level, text);
+    }
+
+    fn is_allowed(&mut self, args: Args<'_>) -> Option<bool> {
+        let spec = shoal_keyspace::command::find(args)?;
+        Some(
+            self.plane
+                .permits(self.state.client, self.state.db, spec, args),
+        )
+    }
+
+    fn clock(&mut self) -> Duration {
+        if let Some(nanos) = self.plane.timing.read() {
+            return Duration::from_nanos(nanos);
+        }
+        // Without a stopwatch, time advances only between the slices of a script.
+        let running = self.plane.scripts.running.as_ref();
+        Duration::from_micros(running.map_or(0, |running| running.seen.as_micros()))
+    }
+
+    fn tick(&mut self) -> Tick {
+        self.state.ticks += 1;
+        let Some(running) = &self.plane.scripts.running else {
+            return Tick::Continue;
+        };
+        if running.killed {
+            let text = "Lua script killed by user with SCRIPT KILL.";
+            self.plane.outbox.log(LogLevel::Notice, text);
+            return Tick::Kill("Script killed by user with SCRIPT KILL...");
+        }
+        let patient = self.plane.settings.busy_reply_threshold.is_zero()
+            || self.state.client.is_nobody() && !self.plane.is_loading();
+        match !patient && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
+            true => Tick::Pause,
+            false => Tick::Continue,
+        }
+    }
+}
+
+/// What would change the cluster, or wait for another server, in the middle of a script. `repeated`: the script was run elsewhere
+/// first, and what it is told cannot come later.
+fn cannot_be_scripted(spec: &CommandSpec, repeated: bool) -> bool {
+    use ClusterCommand as Cluster;
+    match spec.handler {
+        Handler::Node(NodeCommand::Cluster(sub)) => match sub {
+            Cluster::Countkeysinslot | Cluster::Getkeysinslot | Cluster::Keyslot => false,
+            Cluster::CountFailureReports
+            | Cluster::Events
+            | Cluster::Getslotmigrations
+            | Cluster::Help
+            | Cluster::Info
+            | Cluster::Links
+            | Cluster::Myid
+            | Cluster::Myshardid
+            | Cluster::Nodes
+            | Cluster::Replicas
+            | Cluster::Shards
+            | Cluster::Slaves
+            | Cluster::SlotStats
+            | Cluster::Slots => repeated,
+            _ => true,
+        },
+        Handler::Node(NodeCommand::Memory(sub)) => repeated && sub != MemoryCommand::Help,
+        Handler::Node(NodeCommand::Migrate) => true,
+        _ => false,
+    }
+}

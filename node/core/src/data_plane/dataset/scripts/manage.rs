@@ -1,0 +1,95 @@
+//! `SCRIPT` and its subcommands.
+
+use shoal_keyspace::command::ScriptCommand;
+use shoal_script::sha1_hex;
+
+use super::{help, sha_of};
+use crate::data_plane::DataPlane;
+use crate::data_plane::execution::call::{Call, Flow};
+
+/// `SCRIPT subcommand`.
+pub(crate) fn script(plane: &mut DataPlane, call: &Call<'_>, sub: ScriptCommand) -> Flow {
+    match sub {
+        ScriptCommand::Debug => debug(plane, call),
+        ScriptCommand::Exists => exists(plane, call),
+        ScriptCommand::Flush => flush(plane, call),
+        ScriptCommand::Help => help::script(plane, call),
+        ScriptCommand::Kill => kill(plane, call, true),
+        ScriptCommand::Load => load(plane, call),
+        ScriptCommand::Show => show(plane, call),
+    }
+}
+
+fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let text = call.arg(2).unwrap_or_default();
+    let sha = sha1_hex(text);
+    match plane.scripts.scripts.load(sha, text) {
+        Ok(()) => plane.reply(call.client).bulk(&sha),
+        Err(error) => {
+            let text = [b"ERR ", &error.0[..]].concat();
+            plane.reply(call.client).error_bytes(&text);
+        }
+    }
+    Flow::Next
+}
+
+fn show(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let sha = call.arg(2).and_then(sha_of);
+    // Not by `plane.reply`, which would keep all of it borrowed.
+    let mut reply = plane.clients.reply(call.client);
+    match sha.and_then(|sha| plane.scripts.scripts.text(&sha)) {
+        Some(text) => reply.bulk(text),
+        None => reply.error("NOSCRIPT No matching script."),
+    }
+    Flow::Next
+}
+
+fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let known: Vec<bool> = call
+        .args
+        .iter()
+        .skip(2)
+        .map(|sha| sha_of(sha).is_some_and(|sha| plane.scripts.scripts.flags(&sha).is_some()))
+        .collect();
+    let mut reply = plane.reply(call.client);
+    reply.array(known.len());
+    for known in known {
+        reply.integer(i64::from(known));
+    }
+    Flow::Next
+}
+
+fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let said = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
+    if call.args.len() > 3 || call.args.len() == 3 && !said {
+        return plane.error(
+            call.client,
+            "ERR SCRIPT FLUSH only support SYNC|ASYNC option",
+        );
+    }
+    plane.scripts.scripts.flush();
+    plane.reply(call.client).ok();
+    Flow::Next
+}
+
+/// There is no debugger here: to switch it off is all that can be done.
+fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    if call.arg_is(2, "NO") {
+        plane.reply(call.client).ok();
+        return Flow::Next;
+    }
+    let text = match call.arg_is(2, "YES") || call.arg_is(2, "SYNC") {
+        true => "ERR The Lua debugger is not supported",
+        false => "ERR Use SCRIPT DEBUG YES/SYNC/NO",
+    };
+    plane.error(call.client, text)
+}
+
+/// `SCRIPT KILL`, `FUNCTION KILL`.
+pub(super) fn kill(plane: &mut DataPlane, call: &Call<'_>, is_eval: bool) -> Flow {
+    if let Err(text) = plane.scripts.kill(is_eval) {
+        return plane.error(call.client, text);
+    }
+    plane.reply(call.client).ok();
+    Flow::Next
+}

@@ -1,0 +1,56 @@
+//! Queries that the node sends to itself for metrics and probes ([`DataPlane::connect_own`]).
+//!
+//! Monitoring must work when clients are held back, and must not change the figures it reads. These
+//! queries therefore ignore `rename-command`, pauses and running scripts, and they appear in no
+//! command statistics, error counts, slow log or `MONITOR` output.
+
+use shoal_keyspace::command::{Handler, resolve};
+use shoal_resp::Args;
+
+use super::call::{Call, Flow};
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::dataset::scripts::Busy;
+use crate::data_plane::{ClientId, DataPlane, commands};
+
+/// Commands that only read the state of the node, and are safe in the middle of a script.
+const QUERIES: [&str; 9] = [
+    "cluster|info",
+    "commandlog|len",
+    "config|get",
+    "info",
+    "latency|histogram",
+    "latency|latest",
+    "ping",
+    "slowlog|get",
+    "slowlog|len",
+];
+
+impl DataPlane {
+    /// Executes a query of the node itself. Returns `None` if the request is an ordinary command.
+    pub(super) fn execute_own_query(&mut self, client: ClientId, args: Args<'_>) -> Option<Flow> {
+        let caller = self.clients.flags_of(client);
+        let spec = resolve(args).ok()?;
+        let Handler::Node(command) = spec.handler else {
+            return None;
+        };
+        if caller.intersects(Flags::CAREFUL) || !QUERIES.contains(&spec.name) {
+            return None;
+        }
+        // The readiness probe relies on PING to return the error that clients get.
+        if spec.name == "ping" {
+            if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
+                return Some(self.error(client, text));
+            }
+            if let Some(text) = self.state_refusal(caller, spec, spec.flags) {
+                return Some(self.error(client, &text));
+            }
+        }
+        let call = Call {
+            now: self.outbox.now,
+            client,
+            spec,
+            args,
+        };
+        Some(commands::run(self, &call, command))
+    }
+}

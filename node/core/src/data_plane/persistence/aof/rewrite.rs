@@ -1,0 +1,471 @@
+//! Writing the log anew: a base with the data of one moment takes the place of everything before it.
+//!
+//! The moment is the *cut*. Before it an empty increment is made; at it the snapshot begins, and what is appended from
+//! then on waits until the old increment has everything before the cut and the manifest names the new one. When the
+//! snapshot is complete it becomes the base, and the files before the cut become history. Whatever fails on the way, the
+//! manifest on the disk names files that make up all data, and the log goes on where it was.
+
+use core::time::Duration;
+
+use shoal_aof::Manifest;
+use shoal_slots::{Instant, Now};
+
+use super::appender::{Appender, State};
+use super::chain::{Step, Then};
+use super::files::Files;
+use crate::data_plane::commands::info::{Lines, lines};
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::persistence::files::DiskPurpose;
+use crate::disk::{DiskOperation, FileKey, Lane};
+
+/// After so many failures in a row rewrites wait.
+const FAILURES: u32 = 3;
+const MINUTES_MAX: u64 = 60;
+/// The shortest delay between attempts to restore an AOF whose changes were discarded.
+const RESTORE_DELAY_MIN: Duration = Duration::from_secs(5);
+/// That delay is at least this multiple of the duration of the previous attempt.
+const RESTORE_DELAY_FACTOR: u32 = 4;
+
+/// How far a rewrite is.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(super) enum Phase {
+    /// There is none.
+    #[default]
+    Idle,
+    /// The new increment is being made.
+    Opening,
+    /// The snapshot is to begin. Another one may have to be complete first.
+    Queued,
+    /// The snapshot has begun; the old increment is being completed.
+    Cutting,
+    /// The manifest gets the new increment.
+    Listing,
+    /// The snapshot is being written.
+    Writing,
+    /// The snapshot becomes the base.
+    Finishing,
+    /// The files before it go.
+    Tidying,
+}
+
+/// The rewrite that is under way, and what became of earlier ones.
+#[derive(Debug, Default)]
+pub(super) struct Rewrite {
+    phase: Phase,
+    /// One is to begin as soon as it can.
+    scheduled: bool,
+    started: Option<Now>,
+    /// How long the last one took, in seconds.
+    last_took: Option<u64>,
+    last_failed: bool,
+    total: u64,
+    failures: u32,
+    limiter: Limiter,
+    /// The earliest time for the next attempt to restore discarded changes.
+    restore_at: Instant,
+    /// The increment that is to come.
+    next: Option<FileKey>,
+    /// The manifest that is being written.
+    manifest: Manifest,
+    /// The snapshot was complete before the manifest was ready for it.
+    snapshot_waits: bool,
+}
+
+impl Rewrite {
+    pub(super) fn is_running(&self) -> bool {
+        self.phase != Phase::Idle
+    }
+
+    /// Whether the snapshot is to begin.
+    pub(super) fn wants_snapshot(&self) -> bool {
+        self.phase == Phase::Queued
+    }
+
+    /// One is to begin as soon as it can, or not any more.
+    pub(super) const fn set_scheduled(&mut self, scheduled: bool) {
+        self.scheduled = scheduled;
+    }
+
+    /// One is to begin as soon as it can, whatever became of those before.
+    pub(super) const fn schedule(&mut self) {
+        self.scheduled = true;
+        self.failures = 0;
+    }
+
+    /// Begins one that waits for its turn, or is due because the log has grown by so many percent.
+    pub(super) fn begin_if_due(
+        &mut self,
+        growth: Option<u64>,
+        appender: &Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        if appender.has_discarded() {
+            // The limiter would leave the node without an AOF for up to an hour.
+            if self.restore_at <= outbox.now.instant {
+                self.begin(appender, files, outbox);
+            }
+            return;
+        }
+        if !(self.scheduled || growth.is_some()) || self.is_limited(outbox) {
+            return;
+        }
+        if let Some(growth) = growth.filter(|_| !self.scheduled) {
+            let text = format!("Starting automatic rewriting of AOF on {growth}% growth");
+            outbox.log(LogLevel::Notice, text);
+        }
+        self.begin(appender, files, outbox);
+    }
+
+    fn is_limited(&mut self, outbox: &mut Outbox) -> bool {
+        match self.limiter.check(self.failures, outbox.now.instant) {
+            Ok(limited) => limited,
+            Err(minutes) => {
+                let text = format!(
+                    "Background AOF rewrite has repeatedly failed and triggered the limit, will retry in {minutes} minutes"
+                );
+                outbox.log(LogLevel::Warning, text);
+                true
+            }
+        }
+    }
+
+    /// Begins one, unless it is under way. Answers whether it could.
+    pub(super) fn begin(
+        &mut self,
+        appender: &Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) -> bool {
+        if self.is_running() {
+            return false;
+        }
+        if appender.cannot_write() {
+            let text = "Can't rewrite append only file in background: what is not yet in it cannot be written";
+            outbox.log(LogLevel::Warning, text);
+            self.last_failed = true;
+            return false;
+        }
+        self.total += 1;
+        self.scheduled = false;
+        self.started = Some(outbox.now);
+        self.snapshot_waits = false;
+        self.manifest = files.manifest().clone();
+        let mut steps = vec![files.directory_step()];
+        if appender.state() != State::Off {
+            let key = outbox.name_file();
+            let name = match appender.state() {
+                State::Waiting => files.names().temporary_increment(),
+                _ => self.manifest.add_increment(files.names()),
+            };
+            let text = format!("Creating AOF incr file {name} on background rewrite");
+            steps.push(files.create_step(key, &name).then_log(text));
+            self.next = Some(key);
+        }
+        self.enter(Phase::Opening, steps, files, outbox);
+        true
+    }
+
+    fn enter(&mut self, phase: Phase, steps: Vec<Step>, files: &mut Files, outbox: &mut Outbox) {
+        self.phase = phase;
+        files.chain().run(steps, Then::Rewrite(phase), outbox);
+    }
+
+    /// The steps of a phase ended.
+    pub(super) fn stepped(
+        &mut self,
+        phase: Phase,
+        succeeded: bool,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        if self.phase != phase {
+            return;
+        }
+        match (phase, succeeded) {
+            // A file that stays in the manifest's history is tidied up at the next start.
+            (Phase::Tidying, _) => self.succeed(appender, outbox),
+            (_, false) => self.fail(appender, files, outbox),
+            (Phase::Opening, true) => {
+                self.phase = Phase::Queued;
+                outbox.then(Followup::BeginRewriteSnapshot);
+            }
+            (Phase::Listing, true) => self.switch_increment(appender, files, outbox),
+            (Phase::Finishing, true) => {
+                files.set_manifest(core::mem::take(&mut self.manifest));
+                appender.rebased(files.chain().file_len());
+                self.phase = Phase::Tidying;
+                if !files.remove_history(Then::Rewrite(Phase::Tidying), outbox) {
+                    self.succeed(appender, outbox);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The snapshot shows this moment.
+    pub(super) fn cut(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
+        let pid = files.pid();
+        let text = format!("Background append only file rewriting started by pid {pid}");
+        outbox.log(LogLevel::Notice, text);
+        appender.forget_db();
+        match appender.state() {
+            State::Off => self.phase = Phase::Writing,
+            // There is nothing before it.
+            State::Waiting => self.switch_increment(appender, files, outbox),
+            State::On => {
+                // What is before the cut is written at the end of this turn.
+                self.phase = Phase::Cutting;
+                appender.cut();
+                self.look_at_cut(appender, files, outbox);
+            }
+        }
+    }
+
+    /// The disk wrote or synced something: the old increment may be complete.
+    pub(super) fn look_at_cut(
+        &mut self,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        // The new increment must not be there after a crash without the end of the old one.
+        if self.phase == Phase::Cutting && appender.completes_cut(outbox) {
+            let steps = files.manifest_steps(&self.manifest, outbox);
+            self.enter(Phase::Listing, steps, files, outbox);
+        }
+    }
+
+    /// The old increment cannot be completed: the new one must not be used.
+    pub(super) fn cut_failed(
+        &mut self,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        if matches!(self.phase, Phase::Cutting | Phase::Listing) {
+            self.fail(appender, files, outbox);
+        }
+    }
+
+    /// What is appended goes to the new increment.
+    fn switch_increment(
+        &mut self,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        let Some(next) = self.next.take() else {
+            return;
+        };
+        self.phase = Phase::Writing;
+        if appender.state() == State::On {
+            files.set_manifest(self.manifest.clone());
+        }
+        appender.switch_to(next, outbox);
+        if core::mem::take(&mut self.snapshot_waits) {
+            self.install_base(appender, files, outbox);
+        }
+    }
+
+    /// The snapshot is complete in its file, synced and closed; or it failed.
+    pub(super) fn snapshot_ended(
+        &mut self,
+        succeeded: bool,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        match self.phase {
+            Phase::Cutting | Phase::Listing if succeeded => self.snapshot_waits = true,
+            Phase::Writing if succeeded => self.install_base(appender, files, outbox),
+            Phase::Cutting | Phase::Listing | Phase::Writing => self.fail(appender, files, outbox),
+            _ => {}
+        }
+    }
+
+    /// The snapshot becomes the base.
+    fn install_base(&mut self, appender: &Appender, files: &mut Files, outbox: &mut Outbox) {
+        let aside = files.rewrite_file();
+        for text in [
+            format!("Successfully created the temporary AOF base file {aside}"),
+            "Background AOF rewrite terminated with success".to_owned(),
+        ] {
+            outbox.log(LogLevel::Notice, text);
+        }
+        let names = files.names();
+        let mut manifest = files.manifest().clone();
+        let base = manifest.replace_base(names, files.base_form()).name.clone();
+        let (from, to) = (files.path_beside(&aside), files.path(&base));
+        let failed =
+            format!("Error trying to rename the temporary AOF base file {aside} into {to}");
+        let done = format!("Successfully renamed the temporary AOF base file {aside} into {base}");
+        let length = DiskOperation::Length { path: to.clone() };
+        let mut steps = vec![
+            Step::new(DiskOperation::Rename { from, to }, failed).then_log(done),
+            Step::new(
+                length,
+                format!("Unable to obtain the AOF file {base} length"),
+            ),
+        ];
+        if appender.state() == State::Waiting {
+            let temporary = names.temporary_increment();
+            manifest.retire_increments(false);
+            let increment = manifest.add_increment(names);
+            let (from, to) = (files.path(&temporary), files.path(&increment));
+            let failed =
+                format!("Error trying to rename the temporary AOF incr file {from} into {to}");
+            let done = format!(
+                "Successfully renamed the temporary AOF incr file {temporary} into {increment}"
+            );
+            steps.push(Step::new(DiskOperation::Rename { from, to }, failed).then_log(done));
+        } else {
+            manifest.retire_increments(appender.state() == State::On);
+        }
+        steps.extend(files.manifest_steps(&manifest, outbox));
+        self.manifest = manifest;
+        self.enter(Phase::Finishing, steps, files, outbox);
+    }
+
+    fn succeed(&mut self, appender: &mut Appender, outbox: &mut Outbox) {
+        self.last_failed = false;
+        self.failures = 0;
+        let text = "Background AOF rewrite finished successfully";
+        outbox.log(LogLevel::Notice, text);
+        self.end(appender, outbox);
+    }
+
+    fn fail(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
+        self.last_failed = true;
+        self.failures += 1;
+        let text = "Background AOF rewrite terminated with error";
+        outbox.log(LogLevel::Warning, text);
+        self.abandon(appender, files, outbox);
+        // There is no log without a base.
+        self.scheduled |= appender.state() == State::Waiting;
+    }
+
+    /// Gives up what is under way, also its steps.
+    pub(super) fn give_up(
+        &mut self,
+        appender: &mut Appender,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) {
+        files.chain().give_up();
+        self.abandon(appender, files, outbox);
+    }
+
+    /// Removes what the rewrite left, and ends it.
+    fn abandon(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
+        outbox.then(Followup::DropRewriteSnapshot);
+        appender.mend();
+        // The file itself stays: if the manifest has it already, it must be there.
+        if let Some(file) = self.next.take() {
+            let close = DiskOperation::Close { file };
+            outbox.ask_disk(Lane::Log, close, DiskPurpose::Cleanup);
+        }
+        if matches!(self.phase, Phase::Listing | Phase::Finishing) {
+            // What was on its way may be on the disk: its names are not given out again.
+            let mut manifest = files.manifest().clone();
+            manifest.outnumber(&self.manifest);
+            files.set_manifest(manifest);
+        }
+        if appender.state() == State::Waiting
+            && let Some(file) = appender.discard()
+        {
+            let path = files.path(&files.names().temporary_increment());
+            for operation in [
+                DiskOperation::Close { file },
+                DiskOperation::Remove { path },
+            ] {
+                outbox.ask_disk(Lane::Log, operation, DiskPurpose::Cleanup);
+            }
+        }
+        self.end(appender, outbox);
+    }
+
+    fn end(&mut self, appender: &mut Appender, outbox: &Outbox) {
+        let started = self.started.take();
+        let now = outbox.now.instant;
+        let took = started.map(|started| now.since(started.instant));
+        self.last_took = took.map(|took| took.as_secs());
+        let delay = took.unwrap_or_default() * RESTORE_DELAY_FACTOR;
+        self.restore_at = now + delay.max(RESTORE_DELAY_MIN);
+        self.phase = Phase::Idle;
+        appender.look_at_held();
+    }
+
+    /// What `INFO` says of rewrites.
+    pub(super) fn lines(&self, now: Instant) -> Lines {
+        let seconds = |seconds: Option<u64>| match seconds {
+            Some(seconds) => seconds.to_string(),
+            None => "-1".to_owned(),
+        };
+        let since = self
+            .started
+            .map(|started| now.since(started.instant).as_secs());
+        lines! {
+            "aof_rewrite_in_progress": u8::from(self.is_running()),
+            "aof_rewrite_scheduled": u8::from(self.scheduled),
+            "aof_last_rewrite_time_sec": seconds(self.last_took),
+            "aof_current_rewrite_time_sec": seconds(since),
+            "aof_last_bgrewrite_status": if self.last_failed { "err" } else { "ok" },
+            "aof_rewrites": self.total,
+            "aof_rewrites_consecutive_failures": self.failures,
+        }
+    }
+
+    pub(super) const fn is_scheduled(&self) -> bool {
+        self.scheduled
+    }
+}
+
+/// Holds rewrites back that fail again and again: for 1, 2, 4, … 60 minutes.
+#[derive(Debug, Default)]
+struct Limiter {
+    minutes: u64,
+    until: Option<Instant>,
+}
+
+impl Limiter {
+    /// Whether a rewrite must wait. `Err`: from now on, for so many minutes.
+    fn check(&mut self, failures: u32, now: Instant) -> Result<bool, u64> {
+        if failures < FAILURES {
+            *self = Self::default();
+            return Ok(false);
+        }
+        if let Some(until) = self.until {
+            if now < until {
+                return Ok(true);
+            }
+            self.until = None;
+            return Ok(false);
+        }
+        self.minutes = (self.minutes * 2).clamp(1, MINUTES_MAX);
+        self.until = Some(now + Duration::from_secs(self.minutes * 60));
+        Err(self.minutes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_in_a_row_are_answered_with_patience() {
+        let mut limiter = Limiter::default();
+        let mut now = Instant::from_micros(0);
+        assert_eq!(limiter.check(2, now), Ok(false));
+        for minutes in [1, 2, 4, 8, 16, 32, 60, 60] {
+            assert_eq!(limiter.check(3, now), Err(minutes));
+            assert_eq!(limiter.check(3, now), Ok(true));
+            now += Duration::from_secs(minutes * 60);
+            assert_eq!(limiter.check(3, now), Ok(false), "one attempt");
+        }
+        assert_eq!(limiter.check(0, now), Ok(false));
+        assert_eq!(limiter.check(3, now), Err(1));
+    }
+}

@@ -1,0 +1,414 @@
+//! Finding, measuring and loading the files of a log: when the node starts, and for `DEBUG LOADAOF`.
+//!
+//! The manifest is read, whether or not there is to be a log: it says which names are taken. Then a log is loaded file
+//! by file; a node without one loads `dbfilename` instead. Whatever is named by the manifest must be there and be sound, or
+//! the node does not start. Only the end of the last file may be missing: that is what a crash leaves behind.
+
+use core::time::Duration;
+use std::borrow::Cow;
+
+use shoal_aof::{Manifest, ManifestError, Torn, TornKind};
+use shoal_config::read_text;
+use shoal_slots::Now;
+
+use super::LogPurpose;
+use super::chain::{Step, Then};
+use super::files::Files;
+use super::loader::LogEnd;
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::data_plane::persistence::loading::{LoadEnd, LoadedPart};
+use crate::disk::{DiskDone, DiskErrorKind, DiskOperation, Lane};
+use crate::messages::Ticket;
+
+/// Longer than any manifest.
+const MANIFEST_MAX: usize = 16 * 1024 * 1024;
+
+/// A question to the disk.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum StartStep {
+    /// The manifest.
+    Manifest,
+    /// Whether there is a log of before Redis 7.
+    OldFile,
+    /// Whether it was moved already.
+    MovedFile,
+    /// The length of the file of this number.
+    Length(usize),
+    /// Cutting the last file.
+    Truncate,
+}
+
+/// Why the files are being looked at.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Reason {
+    /// The node starts.
+    Start,
+    /// `DEBUG LOADAOF`.
+    Reload(Ticket),
+}
+
+/// How far a start is.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Progress {
+    /// The disk is asked, or a file is being loaded.
+    Waits,
+    /// There is to be no log.
+    NoLog,
+    /// All files are loaded.
+    Loaded,
+}
+
+/// Why the log cannot be used, for the last line of the node's log file.
+pub(super) type Outcome = Result<Progress, String>;
+
+/// The log that is being loaded.
+#[derive(Debug)]
+pub(super) struct LogStart {
+    reason: Reason,
+    began: Now,
+    /// The files to be loaded, and how long they are.
+    files: Vec<(String, u64)>,
+    /// Which of them is being loaded.
+    at: usize,
+    /// Where the last one is cut, and how long it took to load it.
+    torn: Option<(Torn, Duration)>,
+    /// How many commands were not applied as they were when they were logged.
+    unapplied: u64,
+}
+
+impl LogStart {
+    pub(super) fn begin(reason: Reason, files: &Files, outbox: &mut Outbox) -> Self {
+        let read = DiskOperation::Read {
+            path: files.path(&files.names().manifest()),
+            offset: 0,
+            len: MANIFEST_MAX,
+        };
+        ask(read, StartStep::Manifest, outbox);
+        Self {
+            reason,
+            began: outbox.now,
+            files: Vec::new(),
+            at: 0,
+            torn: None,
+            unapplied: 0,
+        }
+    }
+
+    pub(super) const fn reason(&self) -> Reason {
+        self.reason
+    }
+
+    /// Whether there was no file.
+    pub(super) const fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
+    /// The length of the base, and of all files.
+    pub(super) fn sizes(&self, files: &Files) -> (u64, u64) {
+        let base = files.manifest().base().and(self.files.first());
+        let all = self.files.iter().map(|(_, len)| len).sum();
+        (base.map_or(0, |(_, len)| *len), all)
+    }
+
+    /// The file that is being loaded.
+    fn current(&self) -> &str {
+        self.files.get(self.at).map_or("", |(name, _)| name)
+    }
+
+    /// The disk answered a question.
+    pub(super) fn answered(
+        &mut self,
+        step: StartStep,
+        result: DiskResult,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        let missing = matches!(&result, Err(error) if error.kind == DiskErrorKind::NotFound);
+        match (step, result) {
+            (StartStep::Manifest, result) => self.take_manifest(result, files, outbox),
+            (StartStep::Length(at), result) => self.measured(at, result, files, outbox),
+            (StartStep::Truncate, result) => self.truncated(result, files, outbox),
+            (StartStep::OldFile, Ok(_)) => self.look_at_old_file(files, outbox),
+            (StartStep::MovedFile, Ok(_)) => self.measure(0, files, outbox),
+            (StartStep::OldFile, Err(_)) if missing => self.measure(0, files, outbox),
+            (StartStep::MovedFile, Err(_)) if missing => Ok(move_old_file(files, outbox)),
+            (StartStep::OldFile | StartStep::MovedFile, Err(error)) => Err(format!(
+                "Fatal error: can't tell whether there is an old-style AOF file {}: {error}",
+                files.names().file()
+            )),
+        }
+    }
+
+    fn take_manifest(
+        &mut self,
+        result: DiskResult,
+        files: &mut Files,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        let path = files.path(&files.names().manifest());
+        let manifest = match result {
+            Ok(DiskDone::Read { bytes }) => {
+                // Operators write manifests, too, when they put files back.
+                let text = read_text(&bytes).unwrap_or(Cow::Borrowed(&bytes));
+                Manifest::parse(&text).map_err(|error| {
+                    complain_of_manifest(&path, &error, outbox);
+                    error.kind.to_string()
+                })?
+            }
+            Err(error) if error.kind != DiskErrorKind::NotFound => {
+                return Err(format!(
+                    "Fatal error: can't open the AOF manifest file {path} for reading: {error}"
+                ));
+            }
+            _ => Manifest::default(),
+        };
+        files.set_manifest(manifest);
+        if self.reason != Reason::Start {
+            return self.measure(0, files, outbox);
+        }
+        if !files.options().enabled {
+            return Ok(Progress::NoLog);
+        }
+        let path = files.path_beside(files.names().file());
+        ask(DiskOperation::Length { path }, StartStep::OldFile, outbox);
+        Ok(Progress::Waits)
+    }
+
+    /// A log of before Redis 7 lies in the working directory. It is this one's unless this one has files of its own.
+    fn look_at_old_file(&mut self, files: &mut Files, outbox: &mut Outbox) -> Outcome {
+        let (manifest, old) = (files.manifest(), files.names().file());
+        let adopted = manifest.base().is_some_and(|base| base.name == old);
+        if manifest.is_empty() {
+            Ok(move_old_file(files, outbox))
+        } else if adopted && manifest.increments().is_empty() {
+            let path = files.path(old);
+            ask(DiskOperation::Length { path }, StartStep::MovedFile, outbox);
+            Ok(Progress::Waits)
+        } else {
+            self.measure(0, files, outbox)
+        }
+    }
+
+    /// The old file is in the directory of the log now, or cannot be moved there.
+    pub(super) fn moved(&mut self, succeeded: bool, files: &Files, outbox: &mut Outbox) -> Outcome {
+        match succeeded {
+            true => self.measure(0, files, outbox),
+            false => Err(
+                "Fatal error: the append only file of an older version cannot be used".to_owned(),
+            ),
+        }
+    }
+
+    /// Asks how long the file of this number is; all of them must be there.
+    fn measure(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Outcome {
+        let Some(file) = files.manifest().files().nth(at) else {
+            return Ok(self.load(0, files, outbox));
+        };
+        let path = files.path(&file.name);
+        ask(
+            DiskOperation::Length { path },
+            StartStep::Length(at),
+            outbox,
+        );
+        Ok(Progress::Waits)
+    }
+
+    fn measured(
+        &mut self,
+        at: usize,
+        result: DiskResult,
+        files: &Files,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        let file = files.manifest().files().nth(at);
+        let name = file.map(|file| file.name.clone()).unwrap_or_default();
+        match result {
+            // A log may begin with no command, but there is no snapshot without bytes: this one lost its data.
+            Ok(DiskDone::Length { len: 0 }) if at == 0 && name.ends_with(".base.rdb") => {
+                outbox.log(LogLevel::Warning, format!("{name}: nothing at offset 0"));
+                Err(format!(
+                    "Error reading the RDB base file {name}, AOF loading aborted"
+                ))
+            }
+            Ok(DiskDone::Length { len }) => {
+                self.files.push((name, len));
+                self.measure(at + 1, files, outbox)
+            }
+            Ok(_) => Ok(Progress::Waits),
+            Err(error) => Err(format!(
+                "Unable to obtain the AOF file {name} length. stat: {error}"
+            )),
+        }
+    }
+
+    /// Loads the file of this number, or the next one that is not empty.
+    fn load(&mut self, at: usize, files: &Files, outbox: &mut Outbox) -> Progress {
+        let mut left = self.files.iter().enumerate().skip(at);
+        let Some((at, (name, _))) = left.find(|(_, (_, len))| *len > 0) else {
+            return Progress::Loaded;
+        };
+        self.at = at;
+        let len = |(_, len): &(String, u64)| *len;
+        outbox.then(Followup::LoadLogFile {
+            path: files.path(name),
+            old: name == files.names().file(),
+            part: LoadedPart {
+                began: Some(self.began),
+                before: self.files.iter().take(at).map(len).sum(),
+                total: self.files.iter().map(len).sum(),
+            },
+        });
+        Progress::Waits
+    }
+
+    /// A file was read to its end, or not.
+    pub(super) fn file_ended(
+        &mut self,
+        end: LoadEnd,
+        took: Duration,
+        files: &Files,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        let name = self.current();
+        match end {
+            LoadEnd::Log(LogEnd::Whole) => {
+                self.log_loaded(took, files, outbox);
+                Ok(self.load(self.at + 1, files, outbox))
+            }
+            LoadEnd::Log(LogEnd::Torn(torn)) => self.repair(torn, took, files, outbox),
+            LoadEnd::Log(LogEnd::Damaged(damage)) => {
+                let (line, reason) = damage.describe(name, name == files.names().file());
+                outbox.log(LogLevel::Warning, line);
+                Err(reason)
+            }
+            LoadEnd::Disk(error) => Err(format!(
+                "Fatal error: can't open the append log file {name} for reading: {error}"
+            )),
+            _ => Err(format!("The append log file {name} doesn't exist")),
+        }
+    }
+
+    fn log_loaded(&self, took: Duration, files: &Files, outbox: &mut Outbox) {
+        let what = match self.at == 0 && files.manifest().base().is_some() {
+            true => "base",
+            false => "incr",
+        };
+        let (name, seconds) = (self.current(), took.as_secs_f64());
+        let text = format!("DB loaded from {what} file {name}: {seconds:.3} seconds");
+        outbox.log(LogLevel::Notice, text);
+    }
+
+    /// The file ends too early. If nothing follows it, that is what a crash leaves behind.
+    fn repair(
+        &mut self,
+        torn: Torn,
+        took: Duration,
+        files: &Files,
+        outbox: &mut Outbox,
+    ) -> Outcome {
+        let name = self.current();
+        if torn.kind == TornKind::Transaction {
+            let text = format!("Revert incomplete MULTI/EXEC transaction in AOF file {name}");
+            outbox.log(LogLevel::Warning, text);
+        }
+        if !files.options().load_truncated {
+            let text = format!("{name}: {} at offset {}", torn.kind, torn.keep);
+            outbox.log(LogLevel::Warning, text);
+            return Err(format!(
+                "Unexpected end of file reading the append only file {name}. You can: 1) Make a backup of your AOF \
+                 file, then use ./redis-check-aof --fix <filename.manifest>. 2) Alternatively you can set the \
+                 'aof-load-truncated' configuration option to yes and restart the server."
+            ));
+        }
+        let text = format!("!!! Warning: short read while loading the AOF file {name}!!!");
+        outbox.log(LogLevel::Warning, text);
+        let mut later = self.files.iter().skip(self.at + 1);
+        if later.any(|(_, len)| *len > 0) {
+            return Err("Fatal error: the truncated file is not the last file".to_owned());
+        }
+        let (path, len) = (files.path(name), torn.keep);
+        let text = format!("!!! Truncating the AOF {name} at offset {len} !!!");
+        outbox.log(LogLevel::Warning, text);
+        let truncate = DiskOperation::Truncate { path, len };
+        ask(truncate, StartStep::Truncate, outbox);
+        self.torn = Some((torn, took));
+        Ok(Progress::Waits)
+    }
+
+    fn truncated(&mut self, result: DiskResult, files: &Files, outbox: &mut Outbox) -> Outcome {
+        let name = self.current();
+        if let Err(error) = result {
+            return Err(format!("Error truncating the AOF file {name}: {error}"));
+        }
+        let text = format!("AOF {name} loaded anyway because aof-load-truncated is enabled");
+        outbox.log(LogLevel::Warning, text);
+        if let (Some((torn, took)), Some((_, len))) =
+            (self.torn.take(), self.files.get_mut(self.at))
+        {
+            *len = torn.keep;
+            self.log_loaded(took, files, outbox);
+        }
+        Ok(Progress::Loaded)
+    }
+
+    /// One more command was not applied. Returns the file that it stands in, and how many there are.
+    pub(super) fn count_unapplied(&mut self) -> (&str, u64) {
+        self.unapplied += 1;
+        (self.current(), self.unapplied)
+    }
+
+    /// Says how the load went, as a whole.
+    pub(super) fn report(&self, outbox: &mut Outbox) {
+        let unapplied = self.unapplied;
+        if unapplied > 0 {
+            let text = format!(
+                "{unapplied} commands of the append only file could not be executed here: the data is not all that was \
+                 logged. If another server wrote the file, let it write a snapshot (BGREWRITEAOF), and copy that."
+            );
+            outbox.log(LogLevel::Warning, text);
+        }
+        if self.reason == Reason::Start && !self.is_empty() {
+            let took = outbox.now.instant.since(self.began.instant).as_secs_f64();
+            let text = format!("DB loaded from append only file: {took:.3} seconds");
+            outbox.log(LogLevel::Notice, text);
+        }
+    }
+}
+
+/// In the lane of the log: behind everything that was written.
+fn ask(operation: DiskOperation, step: StartStep, outbox: &mut Outbox) {
+    let purpose = DiskPurpose::Log(LogPurpose::Start(step));
+    outbox.ask_disk(Lane::Log, operation, purpose);
+}
+
+/// A log of before Redis 7 becomes the base.
+fn move_old_file(files: &mut Files, outbox: &mut Outbox) -> Progress {
+    let mut manifest = files.manifest().clone();
+    manifest.adopt(files.names());
+    let (file, directory) = (files.names().file(), files.names().directory());
+    let mut steps = vec![files.directory_step()];
+    steps.extend(files.manifest_steps(&manifest, outbox));
+    let (from, to) = (files.path_beside(file), files.path(file));
+    let failure = format!("Error trying to move the old AOF file {file} into dir {directory}");
+    let success = format!(
+        "Successfully migrated an old-style AOF file ({file}) into the AOF directory ({directory})."
+    );
+    steps.push(Step::new(DiskOperation::Rename { from, to }, failure).then_log(success));
+    files.set_manifest(manifest);
+    files.chain().run(steps, Then::Moved, outbox);
+    Progress::Waits
+}
+
+/// What is logged of a manifest that breaks a rule.
+fn complain_of_manifest(path: &str, error: &ManifestError, outbox: &mut Outbox) {
+    let heading = "\n*** FATAL AOF MANIFEST FILE ERROR ***\n";
+    outbox.log(LogLevel::Warning, heading);
+    outbox.log(LogLevel::Warning, format!("The manifest is {path}"));
+    if let Some(text) = &error.text {
+        let line = format!("Reading the manifest file, at line {}\n", error.line);
+        outbox.log(LogLevel::Warning, line);
+        outbox.log(LogLevel::Warning, format!(">>> '{text}'\n"));
+    }
+}

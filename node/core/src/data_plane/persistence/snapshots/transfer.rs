@@ -1,0 +1,122 @@
+//! The file of a full synchronisation on its way to replicas that must know its length.
+
+use shoal_replication::Primary;
+use shoal_slots::Instant;
+
+use crate::data_plane::event::LogLevel;
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
+use crate::disk::{DiskDone, DiskOperation, FileKey, Lane};
+
+/// How much is read from the file at once.
+const CHUNK: usize = 256 * 1024;
+
+/// A step that the disk answers.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum TransferStep {
+    /// The file is open.
+    Opened,
+    /// The next part.
+    Read,
+}
+
+/// See the module. It stays the same file while others take its name.
+#[derive(Debug, Default)]
+pub(crate) struct Transfer {
+    file: Option<SentFile>,
+}
+
+#[derive(Debug)]
+struct SentFile {
+    key: FileKey,
+    len: u64,
+    sent: u64,
+    /// A part is being read.
+    reading: bool,
+}
+
+impl Transfer {
+    /// Sends this file.
+    pub(crate) fn begin(&mut self, path: String, outbox: &mut Outbox) {
+        let key = outbox.name_file();
+        self.file = Some(SentFile {
+            key,
+            len: 0,
+            sent: 0,
+            reading: true,
+        });
+        let open = DiskOperation::OpenRead { file: key, path };
+        ask(key, open, TransferStep::Opened, outbox);
+    }
+
+    /// When it wants to go on; `None` while it waits for the disk or a replica.
+    pub(crate) fn due(&self, primary: &Primary, now: Instant) -> Option<Instant> {
+        let file = self.file.as_ref()?;
+        (!file.reading && primary.snapshot_room() > 0).then_some(now)
+    }
+
+    /// Reads on, if there is room for what is read.
+    pub(crate) fn advance(&mut self, primary: &mut Primary, outbox: &mut Outbox) {
+        let Some(file) = self.file.as_mut().filter(|file| !file.reading) else {
+            return;
+        };
+        let left = usize::try_from(file.len.saturating_sub(file.sent)).unwrap_or(usize::MAX);
+        if left == 0 {
+            self.stop(outbox);
+            primary.snapshot_done(outbox.now);
+        } else if primary.snapshot_room() > 0 {
+            file.reading = true;
+            let read = DiskOperation::ReadAt {
+                file: file.key,
+                offset: file.sent,
+                len: left.min(CHUNK),
+            };
+            ask(file.key, read, TransferStep::Read, outbox);
+        }
+    }
+
+    /// The disk did a step.
+    pub(crate) fn step_done(
+        &mut self,
+        key: FileKey,
+        step: TransferStep,
+        result: DiskResult,
+        primary: &mut Primary,
+        outbox: &mut Outbox,
+    ) {
+        let Some(file) = self.file.as_mut().filter(|file| file.key == key) else {
+            return;
+        };
+        file.reading = false;
+        match (step, result) {
+            (TransferStep::Opened, Ok(DiskDone::Opened { len })) => {
+                file.len = len;
+                primary.snapshot_length(len);
+            }
+            (TransferStep::Read, Ok(DiskDone::Read { bytes })) if !bytes.is_empty() => {
+                file.sent += bytes.len() as u64;
+                primary.snapshot_chunk(bytes);
+            }
+            (_, result) => {
+                let text = format!("Sending the RDB file to replicas failed: {result:?}");
+                outbox.log(LogLevel::Warning, text);
+                self.stop(outbox);
+                return primary.snapshot_failed(outbox.now);
+            }
+        }
+        self.advance(primary, outbox);
+    }
+
+    /// No replica takes it any more.
+    pub(crate) fn stop(&mut self, outbox: &mut Outbox) {
+        if let Some(file) = self.file.take() {
+            let close = DiskOperation::Close { file: file.key };
+            outbox.ask_disk(Lane::Snapshot, close, DiskPurpose::Cleanup);
+        }
+    }
+}
+
+fn ask(file: FileKey, operation: DiskOperation, step: TransferStep, outbox: &mut Outbox) {
+    let purpose = DiskPurpose::Transfer { file, step };
+    outbox.ask_disk(Lane::Snapshot, operation, purpose);
+}

@@ -1,0 +1,137 @@
+//! Commands of our primary, or of a file: they are executed as they are, without checks and without a reply.
+
+use bytes::Bytes;
+use shoal_keyspace::command::{ClusterCommand, Handler, KeyspaceHandler, NodeCommand};
+use shoal_keyspace::{Blocking, Ctx, Effects};
+use shoal_resp::{Args, ReplyWriter};
+use shoal_slots::Slot;
+
+use super::unapplied::Unapplied;
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::pubsub::Topic;
+use crate::data_plane::dataset::scripts;
+use crate::data_plane::execution::call::is_word;
+use crate::data_plane::persistence::shutdown::is_appointment;
+use crate::messages::ToControl;
+
+impl DataPlane {
+    /// Executes a command of our primary (or of a file): no checks, no reply.
+    ///
+    /// # Errors
+    /// What a client would be answered, and what that says about our data.
+    pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), Unapplied> {
+        let spec = match self.names.resolve(args) {
+            Ok(spec) => spec,
+            Err(_) if is_about_import(args) => return Ok(()),
+            Err(error) => return Err(Unapplied::unknown(error)),
+        };
+        self.last_applied = Some(spec);
+        if db >= self.settings.databases {
+            return Err(Unapplied::unknown("ERR DB index is out of range"));
+        }
+        for executed in [false, true] {
+            // It is shown once, whatever kind it is of.
+            self.show_command(Actor::Primary(db), executed, spec, args);
+        }
+        if let Handler::Node(NodeCommand::Publish | NodeCommand::Spublish) = spec.handler {
+            let topic = Topic::of_publisher(spec.name);
+            let arg = |index| args.get(index).unwrap_or_default();
+            self.deliver(topic, arg(1), arg(2));
+            return Ok(());
+        }
+        if let Handler::Node(NodeCommand::Cluster(ClusterCommand::Failover)) = spec.handler {
+            if is_appointment(args, self.view.me().id) {
+                self.outbox.tell_control(ToControl::Inherit);
+            }
+            return Ok(());
+        }
+        if let Handler::Node(NodeCommand::Cluster(ClusterCommand::Setslot)) = spec.handler {
+            let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
+            self.outbox.tell_control(ToControl::SlotChange { args });
+            return Ok(());
+        }
+        if let Handler::Node(NodeCommand::Function(sub)) = spec.handler {
+            return self.apply_function(sub, args).map_err(Unapplied::answered);
+        }
+        match spec.handler {
+            Handler::Keyspace(run) => {
+                let mut reply = core::mem::take(&mut self.clients.sink);
+                reply.clear();
+                let writer = ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
+                self.apply_on_keyspace(db, args, run, Blocking::Forbidden, writer);
+                self.clients.sink = reply;
+            }
+            Handler::Node(command) if scripts::is_repeated(command) => {
+                scripts::apply_script(self, db, spec, command, args);
+            }
+            _ => return Err(Unapplied::for_clients(spec)),
+        }
+        let error = self.clients.sink.strip_prefix(b"-");
+        self.timing.count_quick(spec, error.is_some());
+        match error {
+            Some(text) => {
+                let text = String::from_utf8_lossy(text).trim_end().to_owned();
+                Err(match spec.handler {
+                    Handler::Keyspace(_) => Unapplied::answered(text),
+                    _ => Unapplied::of_script(text),
+                })
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Runs a handler of the keyspace as our primary (or a file) wants it. Sub-replicas get the primary's own bytes, so
+    /// effects are not repeated.
+    pub(crate) fn apply_on_keyspace(
+        &mut self,
+        db: usize,
+        args: Args<'_>,
+        run: KeyspaceHandler,
+        blocking: Blocking,
+        reply: ReplyWriter<'_>,
+    ) {
+        let mut effects = Effects::new(false);
+        effects.wanted_events = self.effects.wanted_events;
+        self.keyspace.set_untouched(false);
+        run(&mut Ctx {
+            keyspace: &mut self.keyspace,
+            args,
+            reply,
+            db,
+            slot: None,
+            hash: None,
+            now: self.outbox.now.unix(),
+            from_primary: true,
+            all_keys: true,
+            blocking,
+            effects: &mut effects,
+        });
+        self.dirty += effects.dirty;
+        if effects.flushed_all {
+            self.save_flushed();
+        }
+        self.watch_memory();
+        self.stats.commands += 1;
+        if !effects.events.is_empty() {
+            self.publish_events(&effects.events);
+        }
+    }
+
+    /// Counts a command that was applied, and began then, for the slot of its keys.
+    pub(crate) fn count_applied(&mut self, args: Args<'_>, len: usize, began: Option<u64>) {
+        if let Ok(spec) = self.names.resolve(args) {
+            let key = spec.keys(args).next().map(|position| position.key);
+            let nanos = self.timing.since(began);
+            self.slot_stats
+                .count_applied(key.map(Slot::of_key), len, nanos);
+        }
+    }
+}
+
+/// `CLUSTER SYNCSLOTS`: a primary of Valkey 9 tells how far a migration of slots to it is. There is nothing to be done: keys that
+/// come, and those that go again if it fails, are in the stream as ordinary commands.
+fn is_about_import(args: Args<'_>) -> bool {
+    let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
+    is(0, "cluster") && is(1, "syncslots")
+}

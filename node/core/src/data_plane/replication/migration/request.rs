@@ -1,0 +1,272 @@
+//! What `MIGRATE` and `CLUSTER MIGRATESLOTS` are asked to do: their arguments, looked at in the order in which the reference
+//! servers complain.
+
+use core::time::Duration;
+
+use shoal_resp::Args;
+use shoal_slots::{ClusterView, NodeId, Role, Slot, SlotSet, ViewNode};
+
+use crate::data_plane::execution::call::{is_word, parse_i64};
+
+const SYNTAX: &str = "ERR syntax error";
+const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+const TWO_PLACES: &str =
+    "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string";
+/// What a timeout of zero and less means.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(1);
+
+/// Another server, as the command names it. Connections are kept by these words, unresolved.
+#[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct Target {
+    pub(crate) host: Vec<u8>,
+    pub(crate) port: Vec<u8>,
+}
+
+impl Target {
+    /// The port; `None` if no connection can have it.
+    pub(crate) fn port(&self) -> Option<u16> {
+        core::str::from_utf8(&self.port).ok()?.parse().ok()
+    }
+}
+
+/// The name and the password that the other server wants.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) struct Credentials {
+    pub(crate) user: Option<Vec<u8>>,
+    pub(crate) password: Vec<u8>,
+}
+
+/// `MIGRATE` without its keys.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub(crate) struct Request {
+    pub(crate) target: Target,
+    /// The database over there. The other server says whether it exists.
+    pub(crate) db: i64,
+    /// How long nothing may happen.
+    pub(crate) timeout: Duration,
+    pub(crate) copy: bool,
+    pub(crate) replace: bool,
+    pub(crate) credentials: Option<Credentials>,
+    /// Where the keys begin among the arguments.
+    pub(crate) first_key: usize,
+    pub(crate) keys: usize,
+}
+
+impl Request {
+    pub(crate) fn parse(args: Args<'_>) -> Result<Self, &'static str> {
+        let arg = |index| args.get(index).unwrap_or_default().to_vec();
+        let mut request = Self {
+            target: Target {
+                host: arg(1),
+                port: arg(2),
+            },
+            db: 0,
+            timeout: TIMEOUT_DEFAULT,
+            copy: false,
+            replace: false,
+            credentials: None,
+            first_key: 3,
+            keys: 1,
+        };
+        request.parse_options(args)?;
+        let timeout = args.get(5).and_then(parse_i64).ok_or(NOT_AN_INTEGER)?;
+        if let Ok(millis @ 1..) = u64::try_from(timeout) {
+            request.timeout = Duration::from_millis(millis);
+        }
+        request.db = args.get(4).and_then(parse_i64).ok_or(NOT_AN_INTEGER)?;
+        Ok(request)
+    }
+
+    fn parse_options(&mut self, args: Args<'_>) -> Result<(), &'static str> {
+        let mut at = 6;
+        while let Some(word) = args.get(at) {
+            let following = |n| args.get(at + n).map(<[u8]>::to_vec).ok_or(SYNTAX);
+            if is_word(word, "COPY") {
+                self.copy = true;
+            } else if is_word(word, "REPLACE") {
+                self.replace = true;
+            } else if is_word(word, "AUTH") {
+                let password = following(1)?;
+                // As the reference server has it, a name that was given before stays.
+                let user = self.credentials.take().and_then(|given| given.user);
+                self.credentials = Some(Credentials { user, password });
+                at += 1;
+            } else if is_word(word, "AUTH2") {
+                let (user, password) = (Some(following(1)?), following(2)?);
+                self.credentials = Some(Credentials { user, password });
+                at += 2;
+            } else if is_word(word, "KEYS") {
+                if args.get(3).is_some_and(|key| !key.is_empty()) {
+                    return Err(TWO_PLACES);
+                }
+                self.first_key = at + 1;
+                self.keys = args.len() - self.first_key;
+                return Ok(());
+            } else {
+                return Err(SYNTAX);
+            }
+            at += 1;
+        }
+        Ok(())
+    }
+}
+
+/// `CLUSTER MIGRATESLOTS`: slots, and the node that is to have them.
+#[derive(Clone, Debug)]
+pub(crate) struct SlotRequest {
+    pub(crate) slots: SlotSet,
+    pub(crate) target: NodeId,
+    pub(crate) host: String,
+    pub(crate) port: u16,
+}
+
+impl SlotRequest {
+    /// Reads `SLOTSRANGE first last … NODE id …`, from the third argument on.
+    pub(crate) fn parse(
+        args: Args<'_>,
+        view: &ClusterView,
+        tls: bool,
+    ) -> Result<Vec<Self>, String> {
+        let (mut requests, mut all, mut next) = (Vec::new(), SlotSet::new(), 2);
+        while next < args.len() {
+            expect(args, next, "SLOTSRANGE")?;
+            let slots = ranges(args, &mut next, view, &mut all)?;
+            expect(args, next, "NODE")?;
+            let id = args.get(next + 1).ok_or("ERR syntax error")?;
+            let target = target(id, view)?;
+            requests.push(Self {
+                slots,
+                target: target.id,
+                host: target.ip.clone(),
+                port: target.client_port(tls),
+            });
+            next += 2;
+        }
+        Ok(requests)
+    }
+}
+
+/// Checks for a keyword. Like Valkey, compares only up to the first NUL byte: valkey-cli 9.1 sends
+/// one after `SLOTSRANGE`.
+fn expect(args: Args<'_>, index: usize, word: &str) -> Result<(), String> {
+    let arg = args.get(index).unwrap_or_default();
+    let keyword = arg.split(|byte| *byte == 0).next();
+    let there = keyword.is_some_and(|keyword| is_word(keyword, word));
+    there.then_some(()).ok_or_else(|| "ERR syntax error".into())
+}
+
+/// The ranges behind a `SLOTSRANGE`; moves on behind them. `all`: those of the whole command.
+fn ranges(
+    args: Args<'_>,
+    next: &mut usize,
+    view: &ClusterView,
+    all: &mut SlotSet,
+) -> Result<SlotSet, String> {
+    let mut slots = SlotSet::new();
+    *next += 1;
+    while let Some(first) = args.get(*next).and_then(parse_i64) {
+        let first = slot(first)?;
+        let last = args
+            .get(*next + 1)
+            .ok_or("ERR No end slot for final slot range")?;
+        let last = slot(parse_i64(last).unwrap_or(-1))?;
+        if first > last {
+            return Err(format!(
+                "ERR Start slot number {first} is greater than end slot number {last}."
+            ));
+        }
+        for slot in (first.get()..=last.get()).filter_map(Slot::new) {
+            check_slot(slot, view)?;
+            if !all.insert(slot) {
+                return Err(format!("ERR Slot {slot} is named more than once"));
+            }
+            slots.insert(slot);
+        }
+        *next += 2;
+    }
+    if slots.is_empty() {
+        return Err("ERR No slot ranges specified".into());
+    }
+    Ok(slots)
+}
+
+fn slot(number: i64) -> Result<Slot, String> {
+    let slot = u16::try_from(number).ok().and_then(Slot::new);
+    slot.ok_or_else(|| "ERR Invalid or out of range slot".into())
+}
+
+fn check_slot(slot: Slot, view: &ClusterView) -> Result<(), String> {
+    let table = view.table();
+    match table.owner(slot) {
+        None => Err(format!("ERR Slot {slot} has no node served.")),
+        Some(owner) if owner != view.myself() => {
+            Err("ERR Slots are not served by this node.".into())
+        }
+        Some(_) if table.migrating(slot).is_some() || table.importing(slot).is_some() => {
+            Err("ERR Slots are being manually migrated.".into())
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+fn target<'v>(id: &[u8], view: &'v ClusterView) -> Result<&'v ViewNode, String> {
+    let shown = String::from_utf8_lossy(id);
+    let unknown = || format!("ERR Unknown node name: {shown}");
+    let id = NodeId::parse(id).map_err(|_| unknown())?;
+    let node = view.nodes().iter().find(|node| node.id == id);
+    let node = node.ok_or_else(unknown)?;
+    if node.id == view.me().id {
+        return Err("ERR Slots are already served by this node.".into());
+    }
+    if node.role != Role::Primary {
+        return Err("ERR Target node is not a primary.".into());
+    }
+    Ok(node)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(words: &str) -> Result<Request, &'static str> {
+        let words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
+        Request::parse(Args::from_slices(&words))
+    }
+
+    #[test]
+    fn complaints_come_in_the_order_of_the_reference_server() {
+        for (words, text) in [
+            ("migrate h 1 k x y auth", SYNTAX),
+            ("migrate h 1 k x y auth2 a", SYNTAX),
+            ("migrate h 1 k x y copy keys a", TWO_PLACES),
+            ("migrate h 1 k x y sideways", SYNTAX),
+            ("migrate h 1 k x 9", NOT_AN_INTEGER),
+            ("migrate h 1 k 0 y", NOT_AN_INTEGER),
+        ] {
+            assert_eq!(parse(words), Err(text), "{words}");
+        }
+    }
+
+    #[test]
+    fn options_are_understood_in_any_case_and_order() {
+        let request = parse("migrate h 7 k 3 -5 Replace auth secret COPY").unwrap();
+        assert_eq!((request.db, request.timeout), (3, TIMEOUT_DEFAULT));
+        assert!(request.copy && request.replace);
+        let credentials = request.credentials.unwrap();
+        assert_eq!(
+            (credentials.user, credentials.password),
+            (None, b"secret".to_vec())
+        );
+        assert_eq!(
+            (request.target.port(), request.first_key, request.keys),
+            (Some(7), 3, 1)
+        );
+        let several = parse("migrate h x  0 20 auth2 me keys keys a keys c").unwrap();
+        assert_eq!(several.credentials.unwrap().user, Some(b"me".to_vec()));
+        assert_eq!((several.first_key, several.keys), (10, 3));
+        assert_eq!(
+            (several.target.port(), several.timeout),
+            (None, Duration::from_millis(20))
+        );
+    }
+}

@@ -1,0 +1,220 @@
+//! `CLUSTER SETSLOT` is told to the replicas before it takes effect here, as Valkey 8 does it: a replica that takes over
+//! in the middle of a reshard knows which slots are on the move, and no slot changes hands without its heirs.
+//!
+//! The membership judges the command first. Then it enters the stream; when all replicas have acknowledged it, the
+//! membership carries it out. Replicas that do not understand it (those of redis-server) are never told, and then it takes
+//! effect at once, as there.
+
+use core::time::Duration;
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
+use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
+
+use crate::data_plane::outbox::Outbox;
+use crate::messages::{Ticket, ToControl};
+
+/// The version that a replica announces: what replicas of that Valkey understand, ours do. A primary of Valkey 9 that ends names a
+/// successor only if all its replicas announce 9.0.0.
+pub(crate) const UNDERSTOOD: &str = "9.0.0";
+
+/// The first version of Valkey whose replicas take part.
+const MAJOR_MIN: u32 = 8;
+
+/// How long replicas may take, unless the command says `TIMEOUT`.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+const NO_REPLICAS: &[u8] = b"-NOREPLICAS Not enough good replicas to write.\r\n";
+
+/// A command that waits for replicas.
+#[derive(Debug)]
+struct SlotChange {
+    ticket: Ticket,
+    /// What follows the two words.
+    args: Vec<Bytes>,
+    /// Where the stream was when it had been told.
+    offset: ReplOffset,
+    until: Instant,
+}
+
+/// Whether the disk knows which slots leave this node.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+enum OnDisk {
+    #[default]
+    Known,
+    Unknown,
+    /// It is about to.
+    Asked,
+}
+
+/// Changes of slots that are not known to all who have to know: to the replicas, and to the disk.
+#[derive(Debug, Default)]
+pub(crate) struct SlotChanges {
+    waiting: Vec<SlotChange>,
+    on_disk: OnDisk,
+    /// The slot of each `CLUSTER SETSLOT` that has not been answered yet.
+    unanswered: BTreeMap<Ticket, Slot>,
+}
+
+impl SlotChanges {
+    /// Records a `CLUSTER SETSLOT` that is passed to the control plane.
+    pub(crate) fn note_asked(&mut self, ticket: Ticket, slot: Slot) {
+        self.unanswered.insert(ticket, slot);
+    }
+
+    pub(crate) fn note_answered(&mut self, ticket: Ticket) {
+        self.unanswered.remove(&ticket);
+    }
+
+    /// Returns `true` if a `CLUSTER SETSLOT` for one of `slots` may still take effect.
+    pub(crate) fn is_changing(&self, slots: &SlotSet) -> bool {
+        self.unanswered.values().any(|slot| slots.contains(*slot))
+    }
+
+    /// Whether the disk knows which slots leave this node.
+    pub(crate) fn are_saved(&self) -> bool {
+        self.on_disk == OnDisk::Known
+    }
+
+    pub(crate) const fn note_saved(&mut self, saved: bool) {
+        self.on_disk = match saved {
+            true => OnDisk::Known,
+            false => OnDisk::Unknown,
+        };
+    }
+
+    /// A command waits until the disk knows.
+    pub(crate) fn save(&mut self, outbox: &mut Outbox) {
+        if self.on_disk == OnDisk::Unknown {
+            self.on_disk = OnDisk::Asked;
+            outbox.tell_control(ToControl::SaveMoves);
+        }
+    }
+
+    /// Whether there are replicas, and all of them want to know of slots on the move.
+    pub(crate) fn concern(primary: &Primary) -> bool {
+        let mut readers = readers(primary).peekable();
+        readers.peek().is_some() && readers.all(|info| understands(&info))
+    }
+
+    /// A command entered the stream. It waits for replicas that acknowledge it.
+    pub(crate) fn wait(
+        &mut self,
+        ticket: Ticket,
+        args: Vec<Bytes>,
+        primary: &mut Primary,
+        now: Instant,
+    ) {
+        let (_, patience) = without_timeout(&args);
+        self.waiting.push(SlotChange {
+            ticket,
+            args,
+            // Replicas acknowledge what came before they were asked.
+            offset: primary.offset(),
+            until: now + patience,
+        });
+        primary.request_acks();
+    }
+
+    /// Takes out a command that all replicas know, or any if this node has none any more; ends those that took too long.
+    pub(crate) fn next_known(
+        &mut self,
+        primary: &Primary,
+        is_replica: bool,
+        outbox: &mut Outbox,
+    ) -> Option<(Ticket, Vec<Bytes>)> {
+        let now = outbox.now.instant;
+        let is_known = |change: &SlotChange| {
+            is_replica || readers(primary).all(|info| info.acked >= change.offset)
+        };
+        loop {
+            let done = |change: &SlotChange| is_known(change) || change.until <= now;
+            let at = self.waiting.iter().position(done)?;
+            let change = self.waiting.remove(at);
+            let is_known = is_known(&change);
+            let SlotChange { ticket, args, .. } = change;
+            if is_known {
+                return Some((ticket, args));
+            }
+            outbox.answer(ticket, NO_REPLICAS);
+            outbox.tell_control(ToControl::ToldInVain { args });
+        }
+    }
+}
+
+/// The replicas that follow the stream.
+fn readers(primary: &Primary) -> impl Iterator<Item = ReplicaInfo<'_>> {
+    let online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;
+    let replicas = primary.replicas();
+    replicas.filter(move |info| online(info) && !info.snapshot_only)
+}
+
+/// `CLUSTER SETSLOT` as replicas are told it: the words without `TIMEOUT ms`.
+pub(crate) fn setslot(args: &[Bytes]) -> Vec<&[u8]> {
+    let mut command: Vec<&[u8]> = vec![b"CLUSTER", b"SETSLOT"];
+    command.extend(without_timeout(args).0.iter().map(|word| &word[..]));
+    command
+}
+
+/// Which slots are on the move, as the snapshot of a Valkey says it: each as the words that follow `CLUSTER SETSLOT`.
+pub(crate) fn open_slots(text: &[u8]) -> impl Iterator<Item = Vec<Bytes>> {
+    text.split(|byte| *byte == b',').filter_map(open_slot)
+}
+
+fn understands(info: &ReplicaInfo<'_>) -> bool {
+    info.major_version() >= Some(MAJOR_MIN)
+}
+
+/// The words without `TIMEOUT ms`, and how long replicas may take.
+fn without_timeout(args: &[Bytes]) -> (&[Bytes], Duration) {
+    if let [words @ .., name, value] = args
+        && name.eq_ignore_ascii_case(b"timeout")
+    {
+        let millis =
+            crate::data_plane::parse_i64(value).and_then(|millis| u64::try_from(millis).ok());
+        let patience = millis.filter(|millis| *millis > 0);
+        return (words, patience.map_or(PATIENCE, Duration::from_millis));
+    }
+    (args, PATIENCE)
+}
+
+/// `<slot><<id>`: coming from there; `<slot>><id>`: going there. As the words that follow `CLUSTER SETSLOT`.
+fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
+    let at = text.iter().position(|byte| matches!(byte, b'<' | b'>'))?;
+    let (slot, rest) = text.split_at(at);
+    let (mark, id) = rest.split_first()?;
+    let word: &[u8] = if *mark == b'<' {
+        b"IMPORTING"
+    } else {
+        b"MIGRATING"
+    };
+    Some([slot, word, id].map(Bytes::copy_from_slice).to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_timeout_is_no_word_of_the_command() {
+        let args = |text: &str| -> Vec<Bytes> {
+            let words = text.split(' ');
+            words
+                .map(|word| Bytes::copy_from_slice(word.as_bytes()))
+                .collect()
+        };
+        let (plain, timed) = (args("5 NODE id"), args("5 NODE id timeout 300"));
+        assert_eq!(without_timeout(&plain), (&plain[..], PATIENCE));
+        let expected = (&plain[..], Duration::from_millis(300));
+        assert_eq!(without_timeout(&timed), expected);
+    }
+
+    #[test]
+    fn open_slots_of_valkeys_snapshots_are_read() {
+        let words = |text: &[u8]| open_slot(text).map(|words| words.join(&b' '));
+        assert_eq!(words(b"7<abc").as_deref(), Some(&b"7 IMPORTING abc"[..]));
+        assert_eq!(words(b"7>abc").as_deref(), Some(&b"7 MIGRATING abc"[..]));
+        assert_eq!(words(b""), None);
+    }
+}

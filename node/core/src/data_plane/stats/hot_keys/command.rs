@@ -1,0 +1,277 @@
+//! `HOTKEYS`, as in Redis 8.6 and in Valkey 9.2.
+
+use core::time::Duration;
+
+use shoal_keyspace::command::HotkeysCommand;
+use shoal_resp::ReplyWriter;
+use shoal_slots::{Slot, SlotSet};
+
+use super::top::Top;
+use super::{COUNTERS_PER_KEY, HotKeySession, Sampler, Totals};
+use crate::data_plane::DataPlane;
+use crate::data_plane::commands::help;
+use crate::data_plane::execution::call::{Call, Flow, is_word};
+
+/// How many keys `HOTKEYS START` wants to know of if it does not say so, and how many at most.
+const COUNT: usize = 10;
+const COUNT_MAX: i64 = 64;
+
+/// `HOTKEYS subcommand`.
+pub(crate) fn hotkeys(plane: &mut DataPlane, call: &Call<'_>, command: HotkeysCommand) -> Flow {
+    let totals = plane.totals();
+    plane.hot_keys.pass_time(call.now.instant, totals);
+    let hot_keys = &mut plane.hot_keys;
+    let runs = hot_keys.session.as_ref().is_some_and(|it| it.end.is_none());
+    match command {
+        HotkeysCommand::Get => return get(plane, call, totals),
+        HotkeysCommand::Help => return help::hotkeys(plane, call),
+        HotkeysCommand::Reset if runs => {
+            let text = "ERR hotkey tracking session in progress, stop tracking first";
+            return plane.error(call.client, text);
+        }
+        HotkeysCommand::Reset => {
+            hot_keys.session = None;
+            hot_keys.window = None;
+            hot_keys.follow(plane.settings.hot_keys, call.now.instant);
+        }
+        HotkeysCommand::Start if runs => {
+            let text = "ERR hotkey tracking session already in progress";
+            return plane.error(call.client, text);
+        }
+        HotkeysCommand::Start => match session(plane, call, totals) {
+            Ok(session) => {
+                plane.hot_keys.session = Some(Box::new(session));
+                plane.hot_keys.draw_next();
+            }
+            Err(text) => return plane.error(call.client, &text),
+        },
+        HotkeysCommand::Stop => match &mut hot_keys.session {
+            Some(session) if runs => {
+                session.end = Some((call.now.instant, totals));
+                hot_keys.draw_next();
+            }
+            _ => return plane.error(call.client, "ERR no hotkey tracking session in progress"),
+        },
+    }
+    plane.reply(call.client).ok();
+    Flow::Next
+}
+
+/// Reads `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.
+fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeySession, String> {
+    if !call.arg_is(2, "METRICS") {
+        return Err("ERR METRICS parameter is required".to_owned());
+    }
+    let metrics = call
+        .arg_i64(3)
+        .and_then(|count| usize::try_from(count).ok());
+    let metrics = metrics.filter(|count| *count > 0);
+    let metrics = metrics.ok_or("ERR METRICS count must be a positive integer")?;
+    let mut next = metrics.saturating_add(4);
+    if next > call.args.len() {
+        return Err("ERR METRICS count does not match number of metric types provided".to_owned());
+    }
+    let given = |name: &str| (4..next).filter(|at| call.arg_is(*at, name)).count();
+    let (cpu, net) = (given("CPU"), given("NET"));
+    for (name, times) in [("CPU", cpu), ("NET", net)] {
+        if times > 1 {
+            return Err(format!("ERR METRICS {name} defined more than once"));
+        }
+    }
+    if cpu + net == 0 {
+        return Err("ERR METRICS no valid metrics passed, supported: CPU, NET".to_owned());
+    }
+    let (mut count, mut until, mut every, mut slots) = (COUNT, None, 1, None);
+    while let Some(word) = call.arg(next) {
+        let value = call.arg_i64(next + 1);
+        let positive = value.and_then(|value| u64::try_from(value).ok());
+        let positive = positive.filter(|value| *value > 0);
+        next += 2;
+        if next > call.args.len() {
+            return Err("ERR syntax error".to_owned());
+        } else if is_word(word, "COUNT") {
+            let allowed = value.filter(|value| (1..=COUNT_MAX).contains(value));
+            let allowed = allowed.and_then(|value| usize::try_from(value).ok());
+            count = allowed.ok_or("ERR COUNT must be between 1 and 64")?;
+        } else if is_word(word, "DURATION") {
+            let seconds = positive.ok_or("ERR DURATION must be positive")?;
+            until = Some(call.now.instant + Duration::from_secs(seconds.min(u64::from(u32::MAX))));
+        } else if is_word(word, "SAMPLE") {
+            let ratio = positive.ok_or("ERR SAMPLE ratio must be positive")?;
+            every = ratio.min(u64::from(u32::MAX));
+        } else if is_word(word, "SLOTS") {
+            if !plane.settings.cluster_enabled {
+                return Err("ERR SLOTS parameter cannot be used in non-cluster mode".to_owned());
+            }
+            if slots.is_some() {
+                return Err("ERR SLOTS parameter already specified".to_owned());
+            }
+            let count = positive.ok_or("ERR SLOTS count must be positive")?;
+            let end = next.saturating_add(usize::try_from(count).unwrap_or(usize::MAX));
+            if end > call.args.len() {
+                return Err("ERR not enough slot numbers provided".to_owned());
+            }
+            slots = Some(selected(plane, call, next, end)?);
+            next = end;
+        } else {
+            return Err("ERR syntax error".to_owned());
+        }
+    }
+    let top = |wanted: usize| (wanted > 0).then(|| Top::new(count * COUNTERS_PER_KEY));
+    Ok(HotKeySession {
+        began: call.now,
+        until,
+        end: None,
+        sampler: Sampler::new(every),
+        count,
+        slots,
+        by_nanos: top(cpu),
+        by_bytes: top(net),
+        before,
+        sampled: Totals::default(),
+    })
+}
+
+/// The slots that these arguments name.
+fn selected(
+    plane: &DataPlane,
+    call: &Call<'_>,
+    first: usize,
+    end: usize,
+) -> Result<SlotSet, String> {
+    let mut slots = SlotSet::new();
+    for at in first..end {
+        let slot = call.arg_i64(at).and_then(|slot| u16::try_from(slot).ok());
+        let slot = slot.and_then(Slot::new);
+        let slot = slot.ok_or("ERR Invalid or out of range slot")?;
+        if !plane.view.is_mine(slot) && !plane.view.is_my_primarys(slot) {
+            return Err(format!("ERR slot {slot} not handled by this node"));
+        }
+        if slots.contains(slot) {
+            return Err("ERR duplicate slot number".to_owned());
+        }
+        slots.insert(slot);
+    }
+    Ok(slots)
+}
+
+/// `HOTKEYS GET`: what a session found, or else the last window.
+fn get(plane: &mut DataPlane, call: &Call<'_>, totals: Totals) -> Flow {
+    let all_slots = match plane.settings.cluster_enabled {
+        true => plane.view.my_slots(),
+        false => SlotSet::full(),
+    };
+    // Not by `plane.reply`, which would keep all of it borrowed.
+    let mut reply = plane.clients.reply(call.client);
+    if let Some(session) = &plane.hot_keys.session {
+        let (end, after) = session.end.unwrap_or((call.now.instant, totals));
+        let duration = end.since(session.began.instant);
+        write_session(&mut reply, session, duration, after, &all_slots);
+    } else if let Some(window) = &plane.hot_keys.window {
+        reply.array(window.last.len());
+        for hot in &window.last {
+            reply.map(3);
+            reply.bulk(b"key");
+            reply.bulk(&hot.key);
+            integer(&mut reply, "db", hot.db as u64);
+            integer(&mut reply, "qps", hot.per_second);
+        }
+    } else {
+        reply.null();
+    }
+    Flow::Next
+}
+
+fn write_session(
+    reply: &mut ReplyWriter<'_>,
+    session: &HotKeySession,
+    duration: Duration,
+    after: Totals,
+    all_slots: &SlotSet,
+) {
+    let (before, sampled, every) = (session.before, session.sampled, session.sampler.every);
+    let (cpu, net) = (&session.by_nanos, &session.by_bytes);
+    let slots = session.slots.is_some();
+    let samples = slots && every > 1;
+    let micros = after.command_nanos.saturating_sub(before.command_nanos) / 1000;
+    let bytes = after.net_bytes.saturating_sub(before.net_bytes);
+    let sampled_micros = sampled.command_nanos / 1000;
+    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+    let began = u64::try_from(session.began.unix().0).unwrap_or(0);
+    let user = millis(after.cpu_user.saturating_sub(before.cpu_user));
+    let sys = millis(after.cpu_sys.saturating_sub(before.cpu_sys));
+    let active = u64::from(session.end.is_none());
+    let first = [("tracking-active", active), ("sample-ratio", every)];
+    let fields = [
+        (
+            samples,
+            "sampled-commands-selected-slots-us",
+            sampled_micros,
+        ),
+        (
+            slots,
+            "all-commands-selected-slots-us",
+            sampled_micros * every,
+        ),
+        (true, "all-commands-all-slots-us", micros),
+        (
+            samples,
+            "net-bytes-sampled-commands-selected-slots",
+            sampled.net_bytes,
+        ),
+        (
+            slots,
+            "net-bytes-all-commands-selected-slots",
+            sampled.net_bytes * every,
+        ),
+        (true, "net-bytes-all-commands-all-slots", bytes),
+        (true, "collection-start-time-unix-ms", began),
+        (true, "collection-duration-ms", millis(duration)),
+        (cpu.is_some(), "total-cpu-time-user-ms", user),
+        (cpu.is_some(), "total-cpu-time-sys-ms", sys),
+        (net.is_some(), "total-net-bytes", bytes),
+    ];
+    let fields = fields.iter().filter(|(is_there, ..)| *is_there);
+    let lists = [("by-cpu-time-us", cpu, 1000), ("by-net-bytes", net, 1)];
+    let lists = lists
+        .iter()
+        .filter_map(|(name, top, unit)| Some((name, top.as_ref()?, unit)));
+    reply.array(1);
+    reply.map(first.len() + 1 + fields.clone().count() + lists.clone().count());
+    for (name, value) in first {
+        integer(reply, name, value);
+    }
+    reply.bulk(b"selected-slots");
+    write_slots(reply, session.slots.as_ref().unwrap_or(all_slots));
+    for (_, name, value) in fields {
+        integer(reply, name, *value);
+    }
+    for (name, top, unit) in lists {
+        let weights = top.iter().map(|hot| (hot, hot.weight() * every / unit));
+        let hot: Vec<_> = weights.take(session.count).collect();
+        reply.bulk(name.as_bytes());
+        reply.array(2 * hot.len());
+        for (counter, weight) in hot {
+            reply.bulk(&counter.key);
+            reply.integer(i64::try_from(weight).unwrap_or(i64::MAX));
+        }
+    }
+}
+
+/// Each range as its ends, a single slot as itself.
+fn write_slots(reply: &mut ReplyWriter<'_>, slots: &SlotSet) {
+    reply.array(slots.ranges().count());
+    for range in slots.ranges() {
+        let (first, last) = (range.start(), range.end());
+        reply.array(if first == last { 1 } else { 2 });
+        reply.integer(i64::from(first.get()));
+        if first != last {
+            reply.integer(i64::from(last.get()));
+        }
+    }
+}
+
+fn integer(reply: &mut ReplyWriter<'_>, name: &str, value: u64) {
+    reply.bulk(name.as_bytes());
+    reply.integer(i64::try_from(value).unwrap_or(i64::MAX));
+}

@@ -1,0 +1,151 @@
+//! Counters for `INFO`. Plain integers: a command on the hot path touches two or three of them.
+
+pub(crate) mod hot_keys;
+pub(crate) mod slot_stats;
+pub(crate) mod timing;
+
+use core::time::Duration;
+use shoal_slots::Instant;
+use timing::Turns;
+
+/// Everything counted since the start or `CONFIG RESETSTAT`.
+#[derive(Debug, Default)]
+pub(crate) struct Stats {
+    pub(crate) connections_received: u64,
+    pub(crate) connections_rejected: u64,
+    pub(crate) commands: u64,
+    /// Those among them that had to wait for something.
+    pub(crate) delayed_commands: u64,
+    pub(crate) net_input: u64,
+    pub(crate) net_output: u64,
+    pub(crate) repl_input: u64,
+    pub(crate) repl_output: u64,
+    pub(crate) reads: u64,
+    pub(crate) writes: u64,
+    pub(crate) sync_full: u64,
+    pub(crate) sync_partial_ok: u64,
+    pub(crate) sync_partial_err: u64,
+    pub(crate) evicted_scripts: u64,
+    pub(crate) rates: Rates,
+}
+
+impl Stats {
+    /// Time passed: the rates are what the counters have grown by.
+    pub(crate) fn sample(&mut self, now: Instant, turns: &Turns) {
+        let rates = &mut self.rates;
+        rates.turns.sample(now, turns.count);
+        rates.turn_nanos.sample(turns.nanos, turns.count);
+        rates.commands.sample(now, self.commands);
+        rates.input.sample(now, self.net_input);
+        rates.output.sample(now, self.net_output);
+        rates.repl_input.sample(now, self.repl_input);
+        rates.repl_output.sample(now, self.repl_output);
+    }
+
+    /// The commands that were executed when their turn came.
+    pub(crate) const fn executed_at_once(&self) -> u64 {
+        self.commands - self.delayed_commands
+    }
+
+    /// `CONFIG RESETSTAT`.
+    pub(crate) fn reset(&mut self) {
+        *self = Self::default();
+    }
+}
+
+/// The moving averages of `instantaneous_*`.
+#[derive(Debug, Default)]
+pub(crate) struct Rates {
+    pub(crate) commands: Rate,
+    pub(crate) input: Rate,
+    pub(crate) output: Rate,
+    pub(crate) repl_input: Rate,
+    pub(crate) repl_output: Rate,
+    pub(crate) turns: Rate,
+    pub(crate) turn_nanos: Quotient,
+}
+
+/// One counter's rate per second, averaged over the last 16 samples.
+#[derive(Debug, Default)]
+pub(crate) struct Rate {
+    samples: [u64; 16],
+    next: usize,
+    last_count: u64,
+    last_time: Instant,
+}
+
+impl Rate {
+    /// Takes a sample of the counter.
+    pub(crate) fn sample(&mut self, now: Instant, count: u64) {
+        let elapsed = now.since(self.last_time);
+        if elapsed < Duration::from_millis(1) {
+            return;
+        }
+        let grown = u128::from(count.saturating_sub(self.last_count));
+        let per_second = grown * 1_000_000 / elapsed.as_micros().max(1);
+        if let Some(sample) = self.samples.get_mut(self.next) {
+            *sample = u64::try_from(per_second).unwrap_or(u64::MAX);
+        }
+        self.next = (self.next + 1) % self.samples.len();
+        self.last_count = count;
+        self.last_time = now;
+    }
+
+    /// The average per second.
+    pub(crate) fn per_second(&self) -> u64 {
+        self.samples
+            .iter()
+            .fold(0u64, |sum, s| sum.saturating_add(*s))
+            / self.samples.len() as u64
+    }
+
+    /// The average in kilobytes per second, as `instantaneous_input_kbps` shows it.
+    pub(crate) fn kilobytes(&self) -> f64 {
+        self.per_second() as f64 / 1024.0
+    }
+}
+
+/// How much one counter grows while another grows by one, averaged over the last 16 samples.
+#[derive(Debug, Default)]
+pub(crate) struct Quotient {
+    samples: [u64; 16],
+    next: usize,
+    last: (u64, u64),
+}
+
+impl Quotient {
+    /// Takes a sample of the counters.
+    pub(crate) fn sample(&mut self, sum: u64, count: u64) {
+        let grown = (
+            sum.saturating_sub(self.last.0),
+            count.saturating_sub(self.last.1),
+        );
+        if let Some(sample) = self.samples.get_mut(self.next) {
+            *sample = grown.0 / grown.1.max(1);
+        }
+        self.next = (self.next + 1) % self.samples.len();
+        self.last = (sum, count);
+    }
+
+    pub(crate) fn average(&self) -> u64 {
+        let sum = self
+            .samples
+            .iter()
+            .fold(0u64, |sum, one| sum.saturating_add(*one));
+        sum / self.samples.len() as u64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_steady_counter_gives_its_rate() {
+        let mut rate = Rate::default();
+        for tick in 1..=20u64 {
+            rate.sample(Instant::from_micros(tick * 100_000), tick * 50);
+        }
+        assert_eq!(rate.per_second(), 500);
+    }
+}

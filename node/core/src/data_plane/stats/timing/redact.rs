@@ -1,0 +1,198 @@
+//! Arguments that no other client may see: passwords, and what could be one.
+
+use shoal_config::is_sensitive;
+use shoal_keyspace::command::{
+    AclCommand, CommandCommand, CommandSpec, ConfigCommand, Handler, NodeCommand, find,
+};
+use shoal_resp::Args;
+
+use crate::data_plane::execution::call::is_word;
+
+const HIDDEN: &[u8] = b"(redacted)";
+
+/// An option, how many arguments it takes, and whether these are secret.
+type Taking = (&'static str, usize, bool);
+
+const OF_HELLO: &[Taking] = &[("AUTH", 2, true), ("SETNAME", 1, false)];
+const OF_MIGRATE: &[Taking] = &[
+    ("AUTH", 1, true),
+    ("AUTH2", 2, true),
+    ("COPY", 0, false),
+    ("REPLACE", 0, false),
+    ("KEYS", usize::MAX, false),
+];
+
+/// The arguments of a command, those that are secret hidden.
+pub(crate) fn redacted<'a>(spec: &CommandSpec, args: Args<'a>) -> Vec<&'a [u8]> {
+    let mut all: Vec<&[u8]> = args.iter().collect();
+    let (mut spec, mut from) = (spec, 0);
+    // Some commands are about another one, whose words are their last arguments.
+    while let Some(inner) = words_of_inner(spec) {
+        let Some(found) = find(args.slice(from + inner..)) else {
+            return all;
+        };
+        (spec, from) = (found, from + inner);
+    }
+    if let Some(shown) = all.get_mut(from..) {
+        hide_secrets(spec, args.slice(from..), shown);
+    }
+    all
+}
+
+/// Where the words of another command begin.
+const fn words_of_inner(spec: &CommandSpec) -> Option<usize> {
+    match spec.handler {
+        Handler::Node(NodeCommand::Acl(AclCommand::Dryrun)) => Some(3),
+        Handler::Node(NodeCommand::Command(
+            CommandCommand::Getkeys | CommandCommand::Getkeysandflags,
+        )) => Some(2),
+        _ => None,
+    }
+}
+
+/// Hides what is secret in the words of a command, which are `shown`.
+fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
+    let Handler::Node(command) = spec.handler else {
+        return;
+    };
+    match command {
+        NodeCommand::Auth => hide(shown, 1..),
+        NodeCommand::Acl(AclCommand::Setuser) => hide(shown, 2..),
+        NodeCommand::Config(ConfigCommand::Set) => hide_values(shown),
+        NodeCommand::Hello => hide_credentials(args, 2, OF_HELLO, shown),
+        NodeCommand::Migrate => hide_credentials(args, 6, OF_MIGRATE, shown),
+        _ => {}
+    }
+}
+
+fn hide(args: &mut [&[u8]], range: core::ops::RangeFrom<usize>) {
+    for arg in args.get_mut(range).into_iter().flatten() {
+        *arg = HIDDEN;
+    }
+}
+
+/// `CONFIG SET name value …`: the values of options that are secret. With a value missing it is not known which words are
+/// names.
+fn hide_values(args: &mut [&[u8]]) {
+    let from = 2;
+    let step = if args.len().is_multiple_of(2) { 2 } else { 1 };
+    for name in (from..args.len()).step_by(step).rev() {
+        if is_sensitive(args.get(name).copied().unwrap_or_default())
+            && let Some(value) = args.get_mut(name + 1)
+        {
+            *value = HIDDEN;
+        }
+    }
+}
+
+/// What options that begin at `from` say of users and passwords. They are read as the command reads them: a name may look
+/// like an option. Where that fails the client mistyped something, and whatever follows a word for credentials is hidden.
+fn hide_credentials(args: Args<'_>, from: usize, options: &[Taking], shown: &mut [&[u8]]) {
+    let option = |at| {
+        let word = args.get(at)?;
+        options.iter().find(|(option, ..)| is_word(word, option))
+    };
+    let hide = |at: usize, count: usize, shown: &mut [&[u8]]| {
+        for arg in shown.iter_mut().skip(at + 1).take(count) {
+            *arg = HIDDEN;
+        }
+    };
+    let mut at = from;
+    while at < args.len() {
+        match option(at) {
+            Some(&("KEYS", ..)) => return,
+            Some(&(_, count, secret)) if at + count < args.len() => {
+                if secret {
+                    hide(at, count, shown);
+                }
+                at += 1 + count;
+            }
+            _ => break,
+        }
+    }
+    if at < args.len() {
+        for at in 1..args.len() {
+            if let Some(&(_, count, true)) = option(at) {
+                hide(at, count, shown);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(line: &str) -> String {
+        let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
+        let args = Args::from_slices(&words);
+        let spec = find(args).expect("a command");
+        String::from_utf8_lossy(&redacted(spec, args).join(&b' ')).into_owned()
+    }
+
+    #[test]
+    fn secrets_are_hidden_and_nothing_else() {
+        for (line, hidden) in [
+            ("AUTH secret", "AUTH (redacted)"),
+            ("AUTH alice secret", "AUTH (redacted) (redacted)"),
+            (
+                "ACL SETUSER alice on >x",
+                "ACL SETUSER (redacted) (redacted) (redacted)",
+            ),
+            (
+                "CONFIG SET requirepass x port 1",
+                "CONFIG SET requirepass (redacted) port 1",
+            ),
+            (
+                "HELLO 3 AUTH a b SETNAME c",
+                "HELLO 3 AUTH (redacted) (redacted) SETNAME c",
+            ),
+            (
+                "MIGRATE h 1 k 0 5 AUTH x",
+                "MIGRATE h 1 k 0 5 AUTH (redacted)",
+            ),
+            (
+                "MIGRATE h 1 k 0 5 AUTH2 u p",
+                "MIGRATE h 1 k 0 5 AUTH2 (redacted) (redacted)",
+            ),
+            ("GET auth", "GET auth"),
+            (
+                "ACL DRYRUN alice AUTH alice secret",
+                "ACL DRYRUN alice AUTH (redacted) (redacted)",
+            ),
+            (
+                "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH secret",
+                "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH (redacted)",
+            ),
+            // Names may look like options.
+            (
+                "HELLO 2 SETNAME auth AUTH bob secret",
+                "HELLO 2 SETNAME auth AUTH (redacted) (redacted)",
+            ),
+            (
+                "HELLO 2 AUTH a b AUTH setname secret",
+                "HELLO 2 AUTH (redacted) (redacted) AUTH (redacted) (redacted)",
+            ),
+            (
+                "MIGRATE h 1 k 0 5 AUTH auth2 COPY AUTH2 auth secret KEYS auth b",
+                "MIGRATE h 1 k 0 5 AUTH (redacted) COPY AUTH2 (redacted) (redacted) KEYS auth b",
+            ),
+            // Something was left out, and the secret stands where none is expected.
+            (
+                "HELLO 2 SETNAME AUTH bob secret",
+                "HELLO 2 SETNAME AUTH (redacted) (redacted)",
+            ),
+            ("HELLO AUTH bob secret", "HELLO AUTH (redacted) (redacted)"),
+            (
+                "CONFIG SET port requirepass secret",
+                "CONFIG SET port requirepass (redacted)",
+            ),
+            (
+                "AUTH bob secret secret",
+                "AUTH (redacted) (redacted) (redacted)",
+            ),
+        ] {
+            assert_eq!(shown(line), hidden);
+        }
+    }
+}
