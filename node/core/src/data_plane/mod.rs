@@ -31,6 +31,9 @@
 //! | other servers | `stream`, `replication`, `primary_link`, `handover`, `migration`, `slot_changes` |
 //! | figures | `stats`, `timing`, `slot_stats`, `hot_keys` |
 
+#[macro_use]
+mod context;
+
 mod clients;
 mod commands;
 mod control;

@@ -106,7 +106,7 @@ impl DataPlane {
             .filter_map(|change| Some(TABLE.get(change.id as usize)?.name))
             .collect();
         if names.is_empty() {
-            self.reply(client).ok();
+            self.clients.reply(client).ok();
             return Flow::Next;
         }
         let ticket = self.outbox.draw_ticket();

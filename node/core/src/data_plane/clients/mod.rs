@@ -34,8 +34,9 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{ReplyWriter, RequestError, RequestParser, Version};
 use shoal_slots::{Instant, Now};
 
+use super::DataPlane;
 use super::event::{DataEvent, LogLevel, PeerInfo};
-use super::execution::call::printable;
+use super::execution::call::{Call, Flow, printable};
 use super::outbox::Outbox;
 use super::settings::Settings;
 use blocked::{Blocked, Waiting};
@@ -126,6 +127,12 @@ pub(crate) struct Registrations {
     pub(crate) monitors: bool,
     /// It was to get the replication stream.
     pub(crate) replica: bool,
+}
+
+impl<'a> From<&'a mut DataPlane> for &'a mut Clients {
+    fn from(plane: &'a mut DataPlane) -> Self {
+        &mut plane.clients
+    }
 }
 
 impl Clients {
@@ -318,6 +325,25 @@ impl Clients {
                 ReplyWriter::new(&mut self.sink, Version::Resp2)
             }
         }
+    }
+
+    /// Replies with an error. `text` starts with the error code.
+    pub(crate) fn error(&mut self, client: ClientId, text: &str) -> Flow {
+        self.reply(client).error(text);
+        Flow::Next
+    }
+
+    /// Replies with `OK`.
+    pub(crate) fn ok(&mut self, client: ClientId) -> Flow {
+        self.reply(client).ok();
+        Flow::Next
+    }
+
+    /// Replies that `call` has the wrong number of arguments.
+    pub(crate) fn wrong_arity(&mut self, call: &Call<'_>) -> Flow {
+        let name = call.spec.name;
+        let text = format!("ERR wrong number of arguments for '{name}' command");
+        self.error(call.client, &text)
     }
 
     /// Delivers a reply to a client whose command was executed earlier.

@@ -75,12 +75,18 @@ impl Monitors {
     }
 }
 
+context! {
+    /// The state that `MONITOR` changes.
+    pub(crate) struct MonitorContext from DataPlane {
+        mut { clients: Clients, monitors: Monitors }
+    }
+}
+
 /// `MONITOR`.
-pub(crate) fn monitor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.monitors.clients.insert(call.client);
-    if let Some(session) = plane.clients.get_mut(call.client) {
+pub(crate) fn monitor(cx: MonitorContext<'_>, call: &Call<'_>) -> Flow {
+    cx.monitors.clients.insert(call.client);
+    if let Some(session) = cx.clients.get_mut(call.client) {
         session.flags.insert(Flags::MONITOR);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    cx.clients.ok(call.client)
 }

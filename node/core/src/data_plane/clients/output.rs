@@ -15,12 +15,6 @@ use crate::data_plane::replication::key_of;
 use crate::data_plane::{ClientId, DataEvent, DataPlane};
 
 impl DataPlane {
-    /// A writer at the end of this client's output.
-    #[inline]
-    pub(crate) fn reply(&mut self, client: ClientId) -> ReplyWriter<'_> {
-        self.clients.reply(client)
-    }
-
     /// Delivers a reply to a client whose command was executed earlier.
     pub(crate) fn reply_late(
         &mut self,

@@ -15,6 +15,7 @@ pub(crate) fn id(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .get(call.client)
         .map_or(0, |session| session.number);
     plane
+        .clients
         .reply(call.client)
         .integer(i64::try_from(number).unwrap_or(i64::MAX));
     Flow::Next
@@ -27,7 +28,10 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .get(call.client)
         .map(|session| client_line(session, call.now.instant, encoded_len(call.args)));
     let text = format!("{}\n", line.unwrap_or_default());
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }
 
@@ -36,7 +40,7 @@ pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let databases = plane.settings.databases;
     let filter = match ClientFilter::parse(call, plane.access.users(), databases) {
         Ok(filter) => filter,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     let now = call.now.instant;
     let skipped = |session: &Session| session.id == call.client && filter.skips_me(false);
@@ -53,7 +57,10 @@ pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         text.push_str(&client_line(session, now, running));
         text.push('\n');
     }
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }
 
@@ -70,13 +77,12 @@ pub(crate) fn setname(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(2).unwrap_or_default();
     if !is_plain_text(name) {
         let text = "ERR Client names cannot contain spaces, newlines or special characters.";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.about.name = name.to_vec();
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT GETNAME`.
@@ -86,8 +92,8 @@ pub(crate) fn getname(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .get(call.client)
         .map(|session| session.about.name.clone());
     match name.filter(|name| !name.is_empty()) {
-        Some(name) => plane.reply(call.client).bulk(&name),
-        None => plane.reply(call.client).null(),
+        Some(name) => plane.clients.reply(call.client).bulk(&name),
+        None => plane.clients.reply(call.client).null(),
     }
     Flow::Next
 }
@@ -104,12 +110,12 @@ pub(crate) fn setinfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             "ERR Unrecognized option '{}'",
             String::from_utf8_lossy(option)
         );
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     if !is_plain_text(value) {
         let option = if is_name { "lib-name" } else { "lib-ver" };
         let text = format!("ERR {option} cannot contain spaces, newlines or special characters.");
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     if let Some(session) = plane.clients.get_mut(call.client) {
         let place = if is_name {
@@ -119,8 +125,7 @@ pub(crate) fn setinfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         };
         *place = value.to_vec();
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT CAPA capability [capability ...]`: those that no server knows are passed over.
@@ -135,8 +140,7 @@ pub(crate) fn capa(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     {
         session.flags.insert(Flags::FOLLOWS);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT NO-EVICT ON|OFF`.
@@ -152,13 +156,12 @@ pub(crate) fn no_touch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 fn on_off(plane: &mut DataPlane, call: &Call<'_>, flag: Flags) -> Flow {
     let on = call.arg_is(2, "ON");
     if !on && !call.arg_is(2, "OFF") {
-        return plane.error(call.client, "ERR syntax error");
+        return plane.clients.error(call.client, "ERR syntax error");
     }
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.flags.set(flag, on);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT REPLY ON|OFF|SKIP`: only `ON` is answered.
@@ -171,13 +174,13 @@ pub(crate) fn reply(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         session
             .flags
             .remove(Flags::REPLY_OFF | Flags::REPLY_SKIP | Flags::REPLY_SKIP_NEXT);
-        plane.reply(call.client).ok();
+        plane.clients.reply(call.client).ok();
     } else if call.arg_is(2, "OFF") {
         session.flags.insert(Flags::REPLY_OFF);
     } else if call.arg_is(2, "SKIP") {
         session.flags.set(Flags::REPLY_SKIP_NEXT, !off);
     } else {
-        return plane.error(call.client, "ERR syntax error");
+        return plane.clients.error(call.client, "ERR syntax error");
     }
     Flow::Next
 }

@@ -20,7 +20,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     let filter = match filter {
         Ok(filter) => filter,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     let spare_me = filter.skips_me(!old_form);
     let doomed: Vec<_> = plane
@@ -41,9 +41,10 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let count = doomed.len() + usize::from(primary);
     match (old_form, count) {
-        (true, 0) => return plane.error(call.client, "ERR No such client"),
-        (true, _) => plane.reply(call.client).ok(),
+        (true, 0) => return plane.clients.error(call.client, "ERR No such client"),
+        (true, _) => plane.clients.reply(call.client).ok(),
         (false, count) => plane
+            .clients
             .reply(call.client)
             .integer(i64::try_from(count).unwrap_or(i64::MAX)),
     }
@@ -73,7 +74,7 @@ pub(crate) fn pause(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = format!(
             "ERR unknown subcommand or wrong number of arguments for '{word}'. Try CLIENT HELP."
         );
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     let kind = match call.arg(3) {
         None => PauseKind::All,
@@ -81,29 +82,31 @@ pub(crate) fn pause(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(word) if is_word(word, "ALL") => PauseKind::All,
         Some(_) => {
             let text = "ERR CLIENT PAUSE mode must be WRITE or ALL";
-            return plane.error(call.client, text);
+            return plane.clients.error(call.client, text);
         }
     };
     let millis = match call.arg_i64(2) {
-        None => return plane.error(call.client, "ERR timeout is not an integer or out of range"),
+        None => {
+            return plane
+                .clients
+                .error(call.client, "ERR timeout is not an integer or out of range");
+        }
         Some(millis) => match u64::try_from(millis) {
             Ok(millis) => millis,
-            Err(_) => return plane.error(call.client, "ERR timeout is negative"),
+            Err(_) => return plane.clients.error(call.client, "ERR timeout is negative"),
         },
     };
     plane
         .pause
         .by_client(call.now.instant + Duration::from_millis(millis), kind);
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT UNPAUSE`.
 pub(crate) fn unpause(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.pause.end_by_client();
     plane.pause_changed();
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
@@ -114,11 +117,13 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(word) if is_word(word, "ERROR") => true,
         Some(_) => {
             let text = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
-            return plane.error(call.client, text);
+            return plane.clients.error(call.client, text);
         }
     };
     let Some(number) = call.arg_i64(2) else {
-        return plane.error(call.client, "ERR value is not an integer or out of range");
+        return plane
+            .clients
+            .error(call.client, "ERR value is not an integer or out of range");
     };
     let target = plane.clients.iter().find(|session| {
         i64::try_from(session.number) == Ok(number)
@@ -132,6 +137,7 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.end_wait(id, with_error.then_some(error));
     }
     plane
+        .clients
         .reply(call.client)
         .integer(i64::from(target.is_some()));
     Flow::Next

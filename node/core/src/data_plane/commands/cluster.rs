@@ -25,20 +25,24 @@ const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 /// `CLUSTER KEYSLOT key`.
 pub(crate) fn keyslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let slot = Slot::of_key(call.arg(2).unwrap_or_default());
-    plane.reply(call.client).integer(i64::from(slot.get()));
+    plane
+        .clients
+        .reply(call.client)
+        .integer(i64::from(slot.get()));
     Flow::Next
 }
 
 /// `CLUSTER COUNTKEYSINSLOT slot`.
 pub(crate) fn countkeysinslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(number) = call.arg_i64(2) else {
-        return plane.error(call.client, NOT_AN_INTEGER);
+        return plane.clients.error(call.client, NOT_AN_INTEGER);
     };
     let Some(slot) = slot(number) else {
-        return plane.error(call.client, "ERR Invalid slot");
+        return plane.clients.error(call.client, "ERR Invalid slot");
     };
     let count = plane.keyspace.count_keys_of(selected_db(plane, call), slot);
     plane
+        .clients
         .reply(call.client)
         .integer(i64::try_from(count).unwrap_or(i64::MAX));
     Flow::Next
@@ -51,16 +55,16 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = format!(
             "ERR unknown subcommand or wrong number of arguments for '{word}'. Try CLUSTER HELP."
         );
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     let Some(slot) = call.arg_i64(2).and_then(slot) else {
-        return plane.error(call.client, INVALID_SLOT);
+        return plane.clients.error(call.client, INVALID_SLOT);
     };
     let name: &[u8] = match call.arg(3) {
         None => b"unlink",
         Some(word) if is_word(word, "ASYNC") => b"unlink",
         Some(word) if is_word(word, "SYNC") => b"del",
-        Some(_) => return plane.error(call.client, "ERR syntax error"),
+        Some(_) => return plane.clients.error(call.client, "ERR syntax error"),
     };
     let imports = &mut plane.migrations.imports;
     imports.abort_slot(slot, "Data was flushed", &mut plane.outbox);
@@ -77,25 +81,26 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             plane.run_unanswered(call.client, db, spec, run, request.request());
         }
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLUSTER GETKEYSINSLOT slot count`.
 pub(crate) fn getkeysinslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (Some(number), Some(count)) = (call.arg_i64(2), call.arg_i64(3)) else {
-        return plane.error(call.client, NOT_AN_INTEGER);
+        return plane.clients.error(call.client, NOT_AN_INTEGER);
     };
     let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
-        return plane.error(call.client, "ERR Invalid slot or number of keys");
+        return plane
+            .clients
+            .error(call.client, "ERR Invalid slot or number of keys");
     };
     if would_leave_keys(plane, call, slot) {
-        return plane.error(call.client, OTHER_DATABASES);
+        return plane.clients.error(call.client, OTHER_DATABASES);
     }
     let keys = plane
         .keyspace
         .keys_of(selected_db(plane, call), slot, count);
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(keys.len());
     for key in keys {
         reply.bulk(&key);
@@ -135,10 +140,10 @@ pub(crate) fn ask_membership(
 ) -> Flow {
     let mut request = match ClusterRequest::parse(command, call.args.slice(2..)) {
         Ok(request) => request,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     if let Err(text) = check_migrations(plane, call, &request) {
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     match &mut request {
         ClusterRequest::SetSlot {
@@ -242,11 +247,10 @@ fn set_flag(plane: &mut DataPlane, call: &Call<'_>, flag: Flags, on: bool) -> Fl
     // Outside of a cluster it keeps a client with a replica that would send it to the primary.
     let follows = plane.clients.flags_of(call.client).contains(Flags::FOLLOWS);
     if !plane.settings.cluster_enabled && !follows {
-        return plane.error(call.client, NO_CLUSTER);
+        return plane.clients.error(call.client, NO_CLUSTER);
     }
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.flags.set(flag, on);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }

@@ -71,11 +71,11 @@ impl<'a> Options<'a> {
 /// `CLUSTERSCAN cursor [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]`.
 pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if !plane.settings.cluster_enabled {
-        return plane.error(call.client, NO_CLUSTER);
+        return plane.clients.error(call.client, NO_CLUSTER);
     }
     let options = match Options::parse(call) {
         Ok(options) => options,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     let order = order(plane);
     let cursor = call.arg(1).unwrap_or_default();
@@ -89,10 +89,10 @@ pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         (first.map(|slot| (slot, 0)), Vec::new())
     } else {
         match parse_cursor(cursor, order) {
-            None => return plane.error(call.client, "ERR Invalid cursor"),
+            None => return plane.clients.error(call.client, "ERR Invalid cursor"),
             Some((slot, _)) if options.slot.is_some_and(|wanted| wanted != slot) => {
                 let text = "ERR Cursor slot mismatch with SLOT argument";
-                return plane.error(call.client, text);
+                return plane.clients.error(call.client, text);
             }
             Some(_) if nothing_fits => (None, Vec::new()),
             // The pattern is about one slot, which comes later or has been.
@@ -110,7 +110,7 @@ pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             format!("{order}-{{{}}}-{position}", tag_of(slot))
         },
     );
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(2);
     reply.bulk(next.as_bytes());
     reply.array(found.len());

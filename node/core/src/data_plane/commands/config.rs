@@ -18,7 +18,7 @@ pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Some(session) = plane.clients.get_mut(call.client).filter(|_| told) {
         session.flags.insert(Flags::KNOWS_DATABASES);
     }
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.map(found.len());
     for (name, value) in found {
         reply.bulk(&name);
@@ -31,7 +31,9 @@ pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let words: Vec<&[u8]> = call.args.slice(2..).iter().collect();
     if !words.len().is_multiple_of(2) {
-        return plane.error(call.client, &SetError::Syntax.to_string());
+        return plane
+            .clients
+            .error(call.client, &SetError::Syntax.to_string());
     }
     let pairs: Vec<(&[u8], &[u8])> = words
         .chunks_exact(2)
@@ -46,7 +48,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             plane.options_changed(&changes);
             plane.settle_options(call.client, changes)
         }
-        Err(error) => plane.error(call.client, &error.to_string()),
+        Err(error) => plane.clients.error(call.client, &error.to_string()),
     }
 }
 
@@ -60,14 +62,13 @@ pub(crate) fn resetstat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.keyspace.reset_stats();
     plane.expiry.reset();
     plane.slot_stats.reset();
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CONFIG REWRITE`: the shell has the file, so the client waits for it.
 pub(crate) fn rewrite(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.process.config_file.is_empty() {
-        return plane.error(
+        return plane.clients.error(
             call.client,
             "ERR The server is running without a config file",
         );

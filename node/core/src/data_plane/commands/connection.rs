@@ -13,9 +13,9 @@ pub(crate) fn ping(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return pong(plane, call);
     }
     match (call.args.len(), call.arg(1)) {
-        (1, _) => plane.reply(call.client).simple("PONG"),
-        (2, Some(message)) => plane.reply(call.client).bulk(message),
-        _ => return plane.wrong_arity(call),
+        (1, _) => plane.clients.reply(call.client).simple("PONG"),
+        (2, Some(message)) => plane.clients.reply(call.client).bulk(message),
+        _ => return plane.clients.wrong_arity(call),
     }
     Flow::Next
 }
@@ -23,9 +23,9 @@ pub(crate) fn ping(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// The answer to a subscriber in RESP2, which expects messages only.
 fn pong(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.args.len() > 2 {
-        return plane.wrong_arity(call);
+        return plane.clients.wrong_arity(call);
     }
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(2);
     reply.bulk(b"pong");
     reply.bulk(call.arg(1).unwrap_or_default());
@@ -35,6 +35,7 @@ fn pong(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// `ECHO message`.
 pub(crate) fn echo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane
+        .clients
         .reply(call.client)
         .bulk(call.arg(1).unwrap_or_default());
     Flow::Next
@@ -42,7 +43,7 @@ pub(crate) fn echo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 /// `QUIT`: answered, then closed.
 pub(crate) fn quit(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.reply(call.client).ok();
+    plane.clients.reply(call.client).ok();
     plane.close_after_reply(call.client);
     Flow::Stop
 }
@@ -55,7 +56,7 @@ pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         session.reset();
         plane.access.make_default(session);
     }
-    plane.reply(call.client).simple("RESET");
+    plane.clients.reply(call.client).simple("RESET");
     Flow::Next
 }
 
@@ -63,14 +64,13 @@ pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(crate) fn select(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let index = match parse_database(&plane.settings, call.args) {
         Ok(index) => index,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.db = index;
         session.flags.insert(Flags::KNOWS_DATABASES);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -91,18 +91,17 @@ pub(crate) fn auth(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 .flags()
                 .contains(UserFlags::NOPASS)
             {
-                return plane.error(call.client, NO_PASSWORD_SET);
+                return plane.clients.error(call.client, NO_PASSWORD_SET);
             }
             (&b"default"[..], password)
         }
         (3, Some(user), Some(password)) => (user, password),
-        _ => return plane.error(call.client, "ERR syntax error"),
+        _ => return plane.clients.error(call.client, "ERR syntax error"),
     };
     if !plane.authenticate(call.client, user, password, call.args) {
-        return plane.error(call.client, WRONG_PASSWORD);
+        return plane.clients.error(call.client, WRONG_PASSWORD);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// What `HELLO` asks for beyond the protocol version.
@@ -118,9 +117,13 @@ pub(crate) fn hello(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         None => None,
         Some(Some(2)) => Some(Version::Resp2),
         Some(Some(3)) => Some(Version::Resp3),
-        Some(Some(_)) => return plane.error(call.client, "NOPROTO unsupported protocol version"),
+        Some(Some(_)) => {
+            return plane
+                .clients
+                .error(call.client, "NOPROTO unsupported protocol version");
+        }
         Some(None) => {
-            return plane.error(
+            return plane.clients.error(
                 call.client,
                 "ERR Protocol version is not an integer or out of range",
             );
@@ -128,25 +131,25 @@ pub(crate) fn hello(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     let options = match hello_options(call) {
         Ok(options) => options,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     if let Some((user, password)) = options.auth
         && !plane.authenticate(call.client, user, password, call.args)
     {
-        return plane.error(call.client, WRONG_PASSWORD);
+        return plane.clients.error(call.client, WRONG_PASSWORD);
     }
     if plane
         .clients
         .flags_of(call.client)
         .contains(Flags::UNAUTHENTICATED)
     {
-        return plane.error(call.client, HELLO_NEEDS_AUTH);
+        return plane.clients.error(call.client, HELLO_NEEDS_AUTH);
     }
     if let Some(name) = options.name
         && !is_plain_text(name)
     {
         let text = "ERR Client names cannot contain spaces, newlines or special characters.";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.version = version.unwrap_or(session.version);
@@ -194,7 +197,7 @@ fn hello_reply(plane: &mut DataPlane, call: &Call<'_>) {
     let Some(number) = plane.clients.get(call.client).map(|session| session.number) else {
         return;
     };
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     let proto = if reply.version() == Version::Resp3 {
         3
     } else {

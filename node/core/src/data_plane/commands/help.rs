@@ -252,7 +252,7 @@ pub(crate) fn memory(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 pub(crate) fn help(plane: &mut DataPlane, call: &Call<'_>, name: &str, lines: Lines) -> Flow {
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(3 + 2 * lines.len());
     reply.simple(&format!(
         "{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"

@@ -15,14 +15,14 @@ use crate::slot_migration::SlotMigration;
 pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let request = match Request::parse(call.args) {
         Ok(request) => request,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     let Some(db) = plane.clients.get(call.client).map(|session| session.db) else {
         return Flow::Stop;
     };
     let keys = present_keys(plane, db, call, &request);
     if keys.is_empty() {
-        plane.reply(call.client).simple("NOKEY");
+        plane.clients.reply(call.client).simple("NOKEY");
         return Flow::Next;
     }
     let manner = Manner {
@@ -80,24 +80,26 @@ fn may_divide(plane: &DataPlane, keys: &[Vec<u8>], request: &Request) -> bool {
 pub(crate) fn migrateslots(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.is_replica() {
         let text = "ERR Only primaries can migrate slots";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let tls = plane.config.tls_cluster();
     let requests = match SlotRequest::parse(call.args, &plane.view, tls) {
         Ok(requests) => requests,
-        Err(text) => return plane.error(call.client, &text),
+        Err(text) => return plane.clients.error(call.client, &text),
     };
     let busy = |request: &SlotRequest| plane.migrations.is_giving(&request.slots);
     if requests.iter().any(busy) {
         let text = "ERR I am already migrating some of these slots.";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let changing = |request: &SlotRequest| plane.slot_changes.is_changing(&request.slots);
     if requests.iter().any(changing) {
-        return plane.error(call.client, "ERR Slots are being manually migrated.");
+        return plane
+            .clients
+            .error(call.client, "ERR Slots are being manually migrated.");
     }
     if requests.is_empty() {
-        plane.reply(call.client).ok();
+        plane.clients.reply(call.client).ok();
         return Flow::Next;
     }
     let asker = plane.outbox.draw_ticket();
@@ -140,6 +142,5 @@ fn draw_name(rng: &mut impl Rng) -> String {
 pub(crate) fn cancelslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let outbox = &mut plane.outbox;
     plane.migrations.call_off_slots("cancelled", "", outbox);
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }

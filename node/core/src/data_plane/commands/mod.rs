@@ -79,7 +79,7 @@ pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>, command: NodeCommand) 
         NodeCommand::Replconf => replication::replconf(plane, call),
         NodeCommand::Replicaof | NodeCommand::Slaveof => replication::replicaof(plane, call),
         NodeCommand::Reset => connection::reset(plane, call),
-        NodeCommand::Monitor => monitor::monitor(plane, call),
+        NodeCommand::Monitor => monitor::monitor(plane.into(), call),
         NodeCommand::Role => replication::role(plane, call),
         NodeCommand::Save => persistence::save(plane, call),
         NodeCommand::Script(sub) => scripts::script(plane, call, sub),
@@ -124,7 +124,7 @@ fn run_client(plane: &mut DataPlane, call: &Call<'_>, command: ClientCommand) ->
 
 fn run_cluster(plane: &mut DataPlane, call: &Call<'_>, command: ClusterCommand) -> Flow {
     if !plane.settings.cluster_enabled {
-        return plane.error(call.client, cluster::NO_CLUSTER);
+        return plane.clients.error(call.client, cluster::NO_CLUSTER);
     }
     match command {
         ClusterCommand::Keyslot => cluster::keyslot(plane, call),
@@ -143,12 +143,12 @@ fn run_command(plane: &mut DataPlane, call: &Call<'_>, sub: CommandCommand) -> F
     let (client, in_script) = (call.client, plane.scripts.is_running());
     let session = plane.clients.get(client);
     let limit = session.map_or(usize::MAX, |it| plane.settings.reply_limits.of_buffer(it));
-    let mut writer = plane.reply(client).limited(limit);
+    let mut writer = plane.clients.reply(client).limited(limit);
     let start = writer.len();
     reply::command(sub, call.args, &mut writer);
     if in_script && writer.is_full() {
         writer.truncate(start);
-        return plane.error(client, REPLY_TOO_LARGE);
+        return plane.clients.error(client, REPLY_TOO_LARGE);
     }
     plane.enforce_reply_limit(client, start);
     Flow::Next

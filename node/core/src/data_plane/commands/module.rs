@@ -17,20 +17,20 @@ pub(super) fn module(plane: &mut DataPlane, call: &Call<'_>, command: ModuleComm
     match command {
         ModuleCommand::Help => help::module(plane, call),
         ModuleCommand::List => {
-            plane.reply(call.client).array(0);
+            plane.clients.reply(call.client).array(0);
             Flow::Next
         }
-        _ if !open => plane.error(call.client, CLOSED),
+        _ if !open => plane.clients.error(call.client, CLOSED),
         ModuleCommand::Load | ModuleCommand::Loadex => {
             let text =
                 "Modules cannot be loaded: their interface is that of redis-server's own memory.";
             plane.outbox.log(LogLevel::Warning, text);
             let text = "ERR Error loading the extension. Please check the server logs.";
-            plane.error(call.client, text)
+            plane.clients.error(call.client, text)
         }
         ModuleCommand::Unload => {
             let text = "ERR Error unloading module: no such module with that name";
-            plane.error(call.client, text)
+            plane.clients.error(call.client, text)
         }
     }
 }

@@ -14,7 +14,7 @@ const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAV
 /// `SAVE`: this client waits until the file is there; others do not.
 pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.snapshots.is_saving_in_background() {
-        return plane.error(call.client, IN_PROGRESS);
+        return plane.clients.error(call.client, IN_PROGRESS);
     }
     plane.snapshots.count_save();
     let ticket = plane.outbox.draw_ticket();
@@ -29,24 +29,28 @@ pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         1 => false,
         2 if call.arg_is(1, "SCHEDULE") => true,
         2 if call.arg_is(1, "CANCEL") => return cancel_bgsave(plane, call),
-        _ => return plane.error(call.client, "ERR syntax error"),
+        _ => return plane.clients.error(call.client, "ERR syntax error"),
     };
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
     if plane.snapshots.is_saving_in_background() {
-        return plane.error(call.client, IN_PROGRESS);
+        return plane.clients.error(call.client, IN_PROGRESS);
     }
     if plane.snapshots.is_rewriting() || plane.is_rewriting_log() || executing {
         if !schedule && !executing {
-            return plane.error(call.client, OTHER_JOB);
+            return plane.clients.error(call.client, OTHER_JOB);
         }
         plane.snapshots.schedule();
         plane
+            .clients
             .reply(call.client)
             .simple("Background saving scheduled");
         return Flow::Next;
     }
     plane.want_snapshot(Purpose::Background);
-    plane.reply(call.client).simple("Background saving started");
+    plane
+        .clients
+        .reply(call.client)
+        .simple("Background saving started");
     Flow::Next
 }
 
@@ -65,9 +69,9 @@ fn cancel_bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         "Scheduled background saving cancelled"
     } else {
         let text = "ERR Background saving is currently not in progress or scheduled";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
-    plane.reply(call.client).simple(cancelled);
+    plane.clients.reply(call.client).simple(cancelled);
     Flow::Next
 }
 
@@ -76,7 +80,7 @@ pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
     if plane.is_rewriting_log() {
         let text = "ERR Background append only file rewriting already in progress";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let done = if plane.snapshots.is_saving_in_background() || executing {
         plane.aof.schedule_rewrite();
@@ -85,16 +89,16 @@ pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         "started"
     } else {
         let text = "ERR Can't execute an AOF background rewriting. Please check the server logs for more information.";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
     let text = format!("Background append only file rewriting {done}");
-    plane.reply(call.client).simple(&text);
+    plane.clients.reply(call.client).simple(&text);
     Flow::Next
 }
 
 /// `LASTSAVE`: seconds of the Unix epoch.
 pub(crate) fn lastsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let when = i64::try_from(plane.snapshots.status().last_save).unwrap_or(i64::MAX);
-    plane.reply(call.client).integer(when);
+    plane.clients.reply(call.client).integer(when);
     Flow::Next
 }

@@ -19,10 +19,14 @@ const SYNTAX: &str = "ERR syntax error";
 /// `REPLICAOF host port`, `REPLICAOF NO ONE` (and `SLAVEOF`).
 pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.settings.cluster_enabled {
-        return plane.error(call.client, "ERR REPLICAOF not allowed in cluster mode.");
+        return plane
+            .clients
+            .error(call.client, "ERR REPLICAOF not allowed in cluster mode.");
     }
     if plane.handover.is_active() {
-        return plane.error(call.client, "ERR REPLICAOF not allowed while failing over.");
+        return plane
+            .clients
+            .error(call.client, "ERR REPLICAOF not allowed while failing over.");
     }
     if call.arg_is(1, "no") && call.arg_is(2, "one") {
         if plane.is_replica() {
@@ -31,18 +35,18 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             let text = format!("MASTER MODE enabled (user request from '{who}')");
             plane.outbox.log(LogLevel::Notice, text);
         }
-        plane.reply(call.client).ok();
+        plane.clients.reply(call.client).ok();
         return Flow::Next;
     }
     if plane.clients.flags_of(call.client).contains(Flags::REPLICA) {
-        return plane.error(
+        return plane.clients.error(
             call.client,
             "ERR Command is not valid when client is a replica.",
         );
     }
     let port = call.arg_i64(2).and_then(|port| u16::try_from(port).ok());
     let Some(port) = port else {
-        return plane.error(call.client, "ERR Invalid master port");
+        return plane.clients.error(call.client, "ERR Invalid master port");
     };
     let host = String::from_utf8_lossy(call.arg(1).unwrap_or_default()).into_owned();
     if plane
@@ -52,13 +56,13 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     {
         plane.outbox.log(LogLevel::Notice, "REPLICAOF would result into synchronization with the master we are already connected with. No operation performed.");
         plane
+            .clients
             .reply(call.client)
             .simple("OK Already connected to specified master");
         return Flow::Next;
     }
     plane.follow(&host, port);
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `ROLE`.
@@ -67,7 +71,7 @@ pub(crate) fn role(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if let Some(upstream) = &plane.upstream {
         let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_word());
         let offset = if upstream.is_up() { offset } else { -1 };
-        let mut reply = plane.reply(call.client);
+        let mut reply = plane.clients.reply(call.client);
         reply.array(5);
         reply.bulk(b"slave");
         reply.bulk(host.as_bytes());
@@ -82,7 +86,7 @@ pub(crate) fn role(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .filter(|info| info.stage == ReplicaStage::Online)
         .map(|info| (plane.replica_address(&info), info.port, info.acked.0))
         .collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(3);
     reply.bulk(b"master");
     reply.integer(offset);
@@ -102,7 +106,7 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .primary
         .replconf(call.now, key_of(call.client), call.args.slice(1..))
     {
-        ReplconfReply::Ok => plane.reply(call.client).ok(),
+        ReplconfReply::Ok => plane.clients.reply(call.client).ok(),
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
             plane.look_at_waiting();
@@ -110,7 +114,9 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             plane.look_at_handover();
             plane.look_at_shutdown();
         }
-        ReplconfReply::Refused(refusal) => return plane.error(call.client, &refusal.to_string()),
+        ReplconfReply::Refused(refusal) => {
+            return plane.clients.error(call.client, &refusal.to_string());
+        }
     }
     Flow::Next
 }
@@ -123,11 +129,11 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             let name = plane.replica_name(call.client);
             let text = format!("Replica {name} asks for synchronization but with a wrong offset");
             plane.outbox.log(LogLevel::Warning, text);
-            return plane.error(call.client, &refusal.to_string());
+            return plane.clients.error(call.client, &refusal.to_string());
         }
     };
     if has_pending_output(plane, call) {
-        return plane.error(
+        return plane.clients.error(
             call.client,
             "ERR SYNC and PSYNC are invalid with pending output",
         );
@@ -184,7 +190,7 @@ fn take_role(plane: &mut DataPlane, call: &Call<'_>) {
 /// `SYNC`.
 pub(crate) fn sync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if has_pending_output(plane, call) {
-        return plane.error(
+        return plane.clients.error(
             call.client,
             "ERR SYNC and PSYNC are invalid with pending output",
         );
@@ -225,11 +231,11 @@ fn attach(plane: &mut DataPlane, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
                 let why = text.trim_start_matches("NOMASTERLINK ");
                 let line = format!("Synchronization with replica {name} refused: {why}.");
                 plane.outbox.log(LogLevel::Warning, line);
-                plane.error(call.client, &text);
+                plane.clients.error(call.client, &text);
                 plane.close_after_reply(call.client);
                 return Flow::Stop;
             }
-            return plane.error(call.client, &text);
+            return plane.clients.error(call.client, &text);
         }
         PsyncAnswer::Continue => {
             plane.stats.sync_partial_ok += 1;
@@ -294,8 +300,8 @@ impl FailoverRequest {
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`.
 pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     match begin_failover(plane, call) {
-        Ok(()) => plane.reply(call.client).ok(),
-        Err(text) => return plane.error(call.client, text),
+        Ok(()) => plane.clients.reply(call.client).ok(),
+        Err(text) => return plane.clients.error(call.client, text),
     }
     Flow::Next
 }

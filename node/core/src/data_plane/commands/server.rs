@@ -9,7 +9,7 @@ use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
 pub(crate) fn time(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let micros = call.now.unix_micros;
     let micros = micros.saturating_add(plane.scripts.waited_micros());
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(2);
     reply.bulk((micros / 1_000_000).to_string().as_bytes());
     reply.bulk((micros % 1_000_000).to_string().as_bytes());
@@ -34,7 +34,7 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         } else if call.arg_is(n, "ABORT") {
             abort = true;
         } else {
-            return plane.error(call.client, "ERR syntax error");
+            return plane.clients.error(call.client, "ERR syntax error");
         }
     }
     if abort {
@@ -48,7 +48,7 @@ pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: Shutdo
     if request.save != Some(false)
         && let Some(text) = plane.scripts.busy_text()
     {
-        return plane.error(client, text);
+        return plane.clients.error(client, text);
     }
     plane.clients.block(client, Blocked::Shutdown);
     plane.begin_shutdown(request);
@@ -57,13 +57,14 @@ pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: Shutdo
 
 fn abort_shutdown(plane: &mut DataPlane, call: &Call<'_>, with_other_words: bool) -> Flow {
     if with_other_words {
-        return plane.error(call.client, "ERR syntax error");
+        return plane.clients.error(call.client, "ERR syntax error");
     }
     if !plane.abort_shutdown() {
-        return plane.error(call.client, "ERR No shutdown in progress.");
+        return plane
+            .clients
+            .error(call.client, "ERR No shutdown in progress.");
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `LOLWUT [VERSION n ...]`: a shoal, drawn anew each time from the seed, and our name and version.
@@ -92,6 +93,9 @@ pub(crate) fn lolwut(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     text.push_str(&format!(
         "\nMany small fish, one shoal. Shoal ver. {SHOAL_VERSION}, Redis ver. {REDIS_VERSION}\n"
     ));
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }

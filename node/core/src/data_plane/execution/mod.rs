@@ -15,19 +15,19 @@ pub(crate) mod names;
 pub(crate) mod own_queries;
 pub(crate) mod owned_request;
 pub(crate) mod prefetch;
+pub(crate) mod routing;
 pub(crate) mod slow_path;
 
 use std::borrow::Cow;
 
 use shoal_acl::{Databases, User};
-use shoal_config::OptionId;
 use shoal_keyspace::command::{
     BeginSearch, ClusterCommand, CommandError, CommandFlags, CommandSpec, FindKeys, Handler,
     KeyspaceHandler, NodeCommand, find_by_full_name, lookup,
 };
 use shoal_keyspace::{Blocking, Ctx, KeyAhead, Keyspace, KnownKey, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version, is_cross_protocol};
-use shoal_slots::{CommandKind, Route, RouteRequest, Slot, plain_slot, route};
+use shoal_slots::{Slot, plain_slot};
 
 use super::clients::blocked::Blocked;
 use super::clients::blocking::{Attempt, Waiter};
@@ -42,6 +42,7 @@ use super::{ClientId, DataPlane, Visit, commands};
 use call::{Call, Flow};
 use names::Names;
 use owned_request::{OwnedRequest, encoded_len};
+use routing::Router;
 use slow_path::SlowPath;
 
 /// What a pause of writes holds back.
@@ -343,7 +344,7 @@ impl DataPlane {
         if self.waits_for_marks(client, spec, args) {
             return Flow::Hold;
         }
-        let slot = match self.route_request(client, spec, flags, attempt.asking, args) {
+        let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
             Ok(slot) => slot,
             Err(text) => return self.redirect(client, spec, &text),
         };
@@ -419,7 +420,7 @@ impl DataPlane {
             Handler::Container => {
                 let name = spec.name;
                 let text = format!("ERR wrong number of arguments for '{name}' command");
-                self.error(client, &text)
+                self.clients.error(client, &text)
             }
         };
         if let Some(counted) = counted {
@@ -662,129 +663,6 @@ impl DataPlane {
         flow
     }
 
-    /// Where the request runs: here (and in which slot), or the error that says where else.
-    pub(crate) fn route_request(
-        &self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        flags: CommandFlags,
-        asking: bool,
-        args: Args<'_>,
-    ) -> Result<Option<Slot>, String> {
-        let Some(session) = self.clients.get(client) else {
-            return Ok(None);
-        };
-        if !self.settings.cluster_enabled {
-            return Ok(None);
-        }
-        if let Some(text) = self.migrations.imports.rejection(client) {
-            return Err(text);
-        }
-        let request = route_request_of(session, spec, flags, asking);
-        if let Some(transaction) = self.clients.transaction_to_execute(client, spec) {
-            let decide = || self.route_transaction(transaction, request);
-            return self.route_keys(session, transaction.keys(), decide);
-        }
-        if spec.key_specs.is_empty() {
-            return Ok(None);
-        }
-        let keys = spec.keys(args).map(|position| position.key);
-        self.route_keys(session, keys.clone(), || {
-            if session.flags.contains(Flags::MULTI) && self.settings.databases > 1 {
-                // As in Valkey, only EXEC checks which keys of an open slot are present.
-                self.route_with(&request, spans_databases(spec), keys, |_| true)
-            } else {
-                self.route_in(session.db, spec, &request, keys)
-            }
-        })
-    }
-
-    /// Returns the slot of `keys`, or the redirection. Calls `decide` unless all keys are in one
-    /// stable slot of this node.
-    fn route_keys<'k, 'v>(
-        &self,
-        session: &Session,
-        keys: impl Iterator<Item = &'k [u8]> + Clone,
-        decide: impl FnOnce() -> Route<'v>,
-    ) -> Result<Option<Slot>, String> {
-        if let Some(slot) = plain_slot(&self.view, keys.clone()) {
-            return Ok(Some(slot));
-        }
-        let decision = self.guard_imports(session.id, decide(), keys.clone());
-        match self.refusal_for(session, &decision) {
-            Some(text) => Err(text),
-            None => Ok(self.slot_of_all(keys)),
-        }
-    }
-
-    /// Routes a command on keys of database `db`.
-    pub(crate) fn route_in<'k>(
-        &self,
-        db: usize,
-        spec: &CommandSpec,
-        request: &RouteRequest,
-        keys: impl Iterator<Item = &'k [u8]> + Clone,
-    ) -> Route<'_> {
-        let now = self.outbox.now.unix();
-        let present = |key: &[u8]| self.keyspace.contains(db, key, now);
-        self.route_with(request, spans_databases(spec), keys, present)
-    }
-
-    /// Routes a request. `present` returns whether a key exists on this node.
-    ///
-    /// With `cluster-allow-cross-slot-keys`, several slots count as one if they have the same owner
-    /// and none of them is open.
-    pub(crate) fn route_with<'k>(
-        &self,
-        request: &RouteRequest,
-        spans_databases: bool,
-        keys: impl Iterator<Item = &'k [u8]> + Clone,
-        present: impl Fn(&[u8]) -> bool + Copy,
-    ) -> Route<'_> {
-        let decision = route(&self.view, request, keys.clone(), present);
-        if decision == Route::CrossSlot
-            && self.settings.cross_slot_keys
-            && self.view.are_together(keys.clone().map(Slot::of_key))
-        {
-            return route(&self.view, request, keys.take(1), present);
-        }
-        // In an open slot, a key may have been migrated in one database but not in the other.
-        let about_two = spans_databases && self.settings.databases > 1;
-        let slot = keys.map(Slot::of_key).next().filter(|_| about_two);
-        match (&decision, slot) {
-            (Route::Local | Route::Ask { .. }, Some(slot))
-                if self
-                    .view
-                    .migrating(slot)
-                    .or(self.view.importing(slot))
-                    .is_some() =>
-            {
-                Route::TryAgain
-            }
-            _ => decision,
-        }
-    }
-
-    /// The slot of keys that were let pass, if it is the same for all.
-    pub(crate) fn slot_of_all<'k>(
-        &self,
-        keys: impl Iterator<Item = &'k [u8]> + Clone,
-    ) -> Option<Slot> {
-        let mut slots = keys.map(Slot::of_key);
-        let first = slots.next();
-        first.filter(|first| !self.settings.cross_slot_keys || slots.all(|slot| slot == *first))
-    }
-
-    /// The error that a route means to this client. It names a host that the client can reach.
-    pub(crate) fn refusal_for(&self, session: &Session, route: &Route<'_>) -> Option<String> {
-        let peer = &session.about.peer;
-        let host = self.config.text(OptionId::ClusterOutsideHost);
-        match host.filter(|_| peer.outside) {
-            Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),
-            None => route.error_text(self.view.options().endpoint, peer.tls),
-        }
-    }
-
     /// Whether this session can be sent nothing but messages: in RESP2 they look like replies.
     pub(crate) fn hears_only_messages(&self, client: ClientId) -> bool {
         let session = self.clients.get(client);
@@ -883,26 +761,10 @@ impl DataPlane {
                     self.timing.count_rejected(spec);
                 }
                 self.clients.fail_transaction(client);
-                error.write(&mut self.reply(client));
+                error.write(&mut self.clients.reply(client));
                 Flow::Next
             }
         }
-    }
-
-    /// Answers with an error (its code included).
-    pub(crate) fn error(&mut self, client: ClientId, text: &str) -> Flow {
-        self.reply(client).error(text);
-        Flow::Next
-    }
-
-    pub(crate) fn wrong_arity(&mut self, call: &Call<'_>) -> Flow {
-        self.error(
-            call.client,
-            &format!(
-                "ERR wrong number of arguments for '{}' command",
-                call.spec.name
-            ),
-        )
     }
 
     /// Whether a command has to wait until the disk knows that its slot leaves: it may take a key away, or send the client
@@ -995,41 +857,5 @@ fn miscalled_command(error: &CommandError) -> Option<&'static CommandSpec> {
     match error {
         CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),
         _ => None,
-    }
-}
-
-/// Describes a command of this client for the router.
-pub(crate) fn route_request_of(
-    session: &Session,
-    spec: &CommandSpec,
-    flags: CommandFlags,
-    asking: bool,
-) -> RouteRequest {
-    RouteRequest {
-        kind: kind_of(spec, flags),
-        readonly_client: session.flags.contains(Flags::READONLY),
-        asking: asking || spec.flags.contains(CommandFlags::ASKING),
-        is_migrate: spec.name == "migrate",
-    }
-}
-
-/// Returns whether a command can access keys in two databases.
-pub(crate) fn spans_databases(spec: &CommandSpec) -> bool {
-    matches!(spec.name, "move" | "copy")
-}
-
-/// Returns whether a command is routed by shard channels instead of keys.
-pub(crate) const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
-    spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty()
-}
-
-/// What a command does, as far as routing cares.
-pub(crate) const fn kind_of(spec: &CommandSpec, flags: CommandFlags) -> CommandKind {
-    if is_shard_pubsub(spec) {
-        CommandKind::ShardPubSub
-    } else if flags.contains(CommandFlags::WRITE) {
-        CommandKind::Write
-    } else {
-        CommandKind::Read
     }
 }

@@ -39,10 +39,10 @@ impl DataPlane {
         // The readiness probe relies on PING to return the error that clients get.
         if spec.name == "ping" {
             if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
-                return Some(self.error(client, text));
+                return Some(self.clients.error(client, text));
             }
             if let Some(text) = self.state_refusal(caller, spec, spec.flags) {
-                return Some(self.error(client, &text));
+                return Some(self.clients.error(client, &text));
             }
         }
         let call = Call {

@@ -76,7 +76,7 @@ impl Wait {
 /// `WAIT numreplicas timeout`.
 pub(crate) fn wait(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.is_replica() {
-        return plane.error(call.client, ON_REPLICA);
+        return plane.clients.error(call.client, ON_REPLICA);
     }
     let wanted = call.arg_i64(1).ok_or(NOT_AN_INTEGER);
     match wanted.and_then(|wanted| Ok((wanted, deadline(call, 2)?))) {
@@ -88,7 +88,7 @@ pub(crate) fn wait(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             };
             plane.wait_for(call.client, wait)
         }
-        Err(text) => plane.error(call.client, text),
+        Err(text) => plane.clients.error(call.client, text),
     }
 }
 
@@ -96,13 +96,13 @@ pub(crate) fn wait(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(crate) fn waitaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let wait = match parse_waitaof(call) {
         Ok(wait) => wait,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     if plane.is_replica() {
-        return plane.error(call.client, LOG_ON_REPLICA);
+        return plane.clients.error(call.client, LOG_ON_REPLICA);
     }
     if wait.needs_our_log() && !plane.config.appendonly() {
-        return plane.error(call.client, NO_LOG);
+        return plane.clients.error(call.client, NO_LOG);
     }
     plane.wait_for(call.client, wait)
 }
@@ -143,7 +143,7 @@ impl DataPlane {
         let waits =
             !self.clients.flags_of(client).contains(Flags::MULTI) && !self.scripts.is_running();
         if wait.is_met(count) || !waits {
-            wait.answer(count, &mut self.reply(client));
+            wait.answer(count, &mut self.clients.reply(client));
             return Flow::Next;
         }
         self.clients.block(client, Blocked::Wait(wait));

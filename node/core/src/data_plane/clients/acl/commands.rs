@@ -45,7 +45,7 @@ fn wait_for_file(
     begin: impl FnOnce(&AclFile, &mut Outbox),
 ) -> Flow {
     let Some(path) = plane.acl_path() else {
-        return plane.error(call.client, NO_FILE);
+        return plane.clients.error(call.client, NO_FILE);
     };
     let ticket = plane.outbox.draw_ticket();
     plane.clients.block(call.client, Blocked::Shell(ticket));
@@ -68,7 +68,7 @@ fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(2).unwrap_or_default();
     if !is_name(name) {
         let text = "ERR Usernames can't contain spaces or null characters";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let rules: Vec<&[u8]> = call.args.slice(3..).iter().collect();
     match plane.access.users.set(name, &rules) {
@@ -77,10 +77,10 @@ fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             let doomed = plane
                 .access
                 .user_changed(&changed, call.client, clients, outbox);
-            plane.reply(call.client).ok();
+            plane.clients.reply(call.client).ok();
             end_if(plane, call, doomed)
         }
-        Err(error) => plane.error(call.client, &format!("ERR {error}")),
+        Err(error) => plane.clients.error(call.client, &format!("ERR {error}")),
     }
 }
 
@@ -88,7 +88,9 @@ fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 fn deluser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let names = call.args.slice(2..);
     if names.iter().any(|name| name == b"default") {
-        return plane.error(call.client, "ERR The 'default' user cannot be removed");
+        return plane
+            .clients
+            .error(call.client, "ERR The 'default' user cannot be removed");
     }
     let removed: Vec<Vec<u8>> = names
         .iter()
@@ -98,7 +100,7 @@ fn deluser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
     let doomed = users_removed(&removed, call.client, clients, outbox);
     let count = i64::try_from(removed.len()).unwrap_or(i64::MAX);
-    plane.reply(call.client).integer(count);
+    plane.clients.reply(call.client).integer(count);
     end_if(plane, call, doomed)
 }
 
@@ -108,7 +110,7 @@ fn getuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let user = plane.access.users.get(call.arg(2).unwrap_or_default());
     let user = user.cloned();
     let several = plane.settings.has_cluster_databases();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     match user {
         Some(user) => reply::user(&mut reply, &user, policy, several),
         None => reply.null(),
@@ -136,7 +138,7 @@ fn bulks<'b>(
     call: &Call<'_>,
     items: impl ExactSizeIterator<Item = &'b [u8]>,
 ) -> Flow {
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(items.len());
     for item in items {
         reply.bulk(item);
@@ -148,7 +150,10 @@ fn bulks<'b>(
 fn whoami(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let session = plane.clients.get(call.client);
     let name = session.map(|session| session.user.name().to_vec());
-    plane.reply(call.client).bulk(&name.unwrap_or_default());
+    plane
+        .clients
+        .reply(call.client)
+        .bulk(&name.unwrap_or_default());
     Flow::Next
 }
 
@@ -167,7 +172,9 @@ fn cat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     let Some(category) = AclCategories::from_text(name) else {
         let shown = String::from_utf8_lossy(name.get(..128).unwrap_or(name)).into_owned();
-        return plane.error(call.client, &format!("ERR Unknown category '{shown}'"));
+        return plane
+            .clients
+            .error(call.client, &format!("ERR Unknown category '{shown}'"));
     };
     let all = commands().flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
     let names: Vec<&[u8]> = all
@@ -186,7 +193,7 @@ fn genpass(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         None => PASSWORD_BITS,
         Some(_) => match call.arg_i64(2) {
             Some(bits) => bits,
-            None => return plane.error(call.client, NOT_AN_INTEGER),
+            None => return plane.clients.error(call.client, NOT_AN_INTEGER),
         },
     };
     let Some(bits) = usize::try_from(bits)
@@ -195,10 +202,10 @@ fn genpass(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     else {
         let text = "ERR ACL GENPASS argument must be the number of bits for the output password, a positive number \
              up to 4096";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
     let password = plane.access.tokens.draw(bits);
-    plane.reply(call.client).bulk(&password);
+    plane.clients.reply(call.client).bulk(&password);
     Flow::Next
 }
 
@@ -209,19 +216,19 @@ fn log(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     if call.arg_is(2, "RESET") {
         plane.access.log.reset();
-        plane.reply(call.client).ok();
+        plane.clients.reply(call.client).ok();
         return Flow::Next;
     }
     let count = match call.arg(2) {
         None => LOG_SHOWN,
         Some(_) => match call.arg_i64(2) {
             Some(count) => usize::try_from(count).unwrap_or(0),
-            None => return plane.error(call.client, NOT_AN_INTEGER),
+            None => return plane.clients.error(call.client, NOT_AN_INTEGER),
         },
     };
     let entries: Vec<_> = plane.access.log.entries().take(count).cloned().collect();
     let as_7_0 = plane.access.users.policy().as_7_0;
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(entries.len());
     for entry in &entries {
         reply::log_entry(&mut reply, entry, call.now.unix(), as_7_0);
@@ -235,25 +242,27 @@ fn dryrun(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let lossy = |bytes| String::from_utf8_lossy(bytes).into_owned();
     let Some(user) = plane.access.users.get(name).cloned() else {
         let text = format!("ERR User '{}' not found", lossy(name));
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     };
     let args: Args<'_> = call.args.slice(3..);
     let Some(spec) = find(args) else {
         let command = lossy(args.first().unwrap_or_default());
-        return plane.error(call.client, &format!("ERR Command '{command}' not found"));
+        return plane
+            .clients
+            .error(call.client, &format!("ERR Command '{command}' not found"));
     };
     if !spec.takes(args.len()) {
         let text = format!("ERR wrong number of arguments for '{}' command", spec.name);
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     let policy = plane.access.users.policy();
     let databases = plane.databases_from(plane.clients.db_of(call.client));
     match user.check_in(databases, spec, args) {
-        Ok(()) => plane.reply(call.client).ok(),
+        Ok(()) => plane.clients.reply(call.client).ok(),
         Err(denied) => {
             let object = args.get(denied.index).unwrap_or_default();
             let text = denied.text_of_dry_run(&user, spec, object, policy);
-            plane.reply(call.client).bulk(text.as_bytes());
+            plane.clients.reply(call.client).bulk(text.as_bytes());
         }
     }
     Flow::Next
@@ -266,5 +275,5 @@ fn usage(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         String::from_utf8_lossy(call.arg(1).unwrap_or(spec.own_name().as_bytes())).into_owned();
     let text =
         format!("ERR unknown subcommand or wrong number of arguments for '{word}'. Try ACL HELP.");
-    plane.error(call.client, &text)
+    plane.clients.error(call.client, &text)
 }

@@ -13,7 +13,7 @@ use super::{Attempt, Waiter, Wake};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::Flow;
-use crate::data_plane::execution::kind_of;
+use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::{ClientId, DataPlane, Visit};
 
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
@@ -169,7 +169,9 @@ impl DataPlane {
             };
             let mut slots = waiter.keys.iter().map(|key| Slot::of_key(&key.key));
             let route = slots.find_map(|slot| route_blocked(&self.view, &request, slot));
-            if let Some(text) = route.and_then(|route| self.refusal_for(session, &route)) {
+            if let Some(text) =
+                route.and_then(|route| Router::of(self).refusal_for(session, &route))
+            {
                 self.end_wait(client, Some(&text));
             }
         }

@@ -71,7 +71,7 @@ fn send(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
         };
         plane.propagate_to_replicas(0, &[name, channel, message]);
     }
-    plane.reply(call.client).integer(receivers);
+    plane.clients.reply(call.client).integer(receivers);
     Flow::Next
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn pubsub(plane: &mut DataPlane, call: &Call<'_>, command: PubsubComm
 /// `PUBSUB CHANNELS [pattern]`.
 fn channels(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
     if call.args.len() > 3 {
-        return plane.wrong_arity(call);
+        return plane.clients.wrong_arity(call);
     }
     let pattern = call.arg(2);
     let names = plane.pubsub.listeners(topic).keys();
@@ -169,6 +169,6 @@ fn numsub(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
 /// `PUBSUB NUMPAT`.
 fn numpat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let count = plane.pubsub.listeners(Topic::Pattern).len() as i64;
-    plane.reply(call.client).integer(count);
+    plane.clients.reply(call.client).integer(count);
     Flow::Next
 }

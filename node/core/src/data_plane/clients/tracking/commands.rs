@@ -25,8 +25,8 @@ const SYNTAX: &str = "ERR syntax error";
 pub(crate) fn tracking(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let outcome = parse(plane, call).and_then(|options| switch(plane, call, options));
     match outcome {
-        Ok(()) => plane.reply(call.client).ok(),
-        Err(text) => return plane.error(call.client, &text),
+        Ok(()) => plane.clients.reply(call.client).ok(),
+        Err(text) => return plane.clients.error(call.client, &text),
     }
     Flow::Next
 }
@@ -198,7 +198,7 @@ pub(crate) fn caching(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(tracking) = session.and_then(|session| session.tracking.as_deref_mut()) else {
         let text = "ERR CLIENT CACHING can be called only when the client is in tracking mode with \
                     OPTIN or OPTOUT mode enabled";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
     let refusal = if call.arg_is(2, "YES") {
         (!matches!(tracking.mode, Mode::OptIn)).then_some(
@@ -212,11 +212,10 @@ pub(crate) fn caching(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(SYNTAX)
     };
     if let Some(text) = refusal {
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     tracking.caching = true;
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `CLIENT GETREDIR`.
@@ -224,7 +223,7 @@ pub(crate) fn getredir(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let session = plane.clients.get(call.client);
     let tracking = session.and_then(|session| session.tracking.as_deref());
     let number = tracking.map_or(-1, ClientTracking::redirect_number);
-    plane.reply(call.client).integer(number);
+    plane.clients.reply(call.client).integer(number);
     Flow::Next
 }
 
@@ -240,7 +239,7 @@ pub(crate) fn trackinginfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some(Mode::Broadcast(prefixes)) => prefixes.iter().map(<[u8]>::to_vec).collect(),
         _ => Vec::new(),
     };
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.map(3);
     reply.bulk(b"flags");
     reply.set(words.len());

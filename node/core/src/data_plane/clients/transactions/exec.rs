@@ -14,6 +14,7 @@ use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::execution::call::{Call, Flow, parse_database};
 use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::execution::routing::Router;
 use crate::data_plane::execution::{KnownKeys, Request};
 use crate::data_plane::{ClientId, DataPlane};
 
@@ -24,7 +25,7 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     if !session.flags.contains(Flags::MULTI) {
-        return plane.error(client, "ERR EXEC without MULTI");
+        return plane.clients.error(client, "ERR EXEC without MULTI");
     }
     let Some(mut transaction) = session.transaction.take() else {
         return Flow::Stop;
@@ -36,14 +37,14 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if transaction.failed {
         plane.clients.end_transaction(client);
         let text = "EXECABORT Transaction discarded because of previous errors.";
-        return plane.error(client, text);
+        return plane.clients.error(client, text);
     }
     if transaction.touched || expired {
         plane.clients.end_transaction(client);
-        plane.reply(client).null_array();
+        plane.clients.reply(client).null_array();
         return Flow::Next;
     }
-    plane.reply(client).array(transaction.queue.len());
+    plane.clients.reply(client).array(transaction.queue.len());
     plane.execute_queued(client, transaction)
 }
 
@@ -77,7 +78,7 @@ impl DataPlane {
             self.clients.close_for_query_limit(client, &mut self.outbox);
             return Some(Flow::Stop);
         }
-        self.reply(client).simple("QUEUED");
+        self.clients.reply(client).simple("QUEUED");
         Some(Flow::Next)
     }
 
@@ -93,7 +94,7 @@ impl DataPlane {
             return self.abort_exec(client, text);
         }
         self.clients.fail_transaction(client);
-        self.error(client, text)
+        self.clients.error(client, text)
     }
 
     /// Sends a client to another node, or tells it that there is none.
@@ -109,7 +110,7 @@ impl DataPlane {
         } else {
             self.clients.fail_transaction(client);
         }
-        self.error(client, text)
+        self.clients.error(client, text)
     }
 
     /// `EXEC` cannot be executed.
@@ -117,7 +118,7 @@ impl DataPlane {
         self.clients.end_transaction(client);
         let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
         let text = format!("EXECABORT Transaction discarded because of: {reason}");
-        self.error(client, &text)
+        self.clients.error(client, &text)
     }
 
     /// Executes what is left of a transaction. A command that waits keeps the rest waiting.
@@ -173,15 +174,15 @@ impl DataPlane {
         let (start, db) = (session.output.len(), session.db);
         let (spec, args) = (request.spec, request.args());
         if let Some((_, denied)) = self.denied(client, db, spec, args, Context::Multi) {
-            self.error(client, denied.reply_in_transaction());
+            self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
         // A SELECT was denied because the ACL rules changed after it was queued, so EXEC looked for
         // the keys of this command in another database.
         if db != queued.db
-            && let Some(text) = self.reroute(client, request, asking)
+            && let Some(text) = Router::of(self).reroute(client, request, asking)
         {
-            self.error(client, &text);
+            self.clients.error(client, &text);
             return self.clients.count_error_at(client, start);
         }
         self.stats.commands += 1;

@@ -6,7 +6,6 @@
 //! databases, another dataset.
 
 mod exec;
-mod route;
 mod watch;
 
 use std::collections::VecDeque;
@@ -158,20 +157,22 @@ pub(crate) fn multi(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     if session.flags.contains(Flags::MULTI) {
-        return plane.error(call.client, "ERR MULTI calls can not be nested");
+        return plane
+            .clients
+            .error(call.client, "ERR MULTI calls can not be nested");
     }
     session.flags.insert(Flags::MULTI);
     session.transaction.get_or_insert_default();
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `DISCARD`.
 pub(crate) fn discard(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if !plane.clients.flags_of(call.client).contains(Flags::MULTI) {
-        return plane.error(call.client, "ERR DISCARD without MULTI");
+        return plane
+            .clients
+            .error(call.client, "ERR DISCARD without MULTI");
     }
     plane.clients.end_transaction(call.client);
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }

@@ -123,7 +123,9 @@ pub(crate) fn watch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         return Flow::Stop;
     };
     if session.flags.contains(Flags::MULTI) {
-        return plane.error(call.client, "ERR WATCH inside MULTI is not allowed");
+        return plane
+            .clients
+            .error(call.client, "ERR WATCH inside MULTI is not allowed");
     }
     if !session.transaction.as_ref().is_some_and(|it| it.touched) {
         for key in call.args.iter().skip(1) {
@@ -132,8 +134,7 @@ pub(crate) fn watch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 .watch(session, key, &mut plane.keyspace, call.now.unix());
         }
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `UNWATCH`.
@@ -150,6 +151,5 @@ pub(crate) fn unwatch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             session.transaction = None;
         }
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }

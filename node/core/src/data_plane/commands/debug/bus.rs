@@ -9,7 +9,9 @@ use crate::data_plane::execution::call::{Call, Flow};
 /// `DEBUG DROP-CLUSTER-PACKET-FILTER type`: packets of this type are not heard; -1: all are.
 pub(super) fn packet_filter(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_i64(2).is_none() {
-        return plane.error(call.client, "ERR value is not an integer or out of range");
+        return plane
+            .clients
+            .error(call.client, "ERR value is not an integer or out of range");
     }
     if !plane.settings.cluster_enabled {
         return ok(plane, call);
@@ -28,10 +30,10 @@ pub(super) fn cut_links(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     if !plane.settings.cluster_enabled {
         let text = "ERR Debug option only available for cluster mode enabled setup!";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     match ClusterRequest::cut_links(call.args.slice(2..)) {
         Ok(request) => ask_control(plane, call, request),
-        Err(text) => plane.error(call.client, &text),
+        Err(text) => plane.clients.error(call.client, &text),
     }
 }

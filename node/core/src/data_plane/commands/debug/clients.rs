@@ -12,7 +12,9 @@ const CLASSES: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 /// `DEBUG CLIENT-EVICTION`.
 pub(super) fn client_eviction(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if plane.settings.clients_memory_max.is_none() {
-        return plane.error(call.client, "ERR maxmemory-clients is disabled.");
+        return plane
+            .clients
+            .error(call.client, "ERR maxmemory-clients is disabled.");
     }
     let mut classes = [(0_usize, 0_usize); CLASSES];
     for session in plane.clients.iter() {
@@ -26,7 +28,10 @@ pub(super) fn client_eviction(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text: String = lines
         .map(|(class, &(bytes, clients))| line(class, bytes, clients))
         .collect();
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }
 

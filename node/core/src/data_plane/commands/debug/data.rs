@@ -21,7 +21,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             save = false;
         } else {
             let text = "ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.";
-            return plane.error(call.client, text);
+            return plane.clients.error(call.client, text);
         }
     }
     plane.end_migrations_for_reload();
@@ -47,7 +47,7 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// `DEBUG DIGEST`.
 pub(super) fn digest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let digest = plane.keyspace.digest();
-    plane.reply(call.client).simple(&hex(&digest));
+    plane.clients.reply(call.client).simple(&hex(&digest));
     Flow::Next
 }
 
@@ -62,7 +62,7 @@ pub(super) fn digest_value(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .iter()
         .map(|key| hex(&plane.keyspace.digest_value(db, key)))
         .collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(digests.len());
     for digest in digests {
         reply.simple(&digest);
@@ -78,14 +78,14 @@ fn hex(digest: &[u8; 20]) -> String {
 pub(super) fn populate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (count, size) = match (positive(call, 2), positive(call, 4)) {
         (Ok(count), Ok(size)) => (count.unwrap_or_default(), size.unwrap_or_default()),
-        (Err(text), _) | (_, Err(text)) => return plane.error(call.client, text),
+        (Err(text), _) | (_, Err(text)) => return plane.clients.error(call.client, text),
     };
     let Ok(size) = usize::try_from(size) else {
-        return plane.error(call.client, NOT_POSITIVE);
+        return plane.clients.error(call.client, NOT_POSITIVE);
     };
     if size > plane.keyspace.options().string_len_max {
         let text = "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
     let prefix = call.arg(3).unwrap_or(b"key");
     let db = plane

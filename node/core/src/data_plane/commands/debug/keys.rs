@@ -11,7 +11,7 @@ const NO_SUCH_KEY: &str = "ERR no such key";
 /// `DEBUG OBJECT key`.
 pub(super) fn object(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(facts) = facts(plane, call) else {
-        return plane.error(call.client, NO_SUCH_KEY);
+        return plane.clients.error(call.client, NO_SUCH_KEY);
     };
     let mut text = format!(
         "Value at:{:#x} refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}",
@@ -28,7 +28,7 @@ pub(super) fn object(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             nodes.bytes
         ));
     }
-    plane.reply(call.client).simple(&text);
+    plane.clients.reply(call.client).simple(&text);
     Flow::Next
 }
 
@@ -47,8 +47,12 @@ pub(super) fn sdslen(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .map_or(0, |session| session.db);
     let key = call.arg(2).unwrap_or_default();
     let facts = match plane.keyspace.string_facts(db, key) {
-        None => return plane.error(call.client, NO_SUCH_KEY),
-        Some(None) => return plane.error(call.client, "ERR Not an sds encoded string."),
+        None => return plane.clients.error(call.client, NO_SUCH_KEY),
+        Some(None) => {
+            return plane
+                .clients
+                .error(call.client, "ERR Not an sds encoded string.");
+        }
         Some(Some(facts)) => facts,
     };
     let text = format!(
@@ -57,7 +61,7 @@ pub(super) fn sdslen(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         facts.value_len,
         facts.memory.saturating_sub(facts.key_len)
     );
-    plane.reply(call.client).simple(&text);
+    plane.clients.reply(call.client).simple(&text);
     Flow::Next
 }
 
@@ -74,32 +78,39 @@ pub(super) fn quicklist(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// The reference server prints the structure; the log gets what there is to say.
 fn describe(plane: &mut DataPlane, call: &Call<'_>, encoding: &str, name: &str) -> Flow {
     let Some(facts) = facts(plane, call) else {
-        return plane.error(call.client, NO_SUCH_KEY);
+        return plane.clients.error(call.client, NO_SUCH_KEY);
     };
     if facts.encoding != encoding {
         let text = format!("ERR Not a {encoding} encoded object.");
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     plane
         .outbox
         .log(LogLevel::Notice, format!("{name}: {facts:?}"));
     let text = format!("{name} structure printed on stdout");
-    plane.reply(call.client).simple(&text);
+    plane.clients.reply(call.client).simple(&text);
     Flow::Next
 }
 
 /// `DEBUG HTSTATS db [full]`.
 pub(super) fn htstats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(db) = call.arg_i64(2) else {
-        return plane.error(call.client, "ERR value is not an integer or out of range");
+        return plane
+            .clients
+            .error(call.client, "ERR value is not an integer or out of range");
     };
     let db = usize::try_from(db).unwrap_or(usize::MAX);
     match plane.keyspace.inspect_database(db) {
         Some(text) => {
-            plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+            plane
+                .clients
+                .reply(call.client)
+                .verbatim(b"txt", text.as_bytes());
             Flow::Next
         }
-        None => plane.error(call.client, "ERR Out of range database"),
+        None => plane
+            .clients
+            .error(call.client, "ERR Out of range database"),
     }
 }
 
@@ -112,20 +123,23 @@ pub(super) fn htstats_key(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let key = call.arg(2).unwrap_or_default();
     match plane.keyspace.inspect_table(db, key) {
         Some(Some(text)) => {
-            plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+            plane
+                .clients
+                .reply(call.client)
+                .verbatim(b"txt", text.as_bytes());
             Flow::Next
         }
-        Some(None) => plane.error(
+        Some(None) => plane.clients.error(
             call.client,
             "ERR The value stored at the specified key is not represented using an hash table",
         ),
-        None => plane.error(call.client, NO_SUCH_KEY),
+        None => plane.clients.error(call.client, NO_SUCH_KEY),
     }
 }
 
 /// `DEBUG STRUCTSIZE`: a key costs a pointer in its table and one allocation with a header of eight bytes.
 pub(super) fn structsize(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = format!("bits:{} robj:8 dictentry:8 ", usize::BITS);
-    plane.reply(call.client).bulk(text.as_bytes());
+    plane.clients.reply(call.client).bulk(text.as_bytes());
     Flow::Next
 }

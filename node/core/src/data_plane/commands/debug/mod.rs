@@ -96,7 +96,7 @@ static SUBCOMMANDS: &[Subcommand] = &[
 /// `DEBUG subcommand …`.
 pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if !plane.is_allowed(plane.settings.debug_command, call.client) {
-        return plane.error(call.client, CLOSED);
+        return plane.clients.error(call.client, CLOSED);
     }
     let name = call.arg(1).unwrap_or_default();
     let found = SUBCOMMANDS.iter().find(|sub| is_word(name, sub.name));
@@ -117,14 +117,13 @@ fn unknown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         b"'. Try DEBUG HELP.",
     ]
     .concat();
-    plane.reply(call.client).error_bytes(&text);
+    plane.clients.reply(call.client).error_bytes(&text);
     Flow::Next
 }
 
 /// Answers with `OK`.
 fn ok(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// Whether an argument is a number other than zero, read as C does: whatever does not begin with one is zero.

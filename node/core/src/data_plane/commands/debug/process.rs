@@ -48,7 +48,7 @@ pub(super) fn crash(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// in its place.
 pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Ok(restart) = pause_before_start(call) else {
-        return plane.error(call.client, NOT_AN_INTEGER);
+        return plane.clients.error(call.client, NOT_AN_INTEGER);
     };
     // Without a configuration file there is nothing to be written.
     let ticket = plane.outbox.draw_ticket();
@@ -64,7 +64,7 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// `DEBUG CRASH-AND-RECOVER [ms]`: the binary starts again without another word.
 pub(super) fn crash_and_recover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Ok(pause) = pause_before_start(call) else {
-        return plane.error(call.client, NOT_AN_INTEGER);
+        return plane.clients.error(call.client, NOT_AN_INTEGER);
     };
     plane.outbox.push(DataEvent::StartAgain { pause });
     Flow::Stop
@@ -97,7 +97,7 @@ pub(super) fn mallctl_str(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 pub(super) fn mallctl(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let value = call.arg_i64(3);
     if call.arg(3).is_some() && value.is_none() {
-        return plane.error(call.client, NOT_AN_INTEGER);
+        return plane.clients.error(call.client, NOT_AN_INTEGER);
     }
     let name = call.arg(2).unwrap_or_default().to_vec();
     ask_allocator(plane, call, AllocatorRequest::Control { name, value })

@@ -12,7 +12,7 @@ const UNKNOWN: &str = "ERR Wrong protocol type name. Please use one of the follo
 #[expect(clippy::approx_constant, reason = "this very number is expected")]
 pub(super) fn protocol(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(2).unwrap_or_default().to_ascii_lowercase();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     match name.as_slice() {
         b"string" => reply.bulk(b"Hello World"),
         b"integer" => reply.integer(12345),
@@ -77,6 +77,6 @@ fn push(reply: &mut ReplyWriter<'_>) {
 /// `DEBUG ERROR text`: an error as given, code and all.
 pub(super) fn error(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text: Vec<u8> = call.arg(2).unwrap_or_default().to_vec();
-    plane.reply(call.client).error_bytes(&text);
+    plane.clients.reply(call.client).error_bytes(&text);
     Flow::Next
 }

@@ -48,7 +48,7 @@ pub(super) fn packed_threshold(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .and_then(|bytes| usize::try_from(bytes).ok());
     let Some(bytes) = bytes else {
         let text = "ERR argument must be a memory value bigger than 1 and smaller than 4gb";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
     plane.keyspace.options_mut().list_packed_threshold = if bytes == 0 { DEFAULT } else { bytes };
     ok(plane, call)
@@ -60,7 +60,9 @@ pub(super) fn reply_buffer(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_is(2, "PEAK-RESET-TIME") {
         let word = call.arg_is(3, "NEVER") || call.arg_is(3, "RESET");
         if !word && call.arg_i64(3).is_none() {
-            return plane.error(call.client, "ERR value is not an integer or out of range");
+            return plane
+                .clients
+                .error(call.client, "ERR value is not an integer or out of range");
         }
         return ok(plane, call);
     }
@@ -86,6 +88,7 @@ pub(super) fn stringmatch_test(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let _ = shoal_keyspace::glob_matches(pattern, text);
     }
     plane
+        .clients
         .reply(call.client)
         .simple("Apparently Redis did not crash: test passed");
     Flow::Next

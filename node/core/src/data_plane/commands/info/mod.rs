@@ -126,7 +126,10 @@ pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         text.push_str("\r\n");
         (section.write)(plane, &mut text);
     }
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }
 

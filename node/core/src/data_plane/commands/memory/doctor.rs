@@ -31,7 +31,10 @@ const CLIENTS: &str = " * Clients: on average they take more than 200 kB each. S
 /// `MEMORY DOCTOR`.
 pub(super) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let report = diagnose(plane);
-    plane.reply(call.client).verbatim(b"txt", report.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", report.as_bytes());
     Flow::Next
 }
 

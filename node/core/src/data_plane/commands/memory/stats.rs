@@ -23,7 +23,7 @@ pub(super) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .map(|db| (db, plane.keyspace.table_memory(db) as u64))
         .collect();
     let after = after_databases(plane, &overhead);
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.map(before.len() + databases.len() + after.len());
     write(&mut reply, before);
     for (db, tables) in databases {

@@ -63,7 +63,7 @@ impl DataPlane {
         match script.run_slice(self) {
             Some(finished) => {
                 self.end_script(script, finished.outcome.error_counted);
-                let mut reply = self.reply(client);
+                let mut reply = self.clients.reply(client);
                 let start = reply.len();
                 reply.raw(&finished.reply);
                 self.enforce_reply_limit(client, start);

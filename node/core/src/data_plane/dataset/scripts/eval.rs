@@ -24,7 +24,7 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> F
     let known = plane.scripts.at_hand.take();
     let keys = match split_keys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
     let scripts = &mut plane.scripts.scripts;
@@ -38,7 +38,7 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> F
     };
     if let Err(error) = loaded {
         let text = [b"ERR ", &error.0[..]].concat();
-        plane.reply(call.client).error_bytes(&text);
+        plane.clients.reply(call.client).error_bytes(&text);
         return Flow::Next;
     }
     run_script(plane, call, &sha, keys, read_only)
@@ -47,11 +47,11 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> F
 /// `EVALSHA sha1 numkeys [key ...] [arg ...]`, or `EVALSHA_RO`.
 pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> Flow {
     let Some(sha) = call.arg(1).and_then(sha_of) else {
-        return plane.error(call.client, NO_SCRIPT);
+        return plane.clients.error(call.client, NO_SCRIPT);
     };
     let keys = match split_keys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     run_script(plane, call, &sha, keys, read_only)
 }
@@ -62,11 +62,11 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> 
     let function = plane.scripts.functions.libraries.function(name);
     let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))
     else {
-        return plane.error(call.client, "ERR Function not found");
+        return plane.clients.error(call.client, "ERR Function not found");
     };
     let keys = match split_keys(call, "ERR Bad number of keys provided") {
         Ok(keys) => keys,
-        Err(text) => return plane.error(call.client, text),
+        Err(text) => return plane.clients.error(call.client, text),
     };
     let started =
         |plane: &DataPlane, run: &Run<'_>| plane.scripts.functions.libraries.start(&name, run);
@@ -92,7 +92,7 @@ fn run_script(
     read_only: bool,
 ) -> Flow {
     let Some(flags) = plane.scripts.scripts.flags(sha) else {
-        return plane.error(call.client, NO_SCRIPT);
+        return plane.clients.error(call.client, NO_SCRIPT);
     };
     let started = |plane: &DataPlane, run: &Run<'_>| plane.scripts.scripts.start(sha, run);
     execute(plane, call, flags, read_only, sha, keys, started)
@@ -111,7 +111,7 @@ fn execute(
     let out_of_memory =
         !call.client.is_nobody() && plane.evictor.is_over() && plane.make_room() == Room::None;
     if let Some(text) = plane.refusal_of_script(call.client, flags, read_only, out_of_memory) {
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     }
     let (version, kept_flags, kept_db) = match plane.clients.get(call.client) {
         Some(session) => (session.version, session.flags, session.db),
@@ -139,8 +139,8 @@ fn execute(
     };
     let execution = match start(plane, &run) {
         Some(Ok(execution)) => execution,
-        Some(Err(error)) => return plane.error(call.client, &format!("ERR {error}")),
-        None => return plane.error(call.client, NO_SCRIPT),
+        Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
+        None => return plane.clients.error(call.client, NO_SCRIPT),
     };
     plane.scripts.running = Some(Running::new(plane, call));
     let flow = plane.begin_script(Suspended {

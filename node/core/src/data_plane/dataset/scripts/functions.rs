@@ -45,7 +45,7 @@ enum Answer {
 fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
     let functions = &mut plane.scripts.functions;
     match functions.change(sub, call.args, false, &mut plane.outbox) {
-        Err(text) => plane.reply(call.client).error_bytes(&text),
+        Err(text) => plane.clients.reply(call.client).error_bytes(&text),
         Ok(answer) => {
             plane.dirty += 1;
             let mut words: Vec<&[u8]> = call.args.iter().collect();
@@ -63,8 +63,8 @@ fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow 
                 plane.note_offset(call.client);
             }
             match answer {
-                Answer::Ok => plane.reply(call.client).ok(),
-                Answer::Name(name) => plane.reply(call.client).bulk(&name),
+                Answer::Ok => plane.clients.reply(call.client).ok(),
+                Answer::Name(name) => plane.clients.reply(call.client).bulk(&name),
             }
         }
     }
@@ -74,7 +74,7 @@ fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow 
 fn dump(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let payload =
         dump_functions::write(VERSION_MAX.min(11), true, plane.scripts.functions.sources());
-    plane.reply(call.client).bulk(&payload);
+    plane.clients.reply(call.client).bulk(&payload);
     Flow::Next
 }
 
@@ -87,11 +87,13 @@ fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         } else if pattern.is_none() && is_word(arg, "LIBRARYNAME") {
             pattern = args.next();
             if pattern.is_none() {
-                return plane.error(call.client, "ERR library name argument was not given");
+                return plane
+                    .clients
+                    .error(call.client, "ERR library name argument was not given");
             }
         } else {
             let text = [b"ERR Unknown argument ", arg].concat();
-            plane.reply(call.client).error_bytes(&text);
+            plane.clients.reply(call.client).error_bytes(&text);
             return Flow::Next;
         }
     }
@@ -106,7 +108,7 @@ fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         })
     };
     let chosen: Vec<&Library> = libraries.iter().filter(wanted).collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(chosen.len());
     for library in chosen {
         show(&mut reply, library, with_code);
@@ -147,13 +149,13 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
 fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let facts = plane.scripts.facts();
     if plane.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
-        return plane.error(call.client, super::BUSY_SCRIPT);
+        return plane.clients.error(call.client, super::BUSY_SCRIPT);
     }
     let running = plane.scripts.running.take();
     let elapsed = running
         .as_ref()
         .map_or(0, |running| running.elapsed_millis());
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.map(2);
     reply.bulk(b"running_script");
     match &running {

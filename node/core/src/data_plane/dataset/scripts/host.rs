@@ -21,8 +21,9 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::execution::{Request, kind_of, only_key, reads_all_keys};
+use crate::data_plane::execution::{Request, only_key, reads_all_keys};
 use crate::data_plane::replication::stream::Told;
 use crate::data_plane::{ClientId, DataPlane};
 
@@ -191,12 +192,13 @@ impl<'a> Host<'a> {
                 asking: self.state.rights.asking,
                 is_migrate: false,
             };
-            let route = plane.route_in(self.state.db, spec, &request, keys());
-            let route = plane.guard_imports(self.state.client, route, keys());
+            let router = Router::of(plane);
+            let route = router.route_in(self.state.db, spec, &request, keys());
+            let route = router.guard_imports(self.state.client, route, keys());
             if let Some(text) = route.script_error_text() {
                 return Err(text);
             }
-            slot = plane.slot_of_all(keys());
+            slot = router.slot_of_all(keys());
         }
         if let (Some(slot), false) = (slot, self.state.rights.may_cross_slots()) {
             let first = *self.state.rights.slot.get_or_insert(slot);

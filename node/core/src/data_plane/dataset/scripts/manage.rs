@@ -24,10 +24,10 @@ fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
     match plane.scripts.scripts.load(sha, text) {
-        Ok(()) => plane.reply(call.client).bulk(&sha),
+        Ok(()) => plane.clients.reply(call.client).bulk(&sha),
         Err(error) => {
             let text = [b"ERR ", &error.0[..]].concat();
-            plane.reply(call.client).error_bytes(&text);
+            plane.clients.reply(call.client).error_bytes(&text);
         }
     }
     Flow::Next
@@ -51,7 +51,7 @@ fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .skip(2)
         .map(|sha| sha_of(sha).is_some_and(|sha| plane.scripts.scripts.flags(&sha).is_some()))
         .collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(known.len());
     for known in known {
         reply.integer(i64::from(known));
@@ -62,34 +62,32 @@ fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let said = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
     if call.args.len() > 3 || call.args.len() == 3 && !said {
-        return plane.error(
+        return plane.clients.error(
             call.client,
             "ERR SCRIPT FLUSH only support SYNC|ASYNC option",
         );
     }
     plane.scripts.scripts.flush();
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// There is no debugger here: to switch it off is all that can be done.
 fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_is(2, "NO") {
-        plane.reply(call.client).ok();
+        plane.clients.reply(call.client).ok();
         return Flow::Next;
     }
     let text = match call.arg_is(2, "YES") || call.arg_is(2, "SYNC") {
         true => "ERR The Lua debugger is not supported",
         false => "ERR Use SCRIPT DEBUG YES/SYNC/NO",
     };
-    plane.error(call.client, text)
+    plane.clients.error(call.client, text)
 }
 
 /// `SCRIPT KILL`, `FUNCTION KILL`.
 pub(super) fn kill(plane: &mut DataPlane, call: &Call<'_>, is_eval: bool) -> Flow {
     if let Err(text) = plane.scripts.kill(is_eval) {
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }

@@ -114,7 +114,7 @@ impl Imports {
     }
 
     /// Returns `true` if an import covers `slot`.
-    pub(super) fn contains(&self, slot: Slot) -> bool {
+    pub(crate) fn contains(&self, slot: Slot) -> bool {
         let mut imports = self.running.values();
         imports.any(|import| import.slots.contains(slot))
     }

@@ -27,7 +27,7 @@ pub(crate) fn hotkeys(plane: &mut DataPlane, call: &Call<'_>, command: HotkeysCo
         HotkeysCommand::Help => return help::hotkeys(plane, call),
         HotkeysCommand::Reset if runs => {
             let text = "ERR hotkey tracking session in progress, stop tracking first";
-            return plane.error(call.client, text);
+            return plane.clients.error(call.client, text);
         }
         HotkeysCommand::Reset => {
             hot_keys.session = None;
@@ -36,25 +36,28 @@ pub(crate) fn hotkeys(plane: &mut DataPlane, call: &Call<'_>, command: HotkeysCo
         }
         HotkeysCommand::Start if runs => {
             let text = "ERR hotkey tracking session already in progress";
-            return plane.error(call.client, text);
+            return plane.clients.error(call.client, text);
         }
         HotkeysCommand::Start => match session(plane, call, totals) {
             Ok(session) => {
                 plane.hot_keys.session = Some(Box::new(session));
                 plane.hot_keys.draw_next();
             }
-            Err(text) => return plane.error(call.client, &text),
+            Err(text) => return plane.clients.error(call.client, &text),
         },
         HotkeysCommand::Stop => match &mut hot_keys.session {
             Some(session) if runs => {
                 session.end = Some((call.now.instant, totals));
                 hot_keys.draw_next();
             }
-            _ => return plane.error(call.client, "ERR no hotkey tracking session in progress"),
+            _ => {
+                return plane
+                    .clients
+                    .error(call.client, "ERR no hotkey tracking session in progress");
+            }
         },
     }
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// Reads `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.

@@ -30,7 +30,7 @@ pub(crate) fn slot_stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     };
     match chosen {
         Ok(slots) => write(plane, call, &slots),
-        Err(text) => plane.error(call.client, &text),
+        Err(text) => plane.clients.error(call.client, &text),
     }
 }
 
@@ -117,7 +117,7 @@ const fn metrics(keys: u64, usage: Usage) -> Metrics {
 
 fn write(plane: &mut DataPlane, call: &Call<'_>, slots: &[(Slot, Metrics)]) -> Flow {
     let known = if plane.settings.slot_stats { 4 } else { 1 };
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(slots.len());
     for (slot, metrics) in slots {
         reply.array(2);

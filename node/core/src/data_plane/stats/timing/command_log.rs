@@ -102,7 +102,7 @@ pub(crate) fn slowlog(plane: &mut DataPlane, call: &Call<'_>, command: SlowlogCo
     match command {
         SlowlogCommand::Get if call.args.len() == 2 => show(plane, call, kind, SHOWN),
         SlowlogCommand::Get if call.args.len() == 3 => get(plane, call, kind),
-        SlowlogCommand::Get => plane.wrong_arity(call),
+        SlowlogCommand::Get => plane.clients.wrong_arity(call),
         SlowlogCommand::Help => help::slowlog(plane, call),
         SlowlogCommand::Len => len(plane, call, kind),
         SlowlogCommand::Reset => reset(plane, call, kind),
@@ -120,7 +120,7 @@ pub(crate) fn commandlog(
     }
     let Some(kind) = call.args.iter().next_back().and_then(LogKind::parse) else {
         let text = "ERR type should be one of the following: slow, large-request, large-reply";
-        return plane.error(call.client, text);
+        return plane.clients.error(call.client, text);
     };
     match command {
         CommandlogCommand::Get => get(plane, call, kind),
@@ -133,14 +133,13 @@ pub(crate) fn commandlog(
 fn len(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
     let len = plane.timing.log(kind).entries.len();
     let len = i64::try_from(len).unwrap_or(i64::MAX);
-    plane.reply(call.client).integer(len);
+    plane.clients.reply(call.client).integer(len);
     Flow::Next
 }
 
 fn reset(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
     plane.timing.log(kind).entries.clear();
-    plane.reply(call.client).ok();
-    Flow::Next
+    plane.clients.ok(call.client)
 }
 
 /// `GET count`; -1 is all.
@@ -153,7 +152,7 @@ fn get(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
         Some(count) => show(plane, call, kind, count),
         None => {
             let text = "ERR count should be greater than or equal to -1";
-            plane.error(call.client, text)
+            plane.clients.error(call.client, text)
         }
     }
 }
@@ -161,7 +160,7 @@ fn get(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
 fn show(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind, count: usize) -> Flow {
     let entries = plane.timing.log(kind).entries.iter().take(count);
     let entries: Vec<_> = entries.cloned().collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(entries.len());
     for (id, entry) in &entries {
         write(&mut reply, *id, entry);

@@ -15,7 +15,10 @@ pub(crate) fn latency(plane: &mut DataPlane, call: &Call<'_>, command: LatencyCo
     match command {
         LatencyCommand::Doctor => {
             let report = doctor::report(plane);
-            plane.reply(call.client).verbatim(b"txt", report.as_bytes());
+            plane
+                .clients
+                .reply(call.client)
+                .verbatim(b"txt", report.as_bytes());
             Flow::Next
         }
         LatencyCommand::Graph => graph(plane, call),
@@ -39,10 +42,13 @@ fn graph(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some((kind, series)) = plane.timing.events.get(kind) else {
         let kind = String::from_utf8_lossy(kind).into_owned();
         let text = format!("ERR No samples available for event '{kind}'");
-        return plane.error(call.client, &text);
+        return plane.clients.error(call.client, &text);
     };
     let text = graph::graph(kind, series, now);
-    plane.reply(call.client).verbatim(b"txt", text.as_bytes());
+    plane
+        .clients
+        .reply(call.client)
+        .verbatim(b"txt", text.as_bytes());
     Flow::Next
 }
 
@@ -52,7 +58,7 @@ fn history(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let samples: Vec<Sample> = series.map_or_else(Vec::new, |(_, series)| {
         series.samples.iter().copied().collect()
     });
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(samples.len());
     for sample in samples {
         reply.array(2);
@@ -69,7 +75,7 @@ fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         sample.map(|sample| (kind, sample, series.worst))
     };
     let all: Vec<_> = plane.timing.events.iter().filter_map(last).collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.array(all.len());
     for (kind, sample, worst) in all {
         reply.array(4);
@@ -85,7 +91,10 @@ fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let kinds = call.args.slice(2..);
     let count = plane.timing.events.reset(kinds.iter(), kinds.is_empty());
-    plane.reply(call.client).integer(number(count as u64));
+    plane
+        .clients
+        .reply(call.client)
+        .integer(number(count as u64));
     Flow::Next
 }
 
@@ -108,7 +117,7 @@ fn histogram(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Some((*name, durations.calls(), durations.cumulative()))
     };
     let rows: Vec<_> = wanted.into_iter().filter_map(known).collect();
-    let mut reply = plane.reply(call.client);
+    let mut reply = plane.clients.reply(call.client);
     reply.map(rows.len());
     for (name, calls, bounds) in rows {
         reply.bulk(name.as_bytes());

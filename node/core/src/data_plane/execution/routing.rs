@@ -1,0 +1,260 @@
+//! Cluster routing: decides whether a request runs on this node or is redirected.
+
+use core::cell::LazyCell;
+
+use shoal_config::{Config, OptionId};
+use shoal_keyspace::Keyspace;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_resp::Args;
+use shoal_slots::{
+    ClusterView, CommandKind, Role, Route, RouteRequest, Slot, ViewNode, plain_slot, route,
+};
+
+use super::owned_request::OwnedRequest;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::replication::migration::Migrations;
+use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
+
+context! {
+    /// Routes requests according to the current cluster view and the keys that exist.
+    pub(crate) struct Router from DataPlane {
+        ref {
+            view: ClusterView, keyspace: Keyspace, clients: Clients, migrations: Migrations,
+            settings: Settings, config: Config, outbox: Outbox,
+        }
+    }
+}
+
+impl<'a> Router<'a> {
+    /// Returns the slot in which the request runs on this node, or the redirection.
+    pub(crate) fn route_request(
+        self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        flags: CommandFlags,
+        asking: bool,
+        args: Args<'_>,
+    ) -> Result<Option<Slot>, String> {
+        let Some(session) = self.clients.get(client) else {
+            return Ok(None);
+        };
+        if !self.settings.cluster_enabled {
+            return Ok(None);
+        }
+        if let Some(text) = self.migrations.imports.rejection(client) {
+            return Err(text);
+        }
+        let request = route_request_of(session, spec, flags, asking);
+        if let Some(transaction) = self.clients.transaction_to_execute(client, spec) {
+            let decide = || self.route_transaction(transaction, request);
+            return self.route_keys(session, transaction.keys(), decide);
+        }
+        if spec.key_specs.is_empty() {
+            return Ok(None);
+        }
+        let keys = spec.keys(args).map(|position| position.key);
+        self.route_keys(session, keys.clone(), || {
+            if session.flags.contains(Flags::MULTI) && self.settings.databases > 1 {
+                // As in Valkey, only EXEC checks which keys of an open slot are present.
+                self.route_with(&request, spans_databases(spec), keys, |_| true)
+            } else {
+                self.route_in(session.db, spec, &request, keys)
+            }
+        })
+    }
+
+    /// Returns the slot of `keys`, or the redirection. Calls `decide` unless all keys are in one
+    /// stable slot of this node.
+    fn route_keys<'k, 'v>(
+        self,
+        session: &Session,
+        keys: impl Iterator<Item = &'k [u8]> + Clone,
+        decide: impl FnOnce() -> Route<'v>,
+    ) -> Result<Option<Slot>, String> {
+        if let Some(slot) = plain_slot(self.view, keys.clone()) {
+            return Ok(Some(slot));
+        }
+        let decision = self.guard_imports(session.id, decide(), keys.clone());
+        match self.refusal_for(session, &decision) {
+            Some(text) => Err(text),
+            None => Ok(self.slot_of_all(keys)),
+        }
+    }
+
+    /// Routes a command on keys of database `db`.
+    pub(crate) fn route_in<'k>(
+        self,
+        db: usize,
+        spec: &CommandSpec,
+        request: &RouteRequest,
+        keys: impl Iterator<Item = &'k [u8]> + Clone,
+    ) -> Route<'a> {
+        let now = self.outbox.now.unix();
+        let present = |key: &[u8]| self.keyspace.contains(db, key, now);
+        self.route_with(request, spans_databases(spec), keys, present)
+    }
+
+    /// Routes a request. `present` returns whether a key exists on this node.
+    ///
+    /// With `cluster-allow-cross-slot-keys`, several slots count as one if they have the same owner
+    /// and none of them is open.
+    fn route_with<'k>(
+        self,
+        request: &RouteRequest,
+        spans_databases: bool,
+        keys: impl Iterator<Item = &'k [u8]> + Clone,
+        present: impl Fn(&[u8]) -> bool + Copy,
+    ) -> Route<'a> {
+        let decision = route(self.view, request, keys.clone(), present);
+        if decision == Route::CrossSlot
+            && self.settings.cross_slot_keys
+            && self.view.are_together(keys.clone().map(Slot::of_key))
+        {
+            return route(self.view, request, keys.take(1), present);
+        }
+        // In an open slot, a key may have been migrated in one database but not in the other.
+        let about_two = spans_databases && self.settings.databases > 1;
+        let slot = keys.map(Slot::of_key).next().filter(|_| about_two);
+        match (&decision, slot) {
+            (Route::Local | Route::Ask { .. }, Some(slot))
+                if self
+                    .view
+                    .migrating(slot)
+                    .or(self.view.importing(slot))
+                    .is_some() =>
+            {
+                Route::TryAgain
+            }
+            _ => decision,
+        }
+    }
+
+    /// Returns the slot of keys that were routed to this node, if they all have the same one.
+    pub(crate) fn slot_of_all<'k>(
+        self,
+        keys: impl Iterator<Item = &'k [u8]> + Clone,
+    ) -> Option<Slot> {
+        let mut slots = keys.map(Slot::of_key);
+        let first = slots.next();
+        first.filter(|first| !self.settings.cross_slot_keys || slots.all(|slot| slot == *first))
+    }
+
+    /// Returns the error reply for `route`, with a host name that this client can reach.
+    pub(crate) fn refusal_for(self, session: &Session, route: &Route<'_>) -> Option<String> {
+        let peer = &session.about.peer;
+        let host = self.config.text(OptionId::ClusterOutsideHost);
+        match host.filter(|_| peer.outside) {
+            Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),
+            None => route.error_text(self.view.options().endpoint, peer.tls),
+        }
+    }
+
+    /// Corrects `route` if `keys` are in a slot that is being imported. Only the source's
+    /// connection may access such a slot; other clients are redirected even after `ASKING`.
+    pub(crate) fn guard_imports<'k>(
+        self,
+        client: ClientId,
+        route: Route<'a>,
+        mut keys: impl Iterator<Item = &'k [u8]>,
+    ) -> Route<'a> {
+        let (imports, view) = (&self.migrations.imports, self.view);
+        let is_imported = |slot: &Slot| imports.contains(*slot) && view.importing(*slot).is_some();
+        let Some(slot) = keys.next().map(Slot::of_key).filter(is_imported) else {
+            return route;
+        };
+        let is_source = imports
+            .of(client)
+            .is_some_and(|(_, own)| own.contains(slot));
+        let is_unreachable =
+            |node: &ViewNode| node.role == Role::Primary && (node.failing || node.suspected);
+        match (&route, view.owner(slot)) {
+            (Route::Local, Some(node)) if !is_source => Route::Moved { slot, node },
+            // A node that has just joined reports CLUSTERDOWN for a few seconds, which is when a
+            // rebalance sends it slots. A node that may be in a minority partition must refuse.
+            (Route::Down(_), Some(_)) if is_source && !view.nodes().iter().any(is_unreachable) => {
+                Route::Local
+            }
+            _ => route,
+        }
+    }
+
+    /// Routes `EXEC`. In an open slot, each key is looked up in the database of its command.
+    fn route_transaction(self, transaction: &Transaction, mut request: RouteRequest) -> Route<'a> {
+        let names_keys =
+            |it: &OwnedRequest| !is_shard_pubsub(it.spec) && it.keys().next().is_some();
+        if request.kind == CommandKind::Read && !transaction.commands().any(names_keys) {
+            request.kind = CommandKind::ShardPubSub;
+        }
+        let now = self.outbox.now.unix();
+        let presence = || {
+            let commands = transaction.commands_with_db();
+            let commands = commands.filter(|(_, it)| !is_shard_pubsub(it.spec));
+            commands.flat_map(|(db, it)| {
+                it.keys()
+                    .map(move |key| self.keyspace.contains(db, key, now))
+            })
+        };
+        // The router identifies a key by its name, but a name can be present in one database and
+        // missing in another. Give the router one answer for all keys, and detect a mix here.
+        let all_present = LazyCell::new(|| presence().all(|present| present));
+        let spans = transaction.commands().any(|it| spans_databases(it.spec));
+        match self.route_with(&request, spans, transaction.keys(), |_| *all_present) {
+            Route::Ask { .. } if presence().any(|present| present) => Route::TryAgain,
+            decision => decision,
+        }
+    }
+
+    /// Routes one command of a running transaction in the current database of the client, and
+    /// returns the error to reply with if the command must not run on this node.
+    pub(crate) fn reroute(
+        self,
+        client: ClientId,
+        request: &OwnedRequest,
+        asking: bool,
+    ) -> Option<String> {
+        if !self.settings.cluster_enabled {
+            return None;
+        }
+        let (session, spec) = (self.clients.get(client)?, request.spec);
+        let routed = route_request_of(session, spec, spec.flags, asking);
+        let decision = self.route_in(session.db, spec, &routed, request.keys());
+        self.refusal_for(session, &decision)
+    }
+}
+
+/// Describes a command of this client for the router.
+pub(crate) fn route_request_of(
+    session: &Session,
+    spec: &CommandSpec,
+    flags: CommandFlags,
+    asking: bool,
+) -> RouteRequest {
+    RouteRequest {
+        kind: kind_of(spec, flags),
+        readonly_client: session.flags.contains(Flags::READONLY),
+        asking: asking || spec.flags.contains(CommandFlags::ASKING),
+        is_migrate: spec.name == "migrate",
+    }
+}
+
+/// Returns whether a command can access keys in two databases.
+fn spans_databases(spec: &CommandSpec) -> bool {
+    matches!(spec.name, "move" | "copy")
+}
+
+/// Returns whether a command is routed by shard channels instead of keys.
+const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
+    spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty()
+}
+
+/// Classifies a command for routing.
+pub(crate) const fn kind_of(spec: &CommandSpec, flags: CommandFlags) -> CommandKind {
+    if is_shard_pubsub(spec) {
+        CommandKind::ShardPubSub
+    } else if flags.contains(CommandFlags::WRITE) {
+        CommandKind::Write
+    } else {
+        CommandKind::Read
+    }
+}
