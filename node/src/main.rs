@@ -1,66 +1,44 @@
 //! The binary `shoal`: a Redis Cluster node with redis-server's command line, and our own subcommands.
 //!
-//! The shell moves bytes and decides nothing: sockets, files, clocks, signals and threads are here, and every
-//! decision is made by the two planes of `shoal-core`. Clients, the link to the primary and the data plane live
-//! on the main thread; the cluster bus and the control plane on another; two queues connect them.
+//! It only dispatches: `shoal-server` runs the node, and `shoal-tools` has the subcommands.
 
-mod again;
-mod allocator;
-mod bus;
-mod check_aof;
-mod check_rdb;
-mod clients;
-mod clock;
-mod connection;
-mod container;
-mod control;
-mod create;
-mod daemon;
-mod dashboard;
-mod data;
-mod descriptors;
-mod disk;
-mod doctor;
-mod driver;
-mod facts;
-mod fairness;
-mod gate;
-mod host;
-mod http;
-mod import;
-mod io_threads;
-mod lazyfree;
-mod links;
-mod listeners;
-mod local;
-mod log;
-mod logo;
-mod metrics;
-mod names;
-mod neighbours;
-mod options;
+#![forbid(unsafe_code)]
+
 mod other_roles;
-mod outbox;
-mod ping;
-mod process;
-mod readiness;
-mod remote;
-mod server;
-mod server_thread;
-mod shutdown;
-mod simulate;
-mod socket;
-mod startup;
-mod supervisor;
-mod syslog;
-mod terminal;
-mod timer;
-mod tls;
-mod top;
 
+use std::io::Write;
 use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
 use std::process::ExitCode;
+
+use shoal_config::REDIS_VERSION;
+
+const USAGE: &str = "\
+Usage: shoal [/path/to/redis.conf] [-] [--option value ...]
+       shoal local [--primaries 3] [--replicas 1] [--base-port 7000]
+       shoal simulate [--nodes 6] [--scenario kill-one] [--seed 1]
+       shoal create HOST:PORT ... [--replicas 1]
+       shoal ping [HOST:PORT ...] [--cluster] [--wait 20]
+       shoal doctor [HOST:PORT ...]
+       shoal top [HOST:PORT ...] [--once]
+       shoal dashboard [HOST:PORT ...] [--listen 127.0.0.1:7980]
+       shoal import SOURCE HOST:PORT [--databases same|merge|prefix|skip]
+       shoal check-aof [--fix|--truncate-to-timestamp <seconds>] <file.manifest|file.aof>
+       shoal check-rdb <file.rdb>
+       shoal -v or --version
+       shoal -h or --help
+
+Examples:
+       shoal (run the server with the defaults)
+       echo 'maxmemory 128mb' | shoal -
+       shoal /etc/redis/6379.conf
+       shoal --port 7777
+       shoal --port 7777 --replicaof 127.0.0.1 8888
+       shoal /etc/redis/6379.conf --loglevel verbose -
+       shoal /etc/redis/6379.conf --cluster-enabled yes
+       shoal local (run a whole cluster on this machine until Ctrl-C)
+       shoal simulate --nodes 100 --scenario kill-half (see a large failure, in virtual time)
+";
 
 #[cfg(feature = "jemalloc")]
 #[global_allocator]
@@ -73,34 +51,34 @@ fn main() -> ExitCode {
         .collect();
     let program = own_name();
     if program.contains("-check-aof") {
-        return check_aof::main("redis-check-aof", &texts(&words));
+        return shoal_tools::check_aof("redis-check-aof", &texts(&words));
     }
     if program.contains("-check-rdb") {
-        return check_rdb::main("redis-check-rdb", &texts(&words));
+        return shoal_tools::check_rdb("redis-check-rdb", &texts(&words));
     }
     if let Some(text) = other_roles::refusal(&program, &words) {
-        return startup::refuse(text);
+        return refuse(text);
     }
     match words.first().map(Vec::as_slice) {
-        Some(b"local") => local::main(),
-        Some(b"simulate") => simulate::main(),
-        Some(b"import") => import::main(),
-        Some(b"create") => create::main(),
-        Some(b"ping") => ping::main(),
-        Some(b"doctor") => doctor::main(),
-        Some(b"top") => top::main(),
-        Some(b"dashboard") => dashboard::main(),
-        Some(b"check-aof") => check_aof::main(
+        Some(b"local") => shoal_tools::local(),
+        Some(b"simulate") => shoal_tools::simulate(),
+        Some(b"import") => shoal_tools::import(),
+        Some(b"create") => shoal_tools::create(),
+        Some(b"ping") => shoal_tools::ping(),
+        Some(b"doctor") => shoal_tools::doctor(),
+        Some(b"top") => shoal_tools::top(),
+        Some(b"dashboard") => shoal_tools::dashboard(),
+        Some(b"check-aof") => shoal_tools::check_aof(
             "shoal check-aof",
             &texts(words.get(1..).unwrap_or_default()),
         ),
-        Some(b"check-rdb") => check_rdb::main(
+        Some(b"check-rdb") => shoal_tools::check_rdb(
             "shoal check-rdb",
             &texts(words.get(1..).unwrap_or_default()),
         ),
-        Some(b"-v" | b"--version") => startup::print_version(),
-        Some(b"-h" | b"--help") => startup::print_usage(),
-        _ => startup::main(&words),
+        Some(b"-v" | b"--version") => print_version(),
+        Some(b"-h" | b"--help") => print(USAGE),
+        _ => shoal_server::main(&words),
     }
 }
 
@@ -115,4 +93,30 @@ fn own_name() -> String {
 fn texts(words: &[Vec<u8>]) -> Vec<String> {
     let text = |word: &Vec<u8>| String::from_utf8_lossy(word).into_owned();
     words.iter().map(text).collect()
+}
+
+/// `--version`. Tools look for `v=` and a number that Redis has.
+fn print_version() -> ExitCode {
+    let malloc = if cfg!(feature = "jemalloc") {
+        "jemalloc"
+    } else {
+        "system"
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    print(&format!(
+        "Redis server v={REDIS_VERSION} shoal={version} malloc={malloc} bits={}\n",
+        usize::BITS
+    ))
+}
+
+fn print(text: &str) -> ExitCode {
+    // Unlike `print!`, this does not panic if the reader has closed the pipe.
+    let _ = std::io::stdout().write_all(text.as_bytes());
+    ExitCode::SUCCESS
+}
+
+#[allow(clippy::print_stderr, reason = "no log exists yet")]
+fn refuse(reason: &str) -> ExitCode {
+    eprintln!("{reason}");
+    ExitCode::FAILURE
 }

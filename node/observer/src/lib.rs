@@ -13,6 +13,7 @@ pub mod metrics;
 mod observer;
 mod picture;
 mod question;
+pub mod readiness;
 #[cfg(test)]
 mod replies;
 #[cfg(test)]

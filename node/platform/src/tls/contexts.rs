@@ -1,0 +1,239 @@
+//! What connections are made from: certificates, keys, authorities and ciphers as the options name them.
+
+use std::fmt;
+use std::sync::Arc;
+
+use shoal_config::{Config, TlsAuthClients};
+use tokio_rustls::rustls::client::WebPkiServerVerifier;
+use tokio_rustls::rustls::crypto::CryptoProvider;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::server::{NoClientAuth, NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::sessions::Sessions;
+use super::verify::{AnyName, Authorities, Visitors};
+use super::{ciphers, files, keys, reasons};
+
+/// The acceptors and the connector of a node.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Contexts {
+    /// For clients: `tls-auth-clients` says whether they need a certificate.
+    pub clients: TlsAcceptor,
+    /// For nodes of the cluster, which always need one; `None` without `tls-cluster`.
+    pub peers: Option<TlsAcceptor>,
+    /// For connections to other nodes.
+    pub connector: TlsConnector,
+}
+
+/// A certificate and its key.
+#[derive(Debug)]
+struct Identity {
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    /// The file of the key.
+    path: String,
+}
+
+impl Identity {
+    /// # Errors
+    /// What is wrong with the files, for the log.
+    fn load(cert: &str, key: String, password: Option<&str>) -> Result<Self, String> {
+        Ok(Self {
+            chain: files::chain(cert)?,
+            key: keys::load(&key, password)?,
+            path: key,
+        })
+    }
+
+    /// Why rustls does not take the key.
+    fn refusal(path: &str, error: &tokio_rustls::rustls::Error) -> String {
+        let reason = reasons::of_key(error);
+        format!("Failed to load private key: {path}: {reason}")
+    }
+}
+
+impl Clone for Identity {
+    fn clone(&self) -> Self {
+        Self {
+            chain: self.chain.clone(),
+            key: self.key.clone_key(),
+            path: self.path.clone(),
+        }
+    }
+}
+
+/// What both sides share.
+struct Common {
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    /// `None`: no option names any, and no peer needs to be verified.
+    authorities: Option<Authorities>,
+}
+
+impl fmt::Debug for Contexts {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Contexts").finish_non_exhaustive()
+    }
+}
+
+impl Contexts {
+    /// Reads the files that the options name.
+    ///
+    /// # Errors
+    /// What is wrong, for the log.
+    pub fn load(config: &Config) -> Result<Self, String> {
+        let cert = config
+            .tls_cert_file()
+            .ok_or("No tls-cert-file configured!")?;
+        let key = config.tls_key_file().ok_or("No tls-key-file configured!")?;
+        let password = config.tls_key_file_pass();
+        let identity = Identity::load(&cert, key, password.as_deref())?;
+        let common = Common::load(config)?;
+        let clients = common.server(config, identity.clone(), config.tls_auth_clients())?;
+        // A door of its own, with sessions of its own: else a client that showed no certificate could come back to its
+        // session here.
+        let peers = config
+            .tls_cluster()
+            .then(|| common.server(config, identity.clone(), TlsAuthClients::Yes))
+            .transpose()?;
+        let client = common.client(Some(client_identity(config)?.unwrap_or(identity)))?;
+        Ok(Self {
+            clients: Arc::new(clients).into(),
+            peers: peers.map(|peers| Arc::new(peers).into()),
+            connector: Arc::new(client).into(),
+        })
+    }
+
+    /// Loads only a connector. It presents a certificate only if `tls-client-cert-file` is set.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub fn connector(config: &Config) -> Result<TlsConnector, String> {
+        let client = Common::load(config)?.client(client_identity(config)?)?;
+        Ok(Arc::new(client).into())
+    }
+}
+
+/// The certificate that we show to those whom we dial, if it is not the one that we show to clients.
+fn client_identity(config: &Config) -> Result<Option<Identity>, String> {
+    let files = config
+        .tls_client_cert_file()
+        .zip(config.tls_client_key_file());
+    files
+        .map(|(cert, key)| {
+            let password = config.tls_client_key_file_pass();
+            Identity::load(&cert, key, password.as_deref())
+        })
+        .transpose()
+}
+
+impl Common {
+    fn load(config: &Config) -> Result<Self, String> {
+        let (file, directory) = (config.tls_ca_cert_file(), config.tls_ca_cert_dir());
+        let named = file.is_some() || directory.is_some();
+        let needed = config.tls_auth_clients() != TlsAuthClients::No
+            || config.tls_cluster()
+            || config.tls_replication();
+        if needed && !named {
+            return Err(
+                "Either tls-ca-cert-file or tls-ca-cert-dir must be specified when \
+                        tls-cluster, tls-replication or tls-auth-clients are enabled!"
+                    .into(),
+            );
+        }
+        let authorities = named
+            .then(|| files::authorities(file.as_deref(), directory.as_deref()))
+            .transpose()?;
+        let suites = config.tls_ciphersuites();
+        let provider = ciphers::provider(config.tls_ciphers().as_deref(), suites.as_deref())?;
+        Ok(Self {
+            provider: Arc::new(provider),
+            versions: ciphers::versions(config.tls_protocols().as_deref())?,
+            authorities,
+        })
+    }
+
+    fn server(
+        &self,
+        config: &Config,
+        Identity { chain, key, path }: Identity,
+        wanted: TlsAuthClients,
+    ) -> Result<ServerConfig, String> {
+        let text = |error: tokio_rustls::rustls::Error| error.to_string();
+        let mut server = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .map_err(text)?
+            .with_client_cert_verifier(self.client_verifier(wanted)?)
+            .with_single_cert(chain, key)
+            .map_err(|error| Identity::refusal(&path, &error))?;
+        server.ignore_client_order = config.tls_prefer_server_ciphers();
+        if config.tls_session_caching() {
+            let (size, lifetime) = (
+                config.tls_session_cache_size(),
+                config.tls_session_cache_timeout(),
+            );
+            server.session_storage = Arc::new(Sessions::new(size, lifetime));
+        } else {
+            server.session_storage = Arc::new(NoServerSessionStorage {});
+            server.send_tls13_tickets = 0;
+        }
+        Ok(server)
+    }
+
+    /// What is asked of a client or peer that comes to us.
+    fn client_verifier(
+        &self,
+        wanted: TlsAuthClients,
+    ) -> Result<Arc<dyn ClientCertVerifier>, String> {
+        let authorities = match &self.authorities {
+            Some(authorities) if wanted != TlsAuthClients::No => authorities.clone(),
+            _ => return Ok(Arc::new(NoClientAuth)),
+        };
+        let roots = authorities.roots.clone();
+        let mut verifier =
+            WebPkiClientVerifier::builder_with_provider(roots, self.provider.clone());
+        if wanted == TlsAuthClients::Optional {
+            verifier = verifier.allow_unauthenticated();
+        }
+        let webpki = verifier.build().map_err(|error| error.to_string())?;
+        Ok(Arc::new(Visitors {
+            webpki,
+            authorities,
+        }))
+    }
+
+    fn client(&self, identity: Option<Identity>) -> Result<ClientConfig, String> {
+        let text = |error: tokio_rustls::rustls::Error| error.to_string();
+        // Without an authority no peer can be trusted: every handshake of ours will fail, and none is needed.
+        let authorities = self.authorities.clone();
+        let builder = ClientConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .map_err(text)?;
+        let builder = match authorities {
+            Some(authorities) => {
+                let provider = self.provider.clone();
+                let roots = authorities.roots.clone();
+                let webpki = WebPkiServerVerifier::builder_with_provider(roots, provider)
+                    .build()
+                    .map_err(|error| error.to_string())?;
+                let verifier = AnyName {
+                    webpki,
+                    authorities,
+                };
+                builder
+                    .dangerous()
+                    .with_custom_certificate_verifier(Arc::new(verifier))
+            }
+            None => builder.with_root_certificates(RootCertStore::empty()),
+        };
+        let Some(Identity { chain, key, path }) = identity else {
+            return Ok(builder.with_no_client_auth());
+        };
+        builder
+            .with_client_auth_cert(chain, key)
+            .map_err(|error| Identity::refusal(&path, &error))
+    }
+}

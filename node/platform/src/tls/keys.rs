@@ -1,0 +1,147 @@
+//! Private keys in PEM files, which a password may protect.
+
+use cbc::cipher::block_padding::Pkcs7;
+use cbc::cipher::{BlockDecryptMut, KeyIvInit};
+use md5::{Digest, Md5};
+use pem::Pem;
+use pkcs8::EncryptedPrivateKeyInfo;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
+
+use crate::system_text;
+
+/// The label of a protected key in the form of PKCS #8, which is that of OpenSSL since 1.0.
+const PKCS8: &str = "ENCRYPTED PRIVATE KEY";
+
+/// Reads a key.
+///
+/// # Errors
+/// What is wrong, for the log.
+pub(super) fn load(path: &str, password: Option<&str>) -> Result<PrivateKeyDer<'static>, String> {
+    let failed = |reason: String| format!("Failed to load private key: {path}: {reason}");
+    let bytes = std::fs::read(path).map_err(|error| failed(system_text(&error)))?;
+    let protected = pem::parse_many(&bytes).unwrap_or_default();
+    let Some(protected) = protected.iter().find(|pem| is_protected(pem)) else {
+        return PrivateKeyDer::from_pem_slice(&bytes).map_err(|error| failed(error.to_string()));
+    };
+    let password = password.ok_or_else(|| failed("a password is needed".into()))?;
+    open(protected, password).map_err(failed)
+}
+
+fn is_protected(pem: &Pem) -> bool {
+    let kind = pem.headers().get("Proc-Type");
+    pem.tag() == PKCS8 || kind.is_some_and(|kind| kind.ends_with("ENCRYPTED"))
+}
+
+fn open(pem: &Pem, password: &str) -> Result<PrivateKeyDer<'static>, String> {
+    if pem.tag() == PKCS8 {
+        let opened = EncryptedPrivateKeyInfo::try_from(pem.contents())
+            .and_then(|info| info.decrypt(password))
+            .map_err(|error| error.to_string())?;
+        return Ok(PrivatePkcs8KeyDer::from(opened.as_bytes().to_vec()).into());
+    }
+    let opened = open_older(pem, password)?;
+    PrivateKeyDer::try_from(opened).map_err(ToOwned::to_owned)
+}
+
+/// The form that has the cipher in a header (RFC 1421), as `openssl rsa -aes256` and `ssh-keygen -m PEM` write it.
+fn open_older(pem: &Pem, password: &str) -> Result<Vec<u8>, String> {
+    let info = pem.headers().get("DEK-Info").unwrap_or_default();
+    let (cipher, start) = info.split_once(',').unwrap_or_default();
+    let digits = start.trim().as_bytes().chunks(2);
+    let start = digits.map(|pair| u8::from_str_radix(core::str::from_utf8(pair).ok()?, 16).ok());
+    let start: Vec<u8> = start.collect::<Option<_>>().unwrap_or_default();
+    let decrypt = match cipher {
+        "AES-128-CBC" => decrypt::<cbc::Decryptor<aes::Aes128>>,
+        "AES-192-CBC" => decrypt::<cbc::Decryptor<aes::Aes192>>,
+        "AES-256-CBC" => decrypt::<cbc::Decryptor<aes::Aes256>>,
+        "DES-EDE3-CBC" => decrypt::<cbc::Decryptor<des::TdesEde3>>,
+        _ => return Err(format!("its cipher {cipher:?} is not known")),
+    };
+    decrypt(pem.contents(), password, &start).ok_or_else(|| "the password does not open it".into())
+}
+
+fn decrypt<C: KeyIvInit + BlockDecryptMut>(
+    bytes: &[u8],
+    password: &str,
+    start: &[u8],
+) -> Option<Vec<u8>> {
+    // The key is a chain of digests of the password and the first bytes of the start.
+    let salt = start.get(..8)?;
+    let mut key: Vec<u8> = Vec::new();
+    let mut last: Vec<u8> = Vec::new();
+    while key.len() < C::key_size() {
+        let digest = Md5::new().chain_update(&last);
+        last = digest
+            .chain_update(password)
+            .chain_update(salt)
+            .finalize()
+            .to_vec();
+        key.extend(&last);
+    }
+    let cipher = C::new_from_slices(key.get(..C::key_size())?, start).ok()?;
+    cipher.decrypt_padded_vec_mut::<Pkcs7>(bytes).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    /// The same key, protected by `openssl ec -aes128`, `openssl ec -des3` and `openssl pkcs8 -topk8 -v2 des3`. The password is
+    /// `swordfish`.
+    const PROTECTED: [&str; 3] = [
+        "-----BEGIN EC PRIVATE KEY-----
+Proc-Type: 4,ENCRYPTED
+DEK-Info: AES-128-CBC,585AC61EC11F414F6383C77FF6CA0677
+
+TqqAs640fu9zmmMK9LeDii7dOumn/YTsRNrgBSGQNeFrQVA12b/9RteF+O1PbL8W
+1jJZO24qs08iM/Fjm/0p9P/o+bpae/Qrx1TFp0aE0ZfPWjUFnXw+ozTZ/NxLjr7h
+Wutajn6heYZR50mKHq38Wdj0wwRV88UhsbKOwsK/p8E=
+-----END EC PRIVATE KEY-----
+",
+        "-----BEGIN EC PRIVATE KEY-----
+Proc-Type: 4,ENCRYPTED
+DEK-Info: DES-EDE3-CBC,4A3D7AF7E514C75E
+
+SDh2KowgKa6aWlXQXvqDCQ9mPTynZhwgbRVHRWelz8LZsCKKiLXaq8R3guBwz4KZ
+G5BVJYKO2DzxytRU2Wh17SsjBA5cwLE/kfyWrsIjnJtwpI3phUSdx5SqObf/2nMv
+vhX+PuvVCSJgzqFBUiPP1Hpd5p8yW76uSbeFKxeWCQg=
+-----END EC PRIVATE KEY-----
+",
+        "-----BEGIN ENCRYPTED PRIVATE KEY-----
+MIHjME4GCSqGSIb3DQEFDTBBMCkGCSqGSIb3DQEFDDAcBAg+Cw8h2pWU1AICCAAw
+DAYIKoZIhvcNAgkFADAUBggqhkiG9w0DBwQIu63nuzXOz8kEgZAOQ3jdi/xtow+e
+UAiMI+IGzc2W+qXBFP6Yy4Ec+oORFwLGsGgL9R4D5iUevLUtzT6imiEv7V760+Hx
+xuSNMn58qhCtiYmVROjb7oAf909LNSDq+cqEysMvLxL+WTu3YfKkYxo0V4821ILS
++iUtKXvAkHhWR60rOAdslcFapbnT8VVjSkeSG4mMD/Qu4N/Ae3A=
+-----END ENCRYPTED PRIVATE KEY-----
+",
+    ];
+
+    /// Made by `openssl pkcs8 -topk8 -v2 aes-256-cbc`; its password is `swordfish`.
+    const ENCRYPTED: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----
+MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAgZCMTG7yBVrQICCAAw
+DAYIKoZIhvcNAgkFADAdBglghkgBZQMEASoEED04Xe05lqLXjud0LCF/FVAEgZAa
+cOD2pE4tylZMa7kw96PWQ3TUzE4wcrK4RX00uN1d7Un6T+EVBrllQOM3BEiPp7LB
+WTQyI0oJWG6Qth/3dFSIilyRSKk/lT+trLBYqr+ADuPNVrYSspeNFKr3yN6R2gYC
+7FS6uzuW9f8Ztzxmii4nr1qCSpG3HbWie9lQ/LDDp9z/jAoyJ4qmp3Otc+cEphA=
+-----END ENCRYPTED PRIVATE KEY-----
+";
+
+    #[test]
+    fn a_protected_key_opens_with_its_password_only() {
+        for text in PROTECTED.into_iter().chain([ENCRYPTED]) {
+            let mut file = tempfile::NamedTempFile::new().unwrap();
+            file.write_all(text.as_bytes()).unwrap();
+            let path = file.path().to_str().unwrap();
+            let key = load(path, Some("swordfish")).unwrap();
+            let provider = tokio_rustls::rustls::crypto::ring::default_provider();
+            assert!(provider.key_provider.load_private_key(key).is_ok());
+            assert!(load(path, Some("herring")).is_err());
+            let error = load(path, None).unwrap_err();
+            assert!(error.ends_with("a password is needed"), "{error}");
+        }
+    }
+}

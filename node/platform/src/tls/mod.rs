@@ -1,0 +1,59 @@
+//! TLS for clients, replication and the bus: rustls under the names of the `tls-…` options.
+
+mod ciphers;
+mod contexts;
+mod files;
+mod keys;
+mod p521;
+mod reasons;
+mod sessions;
+mod stream;
+mod verify;
+
+use std::io;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::server::TlsStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+pub use contexts::Contexts;
+pub use reasons::is_hang_up;
+pub use stream::Stream;
+
+/// How long a peer may take to agree with us on keys. It holds a descriptor meanwhile, and is not known yet.
+pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// How a TLS connection begins (RFC 8446, 5.1). To a peer that begins otherwise, an alert of TLS is noise: it is not sent.
+const HANDSHAKE: u8 = 22;
+
+/// Agrees on keys with a node that we dialled.
+///
+/// # Errors
+/// What TLS says.
+pub async fn begin(connector: &TlsConnector, host: &str, stream: TcpStream) -> io::Result<Stream> {
+    let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
+    let handshake = connector.connect(name, stream);
+    let stream = tokio::time::timeout(HANDSHAKE_MAX, handshake).await?;
+    let stream =
+        stream.map_err(|error| io::Error::new(error.kind(), reasons::of_dialled(&error)))?;
+    Ok(Stream::Client(Box::new(stream)))
+}
+
+/// Performs the server side of a handshake.
+///
+/// # Errors
+/// Returns an error with a message for the operator if the handshake fails or times out.
+pub async fn accept(acceptor: &TlsAcceptor, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    let handshake = async {
+        let mut first = [0];
+        if stream.peek(&mut first).await? > 0 && first != [HANDSHAKE] {
+            return Err(io::Error::other("not a TLS handshake"));
+        }
+        acceptor.accept(stream).await
+    };
+    let result = tokio::time::timeout(HANDSHAKE_MAX, handshake).await;
+    let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    result.map_err(|error| io::Error::new(error.kind(), reasons::of_connection(&error)))
+}

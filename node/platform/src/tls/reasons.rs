@@ -1,0 +1,89 @@
+//! Why TLS did not come about, in words that say what to do. rustls speaks to programmers.
+
+use std::io;
+
+use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, InconsistentKeys};
+
+use crate::system_text;
+
+/// What is wrong with a certificate of X.509 version 1, and what mends it.
+pub(super) const VERSION_1: &str = "it is an X.509 certificate of version 1, and version 3 is needed: sign it again with \
+     `openssl x509 -req -extfile FILE ...`, where FILE holds the line basicConstraints=CA:FALSE";
+
+/// What webpki said, if it was webpki.
+pub(super) fn webpki_error(error: &Error) -> Option<&webpki::Error> {
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
+        _ => None,
+    }
+}
+
+/// Why a key is not taken.
+pub(super) fn of_key(error: &Error) -> String {
+    match error {
+        Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
+            "it does not belong to the certificate".into()
+        }
+        // What no kind of keys can be read from is described by a text only.
+        Error::General(_) => "it is neither an RSA key of 2048 bits or more nor one on the curves P-256, P-384, P-521 \
+             or Ed25519"
+            .into(),
+        _ => error.to_string(),
+    }
+}
+
+/// Whether the other side ended the connection, as programs do that do not speak TLS.
+pub fn is_hang_up(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset
+    )
+}
+
+/// What went wrong on a connection that we opened.
+pub(super) fn of_dialled(error: &io::Error) -> String {
+    if is_hang_up(error) {
+        return "the other side ended the connection instead of speaking TLS (tls-cluster, tls-replication, tls-port)"
+            .into();
+    }
+    of_connection(error)
+}
+
+/// What went wrong on a connection.
+pub(super) fn of_connection(error: &io::Error) -> String {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    inner.map_or_else(|| system_text(error), of_handshake)
+}
+
+/// What went wrong with a handshake.
+fn of_handshake(error: &Error) -> String {
+    let ours =
+        "the other side does not accept our certificate (tls-cert-file, tls-client-cert-file)";
+    let reason = match error {
+        Error::InvalidCertificate(reason) => match (reason, webpki_error(error)) {
+            (_, Some(webpki::Error::UnsupportedCertVersion)) => VERSION_1,
+            (_, Some(webpki::Error::CaUsedAsEndEntity)) => {
+                "it is that of an authority, and not one of ours (tls-ca-cert-file, tls-ca-cert-dir)"
+            }
+            (CertificateError::UnsupportedSignatureAlgorithmContext { .. }, _) => {
+                "it is signed in a way that is not considered sound, as with SHA-1: sign it again with \
+                 `openssl x509 -req -sha256 ...`"
+            }
+            (CertificateError::UnknownIssuer, _) => {
+                "none of our authorities has signed it (tls-ca-cert-file, tls-ca-cert-dir)"
+            }
+            _ => return error.to_string(),
+        },
+        Error::NoCertificatesPresented => return "the other side has shown no certificate".into(),
+        Error::AlertReceived(
+            AlertDescription::UnknownCA
+            | AlertDescription::BadCertificate
+            | AlertDescription::UnsupportedCertificate
+            | AlertDescription::CertificateExpired
+            | AlertDescription::CertificateUnknown
+            | AlertDescription::CertificateRequired,
+        ) => return format!("{ours}: {error}"),
+        _ => return error.to_string(),
+    };
+    format!("the certificate of the other side was refused: {reason}")
+}

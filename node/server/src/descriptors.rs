@@ -1,0 +1,64 @@
+//! The file descriptor budget of the process.
+//!
+//! The limit on open files covers `maxclients`, the node's own files, and one pool for each kind
+//! of connection that `maxclients` does not count. [`gate`] keeps a pool within its size.
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use shoal_config::Config;
+use shoal_platform::gate::{self, POOL_MAX, descriptor_limit};
+
+use crate::log;
+
+/// Descriptors for listeners, runtimes and files. Redis reserves the same number.
+const BASE: u64 = 32;
+
+/// A limit on open files that is too low for `maxclients`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Shortage {
+    /// The limit that `maxclients` requires.
+    pub(crate) required: u64,
+    /// The largest `maxclients` that fits the actual limit.
+    pub(crate) maxclients: u32,
+}
+
+/// Raises the limit on open files to what the configuration requires, as far as the system allows.
+///
+/// # Errors
+/// Returns the shortage if `maxclients` does not fit.
+pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
+    let clients = u64::from(config.maxclients());
+    let wanted = clients + reserve(config, POOL_MAX as u64);
+    if descriptor_limit() < wanted {
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        let current = Some(maximum.map_or(wanted, |maximum| maximum.min(wanted)));
+        // A failure leaves the old limit, which is checked below.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
+    }
+    let limit = descriptor_limit();
+    let available = limit.saturating_sub(reserve(config, gate::pool_size() as u64));
+    if clients <= available {
+        return Ok(());
+    }
+    Err(Shortage {
+        required: wanted,
+        maxclients: u32::try_from(available).unwrap_or(u32::MAX).max(1),
+    })
+}
+
+/// Raises the limit for a port that `option` has opened. Logs a warning if that is not possible.
+pub(crate) fn make_room_for(option: &str, config: &Config) {
+    if let Err(Shortage { maxclients, .. }) = raise_limit(config) {
+        log::warning(&format!(
+            "Too few file descriptors for {option}: raise 'ulimit -n' or lower maxclients to {maxclients}."
+        ));
+    }
+}
+
+/// Returns the number of descriptors that are not available to clients.
+fn reserve(config: &Config, pool_size: u64) -> u64 {
+    // The bus has one pool for unknown peers and two for the links to and from members.
+    let pools = 3 * u64::from(config.cluster_enabled())
+        + u64::from(config.metrics_port() != 0)
+        + u64::from(config.tls_port() != 0);
+    BASE + pools * pool_size
+}

@@ -1,0 +1,124 @@
+//! A thread for each lane: operations of one lane keep their order, those of different lanes go on side by side.
+
+use std::fs::File;
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+
+use shoal_config::Config;
+use shoal_core::{DiskAnswer, DiskRequest, Lane};
+use shoal_platform::clock::Clock;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+
+use super::open_files::OpenFiles;
+use crate::fairness::work_in_background;
+use crate::process::pin;
+
+/// Where to send what the data plane asks for.
+#[derive(Debug)]
+pub(crate) struct Lanes {
+    log: Sender<Job>,
+    append: Sender<Job>,
+    snapshot: Sender<Job>,
+    load: Sender<Job>,
+    files: OpenFiles,
+    clock: Clock,
+}
+
+/// An operation, with its file if that was open when the operation was asked for: another lane may close it meanwhile.
+#[derive(Debug)]
+struct Job {
+    request: DiskRequest,
+    file: Option<Arc<File>>,
+    clock: Clock,
+}
+
+impl Lanes {
+    /// Starts the threads. They end with the process.
+    pub(crate) fn start(
+        config: &Config,
+        clock: Clock,
+    ) -> io::Result<(Self, UnboundedReceiver<DiskAnswer>)> {
+        let (answers, answered) = unbounded_channel();
+        let files = OpenFiles::default();
+        let start = |name, in_background| {
+            let cpulist = match in_background {
+                true => config.snapshot_cpulist(),
+                false => config.bio_cpulist(),
+            };
+            start(name, in_background, cpulist, files.clone(), answers.clone())
+        };
+        let lanes = Self {
+            log: start("shoal-log", false)?,
+            append: start("shoal-append", false)?,
+            snapshot: start("shoal-snapshot", true)?,
+            load: start("shoal-load", false)?,
+            files,
+            clock,
+        };
+        Ok((lanes, answered))
+    }
+
+    /// Queues an operation; or does it at once, and answers.
+    pub(crate) fn ask(&self, request: DiskRequest) -> Option<DiskAnswer> {
+        let file = request.operation.open_file();
+        let file = file.and_then(|key| self.files.get(key));
+        let clock = self.clock;
+        let job = Job {
+            request,
+            file,
+            clock,
+        };
+        let lane = match job.request.lane {
+            Lane::Now => return Some(job.carry_out(&self.files)),
+            Lane::Log => &self.log,
+            Lane::Append => &self.append,
+            Lane::Snapshot => &self.snapshot,
+            Lane::Load => &self.load,
+        };
+        // The threads end only with the process.
+        let _ = lane.send(job);
+        None
+    }
+}
+
+impl Job {
+    fn carry_out(self, files: &OpenFiles) -> DiskAnswer {
+        let began = self.clock.now().instant;
+        let result = files.carry_out(self.request.operation, self.file);
+        DiskAnswer {
+            ticket: self.request.ticket,
+            result,
+            took: self.clock.now().instant.since(began),
+        }
+    }
+}
+
+fn start(
+    name: &str,
+    in_background: bool,
+    cpulist: Option<String>,
+    files: OpenFiles,
+    answers: UnboundedSender<DiskAnswer>,
+) -> io::Result<Sender<Job>> {
+    let (sender, jobs) = channel();
+    thread::Builder::new()
+        .name(name.to_owned())
+        .spawn(move || {
+            pin(cpulist.as_deref());
+            if in_background {
+                work_in_background();
+            }
+            work(jobs, &files, &answers);
+        })?;
+    Ok(sender)
+}
+
+fn work(jobs: Receiver<Job>, files: &OpenFiles, answers: &UnboundedSender<DiskAnswer>) {
+    for job in jobs {
+        if answers.send(job.carry_out(files)).is_err() {
+            return;
+        }
+    }
+}

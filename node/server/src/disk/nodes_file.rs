@@ -1,0 +1,218 @@
+//! nodes.conf is locked, because two nodes on one file would share an identity. Redis' lock stays on the
+//! inode that the first save replaces, and protects nothing after it; ours moves to each new file before that
+//! file becomes visible.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Read};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use shoal_config::read_text;
+use shoal_platform::fs::{FILE_MODE, lock, replace};
+
+/// How long to leave the lock of another process alone before it is tried again.
+const LOOK_AGAIN: Duration = Duration::from_millis(20);
+
+/// nodes.conf, locked for as long as this lives.
+#[derive(Debug)]
+pub(crate) struct NodesFile {
+    path: PathBuf,
+    /// Holds the lock.
+    locked: File,
+    /// Two descriptors that are released if a save finds none free: one for the new file and one
+    /// for its directory. A node that cannot save nodes.conf has to exit.
+    reserve: Option<(UnixStream, UnixStream)>,
+}
+
+/// Why nodes.conf cannot be used. `Display` is what Redis logs.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NodesFileError {
+    /// Another process has it.
+    #[error(
+        "Sorry, the cluster configuration file {0} is already used by a different Redis Cluster node. \
+         Please make sure that different nodes use different cluster configuration files."
+    )]
+    InUse(String),
+    /// It cannot be locked.
+    #[error("Impossible to lock {0}: {1}")]
+    Lock(String, io::Error),
+    /// It cannot be opened.
+    #[error("Can't open {0} in order to acquire a lock: {1}")]
+    Open(String, io::Error),
+    /// It cannot be read.
+    #[error("Loading the cluster node config from {0}: {1}")]
+    Read(String, io::Error),
+}
+
+impl NodesFile {
+    /// Opens (or makes) and locks the file; answers its text, `None` if there was no file.
+    ///
+    /// A process that is about to end may still have it: that is waited for so long.
+    pub(crate) fn open(
+        path: &str,
+        patience: Duration,
+    ) -> Result<(Self, Option<String>), NodesFileError> {
+        let existed = Path::new(path).exists();
+        let mut locked = open_locked(path)?;
+        let mut waited = Duration::ZERO;
+        while locked.is_none() && waited < patience {
+            if waited.is_zero() {
+                crate::log::notice(&format!(
+                    "{path} is used by another process: waiting up to {} s for its end.",
+                    patience.as_secs()
+                ));
+            }
+            std::thread::sleep(LOOK_AGAIN);
+            waited += LOOK_AGAIN;
+            locked = open_locked(path)?;
+        }
+        let mut file = locked.ok_or_else(|| NodesFileError::InUse(path.into()))?;
+        let mut bytes = Vec::new();
+        file.read_to_end(&mut bytes)
+            .map_err(|error| NodesFileError::Read(path.into(), error))?;
+        let text = read_text(&bytes).map_err(|error| {
+            NodesFileError::Read(
+                path.into(),
+                io::Error::new(io::ErrorKind::InvalidData, error),
+            )
+        })?;
+        let text = String::from_utf8_lossy(&text).into_owned();
+        Ok((
+            Self {
+                path: path.into(),
+                locked: file,
+                reserve: UnixStream::pair().ok(),
+            },
+            (existed || !text.is_empty()).then_some(text),
+        ))
+    }
+
+    /// Replaces the content. Returns the old file if it is still open. The caller should close it
+    /// on another thread, because freeing its blocks takes longer than a save without `sync`.
+    pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
+        let old = match replace(&self.path, text.as_bytes(), sync, true) {
+            Err(error) if is_out_of_descriptors(&error) => {
+                self.save_from_reserve(text, sync)?;
+                None
+            }
+            result => Some(std::mem::replace(&mut self.locked, result?)),
+        };
+        if self.reserve.is_none() {
+            self.reserve = UnixStream::pair().ok();
+        }
+        Ok(old)
+    }
+
+    fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
+        self.reserve = None;
+        match replace(&self.path, text.as_bytes(), sync, true) {
+            // Another thread took the released descriptors.
+            Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
+            // Closes the old file now, because its descriptor is needed to refill the reserve.
+            result => result.map(|new| self.locked = new),
+        }
+    }
+
+    /// Writes through the open descriptor. This is the last resort, because a power cut can tear
+    /// the write. Padding with empty lines keeps the file valid until it is truncated.
+    fn overwrite(&self, text: &str, sync: bool) -> io::Result<()> {
+        let old_len = usize::try_from(self.locked.metadata()?.len()).map_err(io::Error::other)?;
+        let mut padded = text.as_bytes().to_vec();
+        padded.resize(old_len.max(text.len()), b'\n');
+        self.locked.write_all_at(&padded, 0)?;
+        self.locked.set_len(text.len() as u64)?;
+        if sync {
+            self.locked.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+fn is_out_of_descriptors(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(Errno::MFILE | Errno::NFILE)
+    )
+}
+
+/// Opens and locks the file that has this name now; `None` if another process has locked it.
+fn open_locked(path: &str) -> Result<Option<File>, NodesFileError> {
+    let opened = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .mode(FILE_MODE)
+        .open(path);
+    let file = opened.map_err(|error| NodesFileError::Open(path.into(), error))?;
+    match lock(&file) {
+        // The other process may have put a new file here in between, and has locked that one.
+        Ok(()) => Ok((!is_replaced(&file, path)).then_some(file)),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+        Err(error) => Err(NodesFileError::Lock(path.into(), error)),
+    }
+}
+
+/// Whether another file has taken the name of this one. Folders that are shared with another system may give a file a new number
+/// whenever they are asked, or count no names: both must say so.
+fn is_replaced(file: &File, path: &str) -> bool {
+    let (Ok(ours), Ok(named)) = (file.metadata(), std::fs::metadata(path)) else {
+        return true;
+    };
+    ours.nlink() == 0 && (ours.dev(), ours.ino()) != (named.dev(), named.ino())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lock_outlives_a_save() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory
+            .path()
+            .join("nodes.conf")
+            .to_string_lossy()
+            .into_owned();
+        let (mut file, text) = NodesFile::open(&path, Duration::ZERO).unwrap();
+        assert_eq!(text, None);
+        file.save("vars currentEpoch 0 lastVoteEpoch 0\n", true)
+            .unwrap();
+        assert!(matches!(
+            NodesFile::open(&path, Duration::ZERO),
+            Err(NodesFileError::InUse(_))
+        ));
+        drop(file);
+        let (_file, text) = NodesFile::open(&path, Duration::ZERO).unwrap();
+        assert_eq!(
+            text.as_deref(),
+            Some("vars currentEpoch 0 lastVoteEpoch 0\n")
+        );
+        assert_eq!(
+            std::fs::read_dir(directory.path()).unwrap().count(),
+            1,
+            "nothing is left beside the file"
+        );
+    }
+
+    #[test]
+    fn a_file_means_the_same_however_it_was_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("nodes.conf");
+        let text = "vars currentEpoch 0 lastVoteEpoch 0\n";
+        let utf16 = format!("\u{feff}{text}").encode_utf16().collect::<Vec<_>>();
+        for saved in [
+            format!("\u{feff}{text}").into_bytes(),
+            text.replace('\n', "\r\n").into(),
+            text.replace('\n', "\r").into(),
+            utf16.into_iter().flat_map(u16::to_be_bytes).collect(),
+        ] {
+            std::fs::write(&path, saved).unwrap();
+            let (_file, read) = NodesFile::open(path.to_str().unwrap(), Duration::ZERO).unwrap();
+            assert_eq!(read.as_deref(), Some(text));
+        }
+    }
+}

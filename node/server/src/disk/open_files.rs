@@ -1,0 +1,340 @@
+//! Operations of the file system, one at a time, and the files that are open.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use shoal_core::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey};
+use shoal_platform::fs::{FILE_MODE, create_to_replace, make_directories, sync_directory_of};
+use shoal_platform::system_text;
+
+/// The files that are open. All lanes share them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OpenFiles(Arc<Mutex<BTreeMap<FileKey, Arc<File>>>>);
+
+impl OpenFiles {
+    /// Does what is asked for. `file` is what it is about, if that was open when it was asked for.
+    pub(super) fn carry_out(
+        &self,
+        operation: DiskOperation,
+        file: Option<Arc<File>>,
+    ) -> Result<DiskDone, DiskError> {
+        let done = match operation.open_file() {
+            Some(key) => self.attempt(operation, key, file),
+            None => self.attempt_on_closed(operation),
+        };
+        done.map_err(|error| DiskError {
+            kind: kind_of(&error),
+            text: system_text(&error),
+        })
+    }
+
+    /// The file of this name, if it is open.
+    pub(super) fn get(&self, file: FileKey) -> Option<Arc<File>> {
+        self.lock().get(&file).cloned()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<FileKey, Arc<File>>> {
+        // Nothing panics while it is locked.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn attempt(
+        &self,
+        operation: DiskOperation,
+        key: FileKey,
+        file: Option<Arc<File>>,
+    ) -> io::Result<DiskDone> {
+        // The plane goes on after an `open` that failed only by its own mistake.
+        let file = file.or_else(|| self.get(key));
+        let file = file.ok_or_else(|| io::Error::from(ErrorKind::NotFound));
+        match operation {
+            DiskOperation::Write { bytes, .. } => (&*file?).write_all(&bytes)?,
+            DiskOperation::Sync { .. } => file?.sync_data()?,
+            DiskOperation::SetLen { len, .. } => {
+                let file = file?;
+                file.set_len(len)?;
+                // What is written next must not leave a hole.
+                (&*file).seek(SeekFrom::End(0))?;
+            }
+            DiskOperation::ReadAt { offset, len, .. } => return read(file?.as_ref(), offset, len),
+            DiskOperation::Close { .. } => drop(self.lock().remove(&key)),
+            other => return unknown(&other),
+        }
+        Ok(DiskDone::Done)
+    }
+
+    fn attempt_on_closed(&self, operation: DiskOperation) -> io::Result<DiskDone> {
+        let mut how = OpenOptions::new();
+        how.mode(FILE_MODE);
+        match operation {
+            DiskOperation::Create { file, path } => {
+                self.open(file, how.write(true).create(true).truncate(true), &path)?;
+                Ok(DiskDone::Done)
+            }
+            DiskOperation::CreateToReplace {
+                file,
+                path,
+                replaced,
+            } => {
+                let made = create_to_replace(Path::new(&path), Path::new(&replaced))?;
+                self.lock().insert(file, Arc::new(made));
+                Ok(DiskDone::Done)
+            }
+            DiskOperation::OpenAppend { file, path } => {
+                self.open(file, how.append(true).create(true), &path)
+            }
+            DiskOperation::OpenRead { file, path } => self.open(file, how.read(true), &path),
+            other => on_closed(other),
+        }
+    }
+
+    fn open(&self, file: FileKey, how: &OpenOptions, path: &str) -> io::Result<DiskDone> {
+        let opened = how.open(path)?;
+        let len = opened.metadata()?.len();
+        self.lock().insert(file, Arc::new(opened));
+        Ok(DiskDone::Opened { len })
+    }
+}
+
+/// Operations that need no open file.
+fn on_closed(operation: DiskOperation) -> io::Result<DiskDone> {
+    match operation {
+        DiskOperation::Rename { from, to } => {
+            fs::rename(from, &to)?;
+            sync_directory_of(Path::new(&to))?;
+        }
+        DiskOperation::Remove { path } => remove(&path)?,
+        DiskOperation::Discard { path } => {
+            // What cannot be shortened is removed as it is.
+            let _ = shorten(&path);
+            remove(&path)?;
+        }
+        DiskOperation::MakeDirectory { path } => match make_directories(Path::new(&path), false) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
+            Err(_) => {}
+            Ok(()) => sync_directory_of(Path::new(&path))?,
+        },
+        DiskOperation::Truncate { path, len } => {
+            let file = OpenOptions::new().write(true).open(path)?;
+            file.set_len(len)?;
+            file.sync_all()?;
+        }
+        DiskOperation::Read { path, offset, len } => {
+            return read(&File::open(path)?, offset, len);
+        }
+        DiskOperation::Length { path } => {
+            let len = fs::metadata(path)?.len();
+            return Ok(DiskDone::Length { len });
+        }
+        other => return unknown(&other),
+    }
+    Ok(DiskDone::Done)
+}
+
+fn unknown(operation: &DiskOperation) -> io::Result<DiskDone> {
+    let text = format!("unknown operation: {operation:?}");
+    Err(io::Error::new(ErrorKind::Unsupported, text))
+}
+
+fn remove(path: &str) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        result => result,
+    }
+}
+
+/// Gives the pages of a large file back in pieces. The kernel gives back a whole file without letting another thread have
+/// the processor, and for a log that grew to gigabytes that takes a while.
+fn shorten(path: &str) -> io::Result<()> {
+    const PIECE: u64 = 4 * 1024 * 1024;
+    let file = OpenOptions::new().write(true).open(path)?;
+    let mut len = file.metadata()?.len();
+    while len > PIECE {
+        len -= PIECE;
+        file.set_len(len)?;
+    }
+    Ok(())
+}
+
+/// Reads until there are `len` bytes, or the file ends.
+fn read(file: &File, offset: u64, len: usize) -> io::Result<DiskDone> {
+    let mut bytes = vec![0; len];
+    let mut filled = 0;
+    while let Some(room) = bytes.get_mut(filled..).filter(|room| !room.is_empty()) {
+        match file.read_at(room, offset.saturating_add(filled as u64)) {
+            Ok(0) => break,
+            Ok(n) => filled += n,
+            Err(error) if error.kind() == ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    bytes.truncate(filled);
+    Ok(DiskDone::Read {
+        bytes: Bytes::from(bytes),
+    })
+}
+
+fn kind_of(error: &io::Error) -> DiskErrorKind {
+    match error.kind() {
+        ErrorKind::NotFound => DiskErrorKind::NotFound,
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => DiskErrorKind::Full,
+        _ => DiskErrorKind::Other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn in_directory(test: impl FnOnce(&OpenFiles, &dyn Fn(&str) -> String)) {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name: &str| directory.path().join(name).to_string_lossy().into_owned();
+        test(&OpenFiles::default(), &path);
+    }
+
+    fn carry_out(files: &OpenFiles, operation: DiskOperation) -> Result<DiskDone, DiskError> {
+        files.carry_out(operation, None)
+    }
+
+    fn write(files: &OpenFiles, file: FileKey, text: &'static str) {
+        let bytes = Bytes::from(text);
+        let done = carry_out(files, DiskOperation::Write { file, bytes });
+        assert_eq!(done, Ok(DiskDone::Done));
+    }
+
+    #[test]
+    fn what_is_read_stays_the_same_file_whatever_takes_its_name() {
+        in_directory(|files, path| {
+            let (old, new, reader) = (FileKey(1), FileKey(2), FileKey(3));
+            for (file, name, text) in [(old, "a", "old"), (new, "b", "newer")] {
+                let path = path(name);
+                let made = carry_out(files, DiskOperation::Create { file, path });
+                assert_eq!(made, Ok(DiskDone::Done));
+                write(files, file, text);
+            }
+            let opened = carry_out(
+                files,
+                DiskOperation::OpenRead {
+                    file: reader,
+                    path: path("a"),
+                },
+            );
+            assert_eq!(opened, Ok(DiskDone::Opened { len: 3 }));
+            let renamed = carry_out(
+                files,
+                DiskOperation::Rename {
+                    from: path("b"),
+                    to: path("a"),
+                },
+            );
+            assert_eq!(renamed, Ok(DiskDone::Done));
+            let read = carry_out(
+                files,
+                DiskOperation::ReadAt {
+                    file: reader,
+                    offset: 1,
+                    len: 10,
+                },
+            );
+            let bytes = Bytes::from("ld");
+            assert_eq!(read, Ok(DiskDone::Read { bytes }));
+            let (path, offset, len) = (path("a"), 0, 10);
+            let read = carry_out(files, DiskOperation::Read { path, offset, len });
+            let bytes = Bytes::from("newer");
+            assert_eq!(read, Ok(DiskDone::Read { bytes }));
+        });
+    }
+
+    #[test]
+    fn a_file_that_is_appended_to_tells_its_length() {
+        in_directory(|files, path| {
+            let open = |file| DiskOperation::OpenAppend {
+                file,
+                path: path("log"),
+            };
+            let opened = carry_out(files, open(FileKey(1)));
+            assert_eq!(opened, Ok(DiskDone::Opened { len: 0 }));
+            write(files, FileKey(1), "12345");
+            let file = FileKey(1);
+            for operation in [
+                DiskOperation::Sync { file },
+                DiskOperation::SetLen { file, len: 4 },
+                DiskOperation::Close { file },
+            ] {
+                assert_eq!(carry_out(files, operation), Ok(DiskDone::Done));
+            }
+            let opened = carry_out(files, open(FileKey(2)));
+            assert_eq!(opened, Ok(DiskDone::Opened { len: 4 }));
+        });
+    }
+
+    #[test]
+    fn a_file_that_is_cut_goes_on_at_its_end() {
+        in_directory(|files, path| {
+            let (file, path) = (FileKey(1), path("log"));
+            let create = DiskOperation::Create {
+                file,
+                path: path.clone(),
+            };
+            assert_eq!(carry_out(files, create), Ok(DiskDone::Done));
+            write(files, file, "1234");
+            let cut = carry_out(files, DiskOperation::SetLen { file, len: 2 });
+            assert_eq!(cut, Ok(DiskDone::Done));
+            write(files, file, "5");
+            assert_eq!(fs::read(path).unwrap(), b"125");
+        });
+    }
+
+    #[test]
+    fn who_knew_a_file_before_it_was_closed_still_writes_it() {
+        in_directory(|files, path| {
+            let (file, path) = (FileKey(1), path("log"));
+            let open = DiskOperation::OpenAppend {
+                file,
+                path: path.clone(),
+            };
+            assert_eq!(carry_out(files, open), Ok(DiskDone::Opened { len: 0 }));
+            let known = files.get(file);
+            let close = DiskOperation::Close { file };
+            assert_eq!(carry_out(files, close), Ok(DiskDone::Done));
+            let bytes = Bytes::from("late");
+            let late = files.carry_out(DiskOperation::Write { file, bytes }, known);
+            assert_eq!(late, Ok(DiskDone::Done));
+            assert_eq!(fs::read(path).unwrap(), b"late");
+            let error = carry_out(files, DiskOperation::Sync { file }).unwrap_err();
+            assert_eq!(error.kind, DiskErrorKind::NotFound);
+        });
+    }
+
+    #[test]
+    fn a_large_file_that_is_discarded_is_gone() {
+        in_directory(|files, path| {
+            let path = path("log");
+            File::create(&path).unwrap().set_len(10_000_001).unwrap();
+            let discard = DiskOperation::Discard { path: path.clone() };
+            assert_eq!(carry_out(files, discard), Ok(DiskDone::Done));
+            assert!(!Path::new(&path).exists());
+        });
+    }
+
+    #[test]
+    fn what_is_missing_is_told_from_other_errors() {
+        in_directory(|files, path| {
+            let missing = carry_out(files, DiskOperation::Length { path: path("x") });
+            let error = missing.unwrap_err();
+            assert_eq!(error.kind, DiskErrorKind::NotFound);
+            assert_eq!(error.text, "No such file or directory");
+            for path in [path("x"), path("y")] {
+                let removed = carry_out(files, DiskOperation::Remove { path: path.clone() });
+                assert_eq!(removed, Ok(DiskDone::Done));
+                let discarded = carry_out(files, DiskOperation::Discard { path });
+                assert_eq!(discarded, Ok(DiskDone::Done));
+            }
+        });
+    }
+}

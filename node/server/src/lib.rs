@@ -1,0 +1,40 @@
+#![doc = include_str!("../README.md")]
+
+mod again;
+mod allocator;
+mod bus;
+mod clients;
+mod connection;
+mod container;
+mod control;
+mod daemon;
+mod data;
+mod descriptors;
+mod disk;
+mod driver;
+mod facts;
+mod fairness;
+mod host;
+mod io_threads;
+mod lazyfree;
+mod links;
+mod listeners;
+mod log;
+mod logo;
+mod metrics;
+mod names;
+mod neighbours;
+mod options;
+mod outbox;
+mod process;
+mod server;
+mod server_thread;
+mod shutdown;
+mod socket;
+mod startup;
+mod supervisor;
+mod syslog;
+mod timer;
+mod tls;
+
+pub use startup::main;

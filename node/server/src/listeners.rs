@@ -1,0 +1,320 @@
+//! Where clients and peers come in: the sockets of `bind`, `port`, `tls-port` and `unixsocket`, and the tasks that accept on them.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::os::unix::fs::PermissionsExt;
+use std::rc::Rc;
+
+use rustix::io::Errno;
+use shoal_config::Config;
+use shoal_platform::system_text;
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
+use tokio::net::{TcpListener, UnixListener};
+use tokio::task::{JoinHandle, spawn_local};
+
+use crate::data::Data;
+use crate::{clients, log};
+
+/// The two kinds of ports.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Kind {
+    /// `port`
+    Plain,
+    /// `tls-port`
+    Tls,
+}
+
+impl Kind {
+    fn port(self, config: &Config) -> u16 {
+        match self {
+            Self::Plain => config.port(),
+            Self::Tls => config.tls_port(),
+        }
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "tcp",
+            Self::Tls => "tls",
+        }
+    }
+}
+
+/// Sockets that listen, before a task accepts on them.
+pub(crate) struct Listeners {
+    plain: Vec<TcpListener>,
+    tls: Vec<TcpListener>,
+    unix: Option<(UnixListener, String)>,
+}
+
+impl Listeners {
+    /// Listens wherever the configuration says.
+    ///
+    /// # Errors
+    /// Why that cannot be, for the log.
+    pub(crate) fn open(config: &Config) -> Result<Self, String> {
+        let listeners = Self {
+            plain: listen_on(Kind::Plain, config)?,
+            tls: listen_on(Kind::Tls, config)?,
+            unix: listen_unix(config)?,
+        };
+        match listeners.plain.is_empty() && listeners.tls.is_empty() && listeners.unix.is_none() {
+            true => Err("Configured to not listen anywhere, exiting.".into()),
+            false => Ok(listeners),
+        }
+    }
+}
+
+/// The tasks that accept clients.
+pub(crate) struct Accepting {
+    data: Rc<Data>,
+    plain: Vec<JoinHandle<()>>,
+    tls: Vec<JoinHandle<()>>,
+}
+
+impl Accepting {
+    /// Lets clients in.
+    pub(crate) fn start(data: &Rc<Data>, listeners: Listeners) -> Self {
+        let mut accepting = Self {
+            data: data.clone(),
+            plain: Vec::new(),
+            tls: Vec::new(),
+        };
+        for (kind, sockets) in [(Kind::Plain, listeners.plain), (Kind::Tls, listeners.tls)] {
+            if !sockets.is_empty() {
+                log::notice(&format!("Ready to accept connections {}", kind.name()));
+            }
+            accepting.accept(kind, sockets);
+        }
+        if let Some((listener, path)) = listeners.unix {
+            log::notice("Ready to accept connections unix");
+            spawn_local(clients::accept_unix(data.clone(), listener, path));
+        }
+        accepting
+    }
+
+    fn accept(&mut self, kind: Kind, listeners: Vec<TcpListener>) {
+        let data = &self.data;
+        let tasks = listeners.into_iter().map(|listener| match kind {
+            Kind::Plain => spawn_local(clients::accept_tcp(data.clone(), listener)),
+            Kind::Tls => spawn_local(clients::accept_tls(data.clone(), listener)),
+        });
+        let tasks = tasks.collect();
+        *self.tasks(kind) = tasks;
+    }
+
+    const fn tasks(&mut self, kind: Kind) -> &mut Vec<JoinHandle<()>> {
+        match kind {
+            Kind::Plain => &mut self.plain,
+            Kind::Tls => &mut self.tls,
+        }
+    }
+
+    /// Listens where the configuration says now. After an error the node does not listen on ports of this kind.
+    ///
+    /// # Errors
+    /// Why it cannot listen; it was logged.
+    pub(crate) async fn move_to(&mut self, kind: Kind, config: &Config) -> Result<(), ()> {
+        // The old listeners must go first: they may hold some of the new addresses.
+        for task in self.tasks(kind).drain(..) {
+            task.abort();
+            let _ = task.await;
+        }
+        let listeners = listen_on(kind, config).map_err(|reason| log::warning(&reason))?;
+        self.accept(kind, listeners);
+        Ok(())
+    }
+}
+
+fn listen_on(kind: Kind, config: &Config) -> Result<Vec<TcpListener>, String> {
+    let (port, name) = (kind.port(config), kind.name());
+    if port == 0 {
+        return Ok(Vec::new());
+    }
+    tcp(config, port).map_err(|_| format!("Failed listening on port {port} ({name}), aborting."))
+}
+
+fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, String> {
+    let Some(path) = config.unixsocket() else {
+        return Ok(None);
+    };
+    match unix(&path, config.unixsocketperm(), backlog(config)) {
+        Ok(listener) => Ok(Some((listener, path))),
+        Err(error) => {
+            let text = system_text(&error);
+            log::warning(&format!("Failed opening Unix socket: bind: {text}"));
+            Err("Failed listening on unix socket, aborting.".into())
+        }
+    }
+}
+
+/// The listeners as INFO shows them.
+pub(crate) fn facts(config: &Config) -> Vec<String> {
+    let bind: String = config
+        .bind()
+        .iter()
+        .map(|address| format!("bind={address},"))
+        .collect();
+    let mut facts = Vec::new();
+    for kind in [Kind::Plain, Kind::Tls] {
+        let (port, name) = (kind.port(config), kind.name());
+        if port != 0 {
+            facts.push(format!("name={name},{bind}port={port}"));
+        }
+    }
+    if let Some(path) = config.unixsocket() {
+        facts.push(format!("name=unix,bind={path}"));
+    }
+    facts
+}
+
+/// Listens on every address of `bind`; on none, if there is none. An address whose protocol this system does not have is passed
+/// over, and so is one with a leading `-` that this machine does not have.
+///
+/// # Errors
+/// The first address that must be there and is not, or the last one if all were passed over; it was logged.
+pub(crate) fn tcp(config: &Config, port: u16) -> io::Result<Vec<TcpListener>> {
+    let mut listeners = Vec::new();
+    let mut last_error = None;
+    for written in &config.bind() {
+        let (optional, address) = match written.strip_prefix('-') {
+            Some(address) => (true, address),
+            None => (false, written.as_str()),
+        };
+        let error = match listen(address, port, config) {
+            Ok(listener) => {
+                listeners.push(listener);
+                continue;
+            }
+            Err(error) => error,
+        };
+        let is_missing = error.kind() == io::ErrorKind::AddrNotAvailable;
+        let passed_over = lacks_protocol(&error) || (optional && is_missing);
+        if !(optional && passed_over) {
+            let text = system_text(&error);
+            log::warning(&format!(
+                "Warning: Could not create server TCP listening socket {address}:{port}: {text}"
+            ));
+        }
+        if !passed_over {
+            return Err(error);
+        }
+        last_error = Some(error);
+    }
+    match last_error {
+        Some(error) if listeners.is_empty() => Err(error),
+        _ => Ok(listeners),
+    }
+}
+
+fn listen(address: &str, port: u16, config: &Config) -> io::Result<TcpListener> {
+    let address = match address {
+        "*" => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+        "::*" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+        text => match text.parse() {
+            Ok(address) => address,
+            Err(_) => resolve(text, port)?,
+        },
+    };
+    let socket = Socket::new(
+        Domain::for_address(SocketAddr::new(address, port)),
+        Type::STREAM,
+        Some(Protocol::TCP),
+    )?;
+    if address.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.set_reuse_address(true)?;
+    if let Some(mark) = config.socket_mark() {
+        set_mark(&socket, mark);
+    }
+    socket.bind(&SocketAddr::new(address, port).into())?;
+    socket.listen(backlog(config))?;
+    socket.set_nonblocking(true)?;
+    TcpListener::from_std(socket.into())
+}
+
+/// How many connections may wait to be accepted.
+pub(crate) fn backlog(config: &Config) -> i32 {
+    i32::try_from(config.tcp_backlog()).unwrap_or(i32::MAX)
+}
+
+/// Marks a socket for the system's rules of routing; it listens without a mark, too.
+#[cfg(target_os = "linux")]
+fn set_mark(socket: &Socket, mark: u32) {
+    if let Err(error) = socket.set_mark(mark) {
+        let reason = system_text(&error);
+        log::warning(&format!("Unable to set socket mark {mark}: {reason}"));
+    }
+}
+
+/// Elsewhere there are no such marks.
+#[cfg(not(target_os = "linux"))]
+fn set_mark(_: &Socket, _: u32) {}
+
+fn resolve(name: &str, port: u16) -> io::Result<IpAddr> {
+    let mut found = (name, port).to_socket_addrs()?;
+    found
+        .next()
+        .map(|address| address.ip())
+        .ok_or_else(|| io::Error::from(io::ErrorKind::AddrNotAvailable))
+}
+
+/// Whether the system has no such protocol at all: a kernel without IPv6, most often.
+fn lacks_protocol(error: &io::Error) -> bool {
+    matches!(
+        Errno::from_io_error(error),
+        Some(
+            Errno::NOPROTOOPT
+                | Errno::PROTONOSUPPORT
+                | Errno::SOCKTNOSUPPORT
+                | Errno::PFNOSUPPORT
+                | Errno::AFNOSUPPORT
+        )
+    )
+}
+
+/// Listens on a Unix socket, taking the place of what a dead process left there.
+///
+/// # Errors
+/// What the system says.
+pub(crate) fn unix(path: &str, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener> {
+    match std::fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let socket = bind_unix(path, mode)?;
+    socket.listen(backlog)?;
+    socket.set_nonblocking(true)?;
+    UnixListener::from_std(socket.into())
+}
+
+/// A Unix socket that has its mode and does not listen yet: a client that connects before the mode is set would stay connected.
+fn bind_unix(path: &str, mode: Option<u32>) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.bind(&SockAddr::unix(path)?)?;
+    if let Some(mode) = mode {
+        std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode))?;
+    }
+    Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixStream;
+
+    use super::*;
+
+    #[test]
+    fn a_unix_socket_has_its_mode_before_it_listens() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("socket");
+        let socket = bind_unix(path.to_str().unwrap(), Some(0o700)).unwrap();
+        let mode = std::fs::metadata(&path).unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o700);
+        let early = UnixStream::connect(&path).unwrap_err();
+        assert_eq!(early.kind(), io::ErrorKind::ConnectionRefused);
+        socket.listen(1).unwrap();
+        assert!(UnixStream::connect(&path).is_ok());
+    }
+}

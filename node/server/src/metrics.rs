@@ -1,0 +1,210 @@
+//! `metrics-port`: what Prometheus and probes ask a node over HTTP, on a thread of its own.
+//!
+//! The thread asks the data thread as a client would, through a pipe instead of a socket, and does the rest itself.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::{Duration, SystemTime};
+
+use axum::Router;
+use axum::extract::{ConnectInfo, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use bytes::BytesMut;
+use shoal_config::Config;
+use shoal_core::PeerInfo;
+use shoal_observer::metrics::{QUESTIONS, page};
+use shoal_observer::readiness;
+use shoal_platform::http;
+use shoal_platform::system_text;
+use shoal_resp::{Decoder, Frame, Limits, write_command};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::time::timeout;
+
+use crate::data::Data;
+use crate::server_thread::ServerThread;
+use crate::{clients, descriptors, listeners, log};
+
+/// How long the data thread may take to answer. A probe that waits longer has given up.
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+/// How much of a reply may wait in the pipe.
+const PIPE: usize = 64 * 1024;
+/// Maximum number of requests queued for the data thread.
+const QUEUE_MAX: usize = 256;
+/// The version of Prometheus' text form.
+const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// The other end of a pipe, and whom its questions are for.
+type Caller = (DuplexStream, PeerInfo);
+
+/// The server of metrics, if there is one.
+pub(crate) struct Metrics {
+    thread: RefCell<Option<ServerThread>>,
+    callers: Sender<Caller>,
+    heard: Cell<Option<Receiver<Caller>>>,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        let (callers, heard) = channel(QUEUE_MAX);
+        Self {
+            thread: RefCell::default(),
+            callers,
+            heard: Cell::new(Some(heard)),
+        }
+    }
+}
+
+impl Metrics {
+    /// Serves where the configuration says now, and nowhere else.
+    ///
+    /// # Errors
+    /// Why it cannot listen.
+    pub(crate) fn serve(&self, config: &Config) -> Result<(), String> {
+        if let Some(thread) = self.thread.take() {
+            thread.end();
+        }
+        let port = config.metrics_port();
+        if port == 0 {
+            return Ok(());
+        }
+        descriptors::make_room_for("metrics-port", config);
+        let failed = |error| {
+            let reason = system_text(&error);
+            format!("Unable to listen on metrics-port {port}: {reason}")
+        };
+        let listeners = listeners::tcp(config, port).map_err(failed)?;
+        let callers = self.callers.clone();
+        let run = |listeners: Vec<_>| async move {
+            let routes = Router::new()
+                .route("/metrics", get(metrics))
+                .route("/health", get(health))
+                .route("/ready", get(ready))
+                .with_state(callers);
+            http::serve(listeners, routes).await;
+        };
+        let thread = ServerThread::start("shoal-metrics", config.bio_cpulist(), listeners, run);
+        self.thread.replace(Some(thread.map_err(failed)?));
+        log::notice(&format!("Metrics are served on port {port}"));
+        Ok(())
+    }
+}
+
+/// Lets the data thread answer what the thread for metrics asks, for as long as the node runs.
+pub(crate) async fn hear(data: Rc<Data>) {
+    let Some(mut heard) = data.shell.metrics.heard.take() else {
+        return;
+    };
+    while let Some((stream, peer)) = heard.recv().await {
+        clients::serve_own(&data, stream, peer);
+    }
+}
+
+/// What the data thread says to these commands, in their order; or why it is not asked.
+async fn ask(
+    callers: &Sender<Caller>,
+    peer: SocketAddr,
+    commands: &[&[&str]],
+) -> Result<Vec<Frame>, Response> {
+    let unavailable = |reason: &str| answer(StatusCode::SERVICE_UNAVAILABLE, reason);
+    let peer = PeerInfo {
+        addr: peer.to_string(),
+        ..PeerInfo::default()
+    };
+    let (mut stream, theirs) = duplex(PIPE);
+    if callers.try_send((theirs, peer)).is_err() {
+        return Err(unavailable("the node does not answer"));
+    }
+    let asked = async {
+        let mut request = Vec::new();
+        for command in commands {
+            let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
+            write_command(&mut request, &words);
+        }
+        stream.write_all(&request).await?;
+        let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
+        let mut replies = Vec::with_capacity(commands.len());
+        while replies.len() < commands.len() {
+            match decoder.decode(&mut input) {
+                Ok(Some(reply)) => replies.push(reply),
+                Ok(None) if stream.read_buf(&mut input).await? > 0 => {}
+                // It was turned away, and told why.
+                _ => break,
+            }
+        }
+        Ok::<_, std::io::Error>(replies)
+    };
+    match timeout(ANSWER_MAX, asked).await {
+        Ok(Ok(replies)) if replies.len() == commands.len() => Ok(replies),
+        Ok(Ok(replies)) => {
+            let reason = replies.first().and_then(Frame::as_error);
+            let reason = String::from_utf8_lossy(reason.unwrap_or(b"the node ends"));
+            Err(answer(StatusCode::FORBIDDEN, &reason))
+        }
+        Ok(Err(error)) => Err(unavailable(&system_text(&error))),
+        Err(_) => Err(unavailable("the node does not answer")),
+    }
+}
+
+fn answer(status: StatusCode, text: &str) -> Response {
+    (status, format!("{text}\n")).into_response()
+}
+
+async fn metrics(
+    State(callers): State<Sender<Caller>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+) -> Response {
+    match ask(&callers, peer, &QUESTIONS).await {
+        Ok(replies) => {
+            let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+            let now = now.unwrap_or_default().as_secs();
+            ([(header::CONTENT_TYPE, TEXT)], page(now, &replies)).into_response()
+        }
+        Err(refusal) => refusal,
+    }
+}
+
+/// Whether the node answers at all: one that loads its data does.
+async fn health(
+    State(callers): State<Sender<Caller>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+) -> Response {
+    match ask(&callers, peer, &[&["PING"]]).await {
+        Ok(_) => answer(StatusCode::OK, "ok"),
+        Err(refusal) => refusal,
+    }
+}
+
+/// Returns 200 if the node passes the [`readiness`] check, or 503 with the reason.
+async fn ready(
+    State(callers): State<Sender<Caller>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+) -> Response {
+    let queries: [&[&str]; 3] = [&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
+    match ask(&callers, peer, &queries).await {
+        Ok(replies) => match check_ready(&replies) {
+            Ok(()) => answer(StatusCode::OK, "ok"),
+            Err(reason) => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),
+        },
+        Err(refusal) => refusal,
+    }
+}
+
+fn check_ready(replies: &[Frame]) -> Result<(), String> {
+    let [pong, cluster_info, info] = replies else {
+        return Err("the node does not answer".into());
+    };
+    if let Some(error) = pong.as_error() {
+        return Err(String::from_utf8_lossy(error).into_owned());
+    }
+    let text_of =
+        |frame: &Frame| String::from_utf8_lossy(frame.as_bytes().unwrap_or_default()).into_owned();
+    let info = text_of(info);
+    if readiness::is_cluster_node(&info) {
+        readiness::check_cluster(&text_of(cluster_info))?;
+    }
+    readiness::check_node(&info)
+}

@@ -1,0 +1,115 @@
+//! Makes CONFIG SET of the shell's own options felt. What cannot be is said, and all is as it was before.
+
+use std::rc::Rc;
+
+use shoal_config::Config;
+use shoal_core::{Concern, NotApplied, ShellOption, Ticket};
+use shoal_platform::system_text;
+use shoal_slots::Role;
+use tokio::sync::mpsc;
+
+use crate::data::Data;
+use crate::listeners::{Accepting, Kind};
+use crate::{allocator, descriptors, log, process};
+
+/// Changed options, and the ticket under which to say that they are followed.
+pub(crate) type Changed = (Ticket, Vec<ShellOption>);
+
+/// Follows changes for as long as the node runs.
+pub(crate) async fn follow(
+    data: Rc<Data>,
+    mut accepting: Accepting,
+    mut changes: mpsc::UnboundedReceiver<Changed>,
+) {
+    while let Some((ticket, options)) = changes.recv().await {
+        let result = apply_all(&data, &mut accepting, &options).await;
+        let failed = result.is_err();
+        let now = data.clock.now();
+        data.call(|plane| plane.options_applied(now, ticket, result));
+        if failed {
+            // The plane has the old values again, and with them nothing was wrong.
+            let _ = apply_all(&data, &mut accepting, &options).await;
+        }
+    }
+}
+
+async fn apply_all(
+    data: &Data,
+    accepting: &mut Accepting,
+    options: &[ShellOption],
+) -> Result<(), NotApplied> {
+    let config = data.plane.lock().config().clone();
+    for option in options {
+        let applied = apply(data, accepting, option.concern, &config).await;
+        applied.map_err(|reason| NotApplied {
+            option: option.name,
+            reason,
+        })?;
+    }
+    // It may name ports and addresses.
+    process::show_title(&config, data.shell.config_file.as_deref());
+    Ok(())
+}
+
+async fn apply(
+    data: &Data,
+    accepting: &mut Accepting,
+    concern: Concern,
+    config: &Config,
+) -> Result<(), String> {
+    const NO_PORT: &str = "Unable to listen on this port. Check server logs.";
+    const NO_ADDRESS: &str = "Failed to bind to specified addresses.";
+    match concern {
+        Concern::LogLevel => log::set_level(config.loglevel()),
+        Concern::CrashLog => process::describe_crashes(config),
+        Concern::Allocator => allocator::work_in_background(config.jemalloc_bg_thread()),
+        Concern::OomScore => {
+            let role = data.plane.lock().replication_status().role;
+            process::change_role(config, role == Role::Replica)?;
+        }
+        Concern::Descriptors => {
+            if let Err(shortage) = descriptors::raise_limit(config) {
+                let possible = shortage.maxclients;
+                return Err(format!(
+                    "The operating system is not able to handle the specified number of clients, try with {possible}"
+                ));
+            }
+        }
+        Concern::Directory => {
+            std::env::set_current_dir(config.dir()).map_err(|error| system_text(&error))?
+        }
+        Concern::Port => accepting
+            .move_to(Kind::Plain, config)
+            .await
+            .map_err(|()| NO_PORT)?,
+        Concern::Addresses => {
+            for kind in [Kind::Plain, Kind::Tls] {
+                accepting
+                    .move_to(kind, config)
+                    .await
+                    .map_err(|()| NO_ADDRESS)?;
+            }
+        }
+        Concern::TlsPort => {
+            descriptors::make_room_for("tls-port", config);
+            configure_tls(data, config)?;
+            accepting
+                .move_to(Kind::Tls, config)
+                .await
+                .map_err(|()| NO_PORT)?;
+        }
+        Concern::Tls => configure_tls(data, config)?,
+        Concern::MetricsPort => data.shell.metrics.serve(config)?,
+        Concern::IoThreads => data.use_io_threads(config)?,
+        // It is shown after every change.
+        Concern::ProcessTitle => {}
+    }
+    Ok(())
+}
+
+fn configure_tls(data: &Data, config: &Config) -> Result<(), String> {
+    data.shell.tls.configure(config).map_err(|reason| {
+        log::warning(&reason);
+        "Unable to update TLS configuration. Check server logs.".to_owned()
+    })
+}

@@ -1,0 +1,119 @@
+//! The title of the process, as `ps` shows it.
+//!
+//! Linux shows the memory between two addresses where it once put the arguments. They are made to point at memory of
+//! ours, so that titles can be longer than the arguments were and no code that reads those is disturbed.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU8, Ordering};
+
+use shoal_config::Config;
+use shoal_platform::system_text;
+
+/// The longest title, with two bytes for its end.
+const LEN: usize = 2048;
+
+/// What the system shows: a text that ends with a zero. The last byte is none, which says that it is a title. It lies on the
+/// heap, because memory that belongs to a file, such as a static, is not shown.
+static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
+
+/// Lets the system show titles of ours, if there are to be any. There must be no other thread yet.
+pub(super) fn make_room(config: &Config) {
+    let Some(title) = config.proc_title(&program(), None) else {
+        return;
+    };
+    let room = TITLE.get_or_init(|| (0..LEN).map(|_| AtomicU8::new(0)).collect());
+    write(&title);
+    if let Err(error) = system::show(room) {
+        let reason = system_text(&error);
+        crate::log::log(
+            shoal_core::LogLevel::Verbose,
+            &format!("The process has no title: {reason}"),
+        );
+    }
+}
+
+/// Shows the title that the configuration asks for.
+pub(crate) fn show_title(config: &Config, file: Option<&Path>) {
+    let file = file.map(|path| path.as_os_str().as_bytes());
+    if let Some(title) = config.proc_title(&program(), file) {
+        write(&title);
+    }
+}
+
+fn program() -> Vec<u8> {
+    let called = std::env::args_os().next();
+    called
+        .as_deref()
+        .map_or(&b"shoal"[..], OsStr::as_bytes)
+        .to_vec()
+}
+
+fn write(title: &[u8]) {
+    let title = title.iter().copied().chain(std::iter::repeat(0));
+    let room = TITLE.get().into_iter().flatten();
+    for (place, byte) in room.zip(title.take(LEN - 2).chain([0, 1])) {
+        place.store(byte, Ordering::Relaxed);
+    }
+}
+
+#[cfg(target_os = "linux")]
+mod system {
+    use std::io;
+    use std::sync::atomic::AtomicU8;
+
+    use rustix::process::{PrctlMmMap, configure_virtual_memory_map};
+
+    /// Shows this memory instead of the arguments.
+    pub(super) fn show(memory: &'static [AtomicU8]) -> io::Result<()> {
+        let stat = std::fs::read_to_string("/proc/self/stat")?;
+        // The name in parentheses may contain blanks; what follows it is regular, and begins with the third field.
+        let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
+        let fields: Vec<u64> = fields
+            .split_whitespace()
+            .map(|field| field.parse().unwrap_or(0))
+            .collect();
+        let field = |number: usize| {
+            let field = fields.get(number - 3).copied();
+            field.filter(|address| *address != 0)
+        };
+        let map = || {
+            let start = memory.as_ptr() as u64;
+            Some(PrctlMmMap {
+                start_code: field(26)?,
+                end_code: field(27)?,
+                start_stack: field(28)?,
+                start_data: field(45)?,
+                end_data: field(46)?,
+                start_brk: field(47)?,
+                env_start: field(50)?,
+                env_end: field(51)?,
+                brk: 0,
+                arg_start: start,
+                arg_end: start + memory.len() as u64,
+                auxv: std::ptr::null_mut(),
+                auxv_size: 0,
+                exe_fd: -1,
+            })
+        };
+        let mut map = map().ok_or(io::ErrorKind::Unsupported)?;
+        // SAFETY: without an argument `sbrk` changes nothing and answers where the heap of C ends.
+        map.brk = unsafe { libc::sbrk(0) } as u64;
+        // SAFETY: everything stays as the system has it, but for the place of the arguments, which it only reads to show
+        // them, and which is a static: it stays valid. No other thread can have moved the end of the heap since it was
+        // asked for, because there is none.
+        unsafe { configure_virtual_memory_map(&map) }.map_err(io::Error::from)
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod system {
+    use std::io;
+    use std::sync::atomic::AtomicU8;
+
+    pub(super) fn show(_: &'static [AtomicU8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}

@@ -1,0 +1,118 @@
+//! The TLS state of a node, shared by its threads.
+//!
+//! The state is replaced as a whole when the options change. Existing connections keep their
+//! certificates; new connections use the new ones.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use shoal_config::Config;
+use shoal_core::LogLevel;
+use shoal_platform::tls::{self, Contexts, Stream};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+use crate::{log, socket};
+
+/// Which of our connections to other nodes a connection is.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Purpose {
+    /// To the primary: `tls-replication`.
+    Replication,
+    /// To another node of the cluster, over the bus or for `MIGRATE`: `tls-cluster`.
+    Cluster,
+}
+
+/// What TLS connections are made of, if there are any.
+#[derive(Clone, Default)]
+pub(crate) struct Tls(Arc<RwLock<State>>);
+
+#[derive(Clone, Default)]
+struct State {
+    contexts: Option<Contexts>,
+    replication: bool,
+    cluster: bool,
+    /// Where connections to other nodes come from.
+    source: Option<IpAddr>,
+}
+
+impl Tls {
+    /// Reads what the options name. Without an option that needs TLS nothing is read. An error changes nothing.
+    ///
+    /// # Errors
+    /// What is wrong, for the log.
+    pub(crate) fn configure(&self, config: &Config) -> Result<(), String> {
+        let (replication, cluster) = (config.tls_replication(), config.tls_cluster());
+        let contexts = match replication || cluster || config.tls_port() != 0 {
+            true => Some(Contexts::load(config)?),
+            false => None,
+        };
+        let state = State {
+            contexts,
+            replication,
+            cluster,
+            source: config.bind_source_addr().and_then(|text| text.parse().ok()),
+        };
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = state;
+        Ok(())
+    }
+
+    fn state(&self) -> State {
+        self.0
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Agrees on keys with a client. `Err` was logged.
+    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let contexts = self.state().contexts.ok_or(io::ErrorKind::NotConnected)?;
+        handshake(&contexts.clients, stream, "a client").await
+    }
+
+    /// Begins with a node that came to our bus port: with `tls-cluster` it has to show a certificate, whatever is asked of
+    /// clients. `Err` was logged.
+    pub(crate) async fn accept_peer(&self, stream: TcpStream) -> io::Result<Stream> {
+        let state = self.state();
+        if !state.cluster {
+            return Ok(Stream::Plain(stream));
+        }
+        let peers = state.contexts.and_then(|contexts| contexts.peers);
+        let peers = peers.ok_or(io::ErrorKind::NotConnected)?;
+        let stream = handshake(&peers, stream, "cluster node").await?;
+        Ok(Stream::Server(Box::new(stream)))
+    }
+
+    /// Dials another node, and agrees on keys where the options say so.
+    ///
+    /// # Errors
+    /// What the network or TLS says.
+    pub(crate) async fn dial(&self, host: &str, port: u16, purpose: Purpose) -> io::Result<Stream> {
+        let state = self.state();
+        let stream = socket::connect(host, port, state.source).await?;
+        let wanted = match purpose {
+            Purpose::Replication => state.replication,
+            Purpose::Cluster => state.cluster,
+        };
+        let Some(contexts) = state.contexts.filter(|_| wanted) else {
+            return Ok(Stream::Plain(stream));
+        };
+        tls::begin(&contexts.connector, host, stream).await
+    }
+}
+
+/// Performs the server side of a handshake with `peer`, and logs a failure.
+async fn handshake(
+    acceptor: &TlsAcceptor,
+    stream: TcpStream,
+    peer: &str,
+) -> io::Result<TlsStream<TcpStream>> {
+    let addr = stream.peer_addr();
+    tls::accept(acceptor, stream).await.inspect_err(|error| {
+        let addr = addr.map_or_else(|_| "?".to_owned(), |addr| addr.to_string());
+        let text = format!("Error accepting {peer} connection: {error} (addr={addr})");
+        log::log(LogLevel::Verbose, &text);
+    })
+}

@@ -1,0 +1,193 @@
+//! What the browser asks for.
+
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Request, State};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+    X_FRAME_OPTIONS,
+};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::sse::{self, KeepAlive, Sse};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::{get, post};
+use futures_util::stream::{self, Stream, StreamExt};
+use shoal_platform::http;
+use tokio::net::TcpListener;
+
+use super::act::{Act, Operator};
+use super::feed::Feed;
+use super::guard::{Guard, has_type};
+use super::{page, rehearsal};
+use crate::remote::{Access, Address, Watcher};
+
+/// Everything that answers need.
+struct Site {
+    guard: Guard,
+    feed: Feed,
+    operator: Operator,
+}
+
+type Shared = State<Arc<Site>>;
+
+/// A dashboard that serves.
+pub(crate) struct Dashboard {
+    listener: TcpListener,
+    site: Arc<Site>,
+}
+
+impl Dashboard {
+    /// Listens, on the next port that is free if this one need not be.
+    ///
+    /// # Errors
+    /// Why it cannot.
+    pub(crate) async fn open(
+        address: SocketAddr,
+        ports: u16,
+        access: Access,
+        nodes: Vec<Address>,
+    ) -> Result<Self, String> {
+        let mut result = TcpListener::bind(address).await;
+        for more in 1..ports {
+            let Some(port) = address.port().checked_add(more).filter(|_| result.is_err()) else {
+                break;
+            };
+            result = TcpListener::bind((address.ip(), port)).await;
+        }
+        let listener = result.map_err(|error| format!("cannot listen at {address}: {error}"))?;
+        let guard = Guard::new(address.ip(), access.is_secret())?;
+        let feed = Feed::start(Watcher::new(access.clone(), &nodes));
+        let operator = Operator::new(access, nodes, feed.clone());
+        let site = Arc::new(Site {
+            guard,
+            feed,
+            operator,
+        });
+        Ok(Self { listener, site })
+    }
+
+    /// What to open in a browser.
+    pub(crate) fn url(&self) -> String {
+        let address = self.listener.local_addr().ok();
+        let address = address.unwrap_or(SocketAddr::from(([127, 0, 0, 1], 0)));
+        // A browser cannot open the address that stands for all.
+        let shown = match address.ip() {
+            IpAddr::V4(ip) if ip.is_unspecified() => {
+                SocketAddr::from(([127, 0, 0, 1], address.port()))
+            }
+            _ => address,
+        };
+        format!("http://{shown}/{}", self.site.guard.query())
+    }
+
+    /// Serves until the process ends.
+    pub(crate) async fn serve(self) {
+        let router = Router::new()
+            .route("/", get(show))
+            .route("/feed", get(follow))
+            .route("/act", post(act))
+            .route("/simulate", get(offer).post(simulate))
+            .layer(from_fn_with_state(self.site.clone(), admit))
+            .with_state(self.site);
+        http::serve(vec![self.listener], router).await;
+    }
+}
+
+/// Asks the guard, and tells the browser what it may do with the answer.
+async fn admit(State(site): Shared, request: Request, next: Next) -> Response {
+    let checked = site
+        .guard
+        .check(request.method(), request.uri(), request.headers());
+    let mut response = match checked {
+        Ok(()) => next.run(request).await,
+        Err(refusal) => refusal.into_response(),
+    };
+    let headers = response.headers_mut();
+    let policy = format!("{}; frame-ancestors 'none'", *page::POLICY);
+    if let Ok(policy) = HeaderValue::from_str(&policy) {
+        headers.insert(CONTENT_SECURITY_POLICY, policy);
+    }
+    for (name, value) in [
+        (X_FRAME_OPTIONS, "DENY"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        // The token may stand in the address.
+        (REFERRER_POLICY, "no-referrer"),
+        (CACHE_CONTROL, "no-store"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn show(State(site): Shared) -> Html<String> {
+    Html(page::live(site.guard.token()))
+}
+
+/// The stream of messages: first what was, then how it is, then what comes.
+async fn follow(State(site): Shared, headers: HeaderMap) -> Response {
+    let last = headers.get("last-event-id").and_then(|id| id.to_str().ok());
+    let since = last.and_then(|id| id.parse().ok()).unwrap_or(0);
+    let Some(joined) = site.feed.join(since).await else {
+        return StatusCode::SERVICE_UNAVAILABLE.into_response();
+    };
+    let live = stream::unfold(joined.live, async |mut live| {
+        // One who is too far behind is cut off, and begins anew.
+        let entry = live.recv().await.ok()?;
+        Some((entry, live))
+    });
+    let entries = stream::iter(joined.before).chain(live);
+    let events = entries.map(|entry| {
+        let event = sse::Event::default().id(entry.id.to_string());
+        Ok::<_, Infallible>(event.data(&*entry.json))
+    });
+    send(events).into_response()
+}
+
+fn send(
+    events: impl Stream<Item = Result<sse::Event, Infallible>> + Send + 'static,
+) -> impl IntoResponse {
+    Sse::new(events).keep_alive(KeepAlive::new().interval(http::IDLE_TIMEOUT / 2))
+}
+
+/// Does what a person wants, and says in words what came of it.
+async fn act(State(site): Shared, headers: HeaderMap, body: Bytes) -> Response {
+    if !has_type(&headers, "application/json") {
+        return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
+    }
+    let act: Act = match serde_json::from_slice(&body) {
+        Ok(act) => act,
+        Err(error) => return (StatusCode::BAD_REQUEST, error.to_string()).into_response(),
+    };
+    match site.operator.act(act).await {
+        Ok(text) => json(&serde_json::json!({ "text": text })),
+        Err(why) => (StatusCode::CONFLICT, why).into_response(),
+    }
+}
+
+/// Scenarios to begin with, for a cluster like this one.
+async fn offer(State(site): Shared) -> Response {
+    json(&rehearsal::scenarios(&site.feed.nodes().await))
+}
+
+/// Lives through a scenario, and answers with the page of that run.
+async fn simulate(headers: HeaderMap, scenario: String) -> Response {
+    if !has_type(&headers, "text/plain") {
+        return StatusCode::UNSUPPORTED_MEDIA_TYPE.into_response();
+    }
+    match rehearsal::run(&scenario).await {
+        Ok(page) => Html(page).into_response(),
+        Err(why) => (StatusCode::BAD_REQUEST, why).into_response(),
+    }
+}
+
+fn json(value: &impl serde::Serialize) -> Response {
+    match serde_json::to_string(value) {
+        Ok(text) => ([(CONTENT_TYPE, "application/json")], text).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}

@@ -1,0 +1,26 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+
+mod check_aof;
+mod check_rdb;
+mod create;
+mod dashboard;
+mod doctor;
+mod import;
+mod local;
+mod ping;
+mod remote;
+mod simulate;
+mod terminal;
+mod top;
+
+pub use check_aof::main as check_aof;
+pub use check_rdb::main as check_rdb;
+pub use create::main as create;
+pub use dashboard::main as dashboard;
+pub use doctor::main as doctor;
+pub use import::main as import;
+pub use local::main as local;
+pub use ping::main as ping;
+pub use simulate::main as simulate;
+pub use top::main as top;

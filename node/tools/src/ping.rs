@@ -1,0 +1,133 @@
+//! `shoal ping`: a readiness check for scripts and probes, reported through the exit code.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::Parser;
+use shoal_observer::readiness;
+use tokio::time::{Instant, sleep};
+
+use crate::remote::{Access, Address, Client, Failure, Login};
+use crate::terminal::{refuse, run, say};
+
+/// How often a node is asked again.
+const POLL: Duration = Duration::from_millis(100);
+
+/// Check that nodes are ready. The exit code is 0 if all are.
+///
+/// A node is ready when it serves clients and, if it is a replica, is synchronized with its
+/// primary. A new cluster node that knows of no assigned slot also passes, so that scripts can wait
+/// for it before `shoal create`.
+#[derive(Clone, Debug, Parser)]
+#[command(name = "shoal ping", version)]
+struct Options {
+    /// The nodes [default: 127.0.0.1:6379].
+    #[arg(value_name = "HOST:PORT")]
+    nodes: Vec<Address>,
+    /// Be content with any answer: a node that loads its data, or wants a password, is alive.
+    #[arg(long, conflicts_with = "cluster")]
+    alive: bool,
+    /// Require cluster_state:ok from every node, including new ones.
+    #[arg(long)]
+    cluster: bool,
+    /// Ask again for so many seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    wait: u32,
+    #[command(flatten)]
+    login: Login,
+}
+
+/// Asks, and ends.
+pub fn main() -> ExitCode {
+    let options = Options::parse_from(std::env::args_os().skip(1));
+    run(ping(options))
+}
+
+async fn ping(options: Options) -> Result<(), String> {
+    let access = options.login.prepare()?;
+    let deadline = Instant::now() + Duration::from_secs(options.wait.into());
+    let nodes = match options.nodes.is_empty() {
+        true => vec![Address::here(6379)],
+        false => options.nodes.clone(),
+    };
+    let mut complaints = Vec::new();
+    for node in &nodes {
+        loop {
+            match ask(&options, &access, node).await {
+                Ok(answer) => say(&format!("{node} {answer}")),
+                Err(_) if Instant::now() < deadline => {
+                    sleep(POLL).await;
+                    continue;
+                }
+                Err(why) => complaints.push(format!("{node} {why}")),
+            }
+            break;
+        }
+    }
+    match complaints.is_empty() {
+        true => Ok(()),
+        false => Err(complaints.join("\n")),
+    }
+}
+
+/// Checks one node. Returns the text to print for it, as an error if it is not ready.
+async fn ask(options: &Options, access: &Access, node: &Address) -> Result<String, String> {
+    match check(options, access, node).await {
+        Ok(result) => result,
+        Err(Failure::Refused(text)) if options.alive => Ok(text),
+        Err(failure) if failure.is("NOAUTH") => {
+            Err("wants a password: put it into the environment as REDISCLI_AUTH".into())
+        }
+        Err(failure) => Err(failure.to_string()),
+    }
+}
+
+async fn check(
+    options: &Options,
+    access: &Access,
+    node: &Address,
+) -> Result<Result<String, String>, Failure> {
+    let mut client = Client::connect(access, node).await?;
+    let mut answer = client.ask(&["PING"]).await?;
+    if options.alive {
+        return Ok(Ok(answer));
+    }
+    let mut cluster = Ok(());
+    if options.cluster {
+        cluster = readiness::check_cluster(&client.ask(&["CLUSTER", "INFO"]).await?);
+        answer = "cluster_state:ok".into();
+    } else if let Some(info) = ask_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
+        if readiness::is_cluster_node(&info)
+            && let Some(state) = ask_if_allowed(&mut client, node, &["CLUSTER", "INFO"]).await?
+            && !readiness::awaits_creation(&state)
+        {
+            cluster = readiness::check_cluster(&state);
+        }
+    } else {
+        return Ok(Ok(answer));
+    }
+    let info = ask_if_allowed(&mut client, node, &["INFO"]).await?;
+    let replication = info.map_or(Ok(()), |info| readiness::check_node(&info));
+    Ok(cluster.and(replication).map(|()| answer))
+}
+
+/// Sends a command. Prints a warning and returns `None` if an ACL or `rename-command` forbids it,
+/// so that a probe whose user may only send `PING` still passes.
+async fn ask_if_allowed(
+    client: &mut Client,
+    node: &Address,
+    command: &[&str],
+) -> Result<Option<String>, Failure> {
+    match client.ask(command).await {
+        Err(Failure::Refused(text))
+            if text.starts_with("NOPERM ") || text.starts_with("ERR unknown command") =>
+        {
+            refuse(&format!(
+                "{node} readiness is not fully checked, because {} is not allowed: {text}",
+                command.join(" ")
+            ));
+            Ok(None)
+        }
+        reply => reply.map(Some),
+    }
+}
