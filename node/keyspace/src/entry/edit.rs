@@ -9,7 +9,7 @@ use crate::value::{Kind, Value};
 impl Entry {
     /// Makes an entry: one allocation, unless the value is boxed.
     pub(crate) fn new(key: &[u8], payload: Payload<'_>, expiry: Option<i64>) -> Self {
-        Self::with_room(key, payload, expiry, 0)
+        Self::allocate(key, payload.fitted(), expiry, 0)
     }
 
     /// Makes an entry of a value in the form that suits it.
@@ -19,39 +19,6 @@ impl Entry {
                 Self::new(key, Payload::Packed(kind, bytes), expiry)
             }
             _ => Self::new(key, Payload::Boxed(Box::new(value)), expiry),
-        }
-    }
-
-    /// Makes an entry with spare room for the value to grow by `spare` bytes.
-    fn with_room(key: &[u8], payload: Payload<'_>, expiry: Option<i64>, spare: usize) -> Self {
-        let payload = payload.fitted();
-        let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
-        let mut entry = Self::allocate(shape, shape.end() + spare);
-        if let Some(at) = expiry {
-            entry.write_expiry(at);
-        }
-        entry.write_key(key);
-        entry.write_payload(payload);
-        entry
-    }
-
-    /// Writes a value into a shape that was made for it. No boxed value may be there.
-    fn write_payload(&mut self, payload: Payload<'_>) {
-        let repr = payload.repr();
-        match payload {
-            Payload::Bytes(bytes) | Payload::Raw(bytes) => {
-                self.set_repr(repr);
-                self.write_value(0, bytes);
-            }
-            Payload::Packed(_, bytes) => {
-                self.set_repr(repr);
-                self.write_value(0, bytes);
-            }
-            Payload::Int(value) => {
-                self.set_repr(Repr::Int);
-                self.write_int(value);
-            }
-            Payload::Boxed(value) => self.put_boxed(value),
         }
     }
 
@@ -66,20 +33,7 @@ impl Entry {
         let payload = payload.fitted();
         let shape = Shape::new(self.shape().key_len, payload.len(), expiry.is_some());
         if self.suits(shape) {
-            let before = self.shape();
-            if before.expires != shape.expires {
-                // The old value is gone: only the key has to move.
-                self.set_shape(Shape {
-                    val_len: 0,
-                    ..before
-                });
-                self.move_for_expiry(shape.expires);
-            }
-            self.set_shape(shape);
-            if let Some(at) = expiry {
-                self.write_expiry(at);
-            }
-            self.write_payload(payload);
+            self.overwrite(payload, expiry);
         } else {
             let new = Self::new(self.key(), payload, expiry);
             self.become_entry(new);
@@ -109,10 +63,7 @@ impl Entry {
         if !self.fits(shape) {
             self.reallocate(shape);
         }
-        self.move_for_expiry(shape.expires);
-        if let Some(at) = expiry {
-            self.write_expiry(at);
-        }
+        self.write_expiry(expiry);
     }
 
     /// Moves key and value to an allocation that has room for `room`.
@@ -124,17 +75,8 @@ impl Entry {
             Some(value) => Payload::Boxed(value),
             None => self.inline_payload(),
         };
-        let new = Self::with_room(self.key(), payload, expiry, spare);
+        let new = Self::allocate(self.key(), payload, expiry, spare);
         self.become_entry(new);
-    }
-
-    /// Writes a number over a number, in place. False if the value is not stored as a number.
-    pub(crate) fn overwrite_int(&mut self, value: i64) -> bool {
-        let is_int = self.repr() == Repr::Int;
-        if is_int {
-            self.write_int(value);
-        }
-        is_int
     }
 
     /// For strings: makes the value `new_len` bytes long (padding with zeros, never shortening) and
@@ -151,10 +93,7 @@ impl Entry {
         };
         let shape = Shape::new(old.key_len, new_len, old.expires);
         if self.repr() != Repr::Int && new_len <= INLINE_MAX && self.fits(shape) {
-            self.set_shape(shape);
-            self.zero_value(old.val_len, new_len);
-            self.write_value(at, data);
-            self.set_repr(Repr::Raw);
+            self.resize_value(new_len)[at..][..data.len()].copy_from_slice(data);
             return;
         }
         let mut text = Vec::with_capacity(new_len);
@@ -164,7 +103,7 @@ impl Entry {
         let new = if text.len() <= INLINE_MAX {
             // Who appends once appends again: double, up to the largest inline value.
             let spare = text.len().min(INLINE_MAX - text.len());
-            Self::with_room(self.key(), Payload::Raw(&text), expiry, spare)
+            Self::allocate(self.key(), Payload::Raw(&text), expiry, spare)
         } else {
             Self::new(
                 self.key(),
@@ -294,9 +233,7 @@ fn edit_vec(text: &mut Vec<u8>, new_len: usize, at: usize, data: &[u8]) {
     if new_len > text.len() {
         text.resize(new_len, 0);
     }
-    if let Some(place) = text.get_mut(at..at + data.len()) {
-        place.copy_from_slice(data);
-    }
+    text[at..][..data.len()].copy_from_slice(data);
 }
 
 /// A deep copy that belongs to the same place of a table.

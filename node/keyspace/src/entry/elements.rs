@@ -2,7 +2,7 @@
 
 use shoal_rdb::listpack::{EncodedElement, bare};
 
-use super::{Entry, PACK_MAX, PackKind, Shape, View};
+use super::{Entry, PACK_MAX, PackKind, Payload, Shape, View};
 
 impl Entry {
     /// Puts another element in the place of the one at an offset. False if the elements are not in the entry or would
@@ -44,34 +44,21 @@ impl Entry {
         let was = self.shape();
         let shape = Shape::new(was.key_len, len, was.expires);
         if self.suits(shape) {
-            let moved = behind.len();
-            if len > old_len {
-                self.set_shape(shape);
-            }
-            self.move_in_value(at + old, at + added, moved);
-            self.set_shape(shape);
+            let value = self.resize_value(len.max(old_len));
+            value.copy_within(at + old..old_len, at + added);
         } else {
-            let mut larger = self.sibling(shape);
-            larger.write_value(0, before);
-            larger.write_value(at + added, behind);
-            self.become_entry(larger);
+            let zeros = Payload::Packed(kind, &[0; PACK_MAX][..len]);
+            let mut resized = Self::new(self.key(), zeros, self.expiry());
+            let value = resized.resize_value(len);
+            value[..at].copy_from_slice(before);
+            value[at + added..].copy_from_slice(behind);
+            self.become_entry(resized);
         }
-        let mut at = at;
+        let (value, mut at) = (self.resize_value(len), at);
         for part in new.iter().flat_map(EncodedElement::bare_parts) {
-            self.write_value(at, part);
+            value[at..][..part.len()].copy_from_slice(part);
             at += part.len();
         }
         true
-    }
-
-    /// An entry of another shape with the same key, expiry and kind of value. The value is not written yet.
-    fn sibling(&self, shape: Shape) -> Self {
-        let mut sibling = Self::allocate(shape, shape.end());
-        if let Some(at) = self.expiry() {
-            sibling.write_expiry(at);
-        }
-        sibling.write_key(self.key());
-        sibling.set_repr(self.repr());
-        sibling
     }
 }

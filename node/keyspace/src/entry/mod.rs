@@ -1,11 +1,11 @@
-//! One key with its value: a single allocation behind a thin, tagged pointer. The only module with
-//! `unsafe` (here and in `raw.rs`), but for one hint to the processor in `prefetch.rs`.
+//! One key with its value: a single allocation behind a thin, tagged pointer. All unsafe code of
+//! this crate is in `raw.rs`.
 //!
 //! Memory per key is what a keyspace is bought for, so an entry is laid out by hand:
 //!
 //! ```text
-//! compact   [clock u24 | mark u8 | kind u8 | key_len u8 | val_len u8 | units u8]            8 bytes
-//! wide      the same 8 bytes, then key_len u64, val_len u64, units u64                     32 bytes
+//! compact   [clock u24 | mark u8 | repr u8 | key_len u8 | val_len u8 | units u8]            8 bytes
+//! wide      the same with zero sizes, then key_len u64, val_len u64, units u64             32 bytes
 //! then      [expiry i64, only if the entry has one] [key] [value]
 //! ```
 //!
@@ -15,10 +15,10 @@
 //! The pointer itself carries 16 bits of the key's hash in its upper end (so that a table probes
 //! without touching entries) and "has an expiry" and "is a hash in which a field has one" in its lowest two (so that the expiry cycles skip
 //! what they need not read).
-#![allow(unsafe_code)]
 
 mod edit;
 mod elements;
+#[allow(unsafe_code)]
 mod raw;
 #[cfg(test)]
 mod tests;
@@ -132,8 +132,9 @@ impl View<'_> {
     }
 }
 
-/// How the value of an entry is represented: four bits of `kind`.
+/// How the value of an entry is represented.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
+#[repr(u8)]
 enum Repr {
     /// String bytes inside the entry, called `embstr`.
     Embedded = 0,

@@ -1,25 +1,23 @@
 //! The allocation of an entry and every access to its bytes.
 //!
-//! # Safety argument
+//! # Invariants
 //!
-//! * An `Entry` owns its allocation: made in `allocate`, freed in `Drop`, never copied. `&Entry` reads and
-//!   `&mut Entry` writes; the exceptions are the clock and the mark, see `set_clock`.
-//! * The allocation has `units * 16` bytes. `set_shape` takes no shape that ends beyond it, and all offsets are those of
-//!   the header or come from the shape in it, so every access lies inside.
-//! * Bytes are read only after they were written: the header by `allocate`, key and value by the
-//!   constructors in `edit.rs` and `elements.rs`, which write the whole extent of a shape before the entry is handed out
-//!   (and zero what lies between).
-//! * A boxed value comes from `Box::into_raw` in `put_boxed`, and is given back by exactly one of
-//!   `take_boxed` and `Drop`; the representation bits say whether there is one.
-//! * Addresses have at most 48 bits and the lowest three are zero: `allocate` checks it.
+//! Every safe function in this file preserves these invariants, or panics before breaking one.
+//!
+//! 1. An `Entry` exclusively owns an allocation of [`Entry::capacity`] bytes, aligned to 8. The
+//!    [`ADDRESS`] bits of the pointer hold its address.
+//! 2. [`Entry::shape`] ends within the allocation, and all bytes up to its end are initialized.
+//! 3. The value of a [`Repr::Int`] or [`Repr::Boxed`] entry is eight bytes long. A boxed value is
+//!    a pointer from `Box::into_raw` that the entry owns.
 
+use core::cell::Cell;
 use core::ptr::{self, NonNull};
 use core::slice;
 use std::alloc::{Layout, alloc, dealloc, handle_alloc_error};
 
 use shoal_prefetch::prefetch;
 
-use super::{PackKind, Repr, Shape, View};
+use super::{PackKind, Payload, Repr, Shape, View};
 use crate::value::Value;
 
 const _: () = assert!(
@@ -35,89 +33,106 @@ const EXPIRES: usize = 1;
 const TIMED_FIELDS: usize = 2;
 const TAG_SHIFT: u32 = 48;
 
-/// The bytes that every entry begins with, whatever its shape: reading and writing them is always sound.
-#[derive(Clone, Copy)]
-struct HeaderByte(usize);
-
-impl HeaderByte {
-    const MARK: Self = Self::at(3);
-    const KIND: Self = Self::at(4);
-    const KEY_LEN: Self = Self::at(5);
-    const VAL_LEN: Self = Self::at(6);
-    const UNITS: Self = Self::at(7);
-
-    const fn at(offset: usize) -> Self {
-        assert!(offset < Shape::COMPACT_HEADER);
-        Self(offset)
-    }
+/// The first eight bytes of every entry.
+#[repr(C)]
+struct Header {
+    clock: Cell<[u8; 3]>,
+    mark: Cell<u8>,
+    repr: Repr,
+    /// All zero in a wide entry.
+    sizes: Sizes<u8>,
 }
 
-/// Numbers that only the header of a wide entry has.
-const AT_WIDE_KEY_LEN: usize = 8;
-const AT_WIDE_VAL_LEN: usize = 16;
-const AT_WIDE_UNITS: usize = 24;
+/// The header of an entry whose key or value is longer than 255 bytes.
+#[repr(C)]
+struct WideHeader {
+    header: Header,
+    sizes: Sizes<usize>,
+}
 
-const REPR_BITS: u8 = 0b0_1111;
-const WIDE_BIT: u8 = 0b1_0000;
+#[derive(Clone, Copy, Default)]
+#[repr(C)]
+struct Sizes<T> {
+    key_len: T,
+    val_len: T,
+    /// The size of the allocation, in multiples of [`STEP`].
+    units: T,
+}
 
 /// An owned entry. `Option<Entry>` is eight bytes.
 #[repr(transparent)]
 pub(crate) struct Entry(NonNull<u8>);
 
 const _: () = assert!(size_of::<Option<Entry>>() == 8);
+const _: () = assert!(size_of::<Header>() == Shape::COMPACT_HEADER);
+const _: () = assert!(size_of::<WideHeader>() == Shape::WIDE_HEADER);
 
-/// What the common allocators take for so many bytes: between a power of two and the next they have four sizes. So room
-/// to grow costs nothing.
+/// Rounds `bytes` up to a size class of the common allocators, which have four classes per power
+/// of two. The extra bytes are room to grow at no cost.
 const fn size_class(bytes: usize) -> usize {
     let step = bytes.next_power_of_two() / 8;
     bytes.next_multiple_of(if step > STEP { step } else { STEP })
 }
 
 // SAFETY: an entry owns everything it points to, and `Value` is `Send`. It is not `Sync`, because
-// `set_clock` writes through a shared reference.
+// the header contains `Cell`s.
 unsafe impl Send for Entry where Value: Send {}
 
 impl Entry {
-    /// An entry of this shape with room for at least `room` bytes. Expiry, key and value are not written
-    /// yet: that is up to the caller, before the entry is used.
-    pub(super) fn allocate(shape: Shape, room: usize) -> Self {
-        let wanted = size_class(room.max(shape.end())) / STEP;
-        // A compact entry's units must fit a byte; its shape ends at 526 at most, so this cuts spare room only.
-        let units = if shape.wide {
-            wanted
-        } else {
-            wanted.min(u8::MAX as usize)
-        };
+    /// Allocates and initializes an entry whose value has room to grow by `spare` bytes.
+    pub(super) fn allocate(
+        key: &[u8],
+        payload: Payload<'_>,
+        expiry: Option<i64>,
+        spare: usize,
+    ) -> Self {
+        let shape = Shape::new(key.len(), payload.len(), expiry.is_some());
+        let mut units = size_class(shape.end() + spare) / STEP;
+        if !shape.wide {
+            // A compact shape ends at byte 526 at most, so this only limits the spare room.
+            units = units.min(u8::MAX.into());
+        }
+        assert!(shape.end() <= units * STEP, "entry size overflows");
         let layout = Self::layout(units);
-        // SAFETY: the size is at least one header, so never zero.
+        // SAFETY: the size is not zero, because every shape includes a header.
         let Some(base) = NonNull::new(unsafe { alloc(layout) }) else {
             handle_alloc_error(layout)
         };
         if base.addr().get() & !ADDRESS != 0 {
-            // SAFETY: allocated above with this layout. Such an address cannot carry a tag.
-            unsafe { dealloc(base.as_ptr(), layout) };
+            // Such an address cannot carry a tag.
             handle_alloc_error(layout);
         }
+        let mut header = Header {
+            clock: Cell::default(),
+            mark: Cell::default(),
+            repr: Repr::Embedded,
+            sizes: Sizes::default(),
+        };
         let mut entry = Self(base);
-        // SAFETY: the header is inside, by the size of the shape.
-        unsafe { entry.write::<u64>(0, 0) };
-        if shape.wide {
-            entry.set_byte(HeaderByte::KIND, WIDE_BIT);
-            // SAFETY: the header of a wide entry.
-            unsafe { entry.write::<u64>(AT_WIDE_UNITS, units as u64) };
-        } else {
-            entry.set_byte(HeaderByte::UNITS, units as u8);
+        // SAFETY: the allocation is aligned and holds `shape`, as asserted above. The header is
+        // written first, with the width of `shape`, and then all other parts of `shape`.
+        unsafe {
+            if shape.wide {
+                let sizes = Sizes {
+                    units,
+                    ..Sizes::default()
+                };
+                base.cast().write(WideHeader { header, sizes });
+            } else {
+                header.sizes.units = units as u8;
+                base.cast().write(header);
+            }
+            entry.set_shape(shape, expiry);
+            entry.copy_in(shape.key_at(), key);
+            entry.write_payload(shape.value_at(), payload);
         }
-        entry.set_shape(shape);
         entry
     }
 
     fn layout(units: usize) -> Layout {
         // Sizes come from slices that exist, so this fails for no real input.
-        match Layout::from_size_align(units.saturating_mul(STEP), ALIGN) {
-            Ok(layout) => layout,
-            Err(_) => handle_alloc_error(Layout::new::<u64>()),
-        }
+        Layout::from_size_align(units.saturating_mul(STEP), ALIGN)
+            .unwrap_or_else(|_| handle_alloc_error(Layout::new::<u64>()))
     }
 
     #[inline]
@@ -125,91 +140,60 @@ impl Entry {
         self.0.as_ptr().map_addr(|address| address & ADDRESS)
     }
 
-    /// Sends for the memory of a small entry: its line, and the next one if it reaches into that.
+    /// Returns a pointer, possibly unaligned, to the byte at `offset`.
+    #[inline]
+    fn at<T>(&self, offset: usize) -> *mut T {
+        self.base().wrapping_add(offset).cast()
+    }
+
+    /// Prefetches a small entry: its first cache line, and the next one if it may extend into it.
     #[inline]
     pub(crate) fn prefetch(&self) {
-        /// What begins at most so far before the end of a line goes on behind it, if it has a key and a value
-        /// of some sixteen bytes.
+        /// An entry with a key and a value of about 16 bytes each extends beyond this offset.
         const NEXT: usize = 32;
         prefetch(self.base());
-        prefetch(self.base().wrapping_add(NEXT));
+        prefetch(self.at::<u8>(NEXT));
     }
 
     #[inline]
-    fn byte(&self, at: HeaderByte) -> u8 {
-        // SAFETY: every entry has its first eight bytes, and `allocate` wrote them.
-        unsafe { self.read(at.0) }
+    fn header(&self) -> &Header {
+        // SAFETY: every entry starts with an initialized header, and `&self` borrows it.
+        unsafe { &*self.at(0) }
     }
 
     #[inline]
-    fn set_byte(&mut self, at: HeaderByte, value: u8) {
-        // SAFETY: every entry has its first eight bytes.
-        unsafe { self.write(at.0, value) }
+    fn is_wide(&self) -> bool {
+        self.header().sizes.units == 0
     }
 
-    /// Writes a number.
-    ///
-    /// # Safety
-    /// It has to lie inside the allocation.
     #[inline]
-    unsafe fn write<T: Copy>(&mut self, at: usize, value: T) {
-        // SAFETY: the caller's promise.
-        unsafe { self.base().add(at).cast::<T>().write_unaligned(value) }
+    fn sizes(&self) -> Sizes<usize> {
+        if self.is_wide() {
+            // SAFETY: a wide entry starts with an initialized and aligned `WideHeader`.
+            return unsafe { (*self.at::<WideHeader>(0)).sizes };
+        }
+        let sizes = self.header().sizes;
+        Sizes {
+            key_len: sizes.key_len.into(),
+            val_len: sizes.val_len.into(),
+            units: sizes.units.into(),
+        }
     }
 
-    /// Reads a number.
-    ///
-    /// # Safety
-    /// It has to lie inside the allocation, and a valid `T` was written there.
-    #[inline]
-    unsafe fn read<T: Copy>(&self, at: usize) -> T {
-        // SAFETY: the caller's promise.
-        unsafe { self.base().add(at).cast::<T>().read_unaligned() }
-    }
-
-    /// How many bytes the allocation has.
+    /// Returns the size of the allocation in bytes.
     #[inline]
     pub(super) fn capacity(&self) -> usize {
-        let units = if self.is_wide() {
-            // SAFETY: the header of a wide entry, written by `allocate`.
-            unsafe { self.read::<u64>(AT_WIDE_UNITS) as usize }
-        } else {
-            self.byte(HeaderByte::UNITS).into()
-        };
-        units * STEP
-    }
-
-    #[inline]
-    pub(super) fn is_wide(&self) -> bool {
-        self.byte(HeaderByte::KIND) & WIDE_BIT != 0
+        self.sizes().units * STEP
     }
 
     #[inline]
     pub(super) fn shape(&self) -> Shape {
-        let expires = self.has_expiry();
-        if self.is_wide() {
-            // SAFETY: the header of a wide entry, written by `set_shape`.
-            let (key_len, val_len) = unsafe {
-                (
-                    self.read::<u64>(AT_WIDE_KEY_LEN),
-                    self.read::<u64>(AT_WIDE_VAL_LEN),
-                )
-            };
-            Shape {
-                wide: true,
-                expires,
-                key_len: key_len as usize,
-                val_len: val_len as usize,
-            }
-        } else {
-            let key_len = self.byte(HeaderByte::KEY_LEN);
-            let val_len = self.byte(HeaderByte::VAL_LEN);
-            Shape {
-                wide: false,
-                expires,
-                key_len: key_len.into(),
-                val_len: val_len.into(),
-            }
+        let sizes = self.sizes();
+        Shape {
+            wide: self.is_wide(),
+            expires: self.has_expiry(),
+            key_len: sizes.key_len,
+            val_len: sizes.val_len,
         }
     }
 
@@ -219,21 +203,59 @@ impl Entry {
         shape.wide == self.is_wide() && shape.end() <= self.capacity()
     }
 
-    /// Takes over a shape, which has to fit: everything else that is read and written here relies on it.
-    pub(super) fn set_shape(&mut self, shape: Shape) {
-        assert!(self.fits(shape), "an entry is smaller than its shape");
-        if shape.wide {
-            // SAFETY: the header of a wide entry.
-            unsafe {
-                self.write::<u64>(AT_WIDE_KEY_LEN, shape.key_len as u64);
-                self.write::<u64>(AT_WIDE_VAL_LEN, shape.val_len as u64);
+    /// Stores the lengths of `shape` and the expiry. Does not move the key or the value.
+    ///
+    /// # Safety
+    /// `shape` must [fit](Self::fits), and `shape.expires` must equal `expiry.is_some()`. The
+    /// caller must put the key and the value at their new offsets before the entry is used again.
+    #[inline]
+    unsafe fn set_shape(&mut self, shape: Shape, expiry: Option<i64>) {
+        // SAFETY: `shape` fits, so the entry has a header of that width and room for the expiry.
+        // `EXPIRES` is not an address bit.
+        unsafe {
+            if shape.wide {
+                let sizes = &mut (*self.at::<WideHeader>(0)).sizes;
+                (sizes.key_len, sizes.val_len) = (shape.key_len, shape.val_len);
+            } else {
+                let sizes = &mut (*self.at::<Header>(0)).sizes;
+                (sizes.key_len, sizes.val_len) = (shape.key_len as u8, shape.val_len as u8);
             }
-        } else {
-            self.set_byte(HeaderByte::KEY_LEN, shape.key_len as u8);
-            self.set_byte(HeaderByte::VAL_LEN, shape.val_len as u8);
+            if let Some(at) = expiry {
+                self.at::<i64>(shape.expiry_at()).write_unaligned(at);
+            }
+            self.set_pointer_bits(EXPIRES, usize::from(shape.expires) * EXPIRES);
         }
-        let bit = usize::from(shape.expires) * EXPIRES;
-        self.mark_pointer(|address| (address & !EXPIRES) | bit);
+    }
+
+    /// Writes the value and its representation. Leaks a boxed value that the entry still owns.
+    ///
+    /// # Safety
+    /// The value of the current shape must start at `offset` and be `payload.len()` bytes long.
+    #[inline]
+    unsafe fn write_payload(&mut self, offset: usize, payload: Payload<'_>) {
+        // SAFETY: each arm writes `payload.len()` bytes, in the form that `payload.repr()` denotes.
+        unsafe {
+            (*self.at::<Header>(0)).repr = payload.repr();
+            match payload {
+                Payload::Bytes(bytes) | Payload::Raw(bytes) | Payload::Packed(_, bytes) => {
+                    self.copy_in(offset, bytes);
+                }
+                Payload::Int(value) => self.at::<i64>(offset).write_unaligned(value),
+                Payload::Boxed(value) => self
+                    .at::<*mut Value>(offset)
+                    .write_unaligned(Box::into_raw(value)),
+            }
+        }
+    }
+
+    /// Copies `bytes` to `offset`.
+    ///
+    /// # Safety
+    /// The destination must be the key or the value of the current shape.
+    #[inline]
+    unsafe fn copy_in(&mut self, offset: usize, bytes: &[u8]) {
+        // SAFETY: the destination is in bounds, and `&mut self` rules out an overlap with `bytes`.
+        unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.at(offset), bytes.len()) }
     }
 
     /// The 16 bits of the hash that the table keeps in the pointer.
@@ -251,17 +273,19 @@ impl Entry {
     /// Sets the hash bits in the pointer.
     #[inline]
     pub(crate) fn set_tag(&mut self, tag: u16) {
-        let bits = usize::from(tag) << TAG_SHIFT;
-        self.mark_pointer(|address| (address & ((1 << TAG_SHIFT) - 1)) | bits);
+        // SAFETY: the tag bits are neither address bits nor `EXPIRES`.
+        unsafe { self.set_pointer_bits(usize::MAX << TAG_SHIFT, usize::from(tag) << TAG_SHIFT) }
     }
 
-    /// Changes the bits of the pointer that are not address.
+    /// Replaces the bits of the pointer that `mask` selects.
+    ///
+    /// # Safety
+    /// `mask` must not select address bits. Changing [`EXPIRES`] changes the shape.
     #[inline]
-    fn mark_pointer(&mut self, change: impl FnOnce(usize) -> usize) {
-        // The address part stays, so the result is never null.
-        if let Some(marked) = NonNull::new(self.0.as_ptr().map_addr(change)) {
-            self.0 = marked;
-        }
+    unsafe fn set_pointer_bits(&mut self, mask: usize, bits: usize) {
+        let change = |address: usize| (address & !mask) | (bits & mask);
+        // SAFETY: the address bits are unchanged, and they are not all zero.
+        self.0 = unsafe { NonNull::new_unchecked(self.0.as_ptr().map_addr(change)) };
     }
 
     /// Whether the entry has an expiry. Does not touch the allocation.
@@ -270,14 +294,13 @@ impl Entry {
         self.0.addr().get() & EXPIRES != 0
     }
 
-    /// Whether it is a hash in which a field has a time to live, as [`Self::note_timed_fields`] found it last. Does not touch the
-    /// allocation.
+    /// Returns the last result of [`Self::note_timed_fields`]. Does not touch the allocation.
     #[inline]
     pub(crate) fn has_timed_fields(&self) -> bool {
         self.0.addr().get() & TIMED_FIELDS != 0
     }
 
-    /// Looks whether it is one, and returns that.
+    /// Checks whether the value is a hash with a field that expires, and caches the result.
     #[inline]
     pub(crate) fn note_timed_fields(&mut self) -> bool {
         let timed = match self.repr() {
@@ -286,7 +309,8 @@ impl Entry {
             _ => false,
         };
         if timed != self.has_timed_fields() {
-            self.mark_pointer(|address| address ^ TIMED_FIELDS);
+            // SAFETY: this flag is neither an address bit nor `EXPIRES`.
+            unsafe { self.set_pointer_bits(TIMED_FIELDS, usize::from(timed) * TIMED_FIELDS) };
         }
         timed
     }
@@ -294,111 +318,89 @@ impl Entry {
     /// When the entry expires, in milliseconds since the Unix epoch.
     #[inline]
     pub(crate) fn expiry(&self) -> Option<i64> {
-        // SAFETY: a shape with an expiry has eight bytes for it, and they were written with the entry.
+        // SAFETY: a shape with an expiry has eight initialized bytes for it.
         self.has_expiry()
-            .then(|| unsafe { self.read::<i64>(self.shape().expiry_at()) })
+            .then(|| unsafe { self.at::<i64>(self.shape().expiry_at()).read_unaligned() })
     }
 
-    /// Overwrites the expiry of an entry whose shape has one.
-    pub(super) fn write_expiry(&mut self, at: i64) {
-        let shape = self.shape();
-        if shape.expires {
-            // SAFETY: such a shape has eight bytes for it.
-            unsafe { self.write::<i64>(shape.expiry_at(), at) };
+    /// Sets or removes the expiry in place, moving the key and the value if necessary.
+    ///
+    /// # Panics
+    /// Panics if the allocation has no room for the expiry.
+    pub(super) fn write_expiry(&mut self, expiry: Option<i64>) {
+        let old = self.shape();
+        let expires = expiry.is_some();
+        let new = Shape { expires, ..old };
+        assert!(self.fits(new), "entry has no room for an expiry");
+        // SAFETY: both shapes fit, and the key and the value move to their offsets in `new`.
+        unsafe {
+            if old.expires != expires {
+                let len = old.key_len + old.val_len;
+                ptr::copy::<u8>(self.at(old.key_at()), self.at(new.key_at()), len);
+            }
+            self.set_shape(new, expiry);
         }
     }
 
     /// The 24 bits of the LRU or LFU clock.
     #[inline]
     pub(crate) fn clock(&self) -> u32 {
-        // SAFETY: every entry has its first eight bytes.
-        unsafe { self.read::<u32>(0) & 0x00ff_ffff }
+        let [low, middle, high] = self.header().clock.get();
+        u32::from_le_bytes([low, middle, high, 0])
     }
 
     /// Sets the LRU or LFU clock; reads do this too, so it takes a shared reference.
     #[inline]
     pub(crate) fn set_clock(&self, clock: u32) {
         let [low, middle, high, _] = clock.to_le_bytes();
-        // SAFETY: inside the header. No reference to header bytes is ever handed out, and `Entry` is not
-        // `Sync`, so no other thread reads or writes these three bytes meanwhile.
-        unsafe { self.base().cast::<[u8; 3]>().write([low, middle, high]) }
+        self.header().clock.set([low, middle, high]);
     }
 
     /// The mark that a snapshot has left.
     #[inline]
     pub(crate) fn mark(&self) -> u8 {
-        self.byte(HeaderByte::MARK)
+        self.header().mark.get()
     }
 
     /// Leaves a mark. As with the clock, readers do this too: a snapshot changes nothing else.
     #[inline]
     pub(crate) fn set_mark(&self, mark: u8) {
-        // SAFETY: as in `set_clock`, for the byte beside those three.
-        unsafe { self.base().add(HeaderByte::MARK.0).write(mark) }
+        self.header().mark.set(mark);
     }
 
     #[inline]
     pub(super) fn repr(&self) -> Repr {
-        match self.byte(HeaderByte::KIND) & REPR_BITS {
-            0 => Repr::Embedded,
-            1 => Repr::Raw,
-            2 => Repr::Int,
-            3 => Repr::Boxed,
-            4 => Repr::PackedHash,
-            5 => Repr::PackedList,
-            6 => Repr::PackedSet,
-            7 => Repr::PackedInts,
-            8 => Repr::PackedZset,
-            _ => Repr::PackedTimedHash,
-        }
-    }
-
-    /// Says how the value bytes are to be read. Not for boxed values: those go through `put_boxed`.
-    pub(super) fn set_repr(&mut self, repr: Repr) {
-        debug_assert!(repr != Repr::Boxed && self.repr() != Repr::Boxed);
-        let kind = self.byte(HeaderByte::KIND) & !REPR_BITS;
-        self.set_byte(HeaderByte::KIND, kind | repr as u8);
-    }
-
-    /// A part of the allocation.
-    ///
-    /// # Safety
-    /// It has to be a part of the key or of the value.
-    unsafe fn bytes(&self, at: usize, len: usize) -> &[u8] {
-        // SAFETY: key and value lie inside the allocation and were written. Writing needs `&mut self`, and
-        // `set_clock` writes none of these bytes.
-        unsafe { slice::from_raw_parts(self.base().add(at), len) }
+        self.header().repr
     }
 
     /// The key.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         let shape = self.shape();
-        // SAFETY: this is the key.
-        unsafe { self.bytes(shape.key_at(), shape.key_len) }
+        // SAFETY: the key is in bounds and initialized, and changing it requires `&mut self`.
+        unsafe { slice::from_raw_parts(self.at(shape.key_at()), shape.key_len) }
     }
 
     /// The value.
     #[inline]
     pub(crate) fn view(&self) -> View<'_> {
         let shape = self.shape();
-        // SAFETY: this is the value.
-        let bytes = || unsafe { self.bytes(shape.value_at(), shape.val_len) };
+        let value = self.at::<u8>(shape.value_at());
+        // SAFETY: the value is in bounds and initialized, and changing it requires `&mut self`.
+        let bytes = || unsafe { slice::from_raw_parts(value, shape.val_len) };
         let packed = |kind| View::Packed(kind, bytes());
         match self.repr() {
             Repr::Embedded | Repr::Raw => View::Bytes(bytes()),
-            // SAFETY: the representation says that the value is a number.
-            Repr::Int => View::Int(unsafe { self.read::<i64>(shape.value_at()) }),
+            // SAFETY: an integer value is eight initialized bytes.
+            Repr::Int => View::Int(unsafe { value.cast::<i64>().read_unaligned() }),
             Repr::PackedHash => packed(PackKind::Hash),
             Repr::PackedTimedHash => packed(PackKind::TimedHash),
             Repr::PackedList => packed(PackKind::List),
             Repr::PackedSet => packed(PackKind::Set),
             Repr::PackedInts => packed(PackKind::Ints),
             Repr::PackedZset => packed(PackKind::Zset),
-            Repr::Boxed => {
-                // SAFETY: the representation says that this is a live box of ours; `&self` borrows it.
-                View::Boxed(unsafe { &*self.read::<*mut Value>(shape.value_at()) })
-            }
+            // SAFETY: the value points to a box that the entry owns, and `&self` borrows it.
+            Repr::Boxed => View::Boxed(unsafe { &*value.cast::<*mut Value>().read_unaligned() }),
         }
     }
 
@@ -407,8 +409,9 @@ impl Entry {
         if self.repr() != Repr::Boxed {
             return None;
         }
-        // SAFETY: as in `view`, and `&mut self` makes the borrow exclusive.
-        Some(unsafe { &mut *self.read::<*mut Value>(self.shape().value_at()) })
+        let value = self.at::<*mut Value>(self.shape().value_at());
+        // SAFETY: the value points to a box that the entry owns, and `&mut self` borrows it.
+        Some(unsafe { &mut *value.read_unaligned() })
     }
 
     /// Takes the boxed value out; an integer is left in its place.
@@ -416,117 +419,84 @@ impl Entry {
         if self.repr() != Repr::Boxed {
             return None;
         }
-        let at = self.shape().value_at();
-        // SAFETY: the representation says that the value is a pointer.
-        let boxed = unsafe { self.read::<*mut Value>(at) };
-        let kind = self.byte(HeaderByte::KIND) & !REPR_BITS;
-        self.set_byte(HeaderByte::KIND, kind | Repr::Int as u8);
-        // SAFETY: a number is as long as the pointer that was there.
-        unsafe { self.write::<i64>(at, 0) };
-        // SAFETY: the pointer came from `Box::into_raw`, and the entry has just forgotten it.
-        Some(unsafe { Box::from_raw(boxed) })
-    }
-
-    /// Stores a boxed value in an entry that holds none and whose shape has eight bytes for it.
-    pub(super) fn put_boxed(&mut self, value: Box<Value>) {
-        let shape = self.shape();
-        assert!(shape.val_len == 8, "an entry has no room for a pointer");
-        debug_assert!(self.repr() != Repr::Boxed);
-        // SAFETY: the value has eight bytes.
-        unsafe { self.write::<*mut Value>(shape.value_at(), Box::into_raw(value)) };
-        let kind = self.byte(HeaderByte::KIND) & !REPR_BITS;
-        self.set_byte(HeaderByte::KIND, kind | Repr::Boxed as u8);
-    }
-
-    /// Writes a number as the value; the shape has eight bytes for it.
-    pub(super) fn write_int(&mut self, value: i64) {
-        let shape = self.shape();
-        assert!(shape.val_len == 8, "an entry has no room for a number");
-        // SAFETY: the value has eight bytes.
-        unsafe { self.write::<i64>(shape.value_at(), value) };
-    }
-
-    /// Copies `bytes` over the key; both have the same length.
-    pub(super) fn write_key(&mut self, bytes: &[u8]) {
-        let shape = self.shape();
-        // SAFETY: inside the key, as no more is copied than it is long.
-        unsafe { self.copy_in(shape.key_at(), &bytes[..bytes.len().min(shape.key_len)]) };
-    }
-
-    /// Copies `bytes` into the value at an offset; what would lie outside of the value is cut off.
-    pub(super) fn write_value(&mut self, at: usize, bytes: &[u8]) {
-        let shape = self.shape();
-        let room = shape.val_len.saturating_sub(at);
-        if room > 0 {
-            // SAFETY: inside the value, as no more is copied than there is room behind `at`.
-            unsafe { self.copy_in(shape.value_at() + at, &bytes[..bytes.len().min(room)]) };
-        }
-    }
-
-    /// Fills a part of the value with zeros.
-    pub(super) fn zero_value(&mut self, from: usize, to: usize) {
-        let shape = self.shape();
-        let to = to.min(shape.val_len);
-        if from < to {
-            // SAFETY: inside the value, by the line above.
-            unsafe { ptr::write_bytes(self.base().add(shape.value_at() + from), 0, to - from) }
-        }
-    }
-
-    /// Moves a part of the value to another offset. Both places must lie inside the value.
-    pub(super) fn move_in_value(&mut self, from: usize, to: usize, len: usize) {
-        let shape = self.shape();
-        let inside = from.max(to).saturating_add(len) <= shape.val_len;
-        assert!(inside, "a part of a value would leave it");
-        let value = shape.value_at();
-        // SAFETY: both ranges lie inside the value, by the line above, and they may overlap.
+        let offset = self.shape().value_at();
+        // SAFETY: the value is a pointer from `Box::into_raw`. Overwriting it with an integer of
+        // the same length gives up the entry's ownership.
         unsafe {
-            ptr::copy(
-                self.base().add(value + from),
-                self.base().add(value + to),
-                len,
-            )
+            let boxed = self.at::<*mut Value>(offset).read_unaligned();
+            self.write_payload(offset, Payload::Int(0));
+            Some(Box::from_raw(boxed))
         }
     }
 
-    /// Copies bytes to an offset.
+    /// Replaces the value and the expiry in place. Call [`Self::take_boxed`] first, or a boxed
+    /// value leaks.
     ///
-    /// # Safety
-    /// All of them have to lie inside the allocation.
-    unsafe fn copy_in(&mut self, at: usize, bytes: &[u8]) {
-        // SAFETY: the caller's promise. `bytes` cannot overlap, as `self` is borrowed exclusively.
-        unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.base().add(at), bytes.len()) }
+    /// # Panics
+    /// Panics if the resulting shape does not [fit](Self::fits).
+    #[inline]
+    pub(super) fn overwrite(&mut self, payload: Payload<'_>, expiry: Option<i64>) {
+        let old = self.shape();
+        let new = Shape::new(old.key_len, payload.len(), expiry.is_some());
+        assert!(self.fits(new), "entry has no room for the value");
+        // SAFETY: both shapes fit. The key moves to its offset in `new`, and the payload fills the
+        // value of `new`.
+        unsafe {
+            if old.expires != new.expires {
+                ptr::copy::<u8>(self.at(old.key_at()), self.at(new.key_at()), old.key_len);
+            }
+            self.set_shape(new, expiry);
+            self.write_payload(new.value_at(), payload);
+        }
     }
 
-    /// Makes or removes the place of the expiry by moving key and value. The new shape must fit.
-    pub(super) fn move_for_expiry(&mut self, expires: bool) {
-        let old = self.shape();
-        let new = Shape { expires, ..old };
-        if old.expires == expires || !self.fits(new) {
-            return;
+    /// Overwrites an integer value in place. Returns `false` if the value is not an integer.
+    pub(crate) fn overwrite_int(&mut self, value: i64) -> bool {
+        let is_int = self.repr() == Repr::Int;
+        if is_int {
+            // SAFETY: the old value is an integer too, so the length is the same.
+            unsafe { self.write_payload(self.shape().value_at(), Payload::Int(value)) };
         }
-        let len = old.key_len + old.val_len;
-        // SAFETY: both ranges lie inside the allocation, the new one because it fits.
+        is_int
+    }
+
+    /// Truncates or zero-extends the value to `len` bytes, and returns it for editing. An `embstr`
+    /// string becomes `raw`.
+    ///
+    /// # Panics
+    /// Panics if the value is an integer or boxed, or if the resulting shape does not
+    /// [fit](Self::fits).
+    pub(super) fn resize_value(&mut self, len: usize) -> &mut [u8] {
+        let (old, repr) = (self.shape(), self.repr());
+        let new = Shape::new(old.key_len, len, old.expires);
+        assert!(
+            repr != Repr::Int && repr != Repr::Boxed,
+            "value is not bytes"
+        );
+        // The first check keeps `new.end()` from overflowing.
+        let fits = len <= self.capacity() && self.fits(new);
+        assert!(fits, "entry has no room for the value");
+        let value = self.at::<u8>(new.value_at());
+        // SAFETY: `new` fits, the key and the value keep their offsets, and the added bytes are
+        // zeroed. Any bytes are valid for this representation, and `&mut self` borrows them.
         unsafe {
-            ptr::copy(
-                self.base().add(old.key_at()),
-                self.base().add(new.key_at()),
-                len,
-            )
-        };
-        if expires {
-            // SAFETY: such a shape has eight bytes for it, and it fits.
-            unsafe { self.write::<i64>(new.expiry_at(), 0) };
+            if len > old.val_len {
+                value.add(old.val_len).write_bytes(0, len - old.val_len);
+            }
+            self.set_shape(new, self.expiry());
+            if repr == Repr::Embedded {
+                (*self.at::<Header>(0)).repr = Repr::Raw;
+            }
+            slice::from_raw_parts_mut(value, len)
         }
-        self.set_shape(new);
     }
 }
 
 impl Drop for Entry {
     fn drop(&mut self) {
         drop(self.take_boxed());
-        let layout = Self::layout(self.capacity() / STEP);
-        // SAFETY: allocated in `allocate` with this very layout, and never used again.
+        let layout = Self::layout(self.sizes().units);
+        // SAFETY: `allocate` used this layout, and the entry is not used again.
         unsafe { dealloc(self.base(), layout) }
     }
 }

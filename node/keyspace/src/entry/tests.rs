@@ -1,5 +1,7 @@
 //! Every shape of entry, and every change from one to another.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use shoal_rdb::listpack::bare;
 
 use super::*;
@@ -221,4 +223,33 @@ fn a_small_entry_is_small() {
     assert_eq!(make(&[b'k'; 16], &[b'v'; 16], None).memory(), 48);
     assert_eq!(make(&[b'k'; 16], &[b'v'; 16], Some(1)).memory(), 48);
     assert_eq!(make(&[b'k'; 8], &[b'v'; 16], None).memory(), 32);
+}
+
+#[test]
+fn resize_value_after_truncation_fills_with_zeros() {
+    let mut entry = make(b"key", b"abcd", Some(1));
+    assert_eq!(entry.resize_value(1), b"a");
+    assert_eq!(entry.resize_value(3), b"a\0\0");
+}
+
+#[test]
+fn in_place_edit_with_broken_precondition_panics() {
+    let boxed = Payload::Boxed(Box::new(Value::Hash(Hash::default())));
+    let full = || Payload::Bytes(b"1234567");
+    let cases: [(_, fn(&mut Entry)); 7] = [
+        (boxed, |entry| entry.edit_string(8, 0, b"x")),
+        (Payload::Int(1), |entry| _ = entry.resize_value(0)),
+        (full(), |entry| _ = entry.resize_value(8)),
+        (full(), |entry| _ = entry.resize_value(usize::MAX)),
+        (full(), |entry| entry.edit_string(7, 6, b"xy")),
+        (full(), |entry| entry.overwrite(Payload::Int(1), None)),
+        (full(), |entry| entry.write_expiry(Some(1))),
+    ];
+    for (case, (payload, edit)) in cases.into_iter().enumerate() {
+        let mut entry = Entry::new(b"k", payload, None);
+        let before = format!("{entry:?}");
+        let result = catch_unwind(AssertUnwindSafe(|| edit(&mut entry)));
+        assert!(result.is_err(), "case {case}");
+        assert_eq!(format!("{entry:?}"), before, "case {case}");
+    }
 }
