@@ -20,6 +20,7 @@ mod number;
 mod reply;
 mod request;
 mod simple;
+mod strtod;
 #[cfg(test)]
 mod work;
 
@@ -38,3 +39,4 @@ pub use request::{
     Progress, RequestBatch, RequestParser, WholeRequest, is_cross_protocol, split_words,
 };
 pub use simple::{BigNumber, LineBreak, NotANumber, SimpleStr};
+pub use strtod::{DoublePrefix, parse_double_prefix};

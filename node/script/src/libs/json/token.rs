@@ -1,6 +1,6 @@
 //! The tokens of JSON, as this library knows them: more lenient than the standard, with names that its errors show.
 
-use crate::numbers::read_number;
+use shoal_resp::parse_double_prefix;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Token {
@@ -126,10 +126,10 @@ impl<'a> Tokens<'a> {
             .split(|&byte| byte == 0)
             .next()
             .unwrap_or_default();
-        match read_number(text) {
-            Some((number, len)) => {
-                self.at += len;
-                Token::Number(number)
+        match parse_double_prefix(text) {
+            Some(number) => {
+                self.at += number.len;
+                Token::Number(number.value)
             }
             None => self.error("invalid number"),
         }
