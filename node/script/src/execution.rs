@@ -15,7 +15,7 @@ use std::rc::Rc;
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 use mlua::{Lua, RegistryKey};
-use shoal_resp::Args;
+use shoal_resp::{Args, ReplyWriter, Version};
 
 use crate::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
@@ -167,7 +167,14 @@ impl Execution {
     }
 
     /// Goes on until the script ends (then here is its reply), or the host pauses it.
+    ///
+    /// A Lua state runs one script at a time. A script that is first resumed while another one is
+    /// paused in the same state finishes with an error reply.
     pub fn resume(&mut self, host: &mut dyn ScriptHost) -> Option<Finished> {
+        if !self.can_run() {
+            let busy = mlua::Error::runtime("another script is running");
+            return (!self.is_under_way).then(|| Finished::not_begun(Some(busy)));
+        }
         let mut answer = core::mem::replace(&mut self.waiting, Answer::Nothing);
         let Worker(body) = self.worker.as_mut()?;
         if body.done() {
@@ -207,6 +214,11 @@ impl Execution {
         }
     }
 
+    /// Returns `false` if the top of the Lua stack belongs to another call.
+    fn can_run(&self) -> bool {
+        self.shared.depth.get() == usize::from(self.is_under_way)
+    }
+
     /// Brings the reply to the command for which the script stands still, in the version that it asked for.
     pub fn answer(&mut self, answer: &[u8]) {
         if let Answer::Called { reply, .. } = &mut self.waiting {
@@ -228,11 +240,11 @@ impl Execution {
 }
 
 impl Finished {
-    /// There was no memory to begin with.
+    /// Returns the error reply of a script that could not start.
     fn not_begun(failure: Failure) -> Self {
         let text = failure.map_or_else(String::new, |error| error.to_string());
-        let mut reply = with_code(text.as_bytes());
-        reply.extend_from_slice(b"\r\n");
+        let mut reply = Vec::new();
+        ReplyWriter::new(&mut reply, Version::Resp2).error_bytes(&with_code(text.as_bytes()));
         Self {
             reply,
             outcome: Outcome::default(),
@@ -243,6 +255,10 @@ impl Finished {
 impl Drop for Execution {
     /// A script that stands still is ended first: its stack holds what belongs to Lua.
     fn drop(&mut self) {
+        if self.is_under_way && !self.can_run() {
+            // Unwinding would corrupt the library load whose host callback drops this script.
+            return core::mem::forget(self.worker.take());
+        }
         let Some(Worker(body)) = self.worker.as_mut().filter(|_| self.is_under_way) else {
             return;
         };

@@ -17,8 +17,10 @@ use core::ptr;
 use std::alloc::{alloc, dealloc, handle_alloc_error, realloc};
 use std::rc::Rc;
 
-use mlua::ffi::{self, lua_Alloc};
+use mlua::ffi::{self, lua_Alloc, lua_State};
 use mlua::{FromLuaMulti, Function, IntoLuaMulti, Lua, Result};
+
+use crate::stack::main_state;
 
 /// So many bytes are to be left for others.
 const LEFT: usize = 4 * 1024 * 1024;
@@ -84,15 +86,20 @@ where
     })
 }
 
-/// Gives a Lua state its memory.
+/// The allocator of a Lua state. Dropping it restores the allocator of mlua, because a worker may
+/// keep the state alive for longer.
 #[derive(Debug)]
 pub(crate) struct Memory {
+    lua: Lua,
+    /// The main thread of `lua`.
+    state: *mut lua_State,
     books: Rc<Books>,
-    /// What the bridge uses itself, and its own books.
+    /// The allocation function of mlua, and its user data.
     bridge: (lua_Alloc, *mut c_void),
 }
 
 /// All in bytes.
+#[derive(Debug)]
 struct Books {
     used: Cell<usize>,
     /// Zero: none. With one the bridge expects that memory may run out, and guards whatever may need some.
@@ -112,24 +119,24 @@ impl Memory {
             short: Cell::new(false),
             over: Cell::new(false),
         });
-        let mut bridge = None;
-        // SAFETY: it is only asked.
-        unsafe {
-            lua.exec_raw::<()>((), |state| {
-                let mut theirs = ptr::null_mut();
-                bridge = Some((ffi::lua_getallocf(state, &raw mut theirs), theirs));
-            })?;
-        }
-        let bridge = bridge.ok_or(mlua::Error::MemoryControlNotAvailable)?;
-        let memory = Self { books, bridge };
-        memory.take_over(lua)?;
+        let (state, mut data) = (main_state(lua)?, ptr::null_mut());
+        // SAFETY: `lua` keeps the state alive.
+        let function = unsafe { ffi::lua_getallocf(state, &raw mut data) };
+        let memory = Self {
+            lua: lua.clone(),
+            state,
+            books,
+            bridge: (function, data),
+        };
+        memory.take_over();
         Ok(memory)
     }
 
-    fn take_over(&self, lua: &Lua) -> Result<()> {
+    fn take_over(&self) {
         let books = Rc::as_ptr(&self.books).cast_mut().cast();
-        // SAFETY: the books live until `give_back`, and what one of the two has allocated the other can free.
-        unsafe { lua.exec_raw((), |state| ffi::lua_setallocf(state, allocate, books)) }
+        // SAFETY: `self.lua` keeps the state alive, and `drop` uninstalls `books` before they are
+        // freed. Both allocators use the same layouts, so each can free the blocks of the other.
+        unsafe { ffi::lua_setallocf(self.state, allocate, books) }
     }
 
     /// What the state has, in bytes.
@@ -138,11 +145,12 @@ impl Memory {
     }
 
     /// Bounds the memory of the state; 0: no bound.
-    pub(crate) fn limit(&self, lua: &Lua, bytes: usize) -> Result<()> {
-        self.give_back(lua)?;
-        lua.set_memory_limit(bytes)?;
+    pub(crate) fn limit(&self, bytes: usize) {
+        self.give_back();
+        // This fails only if the allocator of mlua is not installed.
+        let _ = self.lua.set_memory_limit(bytes);
         self.books.limit.set(bytes);
-        self.take_over(lua)
+        self.take_over();
     }
 
     /// Whether a script has met the end of the memory since this was asked last.
@@ -151,20 +159,17 @@ impl Memory {
         self.books.short.take()
     }
 
-    /// The bridge goes on by itself.
-    pub(crate) fn give_back(&self, lua: &Lua) -> Result<()> {
-        let (allocator, books) = self.bridge;
-        // SAFETY: the bridge's books live as long as the state.
-        unsafe { lua.exec_raw((), |state| ffi::lua_setallocf(state, allocator, books)) }
+    /// Restores the allocator of mlua.
+    fn give_back(&self) {
+        let (function, data) = self.bridge;
+        // SAFETY: `self.lua` keeps the state and the user data of its allocator alive.
+        unsafe { ffi::lua_setallocf(self.state, function, data) }
     }
 }
 
-impl core::fmt::Debug for Books {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("Books")
-            .field("used", &self.used)
-            .field("limit", &self.limit)
-            .finish_non_exhaustive()
+impl Drop for Memory {
+    fn drop(&mut self) {
+        self.give_back();
     }
 }
 
@@ -225,12 +230,13 @@ unsafe extern "C" fn allocate(
     old: usize,
     new: usize,
 ) -> *mut c_void {
-    // SAFETY: the caller's promise.
+    // SAFETY: the caller passes the `Books` of a live `Memory`.
     let books = unsafe { &*books.cast_const().cast::<Books>() };
     let block = block.cast::<u8>();
     let old = if block.is_null() { 0 } else { old };
     let others = books.used.get().saturating_sub(old);
-    // The alignment is a power of two, and sizes beyond half of the address space are refused.
+    // SAFETY: the alignment is a power of two. `old` is the size of a live block, and `new` is
+    // checked against `isize::MAX` before it is used.
     let layout = |size| unsafe { Layout::from_size_align_unchecked(size, ffi::SYS_MIN_ALIGN) };
     if new == 0 {
         if !block.is_null() {
@@ -248,9 +254,10 @@ unsafe extern "C" fn allocate(
     }
     // SAFETY: the sizes are not zero, and the block has this layout.
     let made = unsafe {
-        match block.is_null() {
-            true => alloc(layout(new)),
-            false => realloc(block, layout(old), new),
+        if block.is_null() {
+            alloc(layout(new))
+        } else {
+            realloc(block, layout(old), new)
         }
     };
     if made.is_null() {

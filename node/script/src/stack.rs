@@ -1,8 +1,11 @@
-//! Lua's stack, for what every script does: it gets its arguments, calls commands, and returns a value.
+//! Direct access to the Lua stack, for arguments, command replies and return values.
 //!
-//! The bridge to Lua makes a handle of each value that passes, and for a short script that takes longer than Lua does. Here values
-//! are read and made where they lie. No error of Lua may leave through functions of ours, so no allocation fails meanwhile
-//! ([`Running::unguarded`]), no metamethod is called, and an error of ours is raised when they have returned.
+//! mlua creates a handle for every value, which takes longer than running a short script. This
+//! module reads and creates values in place instead.
+//!
+//! A Lua error is a `longjmp`, which must not cross Rust frames. Therefore allocations cannot fail
+//! while a [`Stack`] exists ([`Running::unguarded`]), no metamethod is called, tables must stay
+//! below [`TABLE_LEN_MAX`] entries, and errors are raised only after the Rust code has returned.
 #![allow(unsafe_code)]
 
 use core::cell::RefCell;
@@ -29,151 +32,186 @@ pub(crate) enum Item<'a> {
     Other,
 }
 
-/// The top of a stack: what was pushed since this was made, or the arguments of a function of ours.
+/// The top of a Lua stack: the values pushed since this was created, or the arguments of a Rust
+/// function.
 ///
-/// A method panics if it does not find there what it needs.
+/// Methods panic if the values that they need are missing.
 pub(crate) struct Stack {
+    /// Valid for as long as the `Stack` exists, because this module only lends it to closures.
     state: *mut lua_State,
-    /// How many values lie below.
+    /// The number of values below this part of the stack.
     base: c_int,
     _running: Running,
 }
 
-// SAFETY, for all calls below: `state` is alive and belongs to this thread for as long as a `Stack` is lent, each index lies
-// between `base` and the top, and there is room for each push. None of them raises an error, for the reasons in the module's text.
 impl Stack {
+    fn top(&self) -> c_int {
+        // SAFETY: the state is valid.
+        unsafe { ffi::lua_gettop(self.state) }
+    }
+
     pub(crate) fn len(&self) -> usize {
-        usize::try_from(unsafe { ffi::lua_gettop(self.state) } - self.base).unwrap_or(0)
+        usize::try_from(self.top() - self.base).unwrap_or(0)
     }
 
-    /// The values, from the lowest on.
+    /// Returns the values, starting with the lowest.
     pub(crate) fn items(&self) -> impl ExactSizeIterator<Item = Item<'_>> + DoubleEndedIterator {
-        (self.base + 1..unsafe { ffi::lua_gettop(self.state) } + 1).map(|index| self.item(index))
+        let state = self.state;
+        // SAFETY: every index is on the stack, and each accessor matches the type of its value. A
+        // string stays alive while it is on the stack, and removing it requires `&mut self`.
+        (self.base + 1..self.top() + 1).map(move |index| unsafe {
+            match ffi::lua_type(state, index) {
+                ffi::LUA_TNIL => Item::Nil,
+                ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, index) != 0),
+                ffi::LUA_TNUMBER => Item::Number(ffi::lua_tonumber(state, index)),
+                ffi::LUA_TSTRING => {
+                    let mut len = 0;
+                    let text = ffi::lua_tolstring(state, index, &raw mut len);
+                    Item::Text(slice::from_raw_parts(text.cast(), len))
+                }
+                ffi::LUA_TLIGHTUSERDATA => Item::Word(ffi::lua_touserdata(state, index).addr()),
+                _ => Item::Other,
+            }
+        })
     }
 
-    /// A text stays where it is as long as the stack is not changed.
-    fn item(&self, index: c_int) -> Item<'_> {
-        let state = self.state;
-        match unsafe { ffi::lua_type(state, index) } {
-            ffi::LUA_TNIL => Item::Nil,
-            ffi::LUA_TBOOLEAN => Item::Boolean(unsafe { ffi::lua_toboolean(state, index) } != 0),
-            ffi::LUA_TNUMBER => Item::Number(unsafe { ffi::lua_tonumber(state, index) }),
-            ffi::LUA_TSTRING => {
-                let mut len = 0;
-                let text = unsafe { ffi::lua_tolstring(state, index, &raw mut len) };
-                Item::Text(unsafe { slice::from_raw_parts(text.cast(), len) })
-            }
-            ffi::LUA_TLIGHTUSERDATA => {
-                Item::Word(unsafe { ffi::lua_touserdata(state, index) }.addr())
-            }
-            _ => Item::Other,
-        }
+    /// Removes all values above the index `top`.
+    fn truncate(&mut self, top: c_int) {
+        assert!((self.base..=self.top()).contains(&top));
+        // SAFETY: the new top is not negative and not above the current one.
+        unsafe { ffi::lua_settop(self.state, top) }
     }
 
     pub(crate) fn clear(&mut self) {
-        unsafe { ffi::lua_settop(self.state, self.base) }
+        self.truncate(self.base);
     }
 
     pub(crate) fn pop(&mut self) {
-        assert!(self.len() > 0);
-        unsafe { ffi::lua_pop(self.state, 1) }
+        self.truncate(self.top() - 1);
     }
 
-    /// The state, with room for one more value.
+    /// Returns the state after making room for one more value.
     fn with_room(&mut self) -> *mut lua_State {
-        assert!(
-            unsafe { ffi::lua_checkstack(self.state, 1) } != 0,
-            "Lua's stack is full"
-        );
+        // SAFETY: the state is valid, and growing its stack cannot raise an error here.
+        let has_room = unsafe { ffi::lua_checkstack(self.state, 1) } != 0;
+        assert!(has_room, "Lua's stack is full");
         self.state
     }
 
-    /// The state, with a table below so many values.
-    fn with_table_below(&mut self, values: c_int) -> *mut lua_State {
-        let index = unsafe { ffi::lua_gettop(self.state) } - values;
-        assert!(
-            index > self.base && unsafe { ffi::lua_type(self.state, index) } == ffi::LUA_TTABLE
-        );
+    /// Returns the state after checking that a table is below the top `values` values.
+    fn with_table_below(&mut self, values: u8) -> *mut lua_State {
+        let index = self.top() - c_int::from(values);
+        assert!(index > self.base);
+        // SAFETY: the index is on the stack.
+        assert!(unsafe { ffi::lua_type(self.state, index) } == ffi::LUA_TTABLE);
         self.state
     }
 
     pub(crate) fn push_nil(&mut self) {
+        // SAFETY: there is room for the value.
         unsafe { ffi::lua_pushnil(self.with_room()) }
     }
 
     pub(crate) fn push_boolean(&mut self, value: bool) {
+        // SAFETY: there is room for the value.
         unsafe { ffi::lua_pushboolean(self.with_room(), value.into()) }
     }
 
     pub(crate) fn push_number(&mut self, number: f64) {
+        // SAFETY: there is room for the value.
         unsafe { ffi::lua_pushnumber(self.with_room(), number) }
     }
 
     pub(crate) fn push_text(&mut self, text: &[u8]) {
+        // SAFETY: there is room for the value. Lua copies the bytes, and cannot fail to allocate.
         unsafe { ffi::lua_pushlstring_(self.with_room(), text.as_ptr().cast(), text.len()) }
     }
 
-    /// An empty table with room for so many elements and fields.
+    /// Pushes an empty table with capacity for `elements` array elements and `fields` other keys.
     pub(crate) fn push_table(&mut self, elements: usize, fields: u8) {
         let elements = c_int::try_from(elements).unwrap_or(0);
+        // SAFETY: there is room for the value, and Lua cannot fail to allocate.
         unsafe { ffi::lua_createtable(self.with_room(), elements, fields.into()) }
     }
 
     pub(crate) fn push_kept(&mut self, key: &RegistryKey) {
+        // SAFETY: there is room for the value, and any index of the registry table may be read.
         unsafe { ffi::lua_rawgeti_(self.with_room(), ffi::LUA_REGISTRYINDEX, key.id()) }
     }
 
-    /// Moves the top value into the table below it, which was made with room for it. The first position is 1.
+    /// Moves the top value into the table below it, which was created with capacity for it. The
+    /// first position is 1.
     pub(crate) fn set_element(&mut self, position: usize) {
         let position = c_int::try_from(position).unwrap_or(c_int::MAX);
+        // SAFETY: a table is below the value, and every integer is a valid key.
         unsafe { ffi::lua_rawseti_(self.with_table_below(1), -2, position) }
     }
 
     /// Moves the top value into the table below it.
     pub(crate) fn set_field(&mut self, name: &str) {
         self.push_text(name.as_bytes());
-        unsafe { ffi::lua_insert(self.with_table_below(2), -2) };
-        self.set_pair();
-    }
-
-    /// Moves a key and the value above it into the table below them, which has fewer than [`TABLE_LEN_MAX`] entries. They are
-    /// dropped if no table can have that key.
-    pub(crate) fn set_pair(&mut self) {
         let state = self.with_table_below(2);
-        match self.item(-2) {
-            Item::Nil => unsafe { ffi::lua_pop(state, 2) },
-            Item::Number(number) if number.is_nan() => unsafe { ffi::lua_pop(state, 2) },
-            _ => unsafe { ffi::lua_rawset(state, -3) },
+        // SAFETY: a table is below the value and the name, which swap places. A string is a valid
+        // key.
+        unsafe {
+            ffi::lua_insert(state, -2);
+            ffi::lua_rawset(state, -3);
         }
     }
 
-    /// Moves the top value to where the bridge finds it, in place of what was there.
+    /// Moves a key and the value above it into the table below them, which has fewer than
+    /// [`TABLE_LEN_MAX`] entries. Drops both if the key is nil or NaN.
+    pub(crate) fn set_pair(&mut self) {
+        let state = self.with_table_below(2);
+        let key = self.items().nth_back(1);
+        if key == Some(Item::Nil) || matches!(key, Some(Item::Number(key)) if key.is_nan()) {
+            return self.truncate(self.top() - 2);
+        }
+        // SAFETY: a table is below the pair, and the key is valid.
+        unsafe { ffi::lua_rawset(state, -3) }
+    }
+
+    /// Moves the top value into the registry, replacing the value of `key`.
     pub(crate) fn keep(&mut self, key: &RegistryKey) {
         assert!(self.len() > 0 && key.id() > 0);
+        // SAFETY: there is a value, and the key refers to a registry slot that it owns.
         unsafe { ffi::lua_rawseti_(self.state, ffi::LUA_REGISTRYINDEX, key.id()) }
     }
 
     /// Moves the top value, a table, into the function below it as its environment.
     pub(crate) fn set_environment(&mut self) {
-        assert!(self.len() > 1 && unsafe { ffi::lua_type(self.state, -1) } == ffi::LUA_TTABLE);
-        unsafe { ffi::lua_setfenv(self.state, -2) };
+        assert!(self.len() > 1);
+        // SAFETY: the top value is a table. `lua_setfenv` accepts a value of any type below it.
+        unsafe { ffi::lua_setfenv(self.with_table_below(0), -2) };
     }
 
-    /// Calls the top value, with the one below it as the handler of errors. Then there is its result or, with false, what the
-    /// handler has made of its error.
+    /// Calls the top value, with the one below it as the error handler. Leaves the result or, when
+    /// returning `false`, the result of the handler.
     pub(crate) fn call_with_handler(&mut self) -> bool {
         assert!(self.len() > 1);
         let _running = Running::lua();
+        // SAFETY: both values exist, the result replaces the callee, and errors are caught.
         unsafe { ffi::lua_pcall(self.state, 0, 1, -2) == ffi::LUA_OK }
     }
 
-    /// Calls the lowest value with the others. Then there are so many results or, with false, an error.
+    /// Calls the lowest value with the others as arguments. Leaves `results` values or, when
+    /// returning `false`, the error.
     pub(crate) fn call(&mut self, results: u8) -> bool {
-        let arguments = unsafe { ffi::lua_gettop(self.state) } - self.base - 1;
+        let arguments = self.top() - self.base - 1;
         assert!(arguments >= results.into());
         let _running = Running::lua();
+        // SAFETY: the callee exists, the results fit where the arguments were, and errors are
+        // caught.
         unsafe { ffi::lua_pcall(self.state, arguments, results.into(), 0) == ffi::LUA_OK }
     }
+}
+
+/// Returns the main thread of an idle Lua state. The pointer is valid for as long as `lua` is.
+pub(crate) fn main_state(lua: &Lua) -> Result<*mut lua_State> {
+    let mut state = ptr::null_mut();
+    // SAFETY: the closure only copies the pointer.
+    unsafe { lua.exec_raw::<()>((), |main| state = main)? };
+    Ok(state)
 }
 
 /// The stack on which scripts begin.
@@ -187,11 +225,8 @@ pub(crate) struct MainStack {
 impl MainStack {
     /// That of a state in which nothing runs.
     pub(crate) fn of(lua: &Lua) -> Result<Self> {
-        let mut state = ptr::null_mut();
-        // SAFETY: nothing is done with it.
-        unsafe { lua.exec_raw::<()>((), |main| state = main)? };
         Ok(Self {
-            state,
+            state: main_state(lua)?,
             _lua: lua.clone(),
         })
     }
@@ -200,10 +235,10 @@ impl MainStack {
     pub(crate) fn with<R>(&self, work: impl FnOnce(&mut Stack) -> R) -> R {
         let mut stack = Stack {
             state: self.state,
-            // SAFETY: the state is alive.
-            base: unsafe { ffi::lua_gettop(self.state) },
+            base: 0,
             _running: Running::unguarded(),
         };
+        stack.base = stack.top();
         let result = work(&mut stack);
         stack.clear();
         result
@@ -227,7 +262,8 @@ pub(crate) fn lend_function<R>(
     let address = ptr::from_ref(&called).cast_mut().cast();
     // The closure points to a block that points to the function: the block can be changed without memory, so without failing.
     let mut block = ptr::null_mut();
-    // SAFETY: the bridge guards these calls. The block has the size of a pointer.
+    // SAFETY: mlua runs the closure in protected mode, and the block has the size of a pointer.
+    // `Loan` clears the block before `called` goes out of scope.
     let function: Function = unsafe {
         lua.exec_raw((), |state| {
             block = ffi::lua_newuserdata(state, size_of::<*mut ()>()).cast::<*mut ()>();
@@ -244,7 +280,7 @@ struct Loan(*mut *mut ());
 
 impl Drop for Loan {
     fn drop(&mut self) {
-        // SAFETY: the closure keeps its block alive.
+        // SAFETY: the Lua closure, which outlives the loan, keeps its block alive.
         unsafe { self.0.write(ptr::null_mut()) }
     }
 }
@@ -255,7 +291,7 @@ impl Drop for Loan {
 /// The first upvalue is the block of [`lend_function`].
 unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
     unsafe extern "C" fn run(state: *mut lua_State) -> bool {
-        // SAFETY: the block holds null, or a function that is still lent.
+        // SAFETY: the upvalue is the block, which holds null or a function that is still lent.
         let called = unsafe {
             let block = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
             block.cast::<*const Called<'_>>().read().as_ref()
@@ -275,6 +311,7 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
         assert!(stack.len() > 0);
         result.is_ok()
     }
-    // SAFETY: there is a value to return or to raise, and nothing of ours is left to be dropped.
+    // SAFETY: `run` has the same precondition, and leaves a value to return or raise. This frame
+    // has nothing to drop when `lua_error` jumps over it.
     unsafe { if run(state) { 1 } else { ffi::lua_error(state) } }
 }

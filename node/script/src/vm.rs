@@ -71,9 +71,20 @@ pub(crate) struct Shared {
     pub(crate) registering: RefCell<Option<Registering>>,
     /// See [`Execution::limit_reply`].
     pub(crate) reply_limit: Cell<Option<usize>>,
+    /// The number of calls into Lua that have not returned. They share one Lua stack, so only the
+    /// innermost one may continue.
+    pub(crate) depth: Cell<usize>,
 }
 
 impl Shared {
+    /// Runs `call`, counting it in [`Self::depth`].
+    fn nested<R>(&self, call: impl FnOnce() -> R) -> R {
+        self.depth.update(|depth| depth + 1);
+        let result = call();
+        self.depth.update(|depth| depth - 1);
+        result
+    }
+
     /// Ends the script at hand.
     pub(crate) fn kill(&self, text: &'static str) {
         self.killed.set(Some(text));
@@ -173,8 +184,7 @@ impl Vm {
 
     /// Bounds the memory of the state; 0: no bound.
     pub(crate) fn limit_memory(&self, bytes: usize) {
-        // The memory was taken over from the bridge, which had means to control it: so this cannot fail.
-        let _ = self.memory.limit(&self.lua, bytes);
+        self.memory.limit(bytes);
     }
 
     /// Lua's own `next`.
@@ -232,7 +242,8 @@ impl Vm {
     pub(crate) fn load(&self, host: &mut dyn Reach, library: Function) -> Result<Ending> {
         let library = self.keep(library)?;
         with_host(&self.lua, &self.shared, host, |reach| {
-            self.run(&self.load, reach, &library, Words::default())
+            let load = || self.run(&self.load, reach, &library, Words::default());
+            self.shared.nested(load)
         })?
     }
 
@@ -246,7 +257,8 @@ impl Vm {
         let (vm, called, mut words) = (Rc::clone(self), Rc::clone(called), self.words.take());
         words.fill(run);
         let job = Box::new(move |reach: &Rc<RegistryKey>| {
-            finish(&vm, vm.run(&vm.call, reach, &called, words))
+            let call = || finish(&vm, vm.run(&vm.call, reach, &called, words));
+            vm.shared.nested(call)
         });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
             .map_err(|error| StartError(error.to_string()))
@@ -327,13 +339,6 @@ impl Vm {
                 text => Err(mlua::Error::RuntimeError(text)),
             },
         }
-    }
-}
-
-impl Drop for Vm {
-    /// A worker may have the state for a while longer.
-    fn drop(&mut self) {
-        let _ = self.memory.give_back(&self.lua);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Eviction from the script cache.
+//! The script cache: eviction, and use while a script is paused.
 
 mod common;
 
@@ -58,4 +58,21 @@ fn eviction_bounds_lua_memory() {
         }
         assert_eq!(scripts.cache_memory(), texts);
     }
+}
+
+#[test]
+fn start_while_another_script_is_paused_replies_with_error() {
+    let mut scripts = Scripts::new("7.2.4");
+    let slow = "for i = 1, 300000 do end return redis.call('ping')";
+    add(&mut scripts, slow);
+    let mut host = Host {
+        ticks: Some(10),
+        ..Host::default()
+    };
+    let [mut first, second, third] = [(); 3].map(|()| start(&scripts, slow).expect("cached"));
+    assert!(first.resume(&mut host).is_none());
+    let refused = reply_of(second, &mut host);
+    assert!(refused.starts_with('-') && refused.ends_with("another script is running|"));
+    assert_eq!(reply_of(first, &mut host), "+OK|");
+    assert_eq!(reply_of(third, &mut host), "+OK|");
 }
