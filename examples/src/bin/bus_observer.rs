@@ -9,6 +9,7 @@
 //!
 //! The framer cuts a stream into packets and never reserves what a packet merely claims. A listening observer does not
 //! answer: a node that was told to MEET it gives up after a while.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::error::Error;

@@ -6,6 +6,7 @@
 //!
 //! The first copy of the data (an RDB file) is counted and thrown away; `shoal-rdb` could read it. After it
 //! come commands, one by one. A broken connection is continued where it was, as long as the primary remembers.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::error::Error;

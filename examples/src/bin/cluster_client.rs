@@ -4,6 +4,7 @@
 //! cargo run --release -- local          # in another terminal: a cluster to talk to
 //! cargo run -p shoal-examples --bin cluster_client -- 127.0.0.1:7000 SET user:1 Alice
 //! ```
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::time::Duration;

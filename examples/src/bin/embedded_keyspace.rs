@@ -6,6 +6,7 @@
 //!
 //! What a command changed is told in `Effects`, the way replicas have to hear it: relative times become
 //! absolute, and a command that changed nothing is not told at all.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::error::Error;

@@ -6,6 +6,7 @@
 //! ```
 //!
 //! The same seed gives the same run, event by event: a cluster that misbehaves can be watched misbehaving again.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use core::time::Duration;

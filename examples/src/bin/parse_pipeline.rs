@@ -6,6 +6,7 @@
 //!
 //! The parser keeps its place between reads, so no byte is looked at twice, and the arguments are ranges of the
 //! read buffer, so nothing is copied. A buffer may only grow at its end until a request is complete.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use shoal_resp::{Limits, Progress, RequestError, RequestParser};

@@ -9,6 +9,7 @@
 //! MGET, MSET, DEL, EXISTS, TOUCH and UNLINK are split by slot, so that others can come between the parts. What needs a
 //! connection to a node of its own (transactions, subscriptions, blocking commands) is refused. The table of commands in
 //! `shoal-commands` says which arguments are keys.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::collections::BTreeMap;

@@ -6,6 +6,7 @@
 //!
 //! Keys with the same text in braces are in the same slot. A command of a cluster, a transaction or a script may only
 //! use keys of one slot.
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use std::collections::BTreeSet;

@@ -1,6 +1,7 @@
 //! Searches every scenario and prints what was visited: `search [STATES [NAME]]`, where STATES is how many states a search
 //! may visit before it gives up, and NAME the beginning of a scenario's name.
 
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "that is what it is for")]
 
 use shoal_explore::{ManualKind, Scenario};

@@ -5,6 +5,7 @@
 //! cargo run --release -p shoal-sim --example convergence                   # the table of node/docs/measurements.md
 //! cargo run --release -p shoal-sim --example convergence -- 1000 240 10 0  # nodes, killed at once, seeds, loss in percent
 //! ```
+#![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use core::time::Duration;
