@@ -29,7 +29,6 @@ impl DataPlane {
                 self.redirect_blocked();
                 self.pubsub
                     .end_lost(&self.view, &mut self.clients, &mut self.outbox);
-                self.settle_clients();
                 self.migrations.saw_view(&self.view, self.outbox.now);
                 self.advance_migrations();
                 self.slot_stats.forget_lost(&self.view);
@@ -140,7 +139,8 @@ impl DataPlane {
         }
         if let Some(client) = self.clients.waiting().holder(ticket) {
             self.clients.unblock(client, self.outbox.now.instant);
-            self.reply_late(client, |writer| writer.raw(reply));
+            self.clients
+                .reply_late(client, &mut self.outbox, |writer| writer.raw(reply));
         }
     }
 

@@ -6,13 +6,12 @@
 
 use core::time::Duration;
 
-use shoal_slots::{Instant, Now};
+use shoal_slots::Instant;
 
 use super::DataPlane;
 use super::clients::blocked::Blocked;
 use super::dataset::large_payloads::LargePayloads;
 use super::outbox::Followup;
-use super::pending_work::PendingWork;
 use super::persistence::aof::LogLoader;
 use super::persistence::snapshots::Purpose;
 use super::replication::handover::Target;
@@ -118,7 +117,6 @@ impl DataPlane {
         self.hot_keys.pass_time(now.instant, totals);
         let (turns, timeout) = (self.turns_per_second(), self.settings.timeout);
         self.clients.check_some(turns, timeout, &mut self.outbox);
-        self.settle_clients();
         if !self.scripts.is_suspended() {
             self.expire_in_turn();
         }
@@ -173,7 +171,7 @@ impl DataPlane {
         while let Some(followup) = self.outbox.next_followup() {
             match followup {
                 Followup::Answer { ticket, reply } => self.finish_ticket(ticket, &reply),
-                Followup::CloseAfterReply(client) => self.close_after_reply(client),
+                Followup::CloseAfterReply(client) => self.clients.close_after_reply(client),
                 Followup::ReleaseHeld => self.release_held(),
                 Followup::AdvanceMigrations => self.advance_migrations(),
                 Followup::Follow(Target { host, port }) => self.follow(&host, port),
@@ -210,15 +208,6 @@ impl DataPlane {
                 Followup::ContinueShutdown => self.log_safe_at_end(),
             }
         }
-        self.update_slow_path();
-    }
-
-    /// Every call from outside that may execute commands begins here, and ends with `finish_turn`.
-    pub(crate) fn begin_turn(&mut self, now: Now) {
-        if self.deferred == PendingWork::Execute {
-            self.catch_up(now);
-        }
-        self.outbox.now = now;
         self.update_slow_path();
     }
 

@@ -11,12 +11,12 @@
 //!
 //! # A call from outside
 //!
-//! 1. `begin_turn` notes the time, and why commands have to take the slow path, if they have (`slow_path.rs`).
+//! 1. `turn` (`pending_work.rs`) notes the time, and why commands have to take the slow path, if they have (`slow_path.rs`).
 //! 2. The part works that the call is about. Commands go from `input.rs` through `execute.rs` to their handlers: those on keys
 //!    are in `shoal_keyspace`, the others in `commands`, or with the part that they are about. What they change goes through
 //!    `stream.rs` to replicas and to the log. Messages of the control plane come in by `control.rs`, commands of our primary by
 //!    `primary_link.rs` and `apply.rs`. What is due stands in the list of timers in `cron.rs`.
-//! 3. `finish_turn` (`pending_work.rs`) handles requests between components, resumes unblocked
+//! 3. `turn` then handles requests between components, resumes unblocked
 //!    clients, and propagates new writes to the replicas and the AOF.
 //!
 //! # Parts
@@ -429,19 +429,13 @@ impl DataPlane {
 
     /// Bytes arrived from a client. Everything complete in them is executed; replies are in `output`.
     pub fn handle_input(&mut self, now: Now, client: ClientId, bytes: &[u8]) {
-        self.begin_turn(now);
-        self.timing.begin_turn(self.stats.commands);
-        self.take_input(client, bytes);
-        self.finish_turn();
+        self.timed_turn(now, |plane| plane.take_input(client, bytes));
     }
 
     /// Bytes arrived from several clients; as `handle_input` for each of them in turn, but faster: the memory that
     /// their commands need is sent for together.
     pub fn handle_inputs(&mut self, now: Now, buffer: &[u8], inputs: &[ClientInput]) {
-        self.begin_turn(now);
-        self.timing.begin_turn(self.stats.commands);
-        self.take_inputs(buffer, inputs);
-        self.finish_turn();
+        self.timed_turn(now, |plane| plane.take_inputs(buffer, inputs));
     }
 
     fn take_inputs(&mut self, buffer: &[u8], inputs: &[ClientInput]) {
@@ -478,14 +472,14 @@ impl DataPlane {
         inputs: &[ClientInput],
     ) -> bool {
         let due = self.next_timer();
-        // Not `begin_turn`, which would perform deferred work on this thread.
+        // Not `turn`, which would perform deferred work on this thread.
         self.outbox.now = now;
         self.update_slow_path();
         self.timing.begin_turn(self.stats.commands);
         self.visit = Visit::Goes;
         self.take_inputs(buffer, inputs);
         self.visit = Visit::No;
-        self.settle_clients();
+        self.reconcile_clients();
         self.timing.end_turn(now.instant, self.stats.commands);
         self.deferred = self.pending_work();
         self.needs_catch_up()
@@ -522,6 +516,7 @@ impl DataPlane {
         let is_left = !self.output(client).is_empty();
         if is_left {
             self.clients.announce_released(client, &mut self.outbox);
+            self.reconcile_clients();
         }
         is_left
     }
@@ -529,9 +524,7 @@ impl DataPlane {
     /// Does what [`Self::handle_inputs_as_visitor`] has left. Another input that comes first does so itself.
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
-        self.begin_turn(now);
-        self.timing.begin_turn(self.stats.commands);
-        self.finish_turn();
+        self.timed_turn(now, |_| {});
     }
 
     /// A command that a visitor cannot execute waits for [`Self::catch_up`].
@@ -575,9 +568,9 @@ impl DataPlane {
     /// So many bytes of what [`Self::take_output`] gave wait in the shell now, because the client does not read. They count for its
     /// limits like the output that is still here.
     pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
-        self.begin_turn(now);
-        self.clients.output_waits(client, len, &mut self.outbox);
-        self.finish_turn();
+        self.turn(now, |plane| {
+            plane.clients.output_waits(client, len, &mut plane.outbox)
+        });
     }
 
     /// After [`DataEvent::Close`]: whether the client loses what it has not read yet, so that a shell must not wait for it.
@@ -599,45 +592,43 @@ impl DataPlane {
             }
         }
         self.stats.writes += 1;
-        self.settle_clients();
+        self.reconcile_clients();
     }
 
     /// The connection ended, for whatever reason (also after [`DataEvent::Close`]).
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
-        self.begin_turn(now);
-        if let Some(session) = self.clients.disconnect(client) {
-            self.tracking.forget_reader(client);
-            if self.large_payloads.forget(Some(client), &mut self.keyspace) {
-                self.release_held();
+        self.turn(now, |plane| {
+            if let Some(session) = plane.clients.disconnect(client) {
+                plane.tracking.forget_reader(client);
+                if plane
+                    .large_payloads
+                    .forget(Some(client), &mut plane.keyspace)
+                {
+                    plane.release_held();
+                }
+                if session.is_replica() {
+                    plane.replica_gone(client, session.number);
+                }
             }
-            if session.is_replica() {
-                self.replica_gone(client, session.number);
-            }
-        }
-        self.finish_turn();
+        });
     }
 
     /// Something happened on the link to the primary.
     pub fn handle_primary_link(&mut self, now: Now, input: PrimaryLinkInput<'_>) {
-        self.begin_turn(now);
-        self.timing.begin_turn(self.stats.commands);
-        self.take_link_input(input);
-        self.finish_turn();
+        self.timed_turn(now, |plane| plane.take_link_input(input));
     }
 
     /// Something happened on a connection that [`DataEvent::LinkConnect`] asked for.
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
-        self.begin_turn(now);
-        self.migrations.handle_link(link, input, &mut self.outbox);
-        self.advance_migrations();
-        self.finish_turn();
+        self.turn(now, |plane| {
+            plane.migrations.handle_link(link, input, &mut plane.outbox);
+            plane.advance_migrations();
+        });
     }
 
     /// A message of the control plane.
     pub fn handle_control(&mut self, now: Now, message: ToData) {
-        self.begin_turn(now);
-        self.take_control(message);
-        self.finish_turn();
+        self.turn(now, |plane| plane.take_control(message));
     }
 
     /// The next message for the control plane.
@@ -648,10 +639,7 @@ impl DataPlane {
 
     /// Time passed. Early or repeated calls change nothing.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.begin_turn(now);
-        self.timing.begin_turn(self.stats.commands);
-        self.fire_timers();
-        self.finish_turn();
+        self.timed_turn(now, |plane| plane.fire_timers());
     }
 
     /// When `handle_timeout` is to be called next.
@@ -668,6 +656,10 @@ impl DataPlane {
     /// The next wish to the shell.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<DataEvent> {
+        debug_assert!(
+            !self.clients.has_changes(),
+            "a call did not reconcile the clients"
+        );
         let event = self.outbox.poll_event()?;
         if let DataEvent::Output(client) = &event
             && let Some(session) = self.clients.get_mut(*client)
@@ -696,12 +688,10 @@ impl DataPlane {
     /// A signal asked for the end: as `SHUTDOWN`, but no client is answered. Nothing happens while `DEBUG PAUSE-CRON` is
     /// on.
     pub fn request_shutdown(&mut self, now: Now, request: ShutdownRequest) {
-        self.begin_turn(now);
-        match self.cron_paused {
-            true => self.shutdown.want(request),
-            false => self.begin_shutdown(request),
-        }
-        self.finish_turn();
+        self.turn(now, |plane| match plane.cron_paused {
+            true => plane.shutdown.want(request),
+            false => plane.begin_shutdown(request),
+        });
     }
 
     /// Whether an end was asked for and not taken back.

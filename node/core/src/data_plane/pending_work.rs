@@ -5,6 +5,8 @@
 //! [`PendingWork`], and the data thread performs them later. Both paths use the one list of steps in
 //! this file, so a new step must state how to detect it and what it has to precede.
 
+use shoal_slots::Now;
+
 use super::{DataEvent, DataPlane};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
@@ -71,7 +73,6 @@ impl Step {
                 if self.is_pending(plane) {
                     plane.follow_up();
                 }
-                plane.settle_clients();
             }
             Self::ReadyKeys => plane.serve_ready(),
             Self::ResumedClients => plane.run_resumed_clients(),
@@ -80,7 +81,9 @@ impl Step {
                 let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
                 plane.tracking.send_broadcasts(clients, outbox);
             }
-            Self::ClientEviction => plane.evict_clients(),
+            Self::ClientEviction => {
+                plane.clients.evict(&mut plane.outbox);
+            }
             Self::Aof => plane.flush_log(),
             Self::LazyFree => {
                 if self.is_pending(plane) {
@@ -126,9 +129,28 @@ impl DataPlane {
         }
     }
 
-    /// Performs all pending work. Ends every call that the data thread makes into the plane.
-    pub(crate) fn finish_turn(&mut self) {
+    /// Runs `work` as one call of the data thread into the plane, and then all pending work.
+    pub(crate) fn turn(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
+        if self.deferred == PendingWork::Execute {
+            self.catch_up(now);
+        }
+        self.outbox.now = now;
+        self.update_slow_path();
+        work(self);
+        self.finish_turn();
+    }
+
+    /// Like [`Self::turn`], and counts the call in the event-loop statistics.
+    pub(crate) fn timed_turn(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
+        self.turn(now, |plane| {
+            plane.timing.begin_turn(plane.stats.commands);
+            work(plane);
+        });
+    }
+
+    fn finish_turn(&mut self) {
         self.deferred = PendingWork::None;
+        self.reconcile_clients();
         loop {
             self.run_steps(Step::EXECUTE);
             if self.has_commands_to_resume() {
@@ -149,6 +171,7 @@ impl DataPlane {
     fn run_steps<const N: usize>(&mut self, steps: [Step; N]) {
         for step in steps {
             step.run(self);
+            self.reconcile_clients();
         }
     }
 
@@ -167,7 +190,7 @@ impl DataPlane {
             if let Some(session) = self.clients.get_mut(client) {
                 session.traffic.commands += executed;
                 if session.unsent() > 0 {
-                    self.announce(client);
+                    self.clients.announce(client, &mut self.outbox);
                 }
             }
         }

@@ -119,23 +119,23 @@ impl DataPlane {
 
     /// The shell follows [`DataEvent::OptionsChanged`], or could not and left everything as it was before.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
-        self.begin_turn(now);
-        let changes = self.unsettled_options.remove(&ticket).unwrap_or_default();
-        let mut reply = Vec::new();
-        let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
-        match result {
-            Ok(()) => writer.ok(),
-            Err(NotApplied { option, reason }) => {
-                self.config.undo(changes.clone());
-                self.options_changed(&changes);
-                let refused = SetError::Refused {
-                    argument: option.to_owned(),
-                    reason,
-                };
-                writer.error(&refused.to_string());
+        self.turn(now, |plane| {
+            let changes = plane.unsettled_options.remove(&ticket).unwrap_or_default();
+            let mut reply = Vec::new();
+            let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
+            match result {
+                Ok(()) => writer.ok(),
+                Err(NotApplied { option, reason }) => {
+                    plane.config.undo(changes.clone());
+                    plane.options_changed(&changes);
+                    let refused = SetError::Refused {
+                        argument: option.to_owned(),
+                        reason,
+                    };
+                    writer.error(&refused.to_string());
+                }
             }
-        }
-        self.outbox.answer(ticket, reply);
-        self.finish_turn();
+            plane.outbox.answer(ticket, reply);
+        });
     }
 }

@@ -1,9 +1,7 @@
 //! Connections of clients: what is known of each, and what each is yet to be told.
 //!
-//! Other parts of the plane get `&mut Clients` to answer a client, to push something to it, to let it wait or to close it. What
-//! they do here may concern parts that this one does not know: replies that tell of unsaved changes wait for the disk, buffers
-//! count for `maxmemory`, and other parts keep lists with a client that closes. The plane looks after that as soon
-//! as they have returned (`DataPlane::settle_clients`).
+//! Other components borrow [`Clients`] to reply to a client, push to it, block it or close it. The
+//! consequences for the rest of the plane are queued here and applied by [`reconcile`].
 
 pub(crate) mod acl;
 pub(crate) mod blocked;
@@ -17,6 +15,7 @@ pub(crate) mod output;
 pub(crate) mod pause;
 pub(crate) mod pending;
 pub(crate) mod pubsub;
+mod reconcile;
 pub(crate) mod replies;
 pub(crate) mod session;
 mod sessions;
@@ -40,19 +39,18 @@ use super::execution::call::{Call, Flow, printable};
 use super::outbox::Outbox;
 use super::settings::Settings;
 use blocked::{Blocked, Waiting};
-use blocking::Waiter;
 use buffers::Buffers;
 use line::client_line;
 use memory::ClientMemory;
 use pending::Pending;
-use pubsub::{Message, Subscriptions};
+use pubsub::Message;
+use reconcile::Registrations;
 use replies::echo::Echo;
 use replies::errors::ErrorCounts;
 use replies::pending_push::PendingPushes;
 use replies::shared_output::{LARGE_PIECE, SharedOutput};
 use session::{Flags, Session};
 use sessions::Sessions;
-use tracking::ClientTracking;
 use transactions::Transaction;
 
 pub use sessions::ClientId;
@@ -91,8 +89,8 @@ pub(crate) struct Clients {
     next_place: usize,
     /// When the log was last told of a kind of misbehaviour that any client can repeat endlessly.
     last_complaint: Option<Instant>,
-    /// The plane has to look at what was done here: at one of the lists that follow, or at the memory.
-    unsettled: bool,
+    /// Whether memory use or one of the following queues has changed since the last [`reconcile`].
+    changed: bool,
     /// Clients with output that may tell of what is not saved yet.
     unheld: VecDeque<ClientId>,
     /// Clients that close when they have their last reply.
@@ -113,20 +111,6 @@ pub(crate) enum Written {
 pub(crate) struct Closes {
     pub(crate) by_output_limit: u64,
     pub(crate) by_query_limit: u64,
-}
-
-/// What other parts keep for a client, and are to forget: it closes, or wants no more of it.
-#[derive(Debug)]
-pub(crate) struct Registrations {
-    pub(crate) client: ClientId,
-    pub(crate) waiter: Option<Box<Waiter>>,
-    pub(crate) transaction: Option<Box<Transaction>>,
-    pub(crate) subscriptions: Option<Box<Subscriptions>>,
-    pub(crate) tracking: Option<Box<ClientTracking>>,
-    /// `MONITOR`.
-    pub(crate) monitors: bool,
-    /// It was to get the replication stream.
-    pub(crate) replica: bool,
 }
 
 impl<'a> From<&'a mut DataPlane> for &'a mut Clients {
@@ -453,7 +437,7 @@ impl Clients {
     /// Tells the shell that there is something to write.
     pub(crate) fn announce(&mut self, client: ClientId, outbox: &mut Outbox) {
         self.unheld.push_back(client);
-        self.unsettled = true;
+        self.changed = true;
         self.announce_released(client, outbox);
     }
 
@@ -652,7 +636,7 @@ impl Clients {
                     monitors: false,
                     replica: false,
                 });
-                self.unsettled = true;
+                self.changed = true;
             }
         }
     }
@@ -671,7 +655,7 @@ impl Clients {
                 if read > 0 {
                     self.echo.keep(read, self.buffers.memory());
                 }
-                self.unsettled = true;
+                self.changed = true;
             }
         }
     }
@@ -682,11 +666,14 @@ impl Clients {
     }
 
     /// Closes the clients that hold the most, until the rest is within `maxmemory-clients`.
+    /// Returns `true` if a client was closed.
     #[inline]
-    pub(crate) fn evict(&mut self, outbox: &mut Outbox) {
+    pub(crate) fn evict(&mut self, outbox: &mut Outbox) -> bool {
+        let before = self.memory.evicted;
         if let Some(max) = self.memory_max {
             self.evict_above(max, outbox);
         }
+        self.memory.evicted > before
     }
 
     fn evict_above(&mut self, max: u64, outbox: &mut Outbox) {
@@ -856,29 +843,12 @@ impl Clients {
             replica: session.is_replica() && session.is_closing(),
         });
         session.flags.remove(Flags::REGISTERED);
-        self.unsettled = true;
+        self.changed = true;
     }
 
-    // ---- What the plane has to look after ----
-
-    /// Whether anything was done here that concerns others, since this was asked last.
+    /// Returns `true` if [`reconcile`] has work to do.
     #[inline]
-    pub(crate) const fn take_unsettled(&mut self) -> bool {
-        core::mem::replace(&mut self.unsettled, false)
-    }
-
-    /// A client with output that may have to wait for the disk.
-    pub(crate) fn next_unheld(&mut self) -> Option<ClientId> {
-        self.unheld.pop_front()
-    }
-
-    /// A client that closes when it has its last reply.
-    pub(crate) fn next_closing(&mut self) -> Option<ClientId> {
-        self.closing.pop_front()
-    }
-
-    /// What is to be forgotten of a client.
-    pub(crate) fn next_ended(&mut self) -> Option<Registrations> {
-        self.ended.pop_front()
+    pub(crate) const fn has_changes(&self) -> bool {
+        self.changed
     }
 }

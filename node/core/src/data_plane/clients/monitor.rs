@@ -67,6 +67,10 @@ impl Monitors {
         // What was quoted is ASCII.
         let line = String::from_utf8_lossy(&line);
         for &watcher in &self.clients {
+            // The command may have closed or reset the monitor.
+            if !clients.flags_of(watcher).contains(Flags::MONITOR) {
+                continue;
+            }
             clients.reply(watcher).simple(&line);
             if !clients.enforce_output_limit(watcher, outbox) {
                 clients.announce(watcher, outbox);

@@ -3,52 +3,16 @@
 
 use shoal_keyspace::KeyEvent;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
-use shoal_resp::{Args, ReplyWriter};
+use shoal_resp::Args;
 use shoal_slots::Slot;
 
-use super::Registrations;
 use super::monitor::Actor;
 use super::pubsub::Topic;
 use super::tracking::{limit_remembered_keys, remember_keys};
 use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::replication::key_of;
-use crate::data_plane::{ClientId, DataEvent, DataPlane};
+use crate::data_plane::{ClientId, DataPlane};
 
 impl DataPlane {
-    /// Delivers a reply to a client whose command was executed earlier.
-    pub(crate) fn reply_late(
-        &mut self,
-        client: ClientId,
-        write: impl FnOnce(&mut ReplyWriter<'_>),
-    ) {
-        self.clients.reply_late(client, &mut self.outbox, write);
-        self.settle_clients();
-    }
-
-    /// Tells the shell that there is something to write.
-    pub(crate) fn announce(&mut self, client: ClientId) {
-        self.clients.announce(client, &mut self.outbox);
-        self.settle_clients();
-    }
-
-    /// Closes a client once its output is written.
-    pub(crate) fn close_after_reply(&mut self, client: ClientId) {
-        self.clients.close_after_reply(client);
-        self.settle_clients();
-    }
-
-    /// Closes a client without writing what it has not yet got.
-    pub(crate) fn close_now(&mut self, client: ClientId) {
-        self.clients.close_now(client, &mut self.outbox);
-        self.settle_clients();
-    }
-
-    /// Closes the clients that hold the most, until the rest is within `maxmemory-clients`.
-    pub(crate) fn evict_clients(&mut self) {
-        self.clients.evict(&mut self.outbox);
-        self.settle_clients();
-    }
-
     /// Executes something for a client, whose pushes wait meanwhile.
     pub(crate) fn execute_for<T>(
         &mut self,
@@ -58,62 +22,7 @@ impl DataPlane {
         self.clients.begin_command(client);
         let result = execute(self);
         self.clients.end_command(client, &mut self.outbox);
-        self.settle_clients();
         result
-    }
-
-    /// Looks after what was done to clients: what they are told may have to wait for the disk, buffers count for `maxmemory`, and
-    /// those that close are forgotten.
-    #[inline]
-    pub(crate) fn settle_clients(&mut self) {
-        if self.clients.take_unsettled() {
-            self.settle_clients_now();
-        }
-    }
-
-    fn settle_clients_now(&mut self) {
-        while let Some(client) = self.clients.next_unheld() {
-            self.hold_output(client);
-        }
-        while let Some(client) = self.clients.next_closing() {
-            self.hold_output(client);
-            // Otherwise it is closed when the disk has what its last replies tell of.
-            let session = self.clients.get(client);
-            if session.is_some_and(|session| !session.is_held()) {
-                self.outbox.push(DataEvent::Close(client));
-            }
-        }
-        while let Some(ended) = self.clients.next_ended() {
-            self.forget_registrations(ended);
-        }
-        self.watch_memory();
-    }
-
-    fn forget_registrations(&mut self, ended: Registrations) {
-        let client = ended.client;
-        if self.clients.get(client).is_none_or(|it| it.is_closing()) {
-            self.migrations.imports.disconnect(client, &mut self.outbox);
-        }
-        if let Some(mut waiter) = ended.waiter {
-            self.blocked_clients.forget(&mut waiter, &mut self.keyspace);
-        }
-        if let Some(mut transaction) = ended.transaction {
-            self.watched_keys
-                .forget(client, &mut transaction, &mut self.keyspace);
-        }
-        if let Some(subscriptions) = ended.subscriptions {
-            self.pubsub.forget(&subscriptions);
-        }
-        if let Some(tracking) = ended.tracking {
-            self.tracking.forget(client, &tracking, &mut self.keyspace);
-        }
-        if ended.monitors {
-            self.monitors.forget(client);
-        }
-        if ended.replica {
-            // The stream keeps nothing for a replica that will not read it.
-            self.primary.detach(self.outbox.now, key_of(client));
-        }
     }
 
     /// Tells clients that watch keys or have copies of them what was touched. `changed`: the command at hand changed something;
@@ -143,7 +52,6 @@ impl DataPlane {
             self.watched_keys
                 .touch(&name, &mut self.clients, &mut self.keyspace, now);
         }
-        self.settle_clients();
     }
 
     /// Gives a message to all clients here that want it, and returns how many those were.
@@ -152,7 +60,6 @@ impl DataPlane {
         let delivered = self
             .pubsub
             .deliver(topic, channel, message, clients, outbox);
-        self.settle_clients();
         if topic == Topic::Shard && self.settings.slot_stats {
             self.slot_stats
                 .count_sent(Some(Slot::of_key(channel)), delivered.bytes);
@@ -166,7 +73,6 @@ impl DataPlane {
         let notifications = self.settings.notifications;
         for event in events {
             notifications.publish(event, &self.pubsub, &mut self.clients, &mut self.outbox);
-            self.settle_clients();
         }
     }
 
@@ -192,7 +98,6 @@ impl DataPlane {
         let max = self.settings.tracking_keys_max;
         let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
         limit_remembered_keys(max, clients, keyspace, &mut self.outbox);
-        self.settle_clients();
     }
 
     /// Shows a command that was executed to clients in `MONITOR`. One that calls others is shown before it is executed, and they
@@ -217,7 +122,6 @@ impl DataPlane {
             let (clients, outbox) = (&mut self.clients, &mut self.outbox);
             self.monitors
                 .show((db, &address), spec, args, clients, outbox);
-            self.settle_clients();
         }
     }
 

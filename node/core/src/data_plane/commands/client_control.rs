@@ -32,7 +32,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .collect();
     let myself = doomed.contains(&call.client);
     for id in doomed.iter().filter(|id| **id != call.client) {
-        plane.close_now(*id);
+        plane.clients.close_now(*id, &mut plane.outbox);
     }
     let upstream = plane.upstream.as_deref();
     let primary = upstream.is_some_and(|upstream| includes_primary(&filter, upstream, now));
@@ -49,7 +49,7 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             .integer(i64::try_from(count).unwrap_or(i64::MAX)),
     }
     if myself {
-        plane.close_after_reply(call.client);
+        plane.clients.close_after_reply(call.client);
         return Flow::Stop;
     }
     Flow::Next

@@ -98,25 +98,26 @@ impl DataPlane {
         ticket: Ticket,
         result: Result<(), String>,
     ) {
-        self.begin_turn(now);
-        let mut reply = Vec::new();
-        let mut writer = shoal_resp::ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
-        match result {
-            Ok(()) => {
-                writer.ok();
-                self.outbox
-                    .log(LogLevel::Notice, "CONFIG REWRITE executed with success.");
+        self.turn(now, |plane| {
+            let mut reply = Vec::new();
+            let mut writer = shoal_resp::ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
+            match result {
+                Ok(()) => {
+                    writer.ok();
+                    plane
+                        .outbox
+                        .log(LogLevel::Notice, "CONFIG REWRITE executed with success.");
+                }
+                Err(reason) => {
+                    writer.error(&format!("ERR Rewriting config file: {reason}"));
+                    plane.outbox.log(
+                        LogLevel::Warning,
+                        format!("CONFIG REWRITE failed: {reason}"),
+                    );
+                }
             }
-            Err(reason) => {
-                writer.error(&format!("ERR Rewriting config file: {reason}"));
-                self.outbox.log(
-                    LogLevel::Warning,
-                    format!("CONFIG REWRITE failed: {reason}"),
-                );
-            }
-        }
-        self.outbox.answer(ticket, reply);
-        self.finish_turn();
+            plane.outbox.answer(ticket, reply);
+        });
     }
 
     /// Whether an option of the kind `no`, `yes`, `local` opens something to this client.
@@ -174,7 +175,6 @@ impl DataPlane {
                 let (clients, outbox) = (&mut self.clients, &mut self.outbox);
                 self.access
                     .set_default_password(password.as_deref(), clients, outbox);
-                self.settle_clients();
             }
             let Some(spec) = TABLE.get(change.id as usize) else {
                 continue;

@@ -44,14 +44,13 @@ pub(crate) fn echo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 /// `QUIT`: answered, then closed.
 pub(crate) fn quit(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.clients.reply(call.client).ok();
-    plane.close_after_reply(call.client);
+    plane.clients.close_after_reply(call.client);
     Flow::Stop
 }
 
 /// `RESET`: the connection is as if it were new, except that a password must be given again.
 pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.clients.deregister(call.client);
-    plane.settle_clients();
     if let Some(session) = plane.clients.get_mut(call.client) {
         session.reset();
         plane.access.make_default(session);

@@ -232,7 +232,7 @@ fn attach(plane: &mut DataPlane, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
                 let line = format!("Synchronization with replica {name} refused: {why}.");
                 plane.outbox.log(LogLevel::Warning, line);
                 plane.clients.error(call.client, &text);
-                plane.close_after_reply(call.client);
+                plane.clients.close_after_reply(call.client);
                 return Flow::Stop;
             }
             return plane.clients.error(call.client, &text);
@@ -258,7 +258,7 @@ fn attach(plane: &mut DataPlane, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
     if plane.config.repl_disable_tcp_nodelay() {
         plane.outbox.push(DataEvent::MergeWrites(call.client));
     }
-    plane.announce(call.client);
+    plane.clients.announce(call.client, &mut plane.outbox);
     Flow::Next
 }
 

@@ -156,7 +156,6 @@ impl DataPlane {
         // If it has copies of evicted keys, it hears so before the reply, which has not begun.
         self.clients.echo.sound(Some((1, 1)));
         self.clients.send_pending(client, &mut self.outbox);
-        self.settle_clients();
         self.clients.echo.sound(None);
         if room != Room::None {
             return false;
@@ -169,7 +168,9 @@ impl DataPlane {
     /// Evicts keys until there is room, but not too many at once.
     pub(crate) fn make_room(&mut self) -> Room {
         // Clients that take too much go before any key does.
-        self.evict_clients();
+        if self.clients.evict(&mut self.outbox) {
+            self.watch_memory();
+        }
         if !self.evictor.is_over() || !self.may_evict() {
             return Room::Enough;
         }

@@ -68,7 +68,6 @@ impl DataPlane {
             if session.blocked.is_some() || session.pending.is_some() || session.keeps_command() {
                 self.clients
                     .keep_input(client, bytes, &self.settings, &mut self.outbox);
-                self.settle_clients();
                 self.run_pending(client);
             } else {
                 let limits = session.limits(&self.settings.limits);
@@ -101,7 +100,6 @@ impl DataPlane {
         if self.visit != Visit::Over {
             self.clients.evict(&mut self.outbox);
         }
-        self.settle_clients();
     }
 
     /// Executes what is complete in the input that waits, unless the client is blocked.
@@ -239,7 +237,6 @@ impl DataPlane {
             if output > looked_at {
                 self.note_reply(client, request.args, output - start);
                 let closed = self.clients.limit_output(client, &mut self.outbox);
-                self.settle_clients();
                 if closed {
                     return Step::End(input.len());
                 }
@@ -294,7 +291,6 @@ impl DataPlane {
             Ok(Progress::Incomplete) => return Step::End(0),
             Err(error) => {
                 self.clients.refuse_bytes(client, error, &mut self.outbox);
-                self.settle_clients();
                 return Step::End(input.len());
             }
         };

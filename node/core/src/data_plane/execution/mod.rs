@@ -147,6 +147,7 @@ impl DataPlane {
         request: Request<'_>,
         foreseen: Option<Foreseen>,
     ) -> Flow {
+        self.reconcile_clients();
         // One that is so long may be worth doing in steps.
         let is_plain = |foreseen: &Foreseen| {
             let may_run = match self.visit {
@@ -463,7 +464,6 @@ impl DataPlane {
         self.clients.send_pending(client, &mut self.outbox);
         let closed = self.clients.enforce_output_limit(client, &mut self.outbox)
             || self.clients.flags_of(client).contains(Flags::CUT_OFF);
-        self.settle_clients();
         closed
     }
 

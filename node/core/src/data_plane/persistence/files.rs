@@ -74,11 +74,11 @@ impl DataPlane {
 
     /// The disk did, or could not do, what it was asked for.
     pub fn disk_answered(&mut self, now: Now, answer: DiskAnswer) {
-        self.begin_turn(now);
-        if let Some(purpose) = self.outbox.purpose_of(answer.ticket) {
-            self.go_on_after_disk(purpose, answer.result, answer.took);
-        }
-        self.finish_turn();
+        self.turn(now, |plane| {
+            if let Some(purpose) = plane.outbox.purpose_of(answer.ticket) {
+                plane.go_on_after_disk(purpose, answer.result, answer.took);
+            }
+        });
     }
 
     fn go_on_after_disk(&mut self, purpose: DiskPurpose, result: DiskResult, took: Duration) {
@@ -89,7 +89,6 @@ impl DataPlane {
                 let file = AclFile::new(path, self.process.pid, ticket);
                 let (clients, outbox) = (&mut self.clients, &mut self.outbox);
                 file.step_done(step, result, &mut self.access, clients, outbox);
-                self.settle_clients();
             }
             DiskPurpose::Log(purpose) => self.log_answered(purpose, result, took),
             DiskPurpose::Unread(what) => self.unread_file_answered(what, &result),

@@ -21,6 +21,7 @@ impl DataPlane {
     /// # Errors
     /// What a client would be answered, and what that says about our data.
     pub(crate) fn apply(&mut self, db: usize, args: Args<'_>) -> Result<(), Unapplied> {
+        self.reconcile_clients();
         let spec = match self.names.resolve(args) {
             Ok(spec) => spec,
             Err(_) if is_about_import(args) => return Ok(()),

@@ -431,7 +431,7 @@ impl DataPlane {
         if self.stream.take_growth() {
             let writable: Vec<ReplicaKey> = self.primary.writable().collect();
             for key in writable {
-                self.announce(client_of(key));
+                self.clients.announce(client_of(key), &mut self.outbox);
             }
         }
         // Writers wait for a replica that would otherwise be cut off (`repl-lag-patience`).
@@ -472,7 +472,7 @@ impl DataPlane {
         for text in lines {
             self.outbox.log(LogLevel::Warning, text);
         }
-        self.close_now(client);
+        self.clients.close_now(client, &mut self.outbox);
     }
 
     /// A replica's connection ended.
@@ -544,9 +544,9 @@ impl PrimaryEventHandler for DataPlane {
         }
         // A receiver of a snapshot only must get its last bytes; the others must not get half a command.
         if reason == CloseReason::SnapshotOnly {
-            self.close_after_reply(client);
+            self.clients.close_after_reply(client);
         } else {
-            self.close_now(client);
+            self.clients.close_now(client, &mut self.outbox);
         }
         self.primary.detach(self.outbox.now, replica);
     }
@@ -555,7 +555,7 @@ impl PrimaryEventHandler for DataPlane {
         let name = self.replica_name(client_of(replica));
         let text = format!("Synchronization with replica {name} succeeded");
         self.outbox.log(LogLevel::Notice, text);
-        self.announce(client_of(replica));
+        self.clients.announce(client_of(replica), &mut self.outbox);
         self.report_replication();
     }
 
@@ -570,7 +570,7 @@ impl PrimaryEventHandler for DataPlane {
     fn history_dropped(&mut self) {}
 
     fn output(&mut self, replica: ReplicaKey) {
-        self.announce(client_of(replica));
+        self.clients.announce(client_of(replica), &mut self.outbox);
     }
 }
 

@@ -180,7 +180,9 @@ impl DataPlane {
                 self.end_wait(client, Some(NO_LOG));
             } else if wait.is_met(count) {
                 self.clients.unblock(client, self.outbox.now.instant);
-                self.reply_late(client, |writer| wait.answer(count, writer));
+                self.clients.reply_late(client, &mut self.outbox, |writer| {
+                    wait.answer(count, writer)
+                });
             }
         }
     }
@@ -188,6 +190,8 @@ impl DataPlane {
     /// Its time is over: it is told how it stands.
     pub(crate) fn wait_timed_out(&mut self, client: ClientId, wait: Wait) {
         let count = self.count_for(client, wait);
-        self.reply_late(client, |writer| wait.answer(count, writer));
+        self.clients.reply_late(client, &mut self.outbox, |writer| {
+            wait.answer(count, writer)
+        });
     }
 }

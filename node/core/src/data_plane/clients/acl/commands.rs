@@ -57,7 +57,7 @@ fn wait_for_file(
 /// Closes the session that made a command which closed it.
 fn end_if(plane: &mut DataPlane, call: &Call<'_>, doomed: bool) -> Flow {
     if doomed {
-        plane.close_after_reply(call.client);
+        plane.clients.close_after_reply(call.client);
         return Flow::Stop;
     }
     Flow::Next

@@ -62,6 +62,7 @@ impl DataPlane {
 
     /// Executes a command that waited. Its client may block again.
     pub(crate) fn retry(&mut self, client: ClientId, waiter: Box<Waiter>) {
+        self.reconcile_clients();
         let Some(session) = self.clients.get(client) else {
             return;
         };
@@ -91,7 +92,7 @@ impl DataPlane {
             self.finish_command(client, start);
             self.count_delayed(client);
             self.clients.resume_later(client);
-            self.announce(client);
+            self.clients.announce(client, &mut self.outbox);
         }
     }
 
@@ -112,9 +113,14 @@ impl DataPlane {
             return;
         };
         match (error, blocked) {
-            (Some(text), _) => self.reply_late(client, |writer| writer.error(text)),
+            (Some(text), _) => self
+                .clients
+                .reply_late(client, &mut self.outbox, |writer| writer.error(text)),
             (None, Blocked::Wait(wait)) => self.wait_timed_out(client, wait),
-            (None, Blocked::Keys { .. }) => self.reply_late(client, |writer| writer.null_array()),
+            (None, Blocked::Keys { .. }) => {
+                self.clients
+                    .reply_late(client, &mut self.outbox, |writer| writer.null_array())
+            }
             (None, _) => {}
         }
         // A command that is not executed again counts as executed.
@@ -143,7 +149,7 @@ impl DataPlane {
             match session.waiter.as_ref().filter(|_| follows) {
                 None => {
                     self.end_wait(client, Some(ROLE_CHANGED));
-                    self.close_after_reply(client);
+                    self.clients.close_after_reply(client);
                 }
                 // It reads, and takes what a replica has.
                 Some(waiter)

@@ -62,7 +62,7 @@ impl DataPlane {
         }
         // Logs and counts the limit that was exceeded.
         self.clients.limit_output(client, &mut self.outbox);
-        self.close_now(client);
+        self.clients.close_now(client, &mut self.outbox);
     }
 
     /// Returns the size of the largest reply that a script of this client may receive.

@@ -167,6 +167,7 @@ impl DataPlane {
     }
 
     fn execute_one(&mut self, client: ClientId, queued: &Queued, asking: bool) {
+        self.reconcile_clients();
         let request = &queued.request;
         let Some(session) = self.clients.get(client) else {
             return;
@@ -206,7 +207,6 @@ impl DataPlane {
         self.note_reply(client, args, output.saturating_sub(start));
         self.clients
             .limit_output_in_transaction(client, start, &mut self.outbox);
-        self.settle_clients();
     }
 
     /// Goes on with a transaction whose command was answered.
@@ -224,7 +224,7 @@ impl DataPlane {
         if !self.clients.get(client).is_some_and(waits) {
             self.finish_command(client, start);
         }
-        self.announce(client);
+        self.clients.announce(client, &mut self.outbox);
         self.serve_ready();
     }
 }

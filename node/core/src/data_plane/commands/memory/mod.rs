@@ -46,18 +46,18 @@ impl DataPlane {
         ticket: Ticket,
         answer: Result<AllocatorAnswer, String>,
     ) {
-        self.begin_turn(now);
-        let mut reply = Vec::new();
-        let mut writer = shoal_resp::ReplyWriter::new(&mut reply, self.version_of(ticket));
-        match answer {
-            Ok(AllocatorAnswer::Done) => writer.ok(),
-            Ok(AllocatorAnswer::Number(number)) => writer.integer(number),
-            Ok(AllocatorAnswer::Text(text)) => writer.bulk(&text),
-            Ok(AllocatorAnswer::Report(text)) => writer.verbatim(b"txt", text.as_bytes()),
-            Err(reason) => writer.error(&format!("ERR {reason}")),
-        }
-        self.outbox.answer(ticket, reply);
-        self.finish_turn();
+        self.turn(now, |plane| {
+            let mut reply = Vec::new();
+            let mut writer = shoal_resp::ReplyWriter::new(&mut reply, plane.version_of(ticket));
+            match answer {
+                Ok(AllocatorAnswer::Done) => writer.ok(),
+                Ok(AllocatorAnswer::Number(number)) => writer.integer(number),
+                Ok(AllocatorAnswer::Text(text)) => writer.bulk(&text),
+                Ok(AllocatorAnswer::Report(text)) => writer.verbatim(b"txt", text.as_bytes()),
+                Err(reason) => writer.error(&format!("ERR {reason}")),
+            }
+            plane.outbox.answer(ticket, reply);
+        });
     }
 
     fn version_of(&self, ticket: Ticket) -> shoal_resp::Version {

@@ -123,7 +123,8 @@ impl DataPlane {
             applied_script_ended(&mut self.outbox, &finished.reply);
         } else {
             let start = self.clients.get(client).map_or(0, |it| it.output.len());
-            self.reply_late(client, |reply| reply.raw(&finished.reply));
+            self.clients
+                .reply_late(client, &mut self.outbox, |reply| reply.raw(&finished.reply));
             self.enforce_reply_limit(client, start);
             self.clients.unblock(client, self.outbox.now.instant);
             // Before the next script, which could otherwise postpone them indefinitely.

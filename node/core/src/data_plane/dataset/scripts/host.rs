@@ -338,6 +338,7 @@ impl<'a> Host<'a> {
 
 impl ScriptHost for Host<'_> {
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
+        self.plane.reconcile_clients();
         let spec = match self.plane.names.resolve(call.args) {
             Ok(spec) => spec,
             Err(error) => {

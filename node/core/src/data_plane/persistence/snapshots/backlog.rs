@@ -229,7 +229,7 @@ impl DataPlane {
             "Disconnecting replica {name}: its full resync is stalled and writes were waiting for it"
         );
         self.outbox.log(LogLevel::Warning, text);
-        self.close_now(client_of(replica));
+        self.clients.close_now(client_of(replica), &mut self.outbox);
         self.primary.detach(self.outbox.now, replica);
     }
 

@@ -1,0 +1,79 @@
+//! Applies changes in [`Clients`](super::Clients) to the other components.
+//!
+//! Code that replies to a client or closes it has nothing else to do. The plane reconciles at fixed
+//! points: before every command (of a client, a transaction, a script or the primary), and after
+//! each step that ends a call. `DataPlane::poll_event` asserts that no call has left changes behind.
+//!
+//! Until then a registry may still list a client whose session has given up the registration, so
+//! code that iterates over a registry checks the session.
+
+use super::blocking::Waiter;
+use super::pubsub::Subscriptions;
+use super::tracking::ClientTracking;
+use super::transactions::Transaction;
+use crate::data_plane::replication::key_of;
+use crate::data_plane::{ClientId, DataEvent, DataPlane};
+
+/// Registrations that a session has given up, and that other components must remove.
+#[derive(Debug)]
+pub(super) struct Registrations {
+    pub(super) client: ClientId,
+    pub(super) waiter: Option<Box<Waiter>>,
+    pub(super) transaction: Option<Box<Transaction>>,
+    pub(super) subscriptions: Option<Box<Subscriptions>>,
+    pub(super) tracking: Option<Box<ClientTracking>>,
+    pub(super) monitors: bool,
+    pub(super) replica: bool,
+}
+
+impl DataPlane {
+    /// Applies all changes to clients since the last call.
+    #[inline]
+    pub(crate) fn reconcile_clients(&mut self) {
+        if self.clients.has_changes() {
+            self.apply_client_changes();
+        }
+    }
+
+    #[inline(never)]
+    fn apply_client_changes(&mut self) {
+        self.clients.changed = false;
+        while let Some(client) = self.clients.unheld.pop_front() {
+            self.hold_output(client);
+        }
+        while let Some(client) = self.clients.closing.pop_front() {
+            self.hold_output(client);
+            // Otherwise it is closed when the disk has what its last replies tell of.
+            let session = self.clients.get(client);
+            if session.is_some_and(|session| !session.is_held()) {
+                self.outbox.push(DataEvent::Close(client));
+            }
+        }
+        while let Some(ended) = self.clients.ended.pop_front() {
+            let (client, keyspace) = (ended.client, &mut self.keyspace);
+            if self.clients.get(client).is_none_or(|it| it.is_closing()) {
+                self.migrations.imports.disconnect(client, &mut self.outbox);
+            }
+            if let Some(mut waiter) = ended.waiter {
+                self.blocked_clients.forget(&mut waiter, keyspace);
+            }
+            if let Some(mut transaction) = ended.transaction {
+                self.watched_keys.forget(client, &mut transaction, keyspace);
+            }
+            if let Some(subscriptions) = ended.subscriptions {
+                self.pubsub.forget(&subscriptions);
+            }
+            if let Some(tracking) = ended.tracking {
+                self.tracking.forget(client, &tracking, keyspace);
+            }
+            if ended.monitors {
+                self.monitors.forget(client);
+            }
+            if ended.replica {
+                self.primary.detach(self.outbox.now, key_of(client));
+            }
+        }
+        // Client buffers count toward `maxmemory`.
+        self.watch_memory();
+    }
+}
