@@ -10,7 +10,7 @@
 use core::cell::RefCell;
 use core::fmt;
 use core::time::Duration;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult, Yielder};
@@ -20,9 +20,11 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use crate::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 use crate::invoke::with_host;
+use crate::memory::Running;
 use crate::raise::with_code;
 use crate::reach::{How, Reach};
 use crate::run::Outcome;
+use crate::thread_bound::ThreadBound;
 use crate::vm::Shared;
 
 /// Stack size of a script, in bytes. Only touched pages use memory. In an unoptimized build, the
@@ -73,10 +75,16 @@ pub struct Finished {
     pub outcome: Outcome,
 }
 
-/// There is no memory for a script.
+/// A script could not start: memory is short, or reloading it on another thread failed.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{0}")]
 pub struct StartError(pub String);
+
+impl StartError {
+    pub(crate) fn of(message: &[u8]) -> Self {
+        Self(String::from_utf8_lossy(message).into_owned())
+    }
+}
 
 /// What makes a worker useless, if it could not begin.
 type Failure = Option<mlua::Error>;
@@ -99,13 +107,23 @@ impl Worker {
             worked.err()
         })))
     }
+
+    fn resume(&mut self, answer: Answer) -> CoroutineResult<Question, Failure> {
+        // Scripts of other Lua states may have run on this thread in the meantime. A paused script
+        // is always inside a function that uses the Lua stack directly.
+        let _running = match answer {
+            Answer::Run(_) => Running::ours(),
+            _ => Running::unguarded(),
+        };
+        self.0.resume(answer)
+    }
 }
 
 impl Drop for Worker {
     /// Who waits for another script gets none, and takes down what belongs to Lua.
     fn drop(&mut self) {
         if self.0.started() && !self.0.done() {
-            self.0.resume(Answer::Nothing);
+            self.resume(Answer::Nothing);
         }
     }
 }
@@ -129,6 +147,22 @@ pub struct Execution {
     is_under_way: bool,
     /// What it shares with the Lua state that it runs in.
     shared: Rc<Shared>,
+    /// The idle workers of that Lua state.
+    workers: Weak<Workers>,
+}
+
+/// A handle to a paused [`Execution`] that, unlike the execution, is `Send`.
+///
+/// The script stays on the thread that parked it. Dropping the handle kills the script.
+#[derive(Debug)]
+pub struct ParkedExecution(ThreadBound<RefCell<Option<Execution>>>);
+
+impl ParkedExecution {
+    /// Returns the execution, or `None` if another thread parked it.
+    #[must_use]
+    pub fn unpark(self) -> Option<Execution> {
+        self.0.get()?.take()
+    }
 }
 
 impl fmt::Debug for Execution {
@@ -140,7 +174,7 @@ impl fmt::Debug for Execution {
 impl Execution {
     /// Something that runs when it is resumed.
     pub(crate) fn start(
-        workers: &Workers,
+        workers: &Rc<Workers>,
         lua: &Lua,
         shared: &Rc<Shared>,
         job: Job,
@@ -155,6 +189,7 @@ impl Execution {
             waiting: Answer::Run(job),
             is_under_way: false,
             shared: Rc::clone(shared),
+            workers: Rc::downgrade(workers),
         })
     }
 
@@ -176,13 +211,13 @@ impl Execution {
             return (!self.is_under_way).then(|| Finished::not_begun(Some(busy)));
         }
         let mut answer = core::mem::replace(&mut self.waiting, Answer::Nothing);
-        let Worker(body) = self.worker.as_mut()?;
-        if body.done() {
+        let worker = self.worker.as_mut()?;
+        if worker.0.done() {
             return None;
         }
         self.is_under_way = true;
         loop {
-            let question = match body.resume(answer) {
+            let question = match worker.resume(answer) {
                 CoroutineResult::Yield(Question::Done(finished)) => {
                     self.is_under_way = false;
                     return Some(finished);
@@ -227,11 +262,16 @@ impl Execution {
         }
     }
 
-    /// Keeps what a script that has ended ran on for the next one, unless the Lua state was replaced meanwhile: a worker
-    /// knows no other.
-    pub(crate) fn recycle(mut self, workers: &Workers, shared: &Rc<Shared>) {
+    /// Converts the execution into a handle that can be stored in a type that is `Send`.
+    #[must_use]
+    pub fn park(self) -> ParkedExecution {
+        ParkedExecution(ThreadBound::new(Rc::new(RefCell::new(Some(self)))))
+    }
+
+    /// Returns the worker of a finished script to its Lua state, if that still exists.
+    pub(crate) fn recycle(mut self) {
         if !self.is_under_way
-            && Rc::ptr_eq(&self.shared, shared)
+            && let Some(workers) = self.workers.upgrade()
             && let Some(worker) = self.worker.take_if(|worker| !worker.0.done())
         {
             workers.0.replace(Some(worker));
@@ -259,15 +299,16 @@ impl Drop for Execution {
             // Unwinding would corrupt the library load whose host callback drops this script.
             return core::mem::forget(self.worker.take());
         }
-        let Some(Worker(body)) = self.worker.as_mut().filter(|_| self.is_under_way) else {
+        let Some(worker) = self.worker.as_mut().filter(|_| self.is_under_way) else {
             return;
         };
-        let mut answer = Answer::Tick(Tick::Kill("Script killed"));
-        while let CoroutineResult::Yield(question) = body.resume(answer) {
+        const KILL: Tick = Tick::Kill("Script killed");
+        let mut answer = Answer::Tick(KILL);
+        while let CoroutineResult::Yield(question) = worker.resume(answer) {
             if let Question::Done(_) = question {
                 break;
             }
-            answer = answer_with(&mut Gone, question);
+            answer = answer_with(&mut NoHost(KILL), question);
         }
     }
 }
@@ -361,10 +402,10 @@ impl Reach for Remote<'_> {
     }
 }
 
-/// A host that is gone: it refuses everything.
-struct Gone;
+/// A host that refuses commands, discards log lines and answers every tick with the given value.
+pub(crate) struct NoHost(pub(crate) Tick);
 
-impl ScriptHost for Gone {
+impl ScriptHost for NoHost {
     fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
         Err(Refused::new("The server is gone"))
     }
@@ -376,6 +417,6 @@ impl ScriptHost for Gone {
     }
 
     fn tick(&mut self) -> Tick {
-        Tick::Kill("Script killed")
+        self.0.clone()
     }
 }

@@ -21,11 +21,12 @@ mod run;
 mod scripts;
 mod shebang;
 mod stack;
+mod thread_bound;
 mod vm;
 mod words;
 
 pub use api::sha1_hex;
-pub use execution::{Execution, Finished, StartError};
+pub use execution::{Execution, Finished, ParkedExecution, StartError};
 #[expect(deprecated, reason = "it still works")]
 pub use host::ScriptLogLevel;
 pub use host::{HostCall, LogLevel, Refused, ScriptHost, Tick};

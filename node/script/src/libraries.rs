@@ -2,26 +2,31 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use mlua::{RegistryKey, Value};
 
 use crate::api::text_of;
-use crate::execution::{Execution, StartError};
-use crate::host::ScriptHost;
-use crate::register::{BAD_NAME, Registering, is_good_name};
+use crate::execution::{Execution, NoHost, StartError};
+use crate::host::{ScriptHost, Tick};
+use crate::register::{BAD_NAME, Registered, Registering, is_good_name};
 use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_library};
-use crate::vm::{Ending, Purpose, Vm};
+use crate::vm::{Compiled, Ending, LazyVm, Purpose, Vm};
+
+/// The bytes that a function is reported to use besides its name and description.
+const FUNCTION_OVERHEAD: usize = 40;
 
 /// The libraries of a server, and the Lua state that they live in. The state is made when the first one is loaded.
+///
+/// The libraries can move to another thread. They get a new Lua state there, and each is run again
+/// when one of its functions is next started, which resets its local variables.
 #[derive(Clone, Debug, Default)]
 pub struct Libraries {
-    vm: Option<Rc<Vm>>,
-    libraries: BTreeMap<Vec<u8>, Rc<Library>>,
+    vm: LazyVm,
+    libraries: BTreeMap<Vec<u8>, Arc<Library>>,
     /// Which library a function is in, by its name in small letters.
-    functions: BTreeMap<Vec<u8>, Rc<Library>>,
-    redis_version: &'static str,
-    memory_max: usize,
+    functions: BTreeMap<Vec<u8>, Arc<Library>>,
 }
 
 /// One library.
@@ -42,7 +47,7 @@ pub struct Function {
     pub description: Option<Vec<u8>>,
     /// What it says of itself.
     pub flags: ScriptFlags,
-    called: Rc<RegistryKey>,
+    called: Compiled,
 }
 
 /// Why a library could not be loaded: a text without a code.
@@ -54,17 +59,14 @@ impl Libraries {
     #[must_use]
     pub fn new(redis_version: &'static str) -> Self {
         Self {
-            redis_version,
+            vm: LazyVm::new(redis_version),
             ..Self::default()
         }
     }
 
     /// Bounds the memory of the Lua state, in bytes; 0: no bound.
     pub fn limit_memory(&mut self, bytes: usize) {
-        self.memory_max = bytes;
-        if let Some(vm) = &self.vm {
-            vm.limit_memory(bytes);
-        }
+        self.vm.limit_memory(bytes);
     }
 
     /// Loads a library. Returns its name.
@@ -82,13 +84,13 @@ impl Libraries {
         let old = self.libraries.get(&name).cloned();
         let taken = library.functions.keys().find(|function| {
             let owner = self.functions.get(&function.to_ascii_lowercase());
-            owner.is_some_and(|owner| !old.as_ref().is_some_and(|old| Rc::ptr_eq(old, owner)))
+            owner.is_some_and(|owner| !old.as_ref().is_some_and(|old| Arc::ptr_eq(old, owner)))
         });
         if let Some(taken) = taken {
             return Err(already_exists("Function ", taken, ""));
         }
         self.unlink(&name);
-        self.link(Rc::new(library));
+        self.link(Arc::new(library));
         Ok(name)
     }
 
@@ -114,21 +116,30 @@ impl Libraries {
         if functions.is_empty() {
             return Err(LoadLibraryError(b"No functions registered".to_vec()));
         }
+        let function = |(name, registered): (Vec<u8>, Registered)| {
+            let function = Function {
+                description: registered.description,
+                flags: registered.flags,
+                called: Compiled::new(registered.called),
+            };
+            (name, function)
+        };
         Ok(Library {
             name: head.name,
             source: source.to_vec(),
-            functions,
+            functions: functions.into_iter().map(function).collect(),
         })
     }
 
     fn register(
-        &mut self,
+        &self,
         mut host: &mut dyn ScriptHost,
         code: &[u8],
-    ) -> Result<BTreeMap<Vec<u8>, Function>, LoadLibraryError> {
+    ) -> Result<BTreeMap<Vec<u8>, Registered>, LoadLibraryError> {
         let vm = self
-            .vm()
-            .map_err(|error| broken("compiling function", error.to_string().as_bytes()))?;
+            .vm
+            .get_or_create(Purpose::Functions)
+            .map_err(|words| broken("compiling function", &words))?;
         let chunk = vm
             .compile("@user_function", code)
             .map_err(|words| broken("compiling function", &words))?;
@@ -153,31 +164,37 @@ impl Libraries {
             }
             Err(error) => return failed(error.to_string().as_bytes()),
         }
-        let function = |(name, registered): (Vec<u8>, crate::register::Registered)| {
-            let function = Function {
-                description: registered.description,
-                flags: registered.flags,
-                called: Rc::new(registered.called),
-            };
-            (name, function)
-        };
-        Ok(registered.functions.into_iter().map(function).collect())
+        Ok(registered.functions)
     }
 
-    fn vm(&mut self) -> mlua::Result<Rc<Vm>> {
-        if let Some(vm) = &self.vm {
-            return Ok(Rc::clone(vm));
+    /// Returns this thread's Lua state and `function` in it, running its library there if necessary.
+    fn called(
+        &self,
+        library: &Library,
+        function: &Function,
+    ) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
+        let vm = self.vm.get_or_create(Purpose::Functions)?;
+        if let Some(called) = function.called.get(&vm) {
+            return Ok((vm, called));
         }
-        let vm = Rc::new(Vm::new(Purpose::Functions, self.redis_version)?);
-        vm.limit_memory(self.memory_max);
-        self.vm = Some(Rc::clone(&vm));
-        Ok(vm)
+        let code = of_library(&library.source)?.code;
+        let registered = self.register(&mut NoHost(Tick::Continue), code);
+        for (name, registered) in registered.map_err(|error| error.0)? {
+            if let Some(function) = library.functions.get(&name) {
+                function.called.set(registered.called);
+            }
+        }
+        let called = function.called.get(&vm);
+        Ok((
+            vm,
+            called.ok_or("Function was not registered when its library was reloaded")?,
+        ))
     }
 
-    fn link(&mut self, library: Rc<Library>) {
+    fn link(&mut self, library: Arc<Library>) {
         for function in library.functions.keys() {
             let key = function.to_ascii_lowercase();
-            self.functions.insert(key, Rc::clone(&library));
+            self.functions.insert(key, Arc::clone(&library));
         }
         self.libraries.insert(library.name.clone(), library);
     }
@@ -199,7 +216,7 @@ impl Libraries {
 
     /// Forgets all libraries, and the Lua state with them.
     pub fn flush(&mut self) {
-        self.vm = None;
+        self.vm.discard();
         self.libraries.clear();
         self.functions.clear();
     }
@@ -226,7 +243,7 @@ impl Libraries {
             }
         }
         for library in other.libraries.values() {
-            joined.link(Rc::clone(library));
+            joined.link(Arc::clone(library));
         }
         *self = joined;
         Ok(())
@@ -237,13 +254,10 @@ impl Libraries {
     pub fn beside(&mut self) -> Self {
         // Functions belong to the state that they were compiled in. If there is none yet, the first to need one
         // makes it; both must have the same.
-        let _ = self.vm();
+        let _ = self.vm.get_or_create(Purpose::Functions);
         Self {
             vm: self.vm.clone(),
-            libraries: BTreeMap::new(),
-            functions: BTreeMap::new(),
-            redis_version: self.redis_version,
-            memory_max: self.memory_max,
+            ..Self::default()
         }
     }
 
@@ -274,28 +288,29 @@ impl Libraries {
     #[must_use]
     pub fn function(&self, name: &[u8]) -> Option<(&[u8], &Function)> {
         let library = self.functions.get(&name.to_ascii_lowercase())?;
-        let mut functions = library.functions.iter();
-        let (own, function) = functions.find(|(own, _)| own.eq_ignore_ascii_case(name))?;
-        Some((own, function))
+        library.function(name)
     }
 
     /// Starts a function, which runs when it is resumed. `None` if there is no such function.
     ///
     /// # Errors
-    /// [`StartError`] if there is no memory for it.
+    /// [`StartError`] if there is no memory for it, or if its library fails to reload on this
+    /// thread.
     pub fn start(&self, name: &[u8], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
-        let (vm, (name, function)) = (self.vm.as_ref()?, self.function(name)?);
+        let library = self.functions.get(&name.to_ascii_lowercase())?;
+        let (name, function) = library.function(name)?;
         let (name, version) = (name.to_vec(), run.version);
-        Some(vm.start(&function.called, run, move |vm, ended| {
-            finish(vm, &name, version, ended)
-        }))
+        Some(match self.called(library, function) {
+            Ok((vm, called)) => vm.start(called, run, move |vm, ended| {
+                finish(vm, &name, version, ended)
+            }),
+            Err(message) => Err(StartError::of(&message)),
+        })
     }
 
     /// A function that was started has ended: what it ran on is kept for the next one.
     pub fn recycle(&self, execution: Execution) {
-        if let Some(vm) = &self.vm {
-            vm.recycle(execution);
-        }
+        execution.recycle();
     }
 
     /// The memory of the texts, roughly.
@@ -307,15 +322,21 @@ impl Libraries {
     /// The memory of the Lua state.
     #[must_use]
     pub fn lua_memory(&self) -> usize {
-        self.vm.as_ref().map_or(0, |vm| vm.memory())
+        self.vm.memory()
     }
 }
 
 impl Library {
+    fn function(&self, name: &[u8]) -> Option<(&[u8], &Function)> {
+        let mut functions = self.functions.iter();
+        let (own, function) = functions.find(|(own, _)| own.eq_ignore_ascii_case(name))?;
+        Some((own, function))
+    }
+
     fn memory(&self) -> usize {
         let function = |(name, function): (&Vec<u8>, &Function)| {
             let description = function.description.as_ref().map_or(0, Vec::len);
-            size_of::<Function>() + name.len() + description
+            FUNCTION_OVERHEAD + name.len() + description
         };
         let functions: usize = self.functions.iter().map(function).sum();
         size_of::<Self>() + self.name.len() + self.source.len() + functions

@@ -3,13 +3,14 @@
 use core::cell::Cell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use mlua::RegistryKey;
 
 use crate::execution::{Execution, StartError};
 use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_script};
-use crate::vm::{Purpose, Vm};
+use crate::vm::{Compiled, LazyVm, Purpose, Vm};
 
 /// What a cached script costs beyond its text.
 const OVERHEAD: usize = 128;
@@ -17,9 +18,12 @@ const OVERHEAD: usize = 128;
 const EVICTABLE_MAX: usize = 500;
 
 /// The cache of scripts, and the Lua state that they run in. The state is made when the first script comes.
+///
+/// The cache can move to another thread. It creates a new Lua state there, and compiles each script
+/// again when the script is next started.
 #[derive(Debug, Default)]
 pub struct Scripts {
-    vm: Option<Rc<Vm>>,
+    vm: LazyVm,
     cache: BTreeMap<[u8; 40], Script>,
     /// The evictable scripts, keyed by [`Script::queued_at`]. Starting a script does not reorder
     /// the queue; `evict` does that when it reaches the script.
@@ -27,13 +31,11 @@ pub struct Scripts {
     /// A logical clock that advances whenever a script is added or started.
     uses: Cell<u64>,
     bytes: usize,
-    redis_version: &'static str,
-    memory_max: usize,
 }
 
 #[derive(Debug)]
 struct Script {
-    function: Rc<RegistryKey>,
+    function: Compiled,
     flags: ScriptFlags,
     text: Box<[u8]>,
     /// The value of [`Scripts::uses`] when the script was last used.
@@ -51,17 +53,14 @@ impl Scripts {
     #[must_use]
     pub fn new(redis_version: &'static str) -> Self {
         Self {
-            redis_version,
+            vm: LazyVm::new(redis_version),
             ..Self::default()
         }
     }
 
     /// Bounds the memory of the Lua state, in bytes; 0: no bound.
     pub fn limit_memory(&mut self, bytes: usize) {
-        self.memory_max = bytes;
-        if let Some(vm) = &self.vm {
-            vm.limit_memory(bytes);
-        }
+        self.vm.limit_memory(bytes);
     }
 
     /// What a script says of itself, cached or not; `None` if its first line is wrong.
@@ -129,8 +128,7 @@ impl Scripts {
             if used_at > queued_at {
                 script.queued_at = Some(used_at);
                 self.eviction_queue.insert(used_at, sha);
-            } else if Rc::strong_count(&script.function) > 1 {
-                // An `Execution` holds the function until the script ends.
+            } else if script.function.is_running() {
                 running.push((queued_at, sha));
             } else {
                 self.bytes -= script.text.len() + OVERHEAD;
@@ -139,7 +137,9 @@ impl Scripts {
             }
         }
         self.eviction_queue.extend(running);
-        if let Some(vm) = self.vm.as_ref().filter(|_| evicted > 0) {
+        if evicted > 0
+            && let Some(vm) = self.vm.get()
+        {
             vm.release_dropped();
         }
         evicted
@@ -157,13 +157,14 @@ impl Scripts {
         queued_at: Option<u64>,
     ) -> Result<(), CompileError> {
         let (flags, code) = of_script(text).map_err(CompileError)?;
-        let function = self.compile(code).map_err(|words| {
+        let vm = self.vm.get_or_create(Purpose::Scripts);
+        let function = vm.and_then(|vm| compile(&vm, code)).map_err(|words| {
             CompileError([b"Error compiling script (new function): ", &words[..]].concat())
         })?;
         self.bytes += text.len() + OVERHEAD;
         let text = text.into();
         let script = Script {
-            function: Rc::new(function),
+            function: Compiled::new(function),
             flags,
             text,
             used_at: Cell::new(self.uses.get()),
@@ -173,19 +174,16 @@ impl Scripts {
         Ok(())
     }
 
-    fn compile(&mut self, code: &[u8]) -> Result<RegistryKey, Vec<u8>> {
-        let vm = match &mut self.vm {
-            Some(vm) => vm,
-            empty => {
-                let vm = Vm::new(Purpose::Scripts, self.redis_version)
-                    .map_err(|error| error.to_string().into_bytes())?;
-                vm.limit_memory(self.memory_max);
-                empty.insert(Rc::new(vm))
-            }
+    /// Returns this thread's Lua state and the function of `script` in it.
+    fn function(&self, script: &Script) -> Result<(Rc<Vm>, Arc<RegistryKey>), Vec<u8>> {
+        let vm = self.vm.get_or_create(Purpose::Scripts)?;
+        let function = match script.function.get(&vm) {
+            Some(function) => function,
+            None => script
+                .function
+                .set(compile(&vm, of_script(&script.text)?.1)?),
         };
-        let function = vm.compile("@user_script", code)?;
-        vm.keep(function)
-            .map_err(|error| error.to_string().into_bytes())
+        Ok((vm, function))
     }
 
     /// Starts a cached script, which runs when it is resumed. `None` if there is no such script.
@@ -193,24 +191,25 @@ impl Scripts {
     /// # Errors
     /// [`StartError`] if there is no memory for it.
     pub fn start(&self, sha: &[u8; 40], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
-        let (vm, script) = (self.vm.as_ref()?, self.cache.get(sha)?);
+        let script = self.cache.get(sha)?;
         script.used_at.set(self.next_use());
         let (sha, version) = (*sha, run.version);
-        Some(vm.start(&script.function, run, move |vm, ended| {
-            finish(vm, &sha, version, ended)
-        }))
+        Some(match self.function(script) {
+            Ok((vm, function)) => vm.start(function, run, move |vm, ended| {
+                finish(vm, &sha, version, ended)
+            }),
+            Err(message) => Err(StartError::of(&message)),
+        })
     }
 
     /// A script that was started has ended: what it ran on is kept for the next one.
     pub fn recycle(&self, execution: Execution) {
-        if let Some(vm) = &self.vm {
-            vm.recycle(execution);
-        }
+        execution.recycle();
     }
 
     /// Forgets all scripts, and the Lua state with them.
     pub fn flush(&mut self) {
-        self.vm = None;
+        self.vm.discard();
         self.cache.clear();
         self.eviction_queue.clear();
         self.bytes = 0;
@@ -237,6 +236,12 @@ impl Scripts {
     /// The memory of the Lua state.
     #[must_use]
     pub fn lua_memory(&self) -> usize {
-        self.vm.as_ref().map_or(0, |vm| vm.memory())
+        self.vm.memory()
     }
+}
+
+fn compile(vm: &Vm, code: &[u8]) -> Result<RegistryKey, Vec<u8>> {
+    let function = vm.compile("@user_script", code)?;
+    vm.keep(function)
+        .map_err(|error| error.to_string().into_bytes())
 }

@@ -2,6 +2,7 @@
 
 use core::cell::{Cell, RefCell};
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mlua::state::{GcIncParams, GcMode};
 use mlua::{
@@ -20,6 +21,7 @@ use crate::reach::Reach;
 use crate::register::Registering;
 use crate::run::Run;
 use crate::stack::{Item, MainStack, Stack};
+use crate::thread_bound::ThreadBound;
 use crate::words::Words;
 
 /// How many instructions pass between two looks at the clock.
@@ -99,6 +101,90 @@ impl Shared {
     }
 }
 
+/// A Lua state that is created on first use, and again whenever another thread needs it. Clones
+/// share the state until then.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct LazyVm {
+    vm: RefCell<Option<Arc<ThreadBound<Vm>>>>,
+    redis_version: &'static str,
+    memory_max: usize,
+}
+
+impl LazyVm {
+    pub(crate) fn new(redis_version: &'static str) -> Self {
+        Self {
+            redis_version,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the state if it exists on this thread.
+    pub(crate) fn get(&self) -> Option<Rc<Vm>> {
+        self.vm.borrow().as_ref()?.get()
+    }
+
+    /// Returns the state, creating it if necessary. `Err` holds the error message.
+    pub(crate) fn get_or_create(&self, purpose: Purpose) -> core::result::Result<Rc<Vm>, Vec<u8>> {
+        if let Some(vm) = self.get() {
+            return Ok(vm);
+        }
+        let vm = Rc::new(Vm::new(purpose, self.redis_version).map_err(|error| error.to_string())?);
+        vm.memory.limit(self.memory_max);
+        self.vm
+            .replace(Some(Arc::new(ThreadBound::new(Rc::clone(&vm)))));
+        Ok(vm)
+    }
+
+    /// Limits the memory of the current and of future states, in bytes. Zero means no limit.
+    pub(crate) fn limit_memory(&mut self, bytes: usize) {
+        self.memory_max = bytes;
+        if let Some(vm) = self.get() {
+            vm.memory.limit(bytes);
+        }
+    }
+
+    /// Returns the bytes that the state uses, or zero if it does not exist on this thread.
+    pub(crate) fn memory(&self) -> usize {
+        self.get().map_or(0, |vm| vm.memory.used())
+    }
+
+    pub(crate) fn discard(&mut self) {
+        self.vm.take();
+    }
+}
+
+/// A Lua function in the registry of the state that compiled it most recently.
+#[derive(Debug)]
+pub(crate) struct Compiled(Mutex<Arc<RegistryKey>>);
+
+impl Compiled {
+    pub(crate) fn new(key: RegistryKey) -> Self {
+        Self(Mutex::new(Arc::new(key)))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Arc<RegistryKey>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the function, or `None` if it belongs to a state other than `vm`.
+    pub(crate) fn get(&self, vm: &Vm) -> Option<Arc<RegistryKey>> {
+        let key = Arc::clone(&self.lock());
+        vm.lua.owns_registry_value(&key).then_some(key)
+    }
+
+    /// Replaces the function, and returns the new one.
+    pub(crate) fn set(&self, key: RegistryKey) -> Arc<RegistryKey> {
+        let key = Arc::new(key);
+        *self.lock() = Arc::clone(&key);
+        key
+    }
+
+    /// Returns whether an [`Execution`] holds the function, which it does until the script ends.
+    pub(crate) fn is_running(&self) -> bool {
+        Arc::strong_count(&self.lock()) > 1
+    }
+}
+
 /// A Lua state, ready for scripts.
 #[derive(Debug)]
 pub(crate) struct Vm {
@@ -117,7 +203,7 @@ pub(crate) struct Vm {
     stack: MainStack,
     /// Kept for their memory.
     words: RefCell<Words>,
-    workers: Workers,
+    workers: Rc<Workers>,
 }
 
 /// How a script ended.
@@ -135,7 +221,7 @@ impl Vm {
     ///
     /// # Errors
     /// If memory is short.
-    pub(crate) fn new(purpose: Purpose, redis_version: &str) -> Result<Self> {
+    fn new(purpose: Purpose, redis_version: &str) -> Result<Self> {
         let lua = Lua::new_with(
             StdLib::TABLE | StdLib::STRING | StdLib::MATH,
             LuaOptions::new(),
@@ -173,18 +259,8 @@ impl Vm {
             environment,
             shared,
             lua,
-            workers: Workers::default(),
+            workers: Rc::default(),
         })
-    }
-
-    /// The memory of the state, in bytes.
-    pub(crate) fn memory(&self) -> usize {
-        self.memory.used()
-    }
-
-    /// Bounds the memory of the state; 0: no bound.
-    pub(crate) fn limit_memory(&self, bytes: usize) {
-        self.memory.limit(bytes);
     }
 
     /// Lua's own `next`.
@@ -205,7 +281,7 @@ impl Vm {
     ) -> core::result::Result<Function, Vec<u8>> {
         // The parser does not hold on to everything that it works with.
         self.lua.gc_stop();
-        let before = self.memory();
+        let before = self.memory.used();
         let compiled = self
             .lua
             .load(source)
@@ -216,7 +292,7 @@ impl Vm {
         self.lua.gc_restart();
         // Restarting discards the collector's debt. Without this step, large scripts would become
         // garbage faster than it is collected. If the step fails, the next one catches up.
-        let allocated_kib = self.memory().saturating_sub(before) / 1024;
+        let allocated_kib = self.memory.used().saturating_sub(before) / 1024;
         let _ = self.collect_garbage.call::<()>(("step", allocated_kib));
         compiled.map_err(|error| match error {
             mlua::Error::SyntaxError { message, .. } => message.into_bytes(),
@@ -250,11 +326,11 @@ impl Vm {
     /// Starts a script or a function, which runs on a stack of its own when it is resumed. `finish` makes its reply.
     pub(crate) fn start(
         self: &Rc<Self>,
-        called: &Rc<RegistryKey>,
+        called: Arc<RegistryKey>,
         run: &Run<'_>,
         finish: impl FnOnce(&Self, Result<Ending>) -> Finished + 'static,
     ) -> core::result::Result<Execution, StartError> {
-        let (vm, called, mut words) = (Rc::clone(self), Rc::clone(called), self.words.take());
+        let (vm, mut words) = (Rc::clone(self), self.words.take());
         words.fill(run);
         let job = Box::new(move |reach: &Rc<RegistryKey>| {
             let call = || finish(&vm, vm.run(&vm.call, reach, &called, words));
@@ -262,11 +338,6 @@ impl Vm {
         });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
             .map_err(|error| StartError(error.to_string()))
-    }
-
-    /// Keeps what a script that has ended ran on.
-    pub(crate) fn recycle(&self, execution: Execution) {
-        execution.recycle(&self.workers, &self.shared);
     }
 
     /// What functions of ours share with the run at hand.

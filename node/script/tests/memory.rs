@@ -16,20 +16,20 @@ struct Little(AtomicUsize);
 #[global_allocator]
 static MEMORY: Little = Little(AtomicUsize::new(0));
 
-// SAFETY: what it does not refuse the system's allocator does.
+// SAFETY: every call either fails with null or is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for Little {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if self.0.fetch_add(layout.size(), Ordering::Relaxed) + layout.size() > ALL {
             self.0.fetch_sub(layout.size(), Ordering::Relaxed);
             return core::ptr::null_mut();
         }
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the contract of `alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         self.0.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's promise.
+        // SAFETY: the caller upholds the contract of `dealloc`.
         unsafe { System.dealloc(block, layout) };
     }
 }

@@ -1,0 +1,107 @@
+//! Handles that are `Send` to values that are not.
+//!
+//! A Lua state cannot change threads: it is shared through `Rc`, and the frames on the stack of a
+//! paused script may refer to thread-local variables. The thread therefore owns the value, and
+//! only a key travels.
+
+use core::any::Any;
+use core::cell::RefCell;
+use core::marker::PhantomData;
+use core::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+/// A handle to a value that stays on the thread that created it.
+///
+/// Dropping the handle on that thread drops the value. If the handle is dropped elsewhere, the
+/// value is dropped when its thread next uses any handle, or exits.
+#[derive(Debug)]
+pub(crate) struct ThreadBound<T> {
+    /// Unique in the process, so no other thread has a value for it.
+    key: u64,
+    release: Sender<u64>,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T: 'static> ThreadBound<T> {
+    pub(crate) fn new(value: Rc<T>) -> Self {
+        static NEXT_KEY: AtomicU64 = AtomicU64::new(0);
+        let key = NEXT_KEY.fetch_add(1, Ordering::Relaxed);
+        let release = with_store(|store| {
+            store.values.borrow_mut().insert(key, value);
+            store.release.clone()
+        });
+        Self {
+            key,
+            release: release.unwrap_or_else(|| channel().0),
+            value: PhantomData,
+        }
+    }
+
+    /// Returns the value, or `None` on another thread.
+    pub(crate) fn get(&self) -> Option<Rc<T>> {
+        let value = with_store(|store| store.values.borrow().get(&self.key).cloned())??;
+        value.downcast().ok()
+    }
+}
+
+impl<T> Drop for ThreadBound<T> {
+    fn drop(&mut self) {
+        // This fails if the thread has exited, which dropped the value.
+        let _ = self.release.send(self.key);
+        with_store(|_| ());
+    }
+}
+
+/// The values of one thread.
+struct Store {
+    values: RefCell<BTreeMap<u64, Rc<dyn Any>>>,
+    release: Sender<u64>,
+    /// The keys of handles that were dropped.
+    released: Receiver<u64>,
+}
+
+/// Drops this thread's released values and calls `access`. Returns `None` during thread exit.
+fn with_store<R>(access: impl FnOnce(&Store) -> R) -> Option<R> {
+    thread_local! {
+        static STORE: Store = {
+            let (values, (release, released)) = (RefCell::default(), channel());
+            Store { values, release, released }
+        };
+    }
+    let result = STORE.try_with(|store| {
+        for key in store.released.try_iter() {
+            // The borrow must end before the destructor runs.
+            let _value = store.values.borrow_mut().remove(&key);
+        }
+        access(store)
+    });
+    result.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::thread;
+
+    use super::*;
+
+    #[test]
+    fn value_is_dropped_by_its_own_thread_wherever_the_handle_is_dropped() {
+        let owners = Arc::new(());
+        let bind = || ThreadBound::new(Rc::new(Arc::clone(&owners)));
+        drop(bind());
+        assert_eq!(Arc::strong_count(&owners), 1);
+
+        let (moved, kept) = (bind(), bind());
+        assert!(thread::spawn(move || moved.get().is_none()).join().unwrap());
+        assert_eq!(Arc::strong_count(&owners), 3);
+        assert!(kept.get().is_some());
+        assert_eq!(Arc::strong_count(&owners), 2);
+
+        let orphan = thread::scope(|scope| scope.spawn(bind).join().unwrap());
+        assert!(orphan.get().is_none());
+        assert_eq!(Arc::strong_count(&owners), 2);
+    }
+}
