@@ -142,6 +142,12 @@ enum Visit {
 ///   [`replication_status`](Self::replication_status), [`clients`](Self::clients), [`has_output`](Self::has_output),
 ///   [`missing_of`](Self::missing_of), [`is_ending`](Self::is_ending), [`unfinished_snapshot`](Self::unfinished_snapshot).
 ///
+/// # Threads
+///
+/// A `DataPlane` can be moved to, used on and dropped on any thread. Lua cannot follow, so a move
+/// resets the variables of function libraries and aborts a script that is paused. See the
+/// [crate documentation](crate#threads).
+///
 /// # Ordering of replies
 ///
 /// After a call, a driver handles the events first, then writes the output of

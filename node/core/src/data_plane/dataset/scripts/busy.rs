@@ -6,9 +6,8 @@
 
 use core::time::Duration;
 
-use send_wrapper::SendWrapper;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
-use shoal_script::{Execution, Finished};
+use shoal_script::{Execution, Finished, Outcome};
 use shoal_slots::{Instant, Now, ReplOffset};
 
 use super::applied::applied_script_ended;
@@ -25,11 +24,13 @@ use crate::data_plane::outbox::Outbox;
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
 /// Flags of a session that a script may change for itself.
 const KEPT: Flags = Flags::READONLY.union(Flags::ASKING);
+/// The reply of a script that was paused on another thread.
+const MOVED_THREADS: &[u8] =
+    b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
 
-/// A script on its way, with what has to be put right at its end.
+/// The context of a running script, including the state to restore when it ends.
 #[derive(Debug)]
 pub(crate) struct Suspended {
-    pub(super) execution: Execution,
     pub(super) state: State,
     pub(super) kept_flags: Flags,
     pub(super) kept_db: usize,
@@ -41,28 +42,20 @@ pub(crate) struct Suspended {
     pub(super) now: Now,
 }
 
-impl Suspended {
-    /// Runs the script until it ends, or others should have their turn.
-    fn run_slice(&mut self, plane: &mut DataPlane) -> Option<Finished> {
-        let mut host = Host::new(plane, &mut self.state);
-        self.execution.resume(&mut host)
-    }
-}
-
 impl DataPlane {
     /// Runs the first slice of a script.
-    pub(super) fn begin_script(&mut self, mut script: Suspended) -> Flow {
+    pub(super) fn begin_script(&mut self, mut execution: Execution, mut script: Suspended) -> Flow {
         let client = script.state.client;
         if script.opens_unit {
             self.stream.begin_unit();
         }
         if let Some(session) = self.clients.get(client) {
             let limit = self.settings.reply_limits.of_reply(session.flags);
-            script.execution.limit_reply(limit);
+            execution.limit_reply(limit);
         }
-        match script.run_slice(self) {
+        match execution.resume(&mut Host::new(self, &mut script.state)) {
             Some(finished) => {
-                self.end_script(script, finished.outcome.error_counted);
+                self.end_script(Some(execution), script, finished.outcome.error_counted);
                 let mut reply = self.clients.reply(client);
                 let start = reply.len();
                 reply.raw(&finished.reply);
@@ -70,7 +63,7 @@ impl DataPlane {
                 Flow::Next
             }
             None => {
-                self.scripts.suspended = Some(SendWrapper::new(Box::new(script)));
+                self.scripts.suspended = Some((execution.park(), script));
                 self.clients.block(client, Blocked::Script);
                 Flow::Stop
             }
@@ -84,7 +77,7 @@ impl DataPlane {
             return;
         }
         if self.scripts.awaited.is_none() {
-            return self.go_on_with_script();
+            return self.go_on_with_script(None);
         }
         let killed = |running: &Running| running.killed;
         match self.scripts.running.as_ref().is_some_and(killed) {
@@ -99,25 +92,33 @@ impl DataPlane {
         if let Some(error) = reply.strip_prefix(b"-") {
             self.clients.errors.count(error);
         }
-        if let Some(script) = &mut self.scripts.suspended {
-            script.execution.answer(reply);
-        }
-        self.go_on_with_script();
+        self.go_on_with_script(Some(reply));
     }
 
-    fn go_on_with_script(&mut self) {
-        let Some(mut script) = self.scripts.suspended.take() else {
+    /// Runs the next slice. `answer` is the reply to the command that the script awaits, if any.
+    fn go_on_with_script(&mut self, answer: Option<&[u8]>) {
+        let Some((parked, mut script)) = self.scripts.suspended.take() else {
             return;
         };
+        let mut execution = parked.unpark();
         let now = core::mem::replace(&mut self.outbox.now, script.now);
-        let finished = self.execute_for(script.state.client, |plane| script.run_slice(plane));
+        let finished = self.execute_for(script.state.client, |plane| {
+            let Some(execution) = &mut execution else {
+                let (reply, outcome) = (MOVED_THREADS.to_vec(), Outcome::default());
+                return Some(Finished { reply, outcome });
+            };
+            if let Some(answer) = answer {
+                execution.answer(answer);
+            }
+            execution.resume(&mut Host::new(plane, &mut script.state))
+        });
         self.outbox.now = now;
         let Some(finished) = finished else {
-            self.scripts.suspended = Some(script);
+            self.scripts.suspended = execution.map(|execution| (execution.park(), script));
             return self.note_slow_script();
         };
         let client = script.state.client;
-        self.end_script(*script.take(), finished.outcome.error_counted);
+        self.end_script(execution, script, finished.outcome.error_counted);
         self.stats.commands += 1;
         if client.is_nobody() {
             applied_script_ended(&mut self.outbox, &finished.reply);
@@ -135,7 +136,7 @@ impl DataPlane {
     }
 
     /// A script has come to its end.
-    fn end_script(&mut self, script: Suspended, error_counted: bool) {
+    fn end_script(&mut self, execution: Option<Execution>, script: Suspended, error_counted: bool) {
         let client = script.state.client;
         let is_eval = self
             .scripts
@@ -152,9 +153,10 @@ impl DataPlane {
         }
         self.slot_stats
             .count_script_for(script.state.rights.only_slot());
-        match is_eval {
-            true => self.scripts.scripts.recycle(script.execution),
-            false => self.scripts.functions.libraries.recycle(script.execution),
+        match execution {
+            Some(execution) if is_eval => self.scripts.scripts.recycle(execution),
+            Some(execution) => self.scripts.functions.libraries.recycle(execution),
+            None => {}
         }
         self.clients.errors.set_counted(error_counted);
     }

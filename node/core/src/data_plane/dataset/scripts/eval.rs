@@ -143,15 +143,17 @@ fn execute(
         None => return plane.clients.error(call.client, NO_SCRIPT),
     };
     plane.scripts.running = Some(Running::new(plane, call));
-    let flow = plane.begin_script(Suspended {
+    let flow = plane.begin_script(
         execution,
-        state: State::new(call.client, rights, kept_db),
-        kept_flags,
-        kept_db,
-        opens_unit: !call.client.is_nobody() && !plane.stream.is_open(),
-        offset: plane.primary.offset(),
-        now: call.now,
-    });
+        Suspended {
+            state: State::new(call.client, rights, kept_db),
+            kept_flags,
+            kept_db,
+            opens_unit: !call.client.is_nobody() && !plane.stream.is_open(),
+            offset: plane.primary.offset(),
+            now: call.now,
+        },
+    );
     if plane.scripts.is_suspended() {
         let user = plane.user_of(call.client).cloned();
         if let Some(running) = &mut plane.scripts.running {

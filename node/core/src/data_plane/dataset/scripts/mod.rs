@@ -14,11 +14,10 @@ mod manage;
 
 use std::sync::Arc;
 
-use send_wrapper::SendWrapper;
 use shoal_acl::User;
 use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
 use shoal_resp::{Args, Version};
-use shoal_script::{ScriptFlags, Scripts, sha1_hex};
+use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
 use shoal_slots::Instant;
 
 use crate::data_plane::clients::session::Flags;
@@ -42,15 +41,16 @@ pub(crate) const BUSY_FUNCTION: &str = "BUSY Redis is busy running a script. You
 /// A script's name: its SHA1 in hexadecimal digits.
 pub(crate) type Sha = [u8; 40];
 
-/// Everything about scripts. Lua stays on the thread on which it began: the others that visit a plane leave scripts to it.
+/// The script cache, the function libraries and the running script. I/O threads never run scripts,
+/// because each change of thread rebuilds the Lua state.
 #[derive(Debug)]
 pub(crate) struct Scripting {
-    scripts: SendWrapper<Scripts>,
-    pub(crate) functions: SendWrapper<functions::Functions>,
+    scripts: Scripts,
+    pub(crate) functions: Functions,
     /// The script of the request at hand, if it was asked for already: hashing its text once is enough.
     at_hand: Option<Sha>,
     running: Option<Running>,
-    suspended: Option<SendWrapper<Box<busy::Suspended>>>,
+    suspended: Option<(ParkedExecution, busy::Suspended)>,
     /// The answer for which it stands still, and how that is to be encoded.
     awaited: Option<(Ticket, Version)>,
     /// The database in which a script that is applied begins.
@@ -64,8 +64,8 @@ pub(crate) struct Scripting {
 impl Default for Scripting {
     fn default() -> Self {
         Self {
-            scripts: SendWrapper::new(Scripts::new(REDIS_VERSION)),
-            functions: SendWrapper::new(functions::Functions::default()),
+            scripts: Scripts::new(REDIS_VERSION),
+            functions: Functions::default(),
             at_hand: None,
             running: None,
             suspended: None,
