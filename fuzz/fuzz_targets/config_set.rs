@@ -4,7 +4,8 @@
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use shoal_config::{Config, Flags, Host, OptionSpec, SetContext, TABLE};
+use shoal_config::options::{self, Definition};
+use shoal_config::{Config, Flags, Host, SetContext};
 
 /// One option and the text for it.
 #[derive(Arbitrary, Debug)]
@@ -53,7 +54,7 @@ enum Word {
 }
 
 impl Text<'_> {
-    fn bytes(&self, spec: &OptionSpec) -> Vec<u8> {
+    fn bytes(&self, spec: &Definition) -> Vec<u8> {
         match self {
             Self::Any(bytes) => bytes.to_vec(),
             Self::Number(number) => number.to_string().into_bytes(),
@@ -101,8 +102,8 @@ impl Word {
     }
 }
 
-fn option(number: u8) -> &'static OptionSpec {
-    &TABLE[usize::from(number) % TABLE.len()]
+fn option(number: u8) -> &'static Definition {
+    &options::all()[usize::from(number) % options::all().len()]
 }
 
 struct NoFiles;
@@ -138,11 +139,11 @@ fuzz_target!(|commands: Vec<(bool, Vec<Pair<'_>>)>| {
             .map(|(name, text)| (*name, &text[..]))
             .collect();
         let before = config.clone();
-        match config.set(&words, context) {
+        match config.update(&words, context) {
             Err(_) => assert_eq!(config, before, "a refused change changes nothing"),
             Ok(changes) => {
                 let mut back = config.clone();
-                back.undo(changes);
+                back.revert(changes);
                 assert_eq!(back, before, "a change can be taken back");
                 for (name, _) in &words {
                     set_again(&config, name, context);
@@ -160,7 +161,7 @@ fn set_again(config: &Config, name: &[u8], context: SetContext) {
         panic!("{} is shown once: {shown:?}", name.escape_ascii());
     };
     let mut again = config.clone();
-    let changes = again.set(&[(name, text)], context);
+    let changes = again.update(&[(name, text)], context);
     assert!(
         changes.is_ok(),
         "{} shows what it does not take: {}",
@@ -175,11 +176,11 @@ fn write_and_read(config: &Config) {
     let mut again = Config::new();
     let read = again.load(None, &text, &mut NoFiles);
     assert!(read.is_ok(), "{read:?}\n{}", String::from_utf8_lossy(&text));
-    for spec in TABLE
+    for spec in options::all()
         .iter()
         .filter(|spec| !spec.flags.contains(Flags::HIDDEN))
     {
-        let (ours, theirs) = (config.shown(spec.id), again.shown(spec.id));
+        let (ours, theirs) = (config.display(spec.id), again.display(spec.id));
         assert_eq!(
             ours.escape_ascii().to_string(),
             theirs.escape_ascii().to_string(),

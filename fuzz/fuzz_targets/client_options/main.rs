@@ -37,7 +37,7 @@ fuzz_target!(|steps: Vec<Step>| {
     };
     let mut config = Config::new();
     // Nothing here has a disk.
-    let changed = config.set(&[(b"save", b"")], SetContext::default());
+    let changed = config.update(&[(b"save", b"")], SetContext::default());
     assert!(changed.is_ok());
     let mut plane = DataPlane::new(config, 1, now);
     let mut clients: [Client; CLIENTS] = core::array::from_fn(|_| Client::connect(&mut plane, now));

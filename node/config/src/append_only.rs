@@ -1,7 +1,7 @@
 //! The options of the append-only log, together: the node copies all of them when one changes.
 
 use crate::config::Config;
-use crate::option::OptionId as Id;
+use crate::options;
 
 /// When what was written to the log is made to survive a power cut (`appendfsync`).
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
@@ -46,20 +46,16 @@ impl From<&Config> for AppendOnly {
     fn from(config: &Config) -> Self {
         Self {
             enabled: config.appendonly(),
-            directory: config.string(Id::Appenddirname).unwrap_or_default(),
-            file: config.string(Id::Appendfilename).unwrap_or_default(),
-            fsync: match config.word(Id::Appendfsync) {
-                0 => AppendFsync::No,
-                1 => AppendFsync::Always,
-                _ => AppendFsync::Everysec,
-            },
-            no_fsync_on_rewrite: config.is_on(Id::NoAppendfsyncOnRewrite),
-            rewrite_percentage: config.size(Id::AutoAofRewritePercentage),
-            rewrite_min_size: config.size(Id::AutoAofRewriteMinSize),
-            load_truncated: config.is_on(Id::AofLoadTruncated),
-            rdb_preamble: config.is_on(Id::AofUseRdbPreamble),
-            timestamps: config.is_on(Id::AofTimestampEnabled),
-            keep_history: config.is_on(Id::AofDisableAutoGc),
+            directory: config.read(options::APPENDDIRNAME),
+            file: config.read(options::APPENDFILENAME),
+            fsync: config.read(options::APPENDFSYNC),
+            no_fsync_on_rewrite: config.read(options::NO_APPENDFSYNC_ON_REWRITE),
+            rewrite_percentage: config.read(options::AUTO_AOF_REWRITE_PERCENTAGE),
+            rewrite_min_size: config.read(options::AUTO_AOF_REWRITE_MIN_SIZE),
+            load_truncated: config.read(options::AOF_LOAD_TRUNCATED),
+            rdb_preamble: config.read(options::AOF_USE_RDB_PREAMBLE),
+            timestamps: config.read(options::AOF_TIMESTAMP_ENABLED),
+            keep_history: config.read(options::AOF_DISABLE_AUTO_GC),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What some texts must look like, with Redis' words when they do not.
 
-use crate::option::Check;
+use crate::kind::Check;
 use crate::title::is_title;
 
 /// The longest host name that the bus carries, plus its end mark.

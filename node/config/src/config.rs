@@ -2,24 +2,17 @@
 
 use crate::error::{FatalError, SetError};
 use crate::load::Host;
-use crate::option::{OptionId, OptionSpec, lookup};
-use crate::set::{Change, SetContext};
-use crate::table::TABLE;
-use crate::value::{BufferLimit, Value, parse, show};
+use crate::options::{self, Definition, Id, Key};
+use crate::set::{SetContext, Update};
+use crate::value::{Value, parse, show};
 use crate::{get, load, rewrite, set, title};
 
 /// The configuration in force.
 ///
-/// ```
-/// use shoal_config::{Config, OptionId};
-///
-/// let config = Config::new();
-/// assert_eq!(config.port(), 6379);
-/// assert_eq!(config.number(OptionId::ClusterNodeTimeout), 15_000);
-/// ```
+/// Read an option by passing a constant from [`options`] to [`Config::read`], or with its getter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// By the number of the option; as long as the table.
+    /// One value per row of the table.
     values: Vec<Value>,
     directives: Directives,
 }
@@ -46,83 +39,42 @@ impl Config {
     #[must_use]
     pub fn new() -> Self {
         Self {
-            values: TABLE.iter().map(default_value).collect(),
+            values: options::all().iter().map(default_value).collect(),
             directives: Directives::default(),
         }
     }
 
-    /// The value of an option.
+    /// Returns the value of an option, in the type of its key. Costs one array lookup, plus a copy
+    /// if the type is a string or a vector.
+    #[inline]
     #[must_use]
-    pub fn value(&self, id: OptionId) -> &Value {
-        // The table has a row per variant, so the fallback is never taken.
-        static NOTHING: Value = Value::Text(None);
-        self.values.get(id as usize).unwrap_or(&NOTHING)
+    pub fn read<T>(&self, key: Key<T>) -> T {
+        (key.decode)(self.raw(key.id()))
     }
 
-    /// Whether a `yes`/`no` option is on.
+    /// Borrows a text option, without converting it to UTF-8. Returns `None` if it is empty.
     #[must_use]
-    pub fn is_on(&self, id: OptionId) -> bool {
-        matches!(self.value(id), Value::Bool(true))
+    pub fn read_bytes(&self, key: Key<Option<String>>) -> Option<&[u8]> {
+        self.raw(key.id()).bytes()
     }
 
-    /// The value of a number, of bytes or of an octal option.
+    /// Returns the stored, untyped value of an option.
+    #[inline]
     #[must_use]
-    pub fn number(&self, id: OptionId) -> i64 {
-        match self.value(id) {
-            Value::Number(number) => i64::try_from(*number).unwrap_or(i64::MAX),
-            _ => 0,
-        }
+    pub fn raw(&self, id: Id) -> &Value {
+        &self.values[id.row()]
     }
 
-    /// The value of an option that counts bytes or things.
+    /// Returns an option as CONFIG GET formats it.
     #[must_use]
-    pub fn size(&self, id: OptionId) -> u64 {
-        match self.value(id) {
-            Value::Number(number) => u64::try_from(*number).unwrap_or(0),
-            _ => 0,
-        }
+    pub fn display(&self, id: Id) -> Vec<u8> {
+        show(id.definition(), self.raw(id))
     }
 
-    /// The text of an option; `None` if it is unset or empty.
+    /// Returns whether an option has its default value.
     #[must_use]
-    pub fn text(&self, id: OptionId) -> Option<&[u8]> {
-        match self.value(id) {
-            Value::Text(Some(text)) if !text.is_empty() => Some(text),
-            _ => None,
-        }
-    }
-
-    /// The text of an option as UTF-8 (foreign bytes replaced); `None` if it is unset or empty.
-    #[must_use]
-    pub fn string(&self, id: OptionId) -> Option<String> {
-        self.text(id)
-            .map(|text| String::from_utf8_lossy(text).into_owned())
-    }
-
-    /// The number of an enumerated option's word (or the bits of several).
-    #[must_use]
-    pub fn word(&self, id: OptionId) -> u32 {
-        match self.value(id) {
-            Value::Enum(number) => *number,
-            _ => 0,
-        }
-    }
-
-    /// An option as CONFIG GET shows it.
-    #[must_use]
-    pub fn shown(&self, id: OptionId) -> Vec<u8> {
-        TABLE
-            .get(id as usize)
-            .map(|spec| show(spec, self.value(id)))
-            .unwrap_or_default()
-    }
-
-    /// Whether an option has its default value.
-    #[must_use]
-    pub fn is_default(&self, id: OptionId) -> bool {
-        TABLE
-            .get(id as usize)
-            .is_some_and(|spec| default_value(spec) == *self.value(id))
+    pub fn has_default(&self, id: Id) -> bool {
+        *self.raw(id) == default_value(id.definition())
     }
 
     /// Directives that are no options.
@@ -136,33 +88,22 @@ impl Config {
     }
 
     /// Puts a value in force that was read for this option.
-    pub(crate) fn put(&mut self, id: OptionId, value: Value) {
-        if let Some(place) = self.values.get_mut(id as usize) {
-            *place = value;
-        }
+    pub(crate) fn put(&mut self, id: Id, value: Value) {
+        self.values[id.row()] = value;
     }
 
     /// Tells the configuration which directory the process is in (`dir`), as an absolute path.
     pub fn set_working_dir(&mut self, dir: &[u8]) {
-        self.put(OptionId::Dir, Value::Text(Some(dir.to_vec())));
+        self.put(Id::DIR, Value::Text(Some(dir.to_vec())));
     }
 
     /// Tells the configuration that this node now follows (or no longer follows) a primary, so that
     /// CONFIG GET and CONFIG REWRITE say so.
     pub fn set_primary(&mut self, primary: Option<(&[u8], u16)>) {
         self.put(
-            OptionId::Replicaof,
+            Id::REPLICAOF,
             Value::Primary(primary.map(|(host, port)| (host.to_vec(), port))),
         );
-    }
-
-    /// Limits of normal clients, replicas and subscribers, in this order.
-    #[must_use]
-    pub fn output_buffer_limits(&self) -> [BufferLimit; 3] {
-        match self.value(OptionId::ClientOutputBufferLimit) {
-            Value::BufferLimits(limits) => *limits,
-            _ => [BufferLimit::default(); 3],
-        }
     }
 
     /// Reads a configuration over the present one. `path` is the file that `text` came from, if any.
@@ -195,23 +136,23 @@ impl Config {
         get::get(self, patterns)
     }
 
-    /// Sets options to values, all or none. Answers those whose value changed; the caller makes the change
-    /// felt, or gives the list to [`Config::undo`].
+    /// Sets all of the options or none, as CONFIG SET does, and returns those that changed. The
+    /// caller applies the updates, or passes them to [`Config::revert`].
     ///
     /// # Errors
-    /// The error reply; nothing has changed.
-    pub fn set(
+    /// Returns the error reply. The configuration is unchanged.
+    pub fn update(
         &mut self,
         pairs: &[(&[u8], &[u8])],
         context: SetContext,
-    ) -> Result<Vec<Change>, SetError> {
+    ) -> Result<Vec<Update>, SetError> {
         set::set(self, pairs, context)
     }
 
-    /// Takes changes back, for instance because a port cannot be listened on.
-    pub fn undo(&mut self, changes: Vec<Change>) {
-        for change in changes.into_iter().rev() {
-            self.put(change.id, change.old);
+    /// Restores the values that [`Config::update`] replaced, for example if a port cannot be bound.
+    pub fn revert(&mut self, updates: Vec<Update>) {
+        for update in updates.into_iter().rev() {
+            self.put(update.id, update.old);
         }
     }
 
@@ -222,7 +163,7 @@ impl Config {
     /// use shoal_config::{Config, SetContext};
     ///
     /// let mut config = Config::new();
-    /// config.set(&[(b"maxclients", b"7")], SetContext::default())?;
+    /// config.update(&[(b"maxclients", b"7")], SetContext::default())?;
     /// let text = config.rewrite(b"# mine\nmaxclients 5\n", None);
     /// assert!(text.starts_with(b"# mine\nmaxclients 7\n"));
     /// # Ok::<(), shoal_config::SetError>(())
@@ -247,7 +188,7 @@ impl Config {
 }
 
 /// The default of an option, read from the table as a file would give it.
-pub(crate) fn default_value(spec: &OptionSpec) -> Value {
+fn default_value(spec: &Definition) -> Value {
     let words: Vec<&[u8]> = match (spec.default, spec.is_multi()) {
         ("", _) => vec![b""],
         (text, true) => text.split(' ').map(str::as_bytes).collect(),
@@ -260,7 +201,7 @@ pub(crate) fn default_value(spec: &OptionSpec) -> Value {
 /// Whether the value of the option called `name` must not reach a log.
 #[must_use]
 pub fn is_sensitive(name: &[u8]) -> bool {
-    lookup(name).is_some_and(|(spec, _)| spec.is_sensitive())
+    options::find(name).is_some_and(|(spec, _)| spec.is_sensitive())
 }
 
 #[cfg(test)]
@@ -269,7 +210,7 @@ mod tests {
 
     #[test]
     fn every_default_can_be_read_and_is_shown_as_written() {
-        for spec in TABLE {
+        for spec in options::all() {
             let value = default_value(spec);
             let shown = String::from_utf8(show(spec, &value)).unwrap();
             let expected = if spec.name == "replicaof" {
@@ -282,11 +223,12 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_sorted_and_indexed_by_its_own_numbers() {
-        for (index, spec) in TABLE.iter().enumerate() {
-            assert_eq!(spec.id as usize, index, "{}", spec.name);
+    fn table_is_sorted_and_names_are_unique() {
+        assert!(options::all().is_sorted_by_key(|spec| spec.name));
+        for (index, spec) in options::all().iter().enumerate() {
+            assert_eq!(spec.id.row(), index, "{}", spec.name);
         }
-        let mut names: Vec<&str> = TABLE
+        let mut names: Vec<&str> = options::all()
             .iter()
             .flat_map(|spec| [spec.name, spec.alias])
             .filter(|n| !n.is_empty())

@@ -1,9 +1,8 @@
 //! CONFIG GET: names and globs.
 
 use crate::config::Config;
-use crate::option::{Flags, lookup};
-use crate::table::TABLE;
-use crate::value::show;
+use crate::kind::Flags;
+use crate::options;
 
 /// See [`Config::get`].
 pub(crate) fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
@@ -14,21 +13,21 @@ pub(crate) fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)
             .any(|byte| matches!(byte, b'[' | b'*' | b'?'))
         {
             get_matching(config, pattern, &mut found);
-        } else if let Some((spec, _)) = lookup(pattern) {
-            add(&mut found, pattern, || show(spec, config.value(spec.id)));
+        } else if let Some((spec, _)) = options::find(pattern) {
+            add(&mut found, pattern, || config.display(spec.id));
         }
     }
     found
 }
 
 fn get_matching(config: &Config, pattern: &[u8], found: &mut Vec<(Vec<u8>, Vec<u8>)>) {
-    for spec in TABLE
+    for spec in options::all()
         .iter()
         .filter(|spec| !spec.flags.contains(Flags::HIDDEN))
     {
         for name in [spec.name, spec.alias] {
             if !name.is_empty() && matches_glob(pattern, name.as_bytes()) {
-                add(found, name.as_bytes(), || show(spec, config.value(spec.id)));
+                add(found, name.as_bytes(), || config.display(spec.id));
             }
         }
     }

@@ -11,8 +11,7 @@ use crate::config::{Config, is_sensitive};
 use crate::error::{FatalError, NO_SENTINEL, cut, lossy};
 use crate::line::{split_words, trim};
 use crate::newer::{pass_over, translate};
-use crate::option::{OptionId, OptionSpec, lookup};
-use crate::table::TABLE;
+use crate::options::{self, Definition, Id};
 use crate::text::read_text;
 use crate::value::{Value, parse};
 
@@ -172,7 +171,7 @@ impl Loader<'_> {
         let Some((name, values)) = words.split_first() else {
             return Ok(Step::Done);
         };
-        match lookup(name) {
+        match options::find(name) {
             Some((spec, _)) => match translate(spec, values) {
                 Some((meant, warning)) => {
                     self.warnings.push(warning);
@@ -194,7 +193,7 @@ impl Loader<'_> {
         }
     }
 
-    fn option(&mut self, spec: &OptionSpec, values: &[Vec<u8>]) -> Result<(), String> {
+    fn option(&mut self, spec: &Definition, values: &[Vec<u8>]) -> Result<(), String> {
         if !spec.is_multi() && values.len() != 1 {
             return Err("wrong number of arguments".into());
         }
@@ -210,12 +209,12 @@ impl Loader<'_> {
             .iter()
             .map(Vec::as_slice)
             .collect();
-        let fresh = spec.id != OptionId::Save || !self.save_seen;
-        let mut value = parse(spec, &words, Some(self.config.value(spec.id)), fresh)?;
-        if let (OptionId::Dir, Some(path)) = (spec.id, words.first()) {
+        let fresh = spec.id != Id::SAVE || !self.save_seen;
+        let mut value = parse(spec, &words, Some(self.config.raw(spec.id)), fresh)?;
+        if let (Id::DIR, Some(path)) = (spec.id, words.first()) {
             value = Value::Text(Some(self.host.change_dir(path)?));
         }
-        self.save_seen |= spec.id == OptionId::Save;
+        self.save_seen |= spec.id == Id::SAVE;
         self.config.put(spec.id, value);
         Ok(())
     }
@@ -320,30 +319,26 @@ impl Loader<'_> {
             });
         }
         let asks = self.config.cluster_auth() != ClusterAuth::Off;
-        if cluster && asks && self.config.text(OptionId::ClusterAuthSecret).is_none() {
+        if cluster && asks && self.config.read(options::CLUSTER_AUTH_SECRET).is_none() {
             return Err(FatalError::Whole {
                 reason: "cluster-auth needs a cluster-auth-secret".into(),
             });
         }
-        let databases = self.config.size(OptionId::Databases);
+        let databases = self.config.read(options::DATABASES);
         if cluster && databases > 1 {
             // Redis says this even of the default, which the operator did not choose.
-            if !self.config.is_default(OptionId::Databases) {
+            if !self.config.has_default(Id::DATABASES) {
                 self.warnings.push(format!(
                     "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"
                 ));
             }
-            self.config.put(OptionId::Databases, Value::Number(1));
+            self.config.put(Id::DATABASES, Value::Number(1));
         }
-        if let Value::Number(hz) = *self.config.value(OptionId::Hz) {
-            self.config.put(
-                OptionId::Hz,
-                Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
-            );
-        }
-        let unbuilt = TABLE
+        let hz = i128::from(self.config.hz()).clamp(HZ_BOUNDS.0, HZ_BOUNDS.1);
+        self.config.put(Id::HZ, Value::Number(hz));
+        let unbuilt = options::all()
             .iter()
-            .filter(|spec| !spec.is_built() && !self.config.is_default(spec.id));
+            .filter(|spec| !spec.is_built() && !self.config.has_default(spec.id));
         let warnings = unbuilt.map(|spec| {
             format!(
                 "The option '{}' is kept but has no effect in this version",

@@ -6,36 +6,35 @@
 use std::borrow::Cow;
 
 use crate::error::lossy;
-use crate::option::{OptionId, OptionSpec};
-use crate::table::TABLE;
+use crate::options::{Definition, Id};
 
 /// New names of options. CONFIG knows them if they are spelled out.
-const RENAMED: &[(&str, OptionId)] = &[
-    ("aof-rewrite-cpulist", OptionId::AofRewriteCpulist),
-    ("bgsave-cpulist", OptionId::BgsaveCpulist),
-    ("bio-cpulist", OptionId::BioCpulist),
+const RENAMED: &[(&str, Id)] = &[
+    ("aof-rewrite-cpulist", Id::AOF_REWRITE_CPULIST),
+    ("bgsave-cpulist", Id::BGSAVE_CPULIST),
+    ("bio-cpulist", Id::BIO_CPULIST),
     (
         "commandlog-execution-slower-than",
-        OptionId::SlowlogLogSlowerThan,
+        Id::SLOWLOG_LOG_SLOWER_THAN,
     ),
-    ("commandlog-slow-execution-max-len", OptionId::SlowlogMaxLen),
-    ("primaryauth", OptionId::Masterauth),
-    ("primaryuser", OptionId::Masteruser),
-    ("server-cpulist", OptionId::ServerCpulist),
+    ("commandlog-slow-execution-max-len", Id::SLOWLOG_MAX_LEN),
+    ("primaryauth", Id::MASTERAUTH),
+    ("primaryuser", Id::MASTERUSER),
+    ("server-cpulist", Id::SERVER_CPULIST),
 ];
 
 /// Values that an option got later, and what comes nearest.
-const VALUES: &[(OptionId, &str, &str)] = &[
-    (OptionId::ClusterSlotStatsEnabled, "cpu", "yes"),
-    (OptionId::ClusterSlotStatsEnabled, "mem", "yes"),
-    (OptionId::ClusterSlotStatsEnabled, "net", "yes"),
-    (OptionId::MaxmemoryPolicy, "allkeys-lrm", "allkeys-lru"),
-    (OptionId::MaxmemoryPolicy, "volatile-lrm", "volatile-lru"),
-    (OptionId::Rdbcompression, "lz4", "yes"),
-    (OptionId::Rdbcompression, "zstd", "yes"),
-    (OptionId::ReplDisklessLoad, "flushdb", "flush-before-load"),
-    (OptionId::ShutdownOnSigint, "safe", "default"),
-    (OptionId::ShutdownOnSigterm, "safe", "default"),
+const VALUES: &[(Id, &str, &str)] = &[
+    (Id::CLUSTER_SLOT_STATS_ENABLED, "cpu", "yes"),
+    (Id::CLUSTER_SLOT_STATS_ENABLED, "mem", "yes"),
+    (Id::CLUSTER_SLOT_STATS_ENABLED, "net", "yes"),
+    (Id::MAXMEMORY_POLICY, "allkeys-lrm", "allkeys-lru"),
+    (Id::MAXMEMORY_POLICY, "volatile-lrm", "volatile-lru"),
+    (Id::RDBCOMPRESSION, "lz4", "yes"),
+    (Id::RDBCOMPRESSION, "zstd", "yes"),
+    (Id::REPL_DISKLESS_LOAD, "flushdb", "flush-before-load"),
+    (Id::SHUTDOWN_ON_SIGINT, "safe", "default"),
+    (Id::SHUTDOWN_ON_SIGTERM, "safe", "default"),
 ];
 
 /// What it means that an option is not here.
@@ -161,15 +160,15 @@ const ONE_ADDRESS: &str =
     "clients are told the address that other nodes use: see cluster-announce-ip";
 
 /// The option that has this new name (any case).
-pub(crate) fn renamed(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
+pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)> {
     let found = RENAMED
         .iter()
         .find(|(new, _)| new.as_bytes().eq_ignore_ascii_case(name));
-    found.and_then(|(new, id)| Some((TABLE.get(*id as usize)?, *new)))
+    found.map(|(new, id)| (id.definition(), *new))
 }
 
 /// The words of an option with what is meant by newer ones, and what the log should say of it.
-pub(crate) fn translate(spec: &OptionSpec, words: &[Vec<u8>]) -> Option<(Vec<Vec<u8>>, String)> {
+pub(crate) fn translate(spec: &Definition, words: &[Vec<u8>]) -> Option<(Vec<Vec<u8>>, String)> {
     let meaning = |word: &Vec<u8>| {
         let known = VALUES
             .iter()
@@ -231,17 +230,17 @@ pub(crate) fn pass_over(name: &[u8], values: &[Vec<u8>]) -> Option<Result<Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lookup;
+    use crate::options;
 
     #[test]
     fn names_stand_once_and_in_order() {
         let lacking: Vec<&str> = LACKING.iter().map(|(name, _)| *name).collect();
         assert!(lacking.is_sorted_by(|a, b| a < b));
         for name in lacking {
-            assert!(lookup(name.as_bytes()).is_none(), "{name}");
+            assert!(options::find(name.as_bytes()).is_none(), "{name}");
         }
         for (name, id) in RENAMED {
-            let (spec, spelling) = lookup(name.as_bytes()).unwrap();
+            let (spec, spelling) = options::find(name.as_bytes()).unwrap();
             assert_eq!((spec.id, spelling), (*id, *name));
         }
     }

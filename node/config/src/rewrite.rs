@@ -4,12 +4,12 @@
 //! appended under a mark; lines of options that no longer need one become empty, and runs of empty lines
 //! become one. Lines that cannot be read are kept as comments.
 
-use crate::config::{Config, default_value};
+use crate::config::Config;
+use crate::kind::Kind;
 use crate::line::{quote, split_words};
 use crate::number::show_memory;
-use crate::option::{Kind, OptionSpec};
+use crate::options::{self, Definition};
 use crate::rewrite_lines::State;
-use crate::table::TABLE;
 use crate::text::{read_text, with_plain_lines};
 use crate::value::{BufferLimit, Value, show};
 
@@ -18,7 +18,7 @@ pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) ->
     // Undecodable text is kept as comments, split into the lines that the next read will find.
     let old = read_text(old).unwrap_or_else(|_| with_plain_lines(old).into());
     let mut state = State::read(&old);
-    for spec in TABLE {
+    for spec in options::all() {
         rewrite_option(config, spec, &mut state);
     }
     if let Some(users) = users {
@@ -30,10 +30,10 @@ pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) ->
     state.finish()
 }
 
-fn rewrite_option(config: &Config, spec: &OptionSpec, state: &mut State) {
+fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
     let name = spec.name.as_bytes();
-    let value = config.value(spec.id);
-    let changed = *value != default_value(spec);
+    let value = config.raw(spec.id);
+    let changed = !config.has_default(spec.id);
     state.processed.insert(name.to_vec());
     match (spec.kind, value) {
         // Unset texts, the default addresses and a primary's `replicaof` are told by having no line.
@@ -145,7 +145,8 @@ fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, state: 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Host, OptionId, SetContext};
+    use crate::options::Id;
+    use crate::{Host, SetContext};
 
     fn rewritten(old: &str, pairs: &[(&str, &str)]) -> String {
         let mut config = Config::new();
@@ -154,7 +155,7 @@ mod tests {
             .iter()
             .map(|(n, v)| (n.as_bytes(), v.as_bytes()))
             .collect();
-        config.set(&pairs, SetContext::default()).unwrap();
+        config.update(&pairs, SetContext::default()).unwrap();
         String::from_utf8(config.rewrite(old.as_bytes(), None)).unwrap()
     }
 
@@ -242,9 +243,30 @@ mod tests {
     #[test]
     fn users_are_replaced_when_given() {
         let mut config = Config::new();
-        config.put(OptionId::Dir, Value::Text(None));
+        config.put(Id::DIR, Value::Text(None));
         let new = config.rewrite(b"user old on\n", Some(&[b"default on nopass".to_vec()]));
         assert!(new.starts_with(b"user default on nopass\n"));
+    }
+
+    #[test]
+    fn option_without_option_id_survives_load_get_set_and_rewrite() {
+        let key = options::A_TEST_PERIOD;
+        assert_eq!(load(b"a-test-period 3"), None);
+        let mut config = load(b"a-test-alias 4").unwrap();
+        assert_eq!(config.read(key).as_secs(), 4);
+        let listed = [(b"a-test-period".to_vec(), b"4".to_vec())];
+        assert_eq!(config.get(&[b"a-test-p*"]), listed);
+
+        let mut set = |text| config.update(&[(b"a-test-period", text)], SetContext::default());
+        assert!(set(b"5").unwrap_err().to_string().ends_with("must be even"));
+        let updates = set(b"6").unwrap();
+        assert!(matches!(updates[0].id, Id::A_TEST_PERIOD));
+
+        let text = config.rewrite(b"a-test-alias 4", None);
+        assert!(text.starts_with(b"a-test-period 6\n"));
+        assert_eq!(load(&text).unwrap(), config);
+        config.revert(updates);
+        assert_eq!(config.read(key).as_secs(), 4);
     }
 
     struct NoFiles;
@@ -301,7 +323,7 @@ mod tests {
             b"KEA",
         ];
         let mut compared = 0;
-        for spec in TABLE {
+        for spec in options::all() {
             for value in values {
                 let mut line = quoted(spec.name.as_bytes(), value);
                 line.push(b'\n');
@@ -311,11 +333,11 @@ mod tests {
                 let text = config.rewrite(b"", None);
                 let shown = || format!("{}: {}", line.escape_ascii(), text.escape_ascii());
                 let again = load(&text).unwrap_or_else(|| panic!("{}", shown()));
-                assert_eq!(again.value(spec.id), config.value(spec.id), "{}", shown());
+                assert_eq!(again.raw(spec.id), config.raw(spec.id), "{}", shown());
                 compared += 1;
             }
         }
-        assert!(compared > TABLE.len());
+        assert!(compared > options::all().len());
     }
 
     #[test]

@@ -2,8 +2,9 @@
 
 use crate::config::Config;
 use crate::error::{SetError, lossy};
+use crate::kind::Flags;
 use crate::load::HZ_BOUNDS;
-use crate::option::{Flags, OptionId, OptionSpec, lookup};
+use crate::options::{self, Definition, Id};
 use crate::value::{Value, parse};
 
 /// The smallest backlog.
@@ -22,25 +23,24 @@ pub struct SetContext {
     pub loading: bool,
 }
 
-/// An option that CONFIG SET changed.
+/// An option that [`Config::update`] changed.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Change {
-    /// Which option.
-    pub id: OptionId,
-    /// The spelling that was used: the option's name or its alias.
+#[non_exhaustive]
+pub struct Update {
+    /// The option.
+    pub id: Id,
+    /// The name or alias that the caller used.
     pub name: &'static str,
-    /// Its value before.
+    /// The previous value.
     pub old: Value,
-    /// Whether the change has an effect in this node; if not, the log should say so.
-    pub built: bool,
 }
 
-/// See [`Config::set`].
+/// See [`Config::update`].
 pub(crate) fn set(
     config: &mut Config,
     pairs: &[(&[u8], &[u8])],
     context: SetContext,
-) -> Result<Vec<Change>, SetError> {
+) -> Result<Vec<Update>, SetError> {
     let chosen = choose(pairs, context)?;
     let mut changes = Vec::new();
     for (spec, name, text) in chosen {
@@ -49,21 +49,20 @@ pub(crate) fn set(
             (true, text) => text.split(|byte| *byte == b' ').collect(),
             (false, text) => vec![text],
         };
-        let old = config.value(spec.id).clone();
+        let old = config.raw(spec.id).clone();
         let parsed = parse(spec, &words, Some(&old), true).and_then(possible(spec.id, &old));
         match parsed.map(|value| within_bounds(spec.id, value)) {
             Ok(value) if value == old && !spec.flags.contains(Flags::VOLATILE) => {}
             Ok(value) => {
                 config.put(spec.id, value);
-                changes.push(Change {
+                changes.push(Update {
                     id: spec.id,
                     name,
                     old,
-                    built: spec.is_built(),
                 });
             }
             Err(reason) => {
-                config.undo(changes);
+                config.revert(changes);
                 return Err(SetError::Refused {
                     argument: name.into(),
                     reason,
@@ -74,7 +73,7 @@ pub(crate) fn set(
     Ok(changes)
 }
 
-type Chosen<'a> = (&'static OptionSpec, &'static str, &'a [u8]);
+type Chosen<'a> = (&'static Definition, &'static str, &'a [u8]);
 
 /// Finds the options and checks that they may be set, before any value is looked at.
 fn choose<'a>(
@@ -83,7 +82,7 @@ fn choose<'a>(
 ) -> Result<Vec<Chosen<'a>>, SetError> {
     let mut chosen: Vec<Chosen<'a>> = Vec::new();
     for (name, text) in pairs {
-        let (spec, spelling) = lookup(name).ok_or_else(|| SetError::Unknown(lossy(name)))?;
+        let (spec, spelling) = options::find(name).ok_or_else(|| SetError::Unknown(lossy(name)))?;
         may_set(spec, spelling, name, context, &chosen)?;
         chosen.push((spec, spelling, text));
     }
@@ -92,24 +91,24 @@ fn choose<'a>(
 
 /// Refuses what this node can never do, as redis-server does when it was built without it. A file may ask for it all the
 /// same: it was written for another server, and the log says that it has no effect.
-fn possible(id: OptionId, old: &Value) -> impl FnOnce(Value) -> Result<Value, String> {
+fn possible(id: Id, old: &Value) -> impl FnOnce(Value) -> Result<Value, String> {
     move |value| match (id, &value) {
-        (OptionId::Activedefrag, Value::Bool(true)) if value != *old => Err(NO_DEFRAG.to_owned()),
+        (Id::ACTIVEDEFRAG, Value::Bool(true)) if value != *old => Err(NO_DEFRAG.to_owned()),
         _ => Ok(value),
     }
 }
 
 /// Some values are moved into their bounds instead of being refused.
-fn within_bounds(id: OptionId, value: Value) -> Value {
+fn within_bounds(id: Id, value: Value) -> Value {
     match (id, value) {
-        (OptionId::Hz, Value::Number(hz)) => Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
-        (OptionId::ReplBacklogSize, Value::Number(size)) => Value::Number(size.max(BACKLOG_MIN)),
+        (Id::HZ, Value::Number(hz)) => Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
+        (Id::REPL_BACKLOG_SIZE, Value::Number(size)) => Value::Number(size.max(BACKLOG_MIN)),
         (_, value) => value,
     }
 }
 
 fn may_set(
-    spec: &OptionSpec,
+    spec: &Definition,
     spelling: &str,
     name: &[u8],
     context: SetContext,
@@ -140,13 +139,13 @@ fn may_set(
 mod tests {
     use super::*;
 
-    fn set(config: &mut Config, pairs: &[(&str, &str)]) -> Result<Vec<Change>, String> {
+    fn set(config: &mut Config, pairs: &[(&str, &str)]) -> Result<Vec<Update>, String> {
         let pairs: Vec<(&[u8], &[u8])> = pairs
             .iter()
             .map(|(n, v)| (n.as_bytes(), v.as_bytes()))
             .collect();
         config
-            .set(&pairs, SetContext::default())
+            .update(&pairs, SetContext::default())
             .map_err(|error| error.to_string())
     }
 
@@ -162,7 +161,7 @@ mod tests {
         let changes = set(&mut config, &[("maxclients", "5"), ("timeout", "0")]).unwrap();
         assert_eq!(changes.len(), 1);
         assert_eq!(config.maxclients(), 5);
-        config.undo(changes);
+        config.revert(changes);
         assert_eq!(config, Config::new());
     }
 
@@ -211,7 +210,7 @@ mod tests {
             ..SetContext::default()
         };
         let refused = Config::new()
-            .set(&[(b"appendonly", b"yes")], context)
+            .update(&[(b"appendonly", b"yes")], context)
             .unwrap_err();
         assert_eq!(
             refused.to_string(),

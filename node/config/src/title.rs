@@ -1,7 +1,7 @@
 //! The process title (`proc-title-template`): text with variables in braces, where `{{` stands for a brace.
 
 use crate::config::Config;
-use crate::option::OptionId as Id;
+use crate::options::{self, Id};
 
 /// What a title may mention.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -80,11 +80,11 @@ pub(crate) fn is_title(template: &[u8]) -> bool {
 
 /// See [`Config::proc_title`].
 pub(crate) fn title(config: &Config, program: &[u8], file: Option<&[u8]>) -> Option<Vec<u8>> {
-    if !config.is_on(Id::SetProcTitle) {
+    if !config.read(options::SET_PROC_TITLE) {
         return None;
     }
     let mut title = Vec::new();
-    for part in parts(config.text(Id::ProcTitleTemplate)?)? {
+    for part in parts(config.raw(Id::PROC_TITLE_TEMPLATE).bytes()?)? {
         match part {
             Part::Text(text) => title.extend(text),
             Part::Variable(Variable::Title) => title.extend(program),
@@ -106,15 +106,11 @@ fn value_of(variable: Variable, config: &Config) -> Vec<u8> {
             let address = bind.first().map_or("*", String::as_str);
             format!("{address}:{port}").into_bytes()
         }
-        Variable::ListenAddr => [
-            b"unixsocket:",
-            config.text(Id::Unixsocket).unwrap_or_default(),
-        ]
-        .concat(),
+        Variable::ListenAddr => [b"unixsocket:", &*config.display(Id::UNIXSOCKET)].concat(),
         Variable::ServerMode if config.cluster_enabled() => b"[cluster]".to_vec(),
         Variable::Port => config.port().to_string().into_bytes(),
         Variable::TlsPort => config.tls_port().to_string().into_bytes(),
-        Variable::Unixsocket => config.text(Id::Unixsocket).unwrap_or_default().to_vec(),
+        Variable::Unixsocket => config.display(Id::UNIXSOCKET),
         Variable::ServerMode | Variable::Title | Variable::ConfigFile => Vec::new(),
     }
 }
@@ -156,7 +152,7 @@ mod tests {
         let mut title = |template: &str, options: &[(&[u8], &[u8])]| {
             let template: (&[u8], &[u8]) = (b"proc-title-template", template.as_bytes());
             let options = [options, &[template]].concat();
-            config.set(&options, SetContext::default()).unwrap();
+            config.update(&options, SetContext::default()).unwrap();
             let title = config.proc_title(b"shoal", Some(b"/etc/a.conf")).unwrap();
             String::from_utf8(title).unwrap()
         };

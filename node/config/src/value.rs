@@ -1,8 +1,10 @@
 //! Values of options: read from words, shown as CONFIG GET shows them.
 
 use crate::check::check_text;
+use crate::error::lossy;
+use crate::kind::{Flags, Kind};
 use crate::number::{integer, memory, octal};
-use crate::option::{Flags, Kind, OptionSpec};
+use crate::options::Definition;
 use crate::special;
 
 /// A value in force.
@@ -32,6 +34,37 @@ pub enum Value {
     Percentiles(Vec<f64>),
 }
 
+impl Value {
+    /// Returns the number, or 0 for other variants.
+    pub(crate) const fn number(&self) -> i128 {
+        match self {
+            Self::Number(number) => *number,
+            _ => 0,
+        }
+    }
+
+    /// Returns the number of the keyword, or 0 for other variants.
+    pub(crate) const fn keyword(&self) -> u32 {
+        match self {
+            Self::Enum(number) => *number,
+            _ => 0,
+        }
+    }
+
+    /// Returns the text, unless it is unset or empty.
+    pub(crate) fn bytes(&self) -> Option<&[u8]> {
+        match self {
+            Self::Text(Some(text)) if !text.is_empty() => Some(text),
+            _ => None,
+        }
+    }
+
+    /// Like [`Self::bytes`], but replaces invalid UTF-8.
+    pub(crate) fn string(&self) -> Option<String> {
+        self.bytes().map(lossy)
+    }
+}
+
 /// When a client whose output is not read is cut off.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct BufferLimit {
@@ -46,12 +79,12 @@ pub struct BufferLimit {
 /// Reads the words of an option. `old` is the value they replace: some options merge into it.
 /// `fresh` is false while a file adds further `save` lines to the first one.
 pub(crate) fn parse(
-    spec: &OptionSpec,
+    spec: &Definition,
     words: &[&[u8]],
     old: Option<&Value>,
     fresh: bool,
 ) -> Result<Value, String> {
-    match spec.kind {
+    let value = match spec.kind {
         Kind::Enum(names) => parse_enum(spec, names, words),
         Kind::Bind => special::bind(words),
         Kind::Seeds => special::seeds(words),
@@ -67,7 +100,9 @@ pub(crate) fn parse(
             [word] => parse_word(kind, word),
             _ => Err("wrong number of arguments".into()),
         },
-    }
+    }?;
+    (spec.validate)(&value)?;
+    Ok(value)
 }
 
 fn parse_word(kind: Kind, word: &[u8]) -> Result<Value, String> {
@@ -133,7 +168,7 @@ fn memory_or_percent(word: &[u8], most: i128) -> Result<Value, String> {
     }
 }
 
-fn parse_enum(spec: &OptionSpec, names: &[(&str, u32)], words: &[&[u8]]) -> Result<Value, String> {
+fn parse_enum(spec: &Definition, names: &[(&str, u32)], words: &[&[u8]]) -> Result<Value, String> {
     let multi = spec.flags.contains(Flags::MULTI);
     let find = |word: &&[u8]| {
         names
@@ -174,7 +209,7 @@ pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
 }
 
 /// A value as CONFIG GET shows it.
-pub(crate) fn show(spec: &OptionSpec, value: &Value) -> Vec<u8> {
+pub(crate) fn show(spec: &Definition, value: &Value) -> Vec<u8> {
     match (value, spec.kind) {
         (Value::Bool(yes), _) => if *yes { "yes" } else { "no" }.into(),
         (Value::Number(0), _) if spec.flags.contains(Flags::AUTO) => "auto".into(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use shoal_config::{Config, FatalError, Host, LINE_LEN_MAX, OptionId};
+use shoal_config::{Config, FatalError, Host, LINE_LEN_MAX, options};
 
 /// Files in memory.
 #[derive(Default)]
@@ -149,7 +149,7 @@ fn a_cluster_has_one_database_unless_told_otherwise() {
 #[test]
 fn options_without_effect_are_kept_and_said_so() {
     let (config, warnings) = load("io-threads-do-reads yes\nactivedefrag no").unwrap();
-    assert!(config.is_on(OptionId::IoThreadsDoReads));
+    assert!(config.read(options::IO_THREADS_DO_READS));
     assert_eq!(
         warnings,
         ["The option 'io-threads-do-reads' is kept but has no effect in this version"]
@@ -163,7 +163,7 @@ fn includes_are_read_in_their_place() {
         ("b.conf", "timeout 3"),
     ]);
     let (config, _) = load_with("port 1\ninclude a.conf\ntimeout 4", &mut files).unwrap();
-    assert_eq!((config.port(), config.number(OptionId::Timeout)), (2, 4));
+    assert_eq!((config.port(), config.timeout().unwrap().as_secs()), (2, 4));
     let error = load("include no.conf").unwrap_err();
     assert_eq!(
         error.to_string(),

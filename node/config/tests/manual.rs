@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_config::TABLE;
+use shoal_config::options;
 
 const PAGE: &str = include_str!("../../docs/configuration.md");
 /// The names that redis-server 7.2 has.
@@ -25,7 +25,7 @@ fn options_that_do_nothing_are_listed() {
         .flat_map(|row| row[0].split(['`', ',', ' ']))
         .filter(|word| !word.is_empty())
         .collect();
-    let idle: BTreeSet<&str> = TABLE
+    let idle: BTreeSet<&str> = options::all()
         .iter()
         .filter(|spec| !spec.is_built())
         .map(|spec| spec.name)
@@ -39,7 +39,7 @@ fn options_that_redis_does_not_have_are_listed_with_their_defaults() {
         .map(|row| (row[0].trim_matches('`'), row[1].trim_matches('`')))
         .collect();
     let redis: BTreeSet<&str> = REDIS.lines().collect();
-    let own: BTreeMap<&str, &str> = TABLE
+    let own: BTreeMap<&str, &str> = options::all()
         .iter()
         .filter(|spec| !redis.contains(spec.name))
         .map(|spec| (spec.name, spec.default))

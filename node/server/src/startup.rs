@@ -147,7 +147,7 @@ fn fit_descriptors(mut config: Config) -> Config {
         ));
         let value = possible.to_string();
         // The value is a number within the option's bounds.
-        let _ = config.set(
+        let _ = config.update(
             &[(b"maxclients", value.as_bytes())],
             shoal_config::SetContext::default(),
         );

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use shoal_config::{TABLE, lookup};
+use shoal_config::options;
 
 use crate::harness::{Client, Server, run, shoal};
 
@@ -177,7 +177,8 @@ fn subcommands_and_their_options_exist() {
             let known = match subcommand {
                 true => help.contains(&format!("--{option}")),
                 false => {
-                    lookup(option.as_bytes()).is_some() || ["help", "version"].contains(&option)
+                    options::find(option.as_bytes()).is_some()
+                        || ["help", "version"].contains(&option)
                 }
             };
             assert!(known, "{page}: --{option} of shoal {first}");
@@ -233,7 +234,7 @@ fn check_command(client: &mut Client, page: &str, command: &str, words: &[&str])
     {
         let option = words[1];
         assert!(
-            lookup(option.as_bytes()).is_some(),
+            options::find(option.as_bytes()).is_some(),
             "{page}: config set {option}"
         );
     }
@@ -243,7 +244,7 @@ fn check_command(client: &mut Client, page: &str, command: &str, words: &[&str])
 fn commands_and_options_in_the_text_exist() {
     let server = Server::start_node(&[]);
     let mut client = server.client();
-    let beginnings: BTreeSet<&str> = TABLE
+    let beginnings: BTreeSet<&str> = options::all()
         .iter()
         .filter_map(|spec| Some(spec.name.split_once('-')?.0))
         .collect();
@@ -276,8 +277,8 @@ fn commands_and_options_in_the_text_exist() {
                 .split_once('-')
                 .is_some_and(|(begin, rest)| beginnings.contains(begin) && !rest.is_empty());
             if begins && first.chars().all(is_name) && !others.contains(first) {
-                let known =
-                    lookup(first.as_bytes()).is_some() || NEWER.contains(&format!("\"{first}\""));
+                let known = options::find(first.as_bytes()).is_some()
+                    || NEWER.contains(&format!("\"{first}\""));
                 assert!(known, "{page}: {first}");
             }
         }

@@ -359,7 +359,7 @@ impl ControlPlane {
         };
         if self
             .config
-            .set(&[(name.as_bytes(), value.as_bytes())], context)
+            .update(&[(name.as_bytes(), value.as_bytes())], context)
             .is_err()
         {
             return;

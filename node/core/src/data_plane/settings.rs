@@ -1,7 +1,7 @@
 //! The options that the data plane looks at while it works, as plain values.
 //!
-//! `shoal-config` keeps every option of redis.conf; looking one up costs a match or an allocation. What a
-//! command or a cron turn asks for is copied here once, and again after every `CONFIG SET`.
+//! `shoal-config` keeps every option of redis.conf; reading one costs a match or an allocation.
+//! Options that commands or cron ticks use are copied here at startup and after `CONFIG SET`.
 
 use core::time::Duration;
 
@@ -11,7 +11,7 @@ use super::clients::replies::reply_limit::ReplyLimits;
 use super::replication::unapplied::OnError;
 use super::stats::hot_keys;
 use super::stats::timing::Thresholds;
-use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, OptionId};
+use shoal_config::{Allowed, AppendFsync, BufferLimit, Config, options};
 use shoal_keyspace::{EvictionPolicy, KeyspaceConfig, Options};
 use shoal_rdb::Family;
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
@@ -85,21 +85,19 @@ impl Settings {
         limits.bulk_len_max = config.proto_max_bulk_len();
         // Arguments that are here as a whole do not count for it, however many: they count as memory of their client.
         limits.query_buffer_max = usize::MAX;
-        let clients_memory_max = memory::limit(
-            config.number(OptionId::MaxmemoryClients),
-            config.maxmemory(),
-        );
+        let clients_memory_max =
+            memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
         Self {
             cluster_enabled,
-            query_buffer_max: usize::try_from(config.client_query_buffer_limit())
-                .unwrap_or(usize::MAX),
-            cross_slot_keys: config.is_on(OptionId::ClusterAllowCrossSlotKeys),
-            slot_stats: config.cluster_enabled() && config.is_on(OptionId::ClusterSlotStatsEnabled),
+            query_buffer_max: size(config.client_query_buffer_limit()),
+            cross_slot_keys: config.read(options::CLUSTER_ALLOW_CROSS_SLOT_KEYS),
+            slot_stats: config.cluster_enabled()
+                && config.read(options::CLUSTER_SLOT_STATS_ENABLED),
             databases: (config.databases() as usize).min(usize::from(u16::MAX)),
             cron_period: Duration::from_micros(1_000_000 / u64::from(config.hz().clamp(1, 500))),
             timeout: config.timeout(),
             clients_max: config.maxclients() as usize,
-            protected_mode: config.is_on(OptionId::ProtectedMode),
+            protected_mode: config.read(options::PROTECTED_MODE),
             limits,
             output_limits: config.output_buffer_limits(),
             reply_limits: ReplyLimits::new(config.output_buffer_limits(), clients_memory_max),
@@ -110,16 +108,15 @@ impl Settings {
             on_error: OnError::of(config),
             debug_command: config.enable_debug_command(),
             expire_effort: config.active_expire_effort(),
-            tracking_keys_max: config.size(OptionId::TrackingTableMaxKeys) as usize,
+            tracking_keys_max: config.read(options::TRACKING_TABLE_MAX_KEYS),
             maxmemory: config.maxmemory(),
             syncs_always: config.append_only().fsync == AppendFsync::Always,
             clients_memory_max,
-            busy_reply_threshold: Duration::from_millis(config.size(OptionId::BusyReplyThreshold)),
-            eviction_tenacity: u32::try_from(config.size(OptionId::MaxmemoryEvictionTenacity))
-                .unwrap_or(10),
-            replica_ignore_maxmemory: config.is_on(OptionId::ReplicaIgnoreMaxmemory),
-            lazy_eviction: config.is_on(OptionId::LazyfreeLazyEviction),
-            lazy_expire: config.is_on(OptionId::LazyfreeLazyExpire),
+            busy_reply_threshold: config.read(options::BUSY_REPLY_THRESHOLD),
+            eviction_tenacity: config.read(options::MAXMEMORY_EVICTION_TENACITY),
+            replica_ignore_maxmemory: config.read(options::REPLICA_IGNORE_MAXMEMORY),
+            lazy_eviction: config.read(options::LAZYFREE_LAZY_EVICTION),
+            lazy_expire: config.read(options::LAZYFREE_LAZY_EXPIRE),
             notifications: Notifications::of(config),
             saving: Saving::of(config),
             thresholds: Thresholds::of(config),
@@ -155,16 +152,16 @@ impl Saving {
     fn of(config: &Config) -> Self {
         Self {
             points: config.save_points(),
-            stop_writes_on_error: config.is_on(OptionId::StopWritesOnBgsaveError),
-            compress: config.is_on(OptionId::Rdbcompression),
-            checksum: config.is_on(OptionId::Rdbchecksum),
-            incremental_fsync: config.is_on(OptionId::RdbSaveIncrementalFsync),
-            incremental_fsync_of_log: config.is_on(OptionId::AofRewriteIncrementalFsync),
-            delete_sync_files: config.is_on(OptionId::RdbDelSyncFiles),
-            key_delay: config.number(OptionId::RdbKeySaveDelay),
-            load_piece: config.size(OptionId::LoadingProcessEventsIntervalBytes),
-            load_delay: config.number(OptionId::KeyLoadDelay),
-            shutdown_timeout: Duration::from_secs(config.size(OptionId::ShutdownTimeout)),
+            stop_writes_on_error: config.read(options::STOP_WRITES_ON_BGSAVE_ERROR),
+            compress: config.read(options::RDBCOMPRESSION),
+            checksum: config.read(options::RDBCHECKSUM),
+            incremental_fsync: config.read(options::RDB_SAVE_INCREMENTAL_FSYNC),
+            incremental_fsync_of_log: config.read(options::AOF_REWRITE_INCREMENTAL_FSYNC),
+            delete_sync_files: config.read(options::RDB_DEL_SYNC_FILES),
+            key_delay: config.read(options::RDB_KEY_SAVE_DELAY),
+            load_piece: config.read(options::LOADING_PROCESS_EVENTS_INTERVAL_BYTES),
+            load_delay: config.read(options::KEY_LOAD_DELAY),
+            shutdown_timeout: config.read(options::SHUTDOWN_TIMEOUT),
         }
     }
 }
@@ -180,46 +177,46 @@ pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
 
 /// The keyspace's options that may change while it runs.
 pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
-    let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
     options.hash_max_listpack_entries = size(config.hash_max_listpack_entries());
     options.hash_max_listpack_value = size(config.hash_max_listpack_value());
-    let count = |id| size(config.size(id));
-    options.list_max_listpack_size = config.number(OptionId::ListMaxListpackSize);
-    options.list_compress_depth = count(OptionId::ListCompressDepth);
-    options.set_max_intset_entries = count(OptionId::SetMaxIntsetEntries);
-    options.set_max_listpack_entries = count(OptionId::SetMaxListpackEntries);
-    options.set_max_listpack_value = count(OptionId::SetMaxListpackValue);
-    options.zset_max_listpack_entries = count(OptionId::ZsetMaxListpackEntries);
-    options.zset_max_listpack_value = count(OptionId::ZsetMaxListpackValue);
-    options.hll_sparse_max_bytes = count(OptionId::HllSparseMaxBytes);
-    options.stream_node_max_bytes = count(OptionId::StreamNodeMaxBytes);
-    options.stream_node_max_entries = count(OptionId::StreamNodeMaxEntries);
-    options.encodings_of_7_0 = config.word(OptionId::EncodingVersion) == 1;
-    options.family = match config.word(OptionId::EncodingVersion) {
-        2 => Family::Valkey,
+    options.list_max_listpack_size = config.read(options::LIST_MAX_LISTPACK_SIZE);
+    options.list_compress_depth = config.read(options::LIST_COMPRESS_DEPTH);
+    options.set_max_intset_entries = size(config.set_max_intset_entries());
+    options.set_max_listpack_entries = size(config.set_max_listpack_entries());
+    options.set_max_listpack_value = size(config.set_max_listpack_value());
+    options.zset_max_listpack_entries = size(config.zset_max_listpack_entries());
+    options.zset_max_listpack_value = size(config.zset_max_listpack_value());
+    options.hll_sparse_max_bytes = config.read(options::HLL_SPARSE_MAX_BYTES);
+    options.stream_node_max_bytes = config.read(options::STREAM_NODE_MAX_BYTES);
+    options.stream_node_max_entries = config.read(options::STREAM_NODE_MAX_ENTRIES);
+    options.encodings_of_7_0 = config.read(options::ENCODING_VERSION) == "7.0";
+    options.family = match config.read(options::ENCODING_VERSION) {
+        "9.0" => Family::Valkey,
         _ => Family::Redis,
     };
-    options.lazy_expire = config.is_on(OptionId::LazyfreeLazyExpire);
-    options.lazy_server_del = config.is_on(OptionId::LazyfreeLazyServerDel);
+    options.lazy_expire = config.read(options::LAZYFREE_LAZY_EXPIRE);
+    options.lazy_server_del = config.read(options::LAZYFREE_LAZY_SERVER_DEL);
     options.string_len_max = size(config.proto_max_bulk_len());
     options.memory_is_limited = config.maxmemory() > 0;
     options.policy = eviction_policy(config);
-    options.eviction_samples = size(config.size(OptionId::MaxmemorySamples));
-    options.lfu_log_factor = u32::try_from(config.size(OptionId::LfuLogFactor)).unwrap_or(u32::MAX);
-    options.lfu_decay_minutes =
-        u32::try_from(config.size(OptionId::LfuDecayTime)).unwrap_or(u32::MAX);
+    options.eviction_samples = config.read(options::MAXMEMORY_SAMPLES);
+    options.lfu_log_factor = config.read(options::LFU_LOG_FACTOR);
+    options.lfu_decay_minutes = config.read(options::LFU_DECAY_TIME);
 }
 
-/// `maxmemory-policy`, by its numbers in the table of options.
+fn size(value: u64) -> usize {
+    usize::try_from(value).unwrap_or(usize::MAX)
+}
+
 fn eviction_policy(config: &Config) -> EvictionPolicy {
-    match config.word(OptionId::MaxmemoryPolicy) {
-        0 => EvictionPolicy::VolatileLru,
-        1 => EvictionPolicy::VolatileLfu,
-        2 => EvictionPolicy::VolatileRandom,
-        3 => EvictionPolicy::VolatileTtl,
-        4 => EvictionPolicy::AllKeysLru,
-        5 => EvictionPolicy::AllKeysLfu,
-        6 => EvictionPolicy::AllKeysRandom,
+    match config.read(options::MAXMEMORY_POLICY) {
+        "volatile-lru" => EvictionPolicy::VolatileLru,
+        "volatile-lfu" => EvictionPolicy::VolatileLfu,
+        "volatile-random" => EvictionPolicy::VolatileRandom,
+        "volatile-ttl" => EvictionPolicy::VolatileTtl,
+        "allkeys-lru" => EvictionPolicy::AllKeysLru,
+        "allkeys-lfu" => EvictionPolicy::AllKeysLfu,
+        "allkeys-random" => EvictionPolicy::AllKeysRandom,
         _ => EvictionPolicy::NoEviction,
     }
 }
@@ -231,11 +228,9 @@ pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     settings.backlog_ttl = config.repl_backlog_ttl().unwrap_or_default();
     settings.ping_period = config.repl_ping_replica_period();
     settings.timeout = config.repl_timeout();
-    settings.diskless_sync = config.is_on(OptionId::ReplDisklessSync);
-    settings.diskless_sync_delay =
-        Duration::from_secs(config.size(OptionId::ReplDisklessSyncDelay));
-    settings.diskless_sync_max_replicas =
-        usize::try_from(config.size(OptionId::ReplDisklessSyncMaxReplicas)).unwrap_or(usize::MAX);
+    settings.diskless_sync = config.read(options::REPL_DISKLESS_SYNC);
+    settings.diskless_sync_delay = config.read(options::REPL_DISKLESS_SYNC_DELAY);
+    settings.diskless_sync_max_replicas = config.read(options::REPL_DISKLESS_SYNC_MAX_REPLICAS);
     settings.writer_patience = config.repl_lag_patience();
     settings.accept_node_id = config.cluster_enabled();
     // It says what a replica can read.

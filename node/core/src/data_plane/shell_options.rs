@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use shoal_config::{Change, OptionId, SetError, TABLE};
+use shoal_config::options::{self, Id};
+use shoal_config::{SetError, Update};
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::Now;
 
@@ -13,7 +14,7 @@ use super::{ClientId, DataEvent, DataPlane};
 use crate::messages::Ticket;
 
 /// Changes that wait for the shell.
-pub(crate) type Unsettled = BTreeMap<Ticket, Vec<Change>>;
+pub(crate) type Unsettled = BTreeMap<Ticket, Vec<Update>>;
 
 /// A changed option that the shell makes felt.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -26,13 +27,16 @@ pub struct ShellOption {
 
 impl ShellOption {
     pub(crate) fn named(name: &'static str) -> Option<Self> {
-        let (spec, _) = shoal_config::lookup(name.as_bytes())?;
+        let (spec, _) = options::find(name.as_bytes())?;
         let concern = Concern::of(spec.id)?;
         Some(Self { name, concern })
     }
 }
 
-/// What options of the shell are about.
+/// The part of the driver that must be reconfigured when an option changes.
+///
+/// This enum never gains variants. A new option has the closest existing concern, and a driver can
+/// recognize it by [`ShellOption::name`]. Applying a concern again must therefore be harmless.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Concern {
     /// `bind`
@@ -65,24 +69,22 @@ pub enum Concern {
 
 impl Concern {
     /// `None`: the plane alone follows this option.
-    fn of(id: OptionId) -> Option<Self> {
+    fn of(id: Id) -> Option<Self> {
         Some(match id {
-            OptionId::Bind => Self::Addresses,
-            OptionId::Port => Self::Port,
-            OptionId::TlsPort => Self::TlsPort,
-            OptionId::MetricsPort => Self::MetricsPort,
-            OptionId::BindSourceAddr => Self::Tls,
-            OptionId::Maxclients => Self::Descriptors,
-            OptionId::Dir => Self::Directory,
-            OptionId::Loglevel => Self::LogLevel,
-            OptionId::CrashLogEnabled => Self::CrashLog,
-            OptionId::JemallocBgThread => Self::Allocator,
-            OptionId::OomScoreAdj | OptionId::OomScoreAdjValues => Self::OomScore,
-            OptionId::ProcTitleTemplate => Self::ProcessTitle,
-            OptionId::IoThreads | OptionId::IoThreadsAlwaysActive | OptionId::IoUring => {
-                Self::IoThreads
-            }
-            _ if TABLE.get(id as usize)?.name.starts_with("tls-") => Self::Tls,
+            Id::BIND => Self::Addresses,
+            Id::PORT => Self::Port,
+            Id::TLS_PORT => Self::TlsPort,
+            Id::METRICS_PORT => Self::MetricsPort,
+            Id::BIND_SOURCE_ADDR => Self::Tls,
+            Id::MAXCLIENTS => Self::Descriptors,
+            Id::DIR => Self::Directory,
+            Id::LOGLEVEL => Self::LogLevel,
+            Id::CRASH_LOG_ENABLED => Self::CrashLog,
+            Id::JEMALLOC_BG_THREAD => Self::Allocator,
+            Id::OOM_SCORE_ADJ | Id::OOM_SCORE_ADJ_VALUES => Self::OomScore,
+            Id::PROC_TITLE_TEMPLATE => Self::ProcessTitle,
+            Id::IO_THREADS | Id::IO_THREADS_ALWAYS_ACTIVE | Id::IO_URING => Self::IoThreads,
+            _ if id.definition().name.starts_with("tls-") => Self::Tls,
             _ => return None,
         })
     }
@@ -99,11 +101,11 @@ pub struct NotApplied {
 
 impl DataPlane {
     /// Answers `CONFIG SET`, at once unless the shell has a say.
-    pub(crate) fn settle_options(&mut self, client: ClientId, changes: Vec<Change>) -> Flow {
+    pub(crate) fn settle_options(&mut self, client: ClientId, changes: Vec<Update>) -> Flow {
         let names: Vec<&'static str> = changes
             .iter()
             .filter(|change| Concern::of(change.id).is_some())
-            .filter_map(|change| Some(TABLE.get(change.id as usize)?.name))
+            .map(|change| change.id.definition().name)
             .collect();
         if names.is_empty() {
             self.clients.reply(client).ok();
@@ -126,7 +128,7 @@ impl DataPlane {
             match result {
                 Ok(()) => writer.ok(),
                 Err(NotApplied { option, reason }) => {
-                    plane.config.undo(changes.clone());
+                    plane.config.revert(changes.clone());
                     plane.options_changed(&changes);
                     let refused = SetError::Refused {
                         argument: option.to_owned(),

@@ -98,7 +98,7 @@ impl Login {
         });
         let mut config = Config::new();
         config
-            .set(&given.collect::<Vec<_>>(), SetContext::default())
+            .update(&given.collect::<Vec<_>>(), SetContext::default())
             .map_err(|error| error.to_string())?;
         Contexts::connector(&config)
     }

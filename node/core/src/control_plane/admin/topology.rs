@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use shoal_config::{Config, OptionId};
+use shoal_config::{Config, options};
 use shoal_gossip::nodes_conf::LineForm;
 use shoal_gossip::wire::IpText;
 use shoal_gossip::{Gossip, Peer};
@@ -33,7 +33,7 @@ pub(super) struct Topology<'a> {
 
 impl<'a> Topology<'a> {
     pub(super) fn new(gossip: &'a Gossip, config: &'a Config, call: &ClusterCall) -> Self {
-        let outside = config.text(OptionId::ClusterOutsideHost);
+        let outside = config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
         let outside = outside.and_then(|host| core::str::from_utf8(host).ok());
         let shown = Shown {
             host: outside.filter(|_| call.outside),

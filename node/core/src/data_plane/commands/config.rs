@@ -1,6 +1,7 @@
 //! `CONFIG GET`, `SET`, `REWRITE`, `RESETSTAT`: the table is `shoal-config`'s, its effects are here.
 
-use shoal_config::{Allowed, Change, OptionId, SetContext, SetError, TABLE, Value};
+use shoal_config::options::Id;
+use shoal_config::{Allowed, SetContext, SetError, Update, Value};
 
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
@@ -43,7 +44,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         protected_allowed: plane.is_allowed(plane.config.enable_protected_configs(), call.client),
         loading: plane.is_loading() || plane.is_loading_beside(),
     };
-    match plane.config.set(&pairs, context) {
+    match plane.config.update(&pairs, context) {
         Ok(changes) => {
             plane.options_changed(&changes);
             plane.settle_options(call.client, changes)
@@ -133,8 +134,8 @@ impl DataPlane {
     }
 
     /// A relative `dir` counts from the one before.
-    fn resolve_dir(&mut self, changes: &[Change]) {
-        let before = changes.iter().find(|change| change.id == OptionId::Dir);
+    fn resolve_dir(&mut self, changes: &[Update]) {
+        let before = changes.iter().find(|change| change.id == Id::DIR);
         let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {
             return;
         };
@@ -146,7 +147,7 @@ impl DataPlane {
     }
 
     /// Makes changed options felt.
-    pub(crate) fn options_changed(&mut self, changes: &[Change]) {
+    pub(crate) fn options_changed(&mut self, changes: &[Update]) {
         if changes.is_empty() {
             return;
         }
@@ -170,16 +171,14 @@ impl DataPlane {
         self.limit_tracking_table();
         self.log_options_changed();
         for change in changes {
-            if change.id == OptionId::Requirepass {
+            if change.id == Id::REQUIREPASS {
                 let password = self.config.requirepass();
                 let (clients, outbox) = (&mut self.clients, &mut self.outbox);
                 self.access
                     .set_default_password(password.as_deref(), clients, outbox);
             }
-            let Some(spec) = TABLE.get(change.id as usize) else {
-                continue;
-            };
-            if !change.built {
+            let spec = change.id.definition();
+            if !spec.is_built() {
                 let text = format!(
                     "CONFIG SET {}: accepted, but nothing acts on this option yet.",
                     spec.name
@@ -189,7 +188,7 @@ impl DataPlane {
             if concerns_control(change.id, spec.name) {
                 self.outbox.tell_control(ToControl::Option {
                     name: spec.name,
-                    value: String::from_utf8_lossy(&self.config.shown(change.id)).into_owned(),
+                    value: String::from_utf8_lossy(&self.config.display(change.id)).into_owned(),
                 });
             }
         }
@@ -197,6 +196,6 @@ impl DataPlane {
 }
 
 /// The control plane announces our ports and keeps every `cluster-*` option.
-fn concerns_control(id: OptionId, name: &str) -> bool {
-    name.starts_with("cluster-") || matches!(id, OptionId::Port | OptionId::TlsPort | OptionId::Hz)
+fn concerns_control(id: Id, name: &str) -> bool {
+    name.starts_with("cluster-") || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ)
 }

@@ -2,7 +2,7 @@
 
 use core::cell::LazyCell;
 
-use shoal_config::{Config, OptionId};
+use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::Args;
@@ -143,7 +143,7 @@ impl<'a> Router<'a> {
     /// Returns the error reply for `route`, with a host name that this client can reach.
     pub(crate) fn refusal_for(self, session: &Session, route: &Route<'_>) -> Option<String> {
         let peer = &session.about.peer;
-        let host = self.config.text(OptionId::ClusterOutsideHost);
+        let host = self.config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
         match host.filter(|_| peer.outside) {
             Some(host) => route.error_text_at(&String::from_utf8_lossy(host), peer.tls),
             None => route.error_text(self.view.options().endpoint, peer.tls),

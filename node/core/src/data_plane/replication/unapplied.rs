@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use shoal_config::{Config, OptionId};
+use shoal_config::{Config, options};
 use shoal_keyspace::command::CommandSpec;
 
 use crate::data_plane::execution::MAY_WRITE;
@@ -116,10 +116,10 @@ pub(crate) enum Consequence {
 
 impl OnError {
     pub(crate) fn of(config: &Config) -> Self {
-        match config.word(OptionId::PropagationErrorBehavior) {
-            0 => Self::Ignore,
-            1 => Self::Panic,
-            2 => Self::PanicOnReplicas,
+        match config.read(options::PROPAGATION_ERROR_BEHAVIOR) {
+            "ignore" => Self::Ignore,
+            "panic" => Self::Panic,
+            "panic-on-replicas" => Self::PanicOnReplicas,
             _ => Self::Resync,
         }
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use shoal_acl::{
     Changed, Context, Databases, Denied, Entry, Log, Policy, Reason, Tokens, User, Users,
 };
-use shoal_config::{Config, OptionId, read_text};
+use shoal_config::{Config, options, read_text};
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
 
@@ -67,7 +67,7 @@ impl Access {
         Self {
             users,
             log: Log::default(),
-            log_len_max: log_len_max(config),
+            log_len_max: config.read(options::ACLLOG_MAX_LEN),
             tokens: Tokens::new(secret),
             denials: Denials::default(),
         }
@@ -76,7 +76,7 @@ impl Access {
     /// The options have changed.
     pub(crate) fn follow(&mut self, config: &Config) {
         self.users.set_policy(policy(config));
-        self.log_len_max = log_len_max(config);
+        self.log_len_max = config.read(options::ACLLOG_MAX_LEN);
     }
 
     pub(crate) const fn users(&self) -> &Users {
@@ -216,13 +216,9 @@ impl Access {
 
 fn policy(config: &Config) -> Policy {
     Policy {
-        open_channels: config.word(OptionId::AclPubsubDefault) == 1,
-        as_7_0: config.word(OptionId::EncodingVersion) == 1,
+        open_channels: config.read(options::ACL_PUBSUB_DEFAULT) == "allchannels",
+        as_7_0: config.read(options::ENCODING_VERSION) == "7.0",
     }
-}
-
-fn log_len_max(config: &Config) -> usize {
-    usize::try_from(config.size(OptionId::AcllogMaxLen)).unwrap_or(usize::MAX)
 }
 
 /// Closes the clients of users that are no more. Returns whether `issuer` is among them, as `user_changed`.

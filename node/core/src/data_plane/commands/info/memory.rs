@@ -53,11 +53,10 @@ fn used(plane: &DataPlane, overhead: &Overhead) -> Lines {
 
 fn limits(plane: &DataPlane) -> Lines {
     let max = plane.settings.maxmemory;
-    let policy = plane.config.shown(shoal_config::OptionId::MaxmemoryPolicy);
     lines! {
         "maxmemory": max,
         "maxmemory_human": human(max),
-        "maxmemory_policy": String::from_utf8_lossy(&policy),
+        "maxmemory_policy": plane.config.read(shoal_config::options::MAXMEMORY_POLICY),
     }
 }
 

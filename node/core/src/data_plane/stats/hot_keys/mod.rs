@@ -13,7 +13,7 @@ mod top;
 use core::time::Duration;
 
 use rand_core::Rng;
-use shoal_config::{Config, OptionId};
+use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, Now, Slot, SlotSet};
 
@@ -38,11 +38,11 @@ pub(crate) struct Wanted {
 
 impl Wanted {
     pub(crate) fn of(config: &Config) -> Self {
-        let percent = config.size(OptionId::HotkeySamplingPercentage).max(1);
+        let percent = config.read(options::HOTKEY_SAMPLING_PERCENTAGE).max(1);
         Self {
-            keys: usize::try_from(config.size(OptionId::HotkeyTopK)).unwrap_or(usize::MAX),
+            keys: config.read(options::HOTKEY_TOP_K),
             every: (100 / percent).max(1),
-            window: Duration::from_secs(config.size(OptionId::HotkeyWindowSeconds)),
+            window: config.read(options::HOTKEY_WINDOW_SECONDS),
         }
     }
 }

@@ -119,22 +119,23 @@ pub(crate) struct Thresholds {
 
 impl Thresholds {
     pub(crate) fn of(config: &shoal_config::Config) -> Self {
-        use shoal_config::OptionId as Id;
-        let micros = u64::try_from(config.number(Id::SlowlogLogSlowerThan)).ok();
+        use shoal_config::options;
+        let micros = u64::try_from(config.read(options::SLOWLOG_LOG_SLOWER_THAN)).ok();
         // -1 is never.
-        let bytes = |id| usize::try_from(config.number(id)).unwrap_or(usize::MAX);
+        let bytes =
+            |key: options::Key<i64>| usize::try_from(config.read(key)).unwrap_or(usize::MAX);
         let logs = [
-            Id::SlowlogMaxLen,
-            Id::CommandlogLargeRequestMaxLen,
-            Id::CommandlogLargeReplyMaxLen,
+            options::SLOWLOG_MAX_LEN,
+            options::COMMANDLOG_LARGE_REQUEST_MAX_LEN,
+            options::COMMANDLOG_LARGE_REPLY_MAX_LEN,
         ];
         Self {
             slow: micros.map(|micros| micros.saturating_mul(1000)),
-            large_request: bytes(Id::CommandlogRequestLargerThan),
-            large_reply: bytes(Id::CommandlogReplyLargerThan),
-            log_lens: logs.map(|id| usize::try_from(config.size(id)).unwrap_or(usize::MAX)),
-            spike: Some(config.size(Id::LatencyMonitorThreshold)).filter(|millis| *millis > 0),
-            distributions: config.is_on(Id::LatencyTracking),
+            large_request: bytes(options::COMMANDLOG_REQUEST_LARGER_THAN),
+            large_reply: bytes(options::COMMANDLOG_REPLY_LARGER_THAN),
+            log_lens: logs.map(|key| config.read(key)),
+            spike: config.read(options::LATENCY_MONITOR_THRESHOLD),
+            distributions: config.read(options::LATENCY_TRACKING),
         }
     }
 }

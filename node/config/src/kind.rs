@@ -1,23 +1,4 @@
-//! What an option is: its kind, its flags, and the row that describes it in the table.
-
-/// One row of the table: everything that CONFIG and the file's grammar need to know of an option.
-#[derive(Clone, Copy, Debug)]
-pub struct OptionSpec {
-    /// Its number.
-    pub id: OptionId,
-    /// The name that CONFIG REWRITE writes.
-    pub name: &'static str,
-    /// An older spelling (`slave-…`, `…-ziplist-…`), empty if there is none.
-    pub alias: &'static str,
-    /// How its text is read.
-    pub kind: Kind,
-    /// The text of its default.
-    pub default: &'static str,
-    /// How it may be used.
-    pub flags: Flags,
-}
-
-pub use crate::table::OptionId;
+//! The syntax and flags of options.
 
 /// How the text of an option is read and shown.
 #[derive(Clone, Copy, Debug)]
@@ -106,39 +87,4 @@ impl Flags {
     pub const fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
-}
-
-impl OptionSpec {
-    /// Whether a change of this option has an effect in this node.
-    #[must_use]
-    pub const fn is_built(&self) -> bool {
-        !self.flags.contains(Flags::LATER)
-    }
-
-    /// Whether it takes several words.
-    #[must_use]
-    pub const fn is_multi(&self) -> bool {
-        self.flags.contains(Flags::MULTI)
-    }
-
-    /// Whether its value must not reach a log.
-    #[must_use]
-    pub const fn is_sensitive(&self) -> bool {
-        self.flags.contains(Flags::SENSITIVE)
-    }
-}
-
-/// The row called `name` (any case), by its own name, its alias, or the name that newer servers have for it, and the spelling that
-/// matched.
-#[must_use]
-pub fn lookup(name: &[u8]) -> Option<(&'static OptionSpec, &'static str)> {
-    let row = crate::table::TABLE.iter().find_map(|spec| {
-        let matches = |spelling: &&'static str| spelling.as_bytes().eq_ignore_ascii_case(name);
-        [spec.name, spec.alias]
-            .into_iter()
-            .filter(|spelling| !spelling.is_empty())
-            .find(matches)
-            .map(|found| (spec, found))
-    });
-    row.or_else(|| crate::newer::renamed(name))
 }

@@ -1,0 +1,228 @@
+//! Formats pair the syntax of an option with its Rust type.
+//!
+//! A table row whose type does not match its format fails to compile. [`Kind`] and [`Value`] are
+//! closed public enums, so a new format reuses their variants with its own `validate` and `decode`.
+
+use core::time::Duration;
+
+use shoal_slots::{ClusterAuth, EndpointType, NamedPlace};
+
+use crate::error::lossy;
+use crate::special::event_letters;
+use crate::{Allowed, AppendFsync, BufferLimit, Check, DisklessLoad, Kind, LogLevel};
+use crate::{ShutdownFlags, Supervised, TlsAuthClients, Value};
+
+/// The syntax of an option, and the conversion of its stored value to `T`.
+pub(crate) struct Format<T> {
+    pub(crate) kind: Kind,
+    pub(crate) validate: Validate,
+    pub(crate) decode: fn(&Value) -> T,
+}
+
+/// Checks a value that has the syntax of its [`Kind`]. Returns the reason for rejecting it.
+pub(crate) type Validate = fn(&Value) -> Result<(), &'static str>;
+
+const fn format<T>(kind: Kind, decode: fn(&Value) -> T) -> Format<T> {
+    Format {
+        kind,
+        validate: |_| Ok(()),
+        decode,
+    }
+}
+
+/// The type of an integer option. `Option<T>` represents zero as `None`.
+pub(crate) trait Integer {
+    /// The smallest and largest value that an option of this type may accept.
+    const RANGE: (i128, i128);
+
+    fn decode(value: &Value) -> Self;
+}
+
+macro_rules! integers {
+    ($($ty:ty: $range:ty),*) => {$(
+        impl Integer for $ty {
+            const RANGE: (i128, i128) = (<$range>::MIN as i128, <$range>::MAX as i128);
+
+            fn decode(value: &Value) -> Self {
+                value.number().try_into().unwrap_or(Self::MAX)
+            }
+        }
+    )*};
+}
+
+// `usize` saturates on 32-bit targets.
+integers!(u16: u16, u32: u32, u64: u64, i64: i64, usize: u64);
+
+impl<T: Integer> Integer for Option<T> {
+    const RANGE: (i128, i128) = T::RANGE;
+
+    fn decode(value: &Value) -> Self {
+        (value.number() != 0).then(|| T::decode(value))
+    }
+}
+
+pub(crate) const fn int<T: Integer>(min: i128, max: i128) -> Format<T> {
+    assert!(T::RANGE.0 <= min && max <= T::RANGE.1, "type is too narrow");
+    format(Kind::Int(min, max), T::decode)
+}
+
+pub(crate) const fn memory<T: Integer>(min: i128, max: i128) -> Format<T> {
+    format(Kind::Memory(min, max), int(min, max).decode)
+}
+
+pub(crate) const fn seconds(min: i128, max: i128) -> Format<Duration> {
+    format(int::<u64>(min, max).kind, |v| {
+        Duration::from_secs(u64::decode(v))
+    })
+}
+
+pub(crate) const fn millis(min: i128, max: i128) -> Format<Duration> {
+    format(int::<u64>(min, max).kind, |v| {
+        Duration::from_millis(u64::decode(v))
+    })
+}
+
+pub(crate) const fn nonzero_seconds(min: i128, max: i128) -> Format<Option<Duration>> {
+    format(seconds(min, max).kind, |v| {
+        Option::decode(v).map(Duration::from_secs)
+    })
+}
+
+pub(crate) const fn nonzero_millis(min: i128, max: i128) -> Format<Option<Duration>> {
+    format(millis(min, max).kind, |v| {
+        Option::decode(v).map(Duration::from_millis)
+    })
+}
+
+pub(crate) const fn text(check: Check) -> Format<String> {
+    format(Kind::Text(check), |v| v.string().unwrap_or_default())
+}
+
+pub(crate) const fn optional_text(check: Check) -> Format<Option<String>> {
+    format(Kind::OptionalText(check), Value::string)
+}
+
+/// Like [`optional_text`], but CONFIG REWRITE keeps the line when the value is empty.
+pub(crate) const TEXT_OR_NONE: Format<Option<String>> =
+    format(Kind::Text(Check::Any), Value::string);
+/// Like [`optional_text`], but preserves invalid UTF-8.
+pub(crate) const CREDENTIAL: Format<Option<Vec<u8>>> =
+    format(Kind::OptionalText(Check::Any), |v| v.bytes().map(Vec::from));
+pub(crate) const DIRECTORY: Format<String> =
+    format(Kind::Dir, |v| v.string().unwrap_or_else(|| ".".into()));
+pub(crate) const BOOL: Format<bool> = format(Kind::Bool, |v| matches!(v, Value::Bool(true)));
+pub(crate) const MEMORY_OR_PERCENT: Format<i64> = format(Kind::MemoryOrPercent(100), i64::decode);
+pub(crate) const FILE_MODE: Format<Option<u32>> = format(Kind::Octal(0o777), Option::decode);
+
+/// Defines formats whose value is stored in a dedicated variant of [`Value`].
+macro_rules! structured {
+    ($($name:ident: $ty:ty = $kind:ident, $stored:pat => $decoded:expr;)*) => {$(
+        pub(crate) const $name: Format<$ty> = format(Kind::$kind, |value| match value {
+            $stored => $decoded,
+            _ => Default::default(),
+        });
+    )*};
+}
+
+structured! {
+    ADDRESSES: Vec<String> = Bind, Value::List(list) => list.iter().map(|a| lossy(a)).collect();
+    BUFFER_LIMITS: [BufferLimit; 3] = BufferLimits, Value::BufferLimits(limits) => *limits;
+    EVENTS: Vec<u8> = Events, Value::Events(bits) => event_letters(*bits);
+    OOM_VALUES: [i32; 3] = OomValues, Value::OomValues(values) => *values;
+    PERCENTILES: Vec<f64> = Percentiles, Value::Percentiles(values) => values.clone();
+    PRIMARY: Option<(String, u16)> = ReplicaOf,
+        Value::Primary(Some((host, port))) => Some((lossy(host), *port));
+    SAVE_POINTS: Vec<(u64, u64)> = Save, Value::SavePoints(points) => points.clone();
+    SEEDS: Vec<NamedPlace> = Seeds,
+        Value::List(list) => list.iter().filter_map(|seed| NamedPlace::parse(seed)).collect();
+}
+
+/// Builds the format of an enumerated option from `keyword = stored number => decoded value`.
+/// Without `=> value`, an option decodes to its keyword, so keywords can be added compatibly.
+macro_rules! keywords {
+    ($($word:literal = $number:literal),+ $(,)?) => { keywords!($($word = $number => $word),+) };
+    ($($word:literal = $number:literal => $decoded:expr),+ $(,)?) => {
+        format(Kind::Enum(&[$(($word, $number)),+]), |value| {
+            let index = [$($number),+].iter().position(|number| *number == value.keyword());
+            [$($decoded),+][index.unwrap_or(0)]
+        })
+    };
+}
+
+pub(crate) const ACCESS_LEVELS: Format<Allowed> = keywords! {
+    "no" = 0 => Allowed::No,
+    "yes" = 1 => Allowed::Yes,
+    "local" = 2 => Allowed::Local,
+};
+pub(crate) const AUTH_MODES: Format<ClusterAuth> = keywords! {
+    "off" = 0 => ClusterAuth::Off,
+    "prefer" = 1 => ClusterAuth::Prefer,
+    "require" = 2 => ClusterAuth::Require,
+};
+pub(crate) const CHANNEL_DEFAULTS: Format<&str> = keywords!("allchannels" = 1, "resetchannels" = 0);
+pub(crate) const CLIENT_AUTH_MODES: Format<TlsAuthClients> = keywords! {
+    "no" = 0 => TlsAuthClients::No,
+    "yes" = 1 => TlsAuthClients::Yes,
+    "optional" = 2 => TlsAuthClients::Optional,
+};
+pub(crate) const ENCODING_VERSIONS: Format<&str> = keywords!("7.2" = 0, "7.0" = 1, "9.0" = 2);
+pub(crate) const ENDPOINT_TYPES: Format<EndpointType> = keywords! {
+    "ip" = 0 => EndpointType::Ip,
+    "hostname" = 1 => EndpointType::Hostname,
+    "unknown-endpoint" = 2 => EndpointType::Unknown,
+};
+pub(crate) const ERROR_BEHAVIORS: Format<&str> = keywords! {
+    "ignore" = 0, "panic" = 1, "panic-on-replicas" = 2, "resync" = 3,
+};
+pub(crate) const EVICTION_POLICIES: Format<&str> = keywords! {
+    "volatile-lru" = 0, "volatile-lfu" = 1, "volatile-random" = 2, "volatile-ttl" = 3,
+    "allkeys-lru" = 4, "allkeys-lfu" = 5, "allkeys-random" = 6, "noeviction" = 7,
+};
+/// Decodes to the facility code of RFC 3164.
+pub(crate) const FACILITIES: Format<u8> = keywords! {
+    "user" = 8 => 1,
+    "local0" = 0 => 16, "local1" = 1 => 17, "local2" = 2 => 18, "local3" = 3 => 19,
+    "local4" = 4 => 20, "local5" = 5 => 21, "local6" = 6 => 22, "local7" = 7 => 23,
+};
+pub(crate) const FSYNC_POLICIES: Format<AppendFsync> = keywords! {
+    "everysec" = 2 => AppendFsync::Everysec,
+    "always" = 1 => AppendFsync::Always,
+    "no" = 0 => AppendFsync::No,
+};
+pub(crate) const LOAD_MODES: Format<DisklessLoad> = keywords! {
+    "disabled" = 0 => DisklessLoad::Disabled,
+    "on-empty-db" = 1 => DisklessLoad::OnEmptyDb,
+    "swapdb" = 2 => DisklessLoad::SwapDb,
+    "flush-before-load" = 3 => DisklessLoad::FlushBeforeLoad,
+};
+pub(crate) const LOG_LEVELS: Format<LogLevel> = keywords! {
+    "debug" = 0 => LogLevel::Debug,
+    "verbose" = 1 => LogLevel::Verbose,
+    "notice" = 2 => LogLevel::Notice,
+    "warning" = 3 => LogLevel::Warning,
+    "nothing" = 4 => LogLevel::Nothing,
+};
+/// `relative` is a synonym, and decodes to `yes`.
+pub(crate) const OOM_MODES: Format<&str> =
+    keywords!("no" = 0, "yes" = 1, "relative" = 1, "absolute" = 2);
+pub(crate) const SANITIZE_MODES: Format<&str> = keywords!("no" = 0, "yes" = 1, "clients" = 2);
+pub(crate) const SUPERVISORS: Format<Supervised> = keywords! {
+    "upstart" = 3 => Supervised::Upstart,
+    "systemd" = 2 => Supervised::Systemd,
+    "auto" = 1 => Supervised::Auto,
+    "no" = 0 => Supervised::No,
+};
+
+const SHUTDOWN_BITS: Format<&str> = keywords! {
+    "default" = 0, "save" = 1, "nosave" = 2, "now" = 4, "force" = 8, "failover" = 16,
+};
+pub(crate) const SHUTDOWN_FLAGS: Format<ShutdownFlags> = format(SHUTDOWN_BITS.kind, |value| {
+    let bits = value.keyword();
+    ShutdownFlags {
+        save: bits & 1 != 0,
+        nosave: bits & 2 != 0,
+        now: bits & 4 != 0,
+        force: bits & 8 != 0,
+        failover: bits & 16 != 0,
+    }
+});
