@@ -2,15 +2,8 @@
 
 /// A strict decimal integer: no sign `+`, no leading zeros, no blanks, in the range of `i64`.
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    let canonical = match digits.first()? {
-        b'0' => digits.len() == 1 && digits.len() == text.len(),
-        first => first.is_ascii_digit(),
-    };
-    if !canonical || !digits.iter().all(u8::is_ascii_digit) {
-        return None;
-    }
-    core::str::from_utf8(text).ok()?.parse().ok()
+    let number: i64 = core::str::from_utf8(text).ok()?.parse().ok()?;
+    (number.to_string().as_bytes() == text).then_some(number)
 }
 
 /// A C-like integer of `strtoll`: leading blanks, a sign and leading zeros are fine, trailing text is not.

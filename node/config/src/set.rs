@@ -50,8 +50,7 @@ pub(crate) fn set(
             (false, text) => vec![text],
         };
         let old = config.raw(spec.id).clone();
-        let parsed = parse(spec, &words, Some(&old), true).and_then(possible(spec.id, &old));
-        match parsed.map(|value| within_bounds(spec.id, value)) {
+        match parse(spec, &words, Some(&old), true).and_then(|new| adjust(spec.id, &old, new)) {
             Ok(value) if value == old && !spec.flags.contains(Flags::VOLATILE) => {}
             Ok(value) => {
                 config.put(spec.id, value);
@@ -89,21 +88,14 @@ fn choose<'a>(
     Ok(chosen)
 }
 
-/// Refuses what this node can never do, as redis-server does when it was built without it. A file may ask for it all the
-/// same: it was written for another server, and the log says that it has no effect.
-fn possible(id: Id, old: &Value) -> impl FnOnce(Value) -> Result<Value, String> {
-    move |value| match (id, &value) {
-        (Id::ACTIVEDEFRAG, Value::Bool(true)) if value != *old => Err(NO_DEFRAG.to_owned()),
-        _ => Ok(value),
-    }
-}
-
-/// Some values are moved into their bounds instead of being refused.
-fn within_bounds(id: Id, value: Value) -> Value {
-    match (id, value) {
-        (Id::HZ, Value::Number(hz)) => Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1)),
-        (Id::REPL_BACKLOG_SIZE, Value::Number(size)) => Value::Number(size.max(BACKLOG_MIN)),
-        (_, value) => value,
+/// Applies the rules that only CONFIG SET has: clamps some values and rejects `activedefrag yes`, as
+/// Redis does when built without it. A file may still enable it, which only logs a warning.
+fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
+    match (id, &new) {
+        (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),
+        (Id::HZ, &Value::Number(hz)) => Ok(Value::Number(hz.clamp(HZ_BOUNDS.0, HZ_BOUNDS.1))),
+        (Id::REPL_BACKLOG_SIZE, &Value::Number(size)) => Ok(Value::Number(size.max(BACKLOG_MIN))),
+        _ => Ok(new),
     }
 }
 

@@ -3,65 +3,24 @@
 use crate::config::Config;
 use crate::options::{self, Id};
 
-/// What a title may mention.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Variable {
-    Title,
-    ListenAddr,
-    ServerMode,
-    Port,
-    TlsPort,
-    Unixsocket,
-    ConfigFile,
-}
-
-impl Variable {
-    const NAMES: [(&'static [u8], Self); 7] = [
-        (b"title", Self::Title),
-        (b"listen-addr", Self::ListenAddr),
-        (b"server-mode", Self::ServerMode),
-        (b"port", Self::Port),
-        (b"tls-port", Self::TlsPort),
-        (b"unixsocket", Self::Unixsocket),
-        (b"config-file", Self::ConfigFile),
-    ];
-
-    fn called(name: &[u8]) -> Option<Self> {
-        let known = Self::NAMES.iter().find(|(known, _)| *known == name);
-        known.map(|(_, variable)| *variable)
-    }
-
-    const fn may_be_empty(self) -> bool {
-        matches!(self, Self::Title | Self::ServerMode | Self::Unixsocket)
-    }
-}
-
-#[derive(Debug, Eq, PartialEq)]
-enum Part<'a> {
-    Text(&'a [u8]),
-    Variable(Variable),
-}
-
-/// The parts of a template; `None` if a brace stays open or holds no variable.
-fn parts(template: &[u8]) -> Option<Vec<Part<'_>>> {
-    let mut parts = Vec::new();
+/// Replaces each variable with its value. Returns `None` if a brace is not closed, or if `value_of`
+/// does not know a variable.
+fn expand(template: &[u8], value_of: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
+    let mut title = Vec::new();
     let mut rest = template;
-    while let Some((text, behind)) = split_at_byte(rest, b'{') {
-        parts.push(Part::Text(text));
-        rest = match behind.strip_prefix(b"{") {
-            Some(after) => {
-                parts.push(Part::Text(b"{"));
-                after
-            }
+    while let Some((text, after_brace)) = split_at_byte(rest, b'{') {
+        let (value, after) = match after_brace.strip_prefix(b"{") {
+            Some(after) => (b"{".to_vec(), after),
             None => {
-                let (name, after) = split_at_byte(behind, b'}')?;
-                parts.push(Part::Variable(Variable::called(name)?));
-                after
+                let (name, after) = split_at_byte(after_brace, b'}')?;
+                (value_of(name)?, after)
             }
         };
+        title.extend([text, &value].concat());
+        rest = after;
     }
-    parts.push(Part::Text(rest));
-    Some(parts)
+    title.extend(rest);
+    Some(title)
 }
 
 fn split_at_byte(text: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
@@ -69,13 +28,14 @@ fn split_at_byte(text: &[u8], byte: u8) -> Option<(&[u8], &[u8])> {
     Some((text.get(..at)?, text.get(at + 1..)?))
 }
 
-/// Whether a template can be read and always gives some title.
+/// Returns whether a template is valid and can never expand to a blank title.
 pub(crate) fn is_title(template: &[u8]) -> bool {
-    let shows = |part: &Part<'_>| match part {
-        Part::Text(text) => text.iter().any(|byte| *byte != b' '),
-        Part::Variable(variable) => !variable.may_be_empty(),
-    };
-    parts(template).is_some_and(|parts| parts.iter().any(shows))
+    let shortest = expand(template, |name| match name {
+        b"title" | b"server-mode" | b"unixsocket" => Some(Vec::new()),
+        b"listen-addr" | b"port" | b"tls-port" | b"config-file" => Some(b"-".to_vec()),
+        _ => None,
+    });
+    shortest.is_some_and(|title| title.iter().any(|byte| *byte != b' '))
 }
 
 /// See [`Config::proc_title`].
@@ -83,36 +43,30 @@ pub(crate) fn title(config: &Config, program: &[u8], file: Option<&[u8]>) -> Opt
     if !config.read(options::SET_PROC_TITLE) {
         return None;
     }
-    let mut title = Vec::new();
-    for part in parts(config.raw(Id::PROC_TITLE_TEMPLATE).bytes()?)? {
-        match part {
-            Part::Text(text) => title.extend(text),
-            Part::Variable(Variable::Title) => title.extend(program),
-            Part::Variable(Variable::ConfigFile) => title.extend(file.unwrap_or(b"-")),
-            Part::Variable(variable) => title.extend(value_of(variable, config)),
-        }
-    }
+    let title = expand(config.raw(Id::PROC_TITLE_TEMPLATE).bytes()?, |name| {
+        Some(match name {
+            b"title" => program.to_vec(),
+            b"listen-addr" => listen_addr(config),
+            b"server-mode" if config.cluster_enabled() => b"[cluster]".to_vec(),
+            b"server-mode" => Vec::new(),
+            b"port" => config.display(Id::PORT),
+            b"tls-port" => config.display(Id::TLS_PORT),
+            b"unixsocket" => config.display(Id::UNIXSOCKET),
+            b"config-file" => file.unwrap_or(b"-").to_vec(),
+            _ => return None,
+        })
+    })?;
     Some(title.trim_ascii().to_vec())
 }
 
-fn value_of(variable: Variable, config: &Config) -> Vec<u8> {
-    let port = match config.port() {
-        0 => config.tls_port(),
-        port => port,
+fn listen_addr(config: &Config) -> Vec<u8> {
+    let port = match (config.port(), config.tls_port()) {
+        (0, 0) => return [b"unixsocket:", &*config.display(Id::UNIXSOCKET)].concat(),
+        (0, port) | (port, _) => port,
     };
-    match variable {
-        Variable::ListenAddr if port != 0 => {
-            let bind = config.bind();
-            let address = bind.first().map_or("*", String::as_str);
-            format!("{address}:{port}").into_bytes()
-        }
-        Variable::ListenAddr => [b"unixsocket:", &*config.display(Id::UNIXSOCKET)].concat(),
-        Variable::ServerMode if config.cluster_enabled() => b"[cluster]".to_vec(),
-        Variable::Port => config.port().to_string().into_bytes(),
-        Variable::TlsPort => config.tls_port().to_string().into_bytes(),
-        Variable::Unixsocket => config.display(Id::UNIXSOCKET),
-        Variable::ServerMode | Variable::Title | Variable::ConfigFile => Vec::new(),
-    }
+    let bind = config.bind();
+    let address = bind.first().map_or("*", String::as_str);
+    format!("{address}:{port}").into_bytes()
 }
 
 #[cfg(test)]
