@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use criterion::{Criterion, criterion_group, criterion_main};
 use shoal_acl::{Policy, Users};
-use shoal_keyspace::command::resolve;
+use shoal_commands::TABLE;
 use shoal_resp::Args;
 
 const USERS: &[(&str, &[&[u8]])] = &[
@@ -37,7 +37,9 @@ const USERS: &[(&str, &[&[u8]])] = &[
 fn checks(criterion: &mut Criterion) {
     let words = [&b"GET"[..], b"cache:1234"];
     let args = Args::from_slices(&words);
-    let Ok(spec) = resolve(args) else { return };
+    let Ok(spec) = TABLE.resolve(args) else {
+        return;
+    };
     let mut users = Users::new(Policy::default());
     let mut group = criterion.benchmark_group("check GET");
     for (name, rules) in USERS {

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_keyspace::command::{
-    AclCategories, CommandFlags, CommandSpec, NUMBERS, commands, find_by_full_name, number_of,
-};
+use shoal_commands::{AclCategories, Command, CommandFlags, NUMBERS, TABLE};
 use shoal_resp::Args;
 
 use crate::error::RuleError;
@@ -83,7 +81,7 @@ impl AllowedCommands {
     }
 
     /// Whether this request is one of them; `number` is that of its command.
-    pub(crate) fn allow(&self, spec: &CommandSpec, number: usize, args: Args<'_>) -> bool {
+    pub(crate) fn allow(&self, spec: &Command<impl Sized>, number: usize, args: Args<'_>) -> bool {
         self.all
             || spec.flags.contains(CommandFlags::NO_AUTH)
             || self.whole.contains(number)
@@ -128,7 +126,7 @@ impl AllowedCommands {
             return Err(RuleError::Syntax);
         }
         if spec.subcommands.is_empty() {
-            let args = self.first_args.entry(number_of(spec)).or_default();
+            let args = self.first_args.entry(spec.number()).or_default();
             args.insert(first_arg.to_ascii_lowercase());
         } else {
             self.set(command(name)?, true);
@@ -138,7 +136,7 @@ impl AllowedCommands {
 
     fn set_category(&mut self, category: &[u8], allow: bool) -> Result<(), RuleError> {
         let wanted = AclCategories::from_text(category).ok_or(RuleError::Unknown)?;
-        for spec in commands() {
+        for spec in TABLE.commands() {
             if spec.categories().intersects(wanted) {
                 self.set(spec, allow);
             }
@@ -151,8 +149,8 @@ impl AllowedCommands {
     }
 
     /// A command with all its subcommands.
-    fn set(&mut self, spec: &CommandSpec, allow: bool) {
-        let number = number_of(spec);
+    fn set(&mut self, spec: &Command<impl Sized>, allow: bool) {
+        let number = spec.number();
         self.first_args.remove(&number);
         for number in number..=number + spec.subcommands.len() {
             self.whole.set(number, allow);
@@ -202,29 +200,29 @@ impl AllowedCommands {
     }
 }
 
-fn command(name: &[u8]) -> Result<&'static CommandSpec, RuleError> {
-    find_by_full_name(name).ok_or(RuleError::Unknown)
+fn command(name: &[u8]) -> Result<&'static Command, RuleError> {
+    TABLE.find_by_full_name(name).ok_or(RuleError::Unknown)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use shoal_keyspace::command::lookup;
-
     #[test]
     fn a_container_takes_its_subcommands_along() {
         let mut allowed = AllowedCommands::new(false);
-        let config = lookup(b"config").expect("a command");
-        let set = find_by_full_name(b"config|set").expect("a subcommand");
+        let config = TABLE.lookup(b"config").expect("a command");
+        let set = TABLE
+            .find_by_full_name(b"config|set")
+            .expect("a subcommand");
         allowed.set(config, true);
-        assert!(allowed.whole.contains(number_of(set)));
+        assert!(allowed.whole.contains(TABLE.number_of(set)));
         allowed.set(set, false);
-        assert!(allowed.whole.contains(number_of(config)));
-        assert!(!allowed.whole.contains(number_of(set)));
+        assert!(allowed.whole.contains(TABLE.number_of(config)));
+        assert!(!allowed.whole.contains(TABLE.number_of(set)));
         assert!(
             !allowed
                 .whole
-                .contains(number_of(lookup(b"get").expect("a command")))
+                .contains(TABLE.number_of(TABLE.lookup(b"get").expect("a command")))
         );
     }
 

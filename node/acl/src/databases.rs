@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use shoal_keyspace::command::{AclCategories, CommandSpec, KeyFlags, KeySpec};
+use shoal_commands::{AclCategories, Attributes, Command, KeyFlags, KeySpec};
 use shoal_resp::Args;
 
 /// The databases of a server, as the client of a request sees them.
@@ -27,41 +27,45 @@ impl Databases {
     /// The argument that names a database that is not allowed; 0 if it is the selected one, or if the command is about all.
     pub(crate) fn first_denied(
         self,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
+        attributes: Attributes,
         args: Args<'_>,
         allowed: &BTreeSet<usize>,
     ) -> Option<usize> {
-        let named = self.named(spec, args);
+        let named = self.named(spec, attributes, args);
         let denied = named.iter().find(|(_, db)| !allowed.contains(db));
         if let Some((index, _)) = denied {
             return Some(*index);
         }
-        let allows = match spec.name {
-            // What they are about, they name.
-            "select" | "swapdb" => true,
-            "flushall"
-            | "cluster|flushslot"
-            | "cluster|migrateslots"
-            | "cluster|cancelslotmigrations" => (0..self.count).all(|db| allowed.contains(&db)),
-            _ => !touches_selected(spec) || allowed.contains(&self.selected),
+        let allows = if attributes.contains(Attributes::ALL_DATABASES) {
+            (0..self.count).all(|db| allowed.contains(&db))
+        } else {
+            attributes.contains(Attributes::DATABASE_ARGS)
+                || !touches_selected(spec)
+                || allowed.contains(&self.selected)
         };
         (!allows).then_some(0)
     }
 
     /// The databases that the arguments name, and where. None if one of them does not exist: the command will say so.
-    fn named(self, spec: &CommandSpec, args: Args<'_>) -> Vec<(usize, usize)> {
-        let places = match spec.name {
-            "select" => vec![1],
-            "swapdb" => vec![1, 2],
-            "move" => vec![2],
-            "copy" => {
-                let is_db = |index: &usize| {
-                    let word = args.get(index - 1);
-                    word.is_some_and(|word| word.eq_ignore_ascii_case(b"db"))
-                };
-                (4..args.len()).filter(is_db).collect()
-            }
-            _ => return Vec::new(),
+    fn named(
+        self,
+        spec: &Command<impl Sized>,
+        attributes: Attributes,
+        args: Args<'_>,
+    ) -> Vec<(usize, usize)> {
+        let places = if attributes.contains(Attributes::DATABASE_ARGS) {
+            (1..usize::from(spec.arity.unsigned_abs())).collect()
+        } else if attributes.contains(Attributes::TARGET_DATABASE_ARG) {
+            vec![2]
+        } else if attributes.contains(Attributes::TARGET_DATABASE_OPTION) {
+            let is_db = |index: &usize| {
+                let word = args.get(index - 1);
+                word.is_some_and(|word| word.eq_ignore_ascii_case(b"db"))
+            };
+            (4..args.len()).filter(is_db).collect()
+        } else {
+            return Vec::new();
         };
         let named = places.into_iter().map(|index| {
             let text = core::str::from_utf8(args.get(index)?).ok()?;
@@ -73,7 +77,7 @@ impl Databases {
 }
 
 /// Whether a command does something to the selected database. Channels of shards are no keys.
-fn touches_selected(spec: &CommandSpec) -> bool {
+fn touches_selected(spec: &Command<impl Sized>) -> bool {
     let about_keys = AclCategories::KEYSPACE | AclCategories::READ | AclCategories::WRITE;
     let has_keys = |rule: &KeySpec| !rule.flags.contains(KeyFlags::NOT_KEY);
     spec.categories().intersects(about_keys) || spec.key_specs.iter().any(has_keys)
@@ -81,7 +85,7 @@ fn touches_selected(spec: &CommandSpec) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use shoal_keyspace::command::find;
+    use shoal_commands::TABLE;
 
     use super::*;
     use crate::{Denied, Policy, Reason, Users};
@@ -148,7 +152,7 @@ mod tests {
                 selected,
                 count: 16,
             };
-            let found = user.check_in(databases, find(args).expect(request), args);
+            let found = user.check_in(databases, TABLE.find(args).expect(request), args);
             let denied = denied.map(|(reason, index)| Denied { reason, index });
             assert_eq!(
                 found.err(),

@@ -1,6 +1,6 @@
 //! What was denied, in the words of the reference server: these differ from place to place and from version to version.
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_commands::Command;
 
 use crate::user::{Policy, User};
 use crate::words::lossy;
@@ -46,7 +46,7 @@ pub struct Denied {
 impl Denied {
     /// The answer to a client, its code included.
     #[must_use]
-    pub fn reply(&self, user: &User, spec: &CommandSpec, policy: Policy) -> String {
+    pub fn reply(&self, user: &User, spec: &Command<impl Sized>, policy: Policy) -> String {
         if !policy.as_7_0 || self.reason == Reason::Database {
             return format!("NOPERM {}", self.text(user, spec, None));
         }
@@ -91,7 +91,12 @@ impl Denied {
 
     /// What a script gets instead of an answer.
     #[must_use]
-    pub fn text_in_script(&self, user: &User, spec: &CommandSpec, policy: Policy) -> String {
+    pub fn text_in_script(
+        &self,
+        user: &User,
+        spec: &Command<impl Sized>,
+        policy: Policy,
+    ) -> String {
         if !policy.as_7_0 || self.reason == Reason::Database {
             return format!("ACL failure in script: {}", self.text(user, spec, None));
         }
@@ -112,7 +117,7 @@ impl Denied {
     pub fn text_of_dry_run(
         &self,
         user: &User,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
         object: &[u8],
         policy: Policy,
     ) -> String {
@@ -125,7 +130,7 @@ impl Denied {
     }
 
     /// As 7.2 puts it, with the object's name if that may be said.
-    fn text(&self, user: &User, spec: &CommandSpec, object: Option<&[u8]>) -> String {
+    fn text(&self, user: &User, spec: &Command<impl Sized>, object: Option<&[u8]>) -> String {
         let name = lossy(user.name());
         let kind = match self.reason {
             Reason::Database => {

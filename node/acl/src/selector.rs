@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 
 use bitflags::bitflags;
-use shoal_keyspace::command::{CommandSpec, Handler, KeyFlags, NodeCommand};
-use shoal_keyspace::glob_matches;
+use shoal_commands::{Attributes, Command, KeyFlags, glob_matches};
 use shoal_resp::Args;
 
 use crate::commands::AllowedCommands;
@@ -216,12 +215,13 @@ impl Selector {
     pub(crate) fn check(
         &self,
         databases: Databases,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
         number: usize,
         args: Args<'_>,
     ) -> Result<(), Denied> {
+        let attributes = Attributes::of(number);
         if !self.allows_all_databases()
-            && let Some(index) = databases.first_denied(spec, args, &self.databases)
+            && let Some(index) = databases.first_denied(spec, attributes, args, &self.databases)
         {
             return Err(Denied {
                 reason: Reason::Database,
@@ -238,12 +238,12 @@ impl Selector {
             self.check_keys(spec, args)?;
         }
         if !self.everything.contains(Everything::CHANNELS) {
-            self.check_channels(spec, args)?;
+            self.check_channels(attributes, args)?;
         }
         Ok(())
     }
 
-    fn check_keys(&self, spec: &CommandSpec, args: Args<'_>) -> Result<(), Denied> {
+    fn check_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> Result<(), Denied> {
         for found in spec.keys(args) {
             let flags = spec.flags_of(&found, args);
             if !flags.contains(KeyFlags::NOT_KEY) && !self.allows_key(found.key, needed(flags)) {
@@ -269,8 +269,14 @@ impl Selector {
         self.everything.contains(Everything::KEYS) || self.keys.iter().any(all_of_them)
     }
 
-    fn check_channels(&self, spec: &CommandSpec, args: Args<'_>) -> Result<(), Denied> {
-        let Some((last, is_pattern)) = channels(spec, args) else {
+    fn check_channels(&self, attributes: Attributes, args: Args<'_>) -> Result<(), Denied> {
+        let is_pattern = attributes.contains(Attributes::SUBSCRIBES_PATTERNS);
+        let last = if attributes.contains(Attributes::PUBLISHES) {
+            1
+        } else if is_pattern || attributes.contains(Attributes::SUBSCRIBES_CHANNELS) {
+            args.len().saturating_sub(1)
+        } else {
+            // Unsubscribing is always allowed.
             return Ok(());
         };
         for index in 1..=last {
@@ -412,18 +418,4 @@ fn needed(flags: KeyFlags) -> Permissions {
     needed.set(Permissions::READ, flags.contains(KeyFlags::ACCESS));
     needed.set(Permissions::WRITE, flags.intersects(changes));
     needed
-}
-
-/// Arguments from 1 up to which one are channels, and whether they are patterns. Who stops listening may always do so.
-fn channels(spec: &CommandSpec, args: Args<'_>) -> Option<(usize, bool)> {
-    let Handler::Node(command) = spec.handler else {
-        return None;
-    };
-    let all = args.len().saturating_sub(1);
-    match command {
-        NodeCommand::Subscribe | NodeCommand::Ssubscribe => Some((all, false)),
-        NodeCommand::Psubscribe => Some((all, true)),
-        NodeCommand::Publish | NodeCommand::Spublish => Some((1, false)),
-        _ => None,
-    }
 }

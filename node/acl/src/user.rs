@@ -2,7 +2,7 @@
 
 use bitflags::bitflags;
 
-use shoal_keyspace::command::{CommandSpec, number_of};
+use shoal_commands::Command;
 use shoal_resp::Args;
 
 use crate::databases::Databases;
@@ -236,7 +236,7 @@ impl User {
     /// # Errors
     /// As [`User::check_in`].
     #[inline]
-    pub fn check(&self, spec: &CommandSpec, args: Args<'_>) -> Result<(), Denied> {
+    pub fn check(&self, spec: &Command<impl Sized>, args: Args<'_>) -> Result<(), Denied> {
         self.check_in(Databases::default(), spec, args)
     }
 
@@ -249,7 +249,7 @@ impl User {
     pub fn check_in(
         &self,
         databases: Databases,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
         args: Args<'_>,
     ) -> Result<(), Denied> {
         if self.is_unrestricted() {
@@ -261,10 +261,10 @@ impl User {
     fn check_selectors(
         &self,
         databases: Databases,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
         args: Args<'_>,
     ) -> Result<(), Denied> {
-        let number = number_of(spec);
+        let number = spec.number();
         let check = |selector: &Selector| selector.check(databases, spec, number, args);
         let Err(mut worst) = check(&self.root) else {
             return Ok(());
@@ -281,7 +281,7 @@ impl User {
     /// Whether this user may make this request and read every key besides, where there is only one database.
     #[deprecated(note = "say which database: `may_read_all_keys_in`")]
     #[must_use]
-    pub fn may_read_all_keys(&self, spec: &CommandSpec, args: Args<'_>) -> bool {
+    pub fn may_read_all_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> bool {
         self.may_read_all_keys_in(Databases::default(), spec, args)
     }
 
@@ -290,13 +290,13 @@ impl User {
     pub fn may_read_all_keys_in(
         &self,
         databases: Databases,
-        spec: &CommandSpec,
+        spec: &Command<impl Sized>,
         args: Args<'_>,
     ) -> bool {
-        let number = number_of(spec);
         self.is_unrestricted()
             || self.all_selectors().any(|selector| {
-                selector.reads_all_keys() && selector.check(databases, spec, number, args).is_ok()
+                selector.reads_all_keys()
+                    && selector.check(databases, spec, spec.number(), args).is_ok()
             })
     }
 

@@ -109,7 +109,7 @@ proptest! {
         for words in [&["GET", "a"][..], &["SET", "a", "1"], &["CONFIG", "GET", "x"], &["SELECT", "0"], &["HSET", "b", "f", "v"]] {
             let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
             let args = shoal_resp::Args::from_slices(&words);
-            let spec = shoal_keyspace::command::resolve(args).expect("a command");
+            let spec = shoal_commands::TABLE.resolve(args).expect("a command");
             let answer = |users: &Users| users.get(b"alice").map(|user| user.check(spec, args));
             prop_assert_eq!(answer(&users), answer(&again));
         }

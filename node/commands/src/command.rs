@@ -4,6 +4,7 @@ use crate::arguments::{ArgSpec, Group};
 use crate::flags::{AclCategories, CommandFlags};
 use crate::key_spec::KeySpec;
 use crate::keys::KeyFinder;
+use crate::rows::TABLE;
 
 /// Everything there is to know about a command or subcommand. `H` is what a program keeps with it, such as the function
 /// that executes it.
@@ -218,6 +219,16 @@ impl<H> Command<H> {
         } else {
             count == arity
         }
+    }
+
+    /// Returns the number of the command with this name, or 0 if there is none.
+    ///
+    /// [`Table::number_of`](crate::Table::number_of) is faster if the table is known.
+    #[inline(never)]
+    #[must_use]
+    pub fn number(&self) -> usize {
+        let original = TABLE.find_by_full_name(self.name.as_bytes());
+        original.map_or(0, |original| TABLE.number_of(original))
     }
 
     /// Its name without its container's.

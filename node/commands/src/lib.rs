@@ -6,13 +6,15 @@ extern crate alloc;
 extern crate std;
 
 mod arguments;
+mod attributes;
 mod command;
+mod compat;
 mod error;
 mod flags;
+mod glob;
 mod key_spec;
 mod keys;
 mod lookup;
-mod node;
 mod resolve;
 mod rows;
 mod syntax;
@@ -20,15 +22,18 @@ mod table;
 mod words;
 
 pub use arguments::{ArgFlags, ArgKind, ArgSpec, Group};
+pub use attributes::Attributes;
 pub use command::Command;
-pub use error::CommandError;
-pub use flags::{AclCategories, CommandFlags, KeyFlags};
-pub use key_spec::{BeginSearch, FindKeys, KeySpec};
-pub use keys::{KeyFinder, KeyPosition, Keys};
-pub use node::{
+#[expect(deprecated, reason = "re-exported for compatibility")]
+pub use compat::{
     AclCommand, ClientCommand, ClusterCommand, CommandCommand, CommandlogCommand, ConfigCommand,
     FunctionCommand, HotkeysCommand, LatencyCommand, MemoryCommand, ModuleCommand, NodeCommand,
     PubsubCommand, ScriptCommand, SlowlogCommand,
 };
+pub use error::CommandError;
+pub use flags::{AclCategories, CommandFlags, KeyFlags};
+pub use glob::{Glob, glob_matches};
+pub use key_spec::{BeginSearch, FindKeys, KeySpec};
+pub use keys::{KeyFinder, KeyPosition, Keys};
 pub use resolve::Table;
 pub use rows::{NUMBERS, TABLE};

@@ -84,14 +84,8 @@ impl<H> Table<H> {
         if number < NUMBERS {
             number
         } else {
-            self.number_of_copy(command)
+            command.number()
         }
-    }
-
-    #[cold]
-    fn number_of_copy(&'static self, command: &Command<H>) -> usize {
-        let original = self.find_by_full_name(command.name.as_bytes());
-        original.map_or(0, |original| self.number_of(original))
     }
 
     /// The command that a request names and, if it is a container, the subcommand; with the right number of

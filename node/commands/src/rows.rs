@@ -1,6 +1,7 @@
 //! From the blocks of the table to what programs ask. All of it happens while the crate compiles.
 
 use crate::arguments::{ArgFlags, ArgKind, ArgSpec, Group};
+use crate::attributes::Attributes;
 use crate::command::Command;
 use crate::flags::{AclCategories, CommandFlags, KeyFlags};
 use crate::key_spec::{BeginSearch, FindKeys, KeySpec};
@@ -46,6 +47,7 @@ pub(crate) struct Row {
     history: &'static [(&'static str, &'static str)],
     deprecated: Option<(&'static str, &'static str)>,
     internal: bool,
+    attributes: Attributes,
 }
 
 const BLANK: Row = Row {
@@ -67,20 +69,47 @@ const BLANK: Row = Row {
     history: &[],
     deprecated: None,
     internal: false,
+    attributes: Attributes::empty(),
 };
 
 macro_rules! rows {
     ($(
-        #[doc = $summary:literal] $executor:ident $name:ident $syntax:literal { $($field:ident: $value:expr,)* }
+        #[doc = $summary:literal] $kind:ident $name:ident $syntax:literal
+        $(=> $module:ident::$handler:ident $(($argument:expr))?)?
+        { $($field:ident: $value:expr,)* } $(with $($attribute:ident)|+)?
     )*) => {
         static ROWS: [Row; [$($syntax),*].len()] = {
             use Group::*;
-            [$(Row { syntax: $syntax, summary: $summary, $($field: $value,)* ..BLANK }),*]
+            [$(Row {
+                syntax: $syntax,
+                summary: $summary,
+                $($field: $value,)*
+                $(attributes: Attributes::empty()$(.union(Attributes::$attribute))+,)?
+                ..BLANK
+            }),*]
         };
     };
 }
 
-crate::table!(rows);
+crate::full_table!(rows);
+
+/// The attributes of each command, by number.
+pub(crate) static ATTRIBUTES: [Attributes; NUMBERS] = {
+    let mut all = [Attributes::empty(); NUMBERS];
+    let (mut number, mut inherited) = (0, Attributes::empty());
+    while number < NUMBERS {
+        let own = ROWS[number].attributes;
+        if is_subcommand(number) {
+            all[number] = own.union(inherited);
+        } else if subcommands(number) > 0 {
+            inherited = own;
+        } else {
+            all[number] = own;
+        }
+        number += 1;
+    }
+    all
+};
 
 const READ: KeyFlags = KeyFlags::named("RO access");
 const OVERWRITTEN: KeyFlags = KeyFlags::named("OW update");

@@ -1,31 +1,76 @@
-//! Every command, in the order of COMMAND. To add one, write its block here and the function that executes it.
+//! The command table: one row per command or subcommand, in the order of `COMMAND`.
 
-/// Hands every block of the table to the macro of this name.
+/// Calls the macro `$then` with every row of the command table.
 ///
-/// A block tells what a command does, what executes it, its syntax, and the rest:
+/// `$then` receives `#[doc = "summary"] kind name "syntax" { field: value, }` for each row, in the
+/// order of the command numbers:
+///
+/// ```
+/// macro_rules! syntaxes {
+///     ($(#[doc = $summary:literal] $kind:ident $name:ident $syntax:literal $fields:tt)*) => {
+///         [$($syntax),*]
+///     };
+/// }
+/// let syntaxes: [&str; shoal_commands::NUMBERS] = shoal_commands::table!(syntaxes);
+/// assert_eq!(syntaxes[0], "GET key");
+/// ```
+///
+/// # Writing a row
 ///
 /// ```text
 /// /// Sets several keys at once.
 /// fn mset "MSET (key value)..." {
-///     group: String, since: "1.0.1", cost: "O(N) where N is the number of keys", flags: "write denyoom",
-///     keys: "OW update", tips: &["request_policy:multi_shard", "response_policy:all_succeeded"],
+///     group: String, since: "1.0.1", cost: "O(N)", flags: "write denyoom", keys: "OW update",
 /// }
+/// /// Ends a pause.
+/// client Unpause "CLIENT UNPAUSE" => client_control::unpause {
+///     group: Connection, since: "6.2.0", cost: "O(N)", flags: "admin noscript loading stale",
+/// } with ALLOW_PAUSED
 /// ```
 ///
-/// - `fn mset`: a function of the keyspace. `node Ping`: a [`NodeCommand`](crate::NodeCommand). `cluster Slots`: a
-///   [`ClusterCommand`](crate::ClusterCommand), and so for the other containers. `container`: nothing but its subcommands,
-///   which follow it.
-/// - The syntax: `[may be left out]`, `(one | other)`, `repeated...`, `WORD its-argument`. Kinds of arguments, and names that
-///   only COMMAND DOCS needs, follow from words where they can; else they are said: `min:string`, `by=(...)`. From the
-///   syntax follow the arity, the arguments of COMMAND DOCS, and where the keys are.
-/// - `keys`: what is done to the keys, in the order of the syntax: `"OW update, RO access"`. Where the syntax does not tell
-///   where they are, there are `rules` instead.
-/// - `acl`: categories, unless the flags and the group tell them.
+/// - **Kind and name.** `fn mset` is executed by the function `mset` of `shoal-keyspace`.
+///   `container` only groups the subcommands in the rows that follow. `node`, or the name of a
+///   container, is executed by the node.
+/// - **Syntax.** `[optional]`, `(one | other)`, `repeated...`, `TOKEN argument`. Argument types and
+///   the names in `COMMAND DOCS` are inferred, or given as in `min:string` and `by=(...)`. The
+///   syntax determines the arity and the positions of the keys.
+/// - **`=> handler`** names the function of `shoal-core` that executes a node command. Rows that
+///   share a function can pass it one more argument: `=> help::show(help::CLIENT)`.
+/// - **Fields.** `keys` has the key flags in the order of the syntax: `"OW update, RO access"`.
+///   `rules` replaces it if the syntax does not locate the keys. `acl` lists the categories if the
+///   flags and the group do not imply them. `Row` in `rows.rs` documents the other fields.
+/// - **`with`** lists the [`Attributes`](crate::Attributes) of the command: the special cases that
+///   a server must handle and `COMMAND` does not report. The attributes in the row of a container
+///   apply to each of its subcommands instead of the container.
 ///
-/// What is misspelt does not compile. The other fields are those of `Row` in `rows.rs`.
+/// `$then` receives neither the handler nor the attributes. A misspelled flag, attribute or
+/// handler is a compile error.
 #[macro_export]
 macro_rules! table {
-    ($then:ident) => { $then! {
+    ($then:ident) => {
+        $crate::full_table! { $crate::public_rows, $then }
+    };
+}
+
+/// Calls `$then` with the rows, stripped of handlers and attributes.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! public_rows {
+    ($then:ident $(
+        #$summary:tt $kind:ident $name:ident $syntax:tt
+        $(=> $module:ident::$handler:ident $(($argument:expr))?)?
+        { $($field:tt)* } $(with $($attribute:ident)|+)?
+    )*) => {
+        $then! { $(#$summary $kind $name $syntax { $($field)* })* }
+    };
+}
+
+/// Calls `$then` with `$prefix` and the rows as written. For Shoal's own crates: the grammar can
+/// change in any release.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! full_table {
+    ($($then:ident)::+ $(, $prefix:tt)?) => { $($then)::+! { $($prefix)?
     /// Returns the string of a key.
     fn get "GET key" {
         group: String, since: "1.0.0", cost: "O(1)", flags: "readonly fast", keys: "RO access",
@@ -75,7 +120,7 @@ macro_rules! table {
             ("7.0.0", "Takes `NX` and `GET` together."),
             ("8.4.0", "Takes `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`."),
         ],
-    }
+    } with QUICK
     /// Sets a key that expires after some seconds.
     fn setex "SETEX key seconds value" {
         group: String, since: "2.0.0", cost: "O(1)", flags: "write denyoom", keys: "OW update",
@@ -925,18 +970,18 @@ macro_rules! table {
     fn xread "XREAD [COUNT count] [BLOCK milliseconds] STREAMS (key... ID:string...)" {
         group: Stream, since: "5.0.0", flags: "readonly blocking movablekeys", rules: &[streams_after(1)],
         finder: Some(keys_of_read),
-    }
+    } with OPTIONAL_BLOCKING
     /// Returns new or pending entries of streams to a consumer, and may wait.
     fn xreadgroup "XREADGROUP GROUP group-block=(group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS (key... ID:string...)" {
         group: Stream, since: "5.0.0",
         cost: "O(N) for each stream, where N is the number of entries returned; XADD pays O(N) for N clients that wait",
         flags: "write blocking movablekeys", rules: &[streams_after(4)], finder: Some(keys_of_read),
-    }
+    } with OPTIONAL_BLOCKING
     /// Copies the value of a key to another key.
     fn copy "COPY source destination [DB destination-db] [REPLACE]" {
         group: Generic, since: "6.2.0", cost: "O(N) where N is the number of elements", flags: "write denyoom",
         keys: "RO access, OW update",
-    }
+    } with TARGET_DATABASE_OPTION
     /// Deletes keys.
     fn del "DEL key..." {
         group: Generic, since: "1.0.0", cost: "O(N) where N is the number of keys and of the elements in them",
@@ -950,7 +995,7 @@ macro_rules! table {
     /// Moves a key to another database.
     fn r#move "MOVE key db" {
         group: Generic, since: "1.0.0", cost: "O(1)", flags: "write fast", keys: "RW access update",
-    }
+    } with TARGET_DATABASE_ARG
     /// Looks inside values.
     container Object "OBJECT" {
         group: Generic, since: "2.2.3", cost: "That of the subcommand",
@@ -988,7 +1033,7 @@ macro_rules! table {
     fn touch "TOUCH key..." {
         group: Generic, since: "3.2.1", cost: "O(N) where N is the number of keys", flags: "readonly fast", keys: "RO",
         tips: &["request_policy:multi_shard", "response_policy:agg_sum"],
-    }
+    } with ALWAYS_TOUCHES
     /// Returns the type of the value of a key.
     fn r#type "TYPE key" {
         group: Generic, since: "1.0.0", cost: "O(1)", flags: "readonly fast", keys: "RO",
@@ -1005,14 +1050,14 @@ macro_rules! table {
         cost: "O(N+M*log(M)) where N is the number of elements and M the number of those returned, O(N) if they are not sorted",
         flags: "write denyoom movablekeys", acl: "@dangerous @list @set @sortedset",
         rules: &[KeySpec::one(1, READ), SORTED_BY, SORTED_INTO],
-    }
+    } with READS_UNNAMED_KEYS
     /// Sorts the elements of a list, a set or a sorted set.
     fn sort_ro "SORT_RO key [BY by-pattern=pattern] [LIMIT (offset count)] [GET get-pattern=pattern]... [ASC | DESC] [ALPHA]" {
         group: Generic, since: "7.0.0",
         cost: "O(N+M*log(M)) where N is the number of elements and M the number of those returned, O(N) if they are not sorted",
         flags: "readonly movablekeys", acl: "@dangerous @list @set @sortedset",
         rules: &[KeySpec::one(1, READ), SORTED_BY],
-    }
+    } with READS_UNNAMED_KEYS
     /// Sets the time to live of a key in seconds.
     fn expire "EXPIRE key seconds [NX | XX | GT | LT]" {
         group: Generic, since: "1.0.0", cost: "O(1)", flags: "write fast", keys: "RW update", added: "7.0.0 condition",
@@ -1066,7 +1111,7 @@ macro_rules! table {
         acl: "@dangerous @keyspace", added: "4.0.0 ASYNC; 6.2.0 SYNC",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
         history: &[("4.0.0", "Takes `ASYNC`."), ("6.2.0", "Takes `SYNC`.")],
-    }
+    } with ALL_DATABASES
     /// Deletes all keys of the database.
     fn flushdb "FLUSHDB async=[ASYNC | SYNC]" {
         group: Server, since: "1.0.0", cost: "O(N) where N is the number of keys in the database", flags: "write",
@@ -1083,25 +1128,25 @@ macro_rules! table {
     fn randomkey "RANDOMKEY" {
         group: Generic, since: "1.0.0", cost: "O(1)", flags: "readonly",
         tips: &["request_policy:all_shards", "response_policy:special", "nondeterministic_output"],
-    }
+    } with SCANS_KEYS
     /// Iterates over the keys in steps.
     fn scan "SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]" {
         group: Generic, since: "2.8.0", cost: "O(1) per call, O(N) for all N keys", flags: "readonly",
         added: "6.0.0 TYPE", tips: &["nondeterministic_output", "request_policy:special", "response_policy:special"],
         history: &[("6.0.0", "Takes `TYPE`.")],
-    }
+    } with SCANS_KEYS
     /// Exchanges two databases.
     fn swapdb "SWAPDB index1 index2" {
         group: Server, since: "4.0.0", cost: "O(N) where N is the number of clients that watch keys",
         flags: "write fast", acl: "@dangerous @keyspace",
-    }
+    } with DATABASE_ARGS
     /// Returns the value of a key in serialized form.
     fn dump "DUMP key" {
         group: Generic, since: "2.6.0", cost: "O(N) where N is the size of the value", flags: "readonly",
         keys: "RO access", tips: &["nondeterministic_output"],
-    }
+    } with RETURNS_PAYLOAD
     /// Moves keys to another server.
-    node Migrate "MIGRATE host port key-selector=(key | \"\") destination-db timeout:integer [COPY] [REPLACE] authentication=[AUTH auth=password | AUTH2 (username password)] [KEYS keys=key...]" {
+    node Migrate "MIGRATE host port key-selector=(key | \"\") destination-db timeout:integer [COPY] [REPLACE] authentication=[AUTH auth=password | AUTH2 (username password)] [KEYS keys=key...]" => migrate::migrate {
         group: Generic, since: "2.6.0",
         cost: "As DUMP and DEL here and RESTORE there, and O(N) for the way between them", flags: "write movablekeys",
         acl: "@dangerous @keyspace", rules: MIGRATED, finder: Some(keys_of_migrate),
@@ -1112,7 +1157,7 @@ macro_rules! table {
             ("4.0.7", "Takes `AUTH`."),
             ("6.0.0", "Takes `AUTH2`."),
         ],
-    }
+    } with DENY_SCRIPT | MIGRATES_KEYS | SECRET_MIGRATE_OPTIONS
     /// Creates a key from its serialized form.
     fn restore "RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]" {
         group: Generic, since: "2.6.0", cost: "O(N) where N is the size of the value", flags: "write denyoom",
@@ -1122,7 +1167,7 @@ macro_rules! table {
             ("5.0.0", "Takes `ABSTTL`."),
             ("5.0.0", "Takes `IDLETIME` and `FREQ`."),
         ],
-    }
+    } with TAKES_PAYLOAD
     /// Creates a key from its serialized form in a slot that is being imported.
     fn restore "RESTORE-ASKING key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]" {
         group: Server, since: "3.0.0", cost: "O(N) where N is the size of the value", flags: "write denyoom asking",
@@ -1132,98 +1177,98 @@ macro_rules! table {
             ("5.0.0", "Takes `ABSTTL`."),
             ("5.0.0", "Takes `IDLETIME` and `FREQ`."),
         ], internal: true,
-    }
+    } with TAKES_PAYLOAD
     /// Forgets a transaction.
-    node Discard "DISCARD" {
+    node Discard "DISCARD" => transactions::discard {
         group: Transactions, since: "2.0.0", cost: "O(N), when N is the number of queued commands",
         flags: "noscript loading stale fast allow_busy",
-    }
+    } with NOT_QUEUED
     /// Executes a transaction.
-    node Exec "EXEC" {
+    node Exec "EXEC" => transactions::exec {
         group: Transactions, since: "1.2.0", cost: "Depends on commands in the transaction",
         flags: "noscript loading stale skip_slowlog",
-    }
+    } with NOT_QUEUED | RUNS_TRANSACTION
     /// Begins a transaction.
-    node Multi "MULTI" {
+    node Multi "MULTI" => transactions::multi {
         group: Transactions, since: "1.2.0", cost: "O(1)", flags: "noscript loading stale fast allow_busy",
-    }
+    } with NOT_QUEUED
     /// Forgets which keys are watched.
-    node Unwatch "UNWATCH" {
+    node Unwatch "UNWATCH" => transactions::unwatch {
         group: Transactions, since: "2.2.0", cost: "O(1)", flags: "noscript loading stale fast allow_busy",
-    }
+    } with QUEUED_WHEN_OOM
     /// Lets the next transaction fail if one of the keys is touched before it.
-    node Watch "WATCH key..." {
+    node Watch "WATCH key..." => transactions::watch {
         group: Transactions, since: "2.2.0", cost: "O(1) for every key.",
         flags: "noscript loading stale fast allow_busy", keys: "RO",
-    }
+    } with NOT_QUEUED
     /// Authenticates the connection.
-    node Auth "AUTH [username] password" {
+    node Auth "AUTH [username] password" => connection::auth {
         group: Connection, since: "1.0.0", cost: "O(N) where N is the number of passwords of the user",
         flags: "noscript loading stale fast no_auth allow_busy", added: "6.0.0 username",
         history: &[("6.0.0", "Takes a user name.")],
-    }
+    } with SECRET_ARGS
     /// Returns its argument.
-    node Echo "ECHO message" {
+    node Echo "ECHO message" => connection::echo {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "loading stale fast",
     }
     /// Chooses the protocol version and describes the server.
-    node Hello "HELLO arguments=[protover [AUTH username_password=(username password)] [SETNAME clientname]]" {
+    node Hello "HELLO arguments=[protover [AUTH username_password=(username password)] [SETNAME clientname]]" => connection::hello {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale fast no_auth allow_busy",
         history: &[("6.2.0", "Without a version it only describes the connection.")],
-    }
+    } with SECRET_HELLO_OPTIONS
     /// Answers, to show that the connection works.
-    node Ping "PING [message]" {
+    node Ping "PING [message]" => connection::ping {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "fast",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with ALLOW_SUBSCRIBED | INTERNAL_QUERY | HEALTH_CHECK
     /// Closes the connection.
-    node Quit "QUIT" {
+    node Quit "QUIT" => connection::quit {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "noscript loading stale fast no_auth allow_busy",
         arity: -1, deprecated: Some(("7.2.0", "closing the connection")),
-    }
+    } with ALLOW_SUBSCRIBED | NOT_QUEUED
     /// Takes the connection back to how it began.
-    node Reset "RESET" {
+    node Reset "RESET" => connection::reset {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale fast no_auth allow_busy",
-    }
+    } with ALLOW_SUBSCRIBED | NOT_QUEUED
     /// Chooses the database of the connection.
-    node Select "SELECT index" {
+    node Select "SELECT index" => connection::select {
         group: Connection, since: "1.0.0", cost: "O(1)", flags: "loading stale fast",
-    }
+    } with SELECTS_DATABASE | DATABASE_ARGS
     /// Manages client connections.
     container Client "CLIENT" {
         group: Connection, since: "2.4.0", cost: "That of the subcommand",
-    }
+    } with KEEPS_CACHING
     /// Says whether the keys of the next command are tracked.
-    client Caching "CLIENT CACHING mode=(YES | NO)" {
+    client Caching "CLIENT CACHING mode=(YES | NO)" => tracking::caching {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Says what the client can do, such as following a replica to its primary.
-    client Capa "CLIENT CAPA capability..." {
+    client Capa "CLIENT CAPA capability..." => client::capa {
         group: Connection, since: "8.0.0", cost: "O(1)", flags: "noscript loading stale allow_busy",
     }
     /// Returns the name of the connection.
-    client Getname "CLIENT GETNAME" {
+    client Getname "CLIENT GETNAME" => client::getname {
         group: Connection, since: "2.6.9", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Returns the client that tracking messages go to.
-    client Getredir "CLIENT GETREDIR" {
+    client Getredir "CLIENT GETREDIR" => tracking::getredir {
         group: Connection, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Lists the subcommands.
-    client Help "CLIENT HELP" {
+    client Help "CLIENT HELP" => help::show(help::CLIENT) {
         group: Connection, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns the id of the connection.
-    client Id "CLIENT ID" {
+    client Id "CLIENT ID" => client::id {
         group: Connection, since: "5.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Describes the connection.
-    client Info "CLIENT INFO" {
+    client Info "CLIENT INFO" => client::info {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",
         tips: &["nondeterministic_output"],
     }
     /// Closes connections.
-    client Kill "CLIENT KILL filter=(ip:port | new-format=([ID client-id] | [TYPE normal_master_slave_pubsub=(NORMAL | MASTER | SLAVE | REPLICA | PUBSUB)] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME yes/no] | [MAXAGE maxage:integer] | [NAME client-name] | [IDLE idle:integer] | [FLAGS flags] | [LIB-NAME libname] | [LIB-VER libver] | [DB db] | [CAPA capa] | [IP ip] | [NOT-ID (client-id...)] | [NOT-TYPE client-type] | [NOT-ADDR ip:port] | [NOT-LADDR ip:port] | [NOT-USER username] | [NOT-FLAGS flags] | [NOT-NAME client-name] | [NOT-LIB-NAME libname] | [NOT-LIB-VER libver] | [NOT-DB db] | [NOT-CAPA capa] | [NOT-IP ip])...)" {
+    client Kill "CLIENT KILL filter=(ip:port | new-format=([ID client-id] | [TYPE normal_master_slave_pubsub=(NORMAL | MASTER | SLAVE | REPLICA | PUBSUB)] | [USER username] | [ADDR ip:port] | [LADDR ip:port] | [SKIPME yes/no] | [MAXAGE maxage:integer] | [NAME client-name] | [IDLE idle:integer] | [FLAGS flags] | [LIB-NAME libname] | [LIB-VER libver] | [DB db] | [CAPA capa] | [IP ip] | [NOT-ID (client-id...)] | [NOT-TYPE client-type] | [NOT-ADDR ip:port] | [NOT-LADDR ip:port] | [NOT-USER username] | [NOT-FLAGS flags] | [NOT-NAME client-name] | [NOT-LIB-NAME libname] | [NOT-LIB-VER libver] | [NOT-DB db] | [NOT-CAPA capa] | [NOT-IP ip])...)" => client_control::kill {
         group: Connection, since: "2.4.0", cost: "O(N) where N is the number of connections",
         flags: "admin noscript loading stale", arity: -3,
         added: "2.8.12 ID TYPE; 3.2.0 MASTER; 5.0.0 REPLICA; 6.2.0 LADDR; 7.4.0 MAXAGE", dropped: "2.8.12 ip:port",
@@ -1238,7 +1283,7 @@ macro_rules! table {
         ],
     }
     /// Lists the connections.
-    client List "CLIENT LIST [TYPE normal_master_replica_pubsub=(NORMAL | MASTER | REPLICA | PUBSUB)] [ID (client-id...)] [USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE maxage:integer] [NAME client-name] [IDLE idle:integer] [FLAGS flags] [LIB-NAME libname] [LIB-VER libver] [DB db] [CAPA capa] [IP ip] [NOT-ID (client-id...)] [NOT-TYPE client-type] [NOT-ADDR ip:port] [NOT-LADDR ip:port] [NOT-USER username] [NOT-FLAGS flags] [NOT-NAME client-name] [NOT-LIB-NAME libname] [NOT-LIB-VER libver] [NOT-DB db] [NOT-CAPA capa] [NOT-IP ip]" {
+    client List "CLIENT LIST [TYPE normal_master_replica_pubsub=(NORMAL | MASTER | REPLICA | PUBSUB)] [ID (client-id...)] [USER username] [ADDR ip:port] [LADDR ip:port] [SKIPME yes/no] [MAXAGE maxage:integer] [NAME client-name] [IDLE idle:integer] [FLAGS flags] [LIB-NAME libname] [LIB-VER libver] [DB db] [CAPA capa] [IP ip] [NOT-ID (client-id...)] [NOT-TYPE client-type] [NOT-ADDR ip:port] [NOT-LADDR ip:port] [NOT-USER username] [NOT-FLAGS flags] [NOT-NAME client-name] [NOT-LIB-NAME libname] [NOT-LIB-VER libver] [NOT-DB db] [NOT-CAPA capa] [NOT-IP ip]" => client::list {
         group: Connection, since: "2.4.0", cost: "O(N) where N is the number of connections",
         flags: "admin noscript loading stale", added: "5.0.0 TYPE; 6.2.0 ID", tips: &["nondeterministic_output"],
         history: &[
@@ -1254,272 +1299,272 @@ macro_rules! table {
         ],
     }
     /// Exempts the connection from eviction.
-    client NoEvict "CLIENT NO-EVICT enabled=(ON | OFF)" {
+    client NoEvict "CLIENT NO-EVICT enabled=(ON | OFF)" => client::no_evict {
         group: Connection, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
     }
     /// Keeps the connection from marking keys as used.
-    client NoTouch "CLIENT NO-TOUCH enabled=(ON | OFF)" {
+    client NoTouch "CLIENT NO-TOUCH enabled=(ON | OFF)" => client::no_touch {
         group: Connection, since: "7.2.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Suspends commands of clients.
-    client Pause "CLIENT PAUSE timeout:integer mode=[WRITE | ALL]" {
+    client Pause "CLIENT PAUSE timeout:integer mode=[WRITE | ALL]" => client_control::pause {
         group: Connection, since: "2.9.50", cost: "O(1)", flags: "admin noscript loading stale", added: "6.2.0 mode",
         history: &[("6.2.0", "Takes `WRITE` and `ALL`.")],
     }
     /// Turns replies on or off.
-    client Reply "CLIENT REPLY on_off_skip=(ON | OFF | SKIP)" {
+    client Reply "CLIENT REPLY on_off_skip=(ON | OFF | SKIP)" => client::reply {
         group: Connection, since: "3.2.0", cost: "O(1)", flags: "noscript loading stale no_multi",
     }
     /// Sets attributes of the client library.
-    client Setinfo "CLIENT SETINFO attr=(LIB-NAME libname | LIB-VER libver)" {
+    client Setinfo "CLIENT SETINFO attr=(LIB-NAME libname | LIB-VER libver)" => client::setinfo {
         group: Connection, since: "7.2.0", cost: "O(1)", flags: "noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Names the connection.
-    client Setname "CLIENT SETNAME connection-name" {
+    client Setname "CLIENT SETNAME connection-name" => client::setname {
         group: Connection, since: "2.6.9", cost: "O(1)", flags: "noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Tells the client of changes of what it has read.
-    client Tracking "CLIENT TRACKING status=(ON | OFF) [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]" {
+    client Tracking "CLIENT TRACKING status=(ON | OFF) [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]" => tracking::tracking {
         group: Connection, since: "6.0.0", cost: "O(1). Some options may introduce additional complexity.",
         flags: "noscript loading stale",
     }
     /// Describes the tracking of the connection.
-    client Trackinginfo "CLIENT TRACKINGINFO" {
+    client Trackinginfo "CLIENT TRACKINGINFO" => tracking::trackinginfo {
         group: Connection, since: "6.2.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Wakes a client that waits.
-    client Unblock "CLIENT UNBLOCK client-id timeout_error=[TIMEOUT | ERROR]" {
+    client Unblock "CLIENT UNBLOCK client-id timeout_error=[TIMEOUT | ERROR]" => client_control::unblock {
         group: Connection, since: "5.0.0", cost: "O(log N) where N is the number of connections",
         flags: "admin noscript loading stale",
     }
     /// Lets suspended clients go on.
-    client Unpause "CLIENT UNPAUSE" {
+    client Unpause "CLIENT UNPAUSE" => client_control::unpause {
         group: Connection, since: "6.2.0", cost: "O(N) where N is the number of suspended clients",
         flags: "admin noscript loading stale",
-    }
+    } with ALLOW_PAUSED
     /// Manages and describes the cluster.
     container Cluster "CLUSTER" {
         group: Cluster, since: "3.0.0", cost: "That of the subcommand",
-    }
+    } with CLUSTER_ONLY
     /// Assigns slots to this node.
-    cluster Addslots "CLUSTER ADDSLOTS slot..." {
+    cluster Addslots "CLUSTER ADDSLOTS slot..." => cluster::forward(cluster_request::addslots) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Assigns ranges of slots to this node.
-    cluster Addslotsrange "CLUSTER ADDSLOTSRANGE (start-slot end-slot)..." {
+    cluster Addslotsrange "CLUSTER ADDSLOTSRANGE (start-slot end-slot)..." => cluster::forward(cluster_request::addslotsrange) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Raises the configuration epoch of this node.
-    cluster Bumpepoch "CLUSTER BUMPEPOCH" {
+    cluster Bumpepoch "CLUSTER BUMPEPOCH" => cluster::ask_control(ClusterRequest::BumpEpoch) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_SCRIPT
     /// Ends the atomic slot migrations that this node began.
-    cluster Cancelslotmigrations "CLUSTER CANCELSLOTMIGRATIONS" {
+    cluster Cancelslotmigrations "CLUSTER CANCELSLOTMIGRATIONS" => migrate::cancelslotmigrations {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of migrations",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT | ALL_DATABASES
     /// Counts the nodes that hold a node for failed.
-    cluster CountFailureReports "CLUSTER COUNT-FAILURE-REPORTS node-id" {
+    cluster CountFailureReports "CLUSTER COUNT-FAILURE-REPORTS node-id" => cluster::forward(cluster_request::count_failure_reports) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of reports", flags: "admin stale",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Counts the keys of a slot on this node.
-    cluster Countkeysinslot "CLUSTER COUNTKEYSINSLOT slot" {
+    cluster Countkeysinslot "CLUSTER COUNTKEYSINSLOT slot" => cluster::countkeysinslot {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "stale",
     }
     /// Takes slots from their owner, as far as this node knows.
-    cluster Delslots "CLUSTER DELSLOTS slot..." {
+    cluster Delslots "CLUSTER DELSLOTS slot..." => cluster::forward(cluster_request::delslots) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Takes ranges of slots from their owner, as far as this node knows.
-    cluster Delslotsrange "CLUSTER DELSLOTSRANGE (start-slot end-slot)..." {
+    cluster Delslotsrange "CLUSTER DELSLOTSRANGE (start-slot end-slot)..." => cluster::forward(cluster_request::delslotsrange) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Lists what this node saw and did when others failed.
-    cluster Events "CLUSTER EVENTS [id]" {
+    cluster Events "CLUSTER EVENTS [id]" => cluster::forward(cluster_request::events) {
         group: Cluster, since: "7.2.0", cost: "O(N) where N is the number of events", flags: "stale",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Lets this replica take over from its primary.
-    cluster Failover "CLUSTER FAILOVER options=[FORCE | TAKEOVER]" {
+    cluster Failover "CLUSTER FAILOVER options=[FORCE | TAKEOVER]" => cluster::forward(cluster_request::failover) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT | STARTS_FAILOVER
     /// Deletes all keys of a slot.
-    cluster Flushslot "CLUSTER FLUSHSLOT slot flush-type=[ASYNC | SYNC]" {
+    cluster Flushslot "CLUSTER FLUSHSLOT slot flush-type=[ASYNC | SYNC]" => cluster::flushslot {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of keys in the slot",
         flags: "write admin no_async_loading", acl: "@keyspace",
-    }
+    } with DENY_SCRIPT | ALL_DATABASES
     /// Takes all slots from this node.
-    cluster Flushslots "CLUSTER FLUSHSLOTS" {
+    cluster Flushslots "CLUSTER FLUSHSLOTS" => cluster::ask_control(ClusterRequest::FlushSlots) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Removes a node from the nodes that this one knows.
-    cluster Forget "CLUSTER FORGET node-id" {
+    cluster Forget "CLUSTER FORGET node-id" => cluster::forward(cluster_request::forget) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Returns keys of a slot on this node.
-    cluster Getkeysinslot "CLUSTER GETKEYSINSLOT slot count" {
+    cluster Getkeysinslot "CLUSTER GETKEYSINSLOT slot count" => cluster::getkeysinslot {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of keys returned", flags: "stale",
         tips: &["nondeterministic_output"],
     }
     /// Lists atomic slot migrations, running and ended ones.
-    cluster Getslotmigrations "CLUSTER GETSLOTMIGRATIONS" {
+    cluster Getslotmigrations "CLUSTER GETSLOTMIGRATIONS" => cluster::getslotmigrations {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of migrations",
         flags: "admin stale no_async_loading", tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the subcommands.
-    cluster Help "CLUSTER HELP" {
+    cluster Help "CLUSTER HELP" => cluster::ask_control(ClusterRequest::Help) {
         group: Cluster, since: "5.0.0", cost: "O(1)", flags: "loading stale",
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Describes the state of the cluster.
-    cluster Info "CLUSTER INFO" {
+    cluster Info "CLUSTER INFO" => cluster::ask_control(ClusterRequest::Info) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "stale", tips: &["nondeterministic_output"],
-    }
+    } with ALLOW_LOADING | INTERNAL_QUERY | DENY_REPLAYED_SCRIPT
     /// Returns the slot of a key.
-    cluster Keyslot "CLUSTER KEYSLOT key:string" {
+    cluster Keyslot "CLUSTER KEYSLOT key:string" => cluster::keyslot {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the length of the key", flags: "stale",
     }
     /// Lists the connections to other nodes.
-    cluster Links "CLUSTER LINKS" {
+    cluster Links "CLUSTER LINKS" => cluster::ask_control(ClusterRequest::Links) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Makes another node known to this one.
-    cluster Meet "CLUSTER MEET ip port [cluster_bus_port]" {
+    cluster Meet "CLUSTER MEET ip port [cluster_bus_port]" => cluster::forward(cluster_request::meet) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
         added: "4.0.0 cluster_bus_port", history: &[("4.0.0", "Takes a bus port.")],
-    }
+    } with DENY_SCRIPT
     /// Begins to move slots to other nodes, each group as one.
-    cluster Migrateslots "CLUSTER MIGRATESLOTS migrations=(SLOTSRANGE (start-slot end-slot)... NODE node-id)..." {
+    cluster Migrateslots "CLUSTER MIGRATESLOTS migrations=(SLOTSRANGE (start-slot end-slot)... NODE node-id)..." => migrate::migrateslots {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT | ALL_DATABASES
     /// Returns the id of this node.
-    cluster Myid "CLUSTER MYID" {
+    cluster Myid "CLUSTER MYID" => cluster::ask_control(ClusterRequest::MyId) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "stale",
-    }
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Returns the shard of this node.
-    cluster Myshardid "CLUSTER MYSHARDID" {
+    cluster Myshardid "CLUSTER MYSHARDID" => cluster::ask_control(ClusterRequest::MyShardId) {
         group: Cluster, since: "7.2.0", cost: "O(1)", flags: "stale", tips: &["nondeterministic_output"],
-    }
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Lists the nodes and their slots.
-    cluster Nodes "CLUSTER NODES" {
+    cluster Nodes "CLUSTER NODES" => cluster::ask_control(ClusterRequest::Nodes) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "stale",
         tips: &["nondeterministic_output"],
-    }
+    } with ALLOW_LOADING | DENY_REPLAYED_SCRIPT
     /// Lists the replicas of a primary.
-    cluster Replicas "CLUSTER REPLICAS node-id" {
+    cluster Replicas "CLUSTER REPLICAS node-id" => cluster::forward(cluster_request::replicas) {
         group: Cluster, since: "5.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Makes this node a replica of another.
-    cluster Replicate "CLUSTER REPLICATE node-id" {
+    cluster Replicate "CLUSTER REPLICATE node-id" => cluster::forward(cluster_request::replicate) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Makes this node forget its cluster.
-    cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" {
+    cluster Reset "CLUSTER RESET hard_soft=[HARD | SOFT]" => cluster::forward(cluster_request::reset) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin noscript stale",
-    }
+    } with DENY_SCRIPT
     /// Saves what this node knows of its cluster.
-    cluster Saveconfig "CLUSTER SAVECONFIG" {
+    cluster Saveconfig "CLUSTER SAVECONFIG" => cluster::ask_control(ClusterRequest::SaveConfig) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Sets the configuration epoch of a new node.
-    cluster SetConfigEpoch "CLUSTER SET-CONFIG-EPOCH config-epoch" {
+    cluster SetConfigEpoch "CLUSTER SET-CONFIG-EPOCH config-epoch" => cluster::forward(cluster_request::set_config_epoch) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Moves a slot, or marks it as being moved.
-    cluster Setslot "CLUSTER SETSLOT slot subcommand=(IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE)" {
+    cluster Setslot "CLUSTER SETSLOT slot subcommand=(IMPORTING node-id | MIGRATING node-id | NODE node-id | STABLE)" => cluster::forward(cluster_request::setslot) {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT | SETS_SLOT
     /// Lists the shards with their slots and nodes.
-    cluster Shards "CLUSTER SHARDS" {
+    cluster Shards "CLUSTER SHARDS" => cluster::ask_control(ClusterRequest::Shards) {
         group: Cluster, since: "7.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the replicas of a primary.
-    cluster Slaves "CLUSTER SLAVES node-id" {
+    cluster Slaves "CLUSTER SLAVES node-id" => cluster::forward(cluster_request::replicas) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "admin stale",
         tips: &["nondeterministic_output"], deprecated: Some(("5.0.0", "`CLUSTER REPLICAS`")),
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// What nodes say to each other during a slot migration.
-    cluster Slotimport "CLUSTER SLOTIMPORT action name [argument...]" {
+    cluster Slotimport "CLUSTER SLOTIMPORT action name [argument...]" => cluster::forward(cluster_request::slotimport) {
         group: Cluster, since: "9.0.0", cost: "O(N) where N is the number of slots",
         flags: "admin stale no_async_loading",
-    }
+    } with DENY_SCRIPT
     /// Shows what each slot of this node holds and costs.
-    cluster SlotStats "CLUSTER SLOT-STATS filter=(SLOTSRANGE (start-slot end-slot) | ORDERBY (metric [LIMIT limit] [ASC | DESC]))" {
+    cluster SlotStats "CLUSTER SLOT-STATS filter=(SLOTSRANGE (start-slot end-slot) | ORDERBY (metric [LIMIT limit] [ASC | DESC]))" => slot_stats::slot_stats {
         group: Cluster, since: "8.0.0", cost: "O(N log(N)) where N is the number of slots of this node",
         flags: "loading stale", tips: &["nondeterministic_output", "request_policy:all_shards"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the ranges of slots and who serves them.
-    cluster Slots "CLUSTER SLOTS" {
+    cluster Slots "CLUSTER SLOTS" => cluster::ask_control(ClusterRequest::Slots) {
         group: Cluster, since: "3.0.0", cost: "O(N) where N is the number of nodes", flags: "loading stale",
         tips: &["nondeterministic_output"],
         history: &[("4.0.0", "Tells node ids."), ("7.0.0", "Tells more about the addresses of a node.")],
         deprecated: Some(("7.0.0", "`CLUSTER SHARDS`")),
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Walks through the keys of all nodes.
-    node Clusterscan "CLUSTERSCAN cursor:string [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]" {
+    node Clusterscan "CLUSTERSCAN cursor:string [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]" => cluster_scan::clusterscan {
         group: Cluster, since: "9.1.0", cost: "O(N) where N is the number of keys returned", flags: "readonly",
         acl: "@keyspace", rules: &[KeySpec::one(1, KeyFlags::NOT_KEY)],
         tips: &["nondeterministic_output", "request_policy:special", "response_policy:special"],
     }
     /// Lets the next command into a slot that is being imported.
-    node Asking "ASKING" {
+    node Asking "ASKING" => cluster::asking {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "fast", acl: "@connection",
     }
     /// Lets the connection read from a replica.
-    node Readonly "READONLY" {
+    node Readonly "READONLY" => cluster::readonly {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@connection",
     }
     /// Stops the connection from reading from a replica.
-    node Readwrite "READWRITE" {
+    node Readwrite "READWRITE" => cluster::readwrite {
         group: Cluster, since: "3.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@connection",
     }
     /// Describes all commands.
-    command All "COMMAND" {
+    command All "COMMAND" => command::describe(|_, out| reply::all(out)) {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", arity: -1, tips: &["nondeterministic_output_order"],
     }
     /// Counts the commands.
-    command Count "COMMAND COUNT" {
+    command Count "COMMAND COUNT" => command::describe(|_, out| reply::count(out)) {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "loading stale", acl: "@connection",
     }
     /// Returns the documentation of commands.
-    command Docs "COMMAND DOCS [command-name...]" {
+    command Docs "COMMAND DOCS [command-name...]" => command::describe(reply::docs) {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
     }
     /// Returns the keys of a request.
-    command Getkeys "COMMAND GETKEYS" {
+    command Getkeys "COMMAND GETKEYS" => command::describe(reply::get_keys) {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of arguments", flags: "loading stale",
         acl: "@connection", arity: -3,
-    }
+    } with WRAPS_COMMAND
     /// Returns the keys of a request and what is done to them.
-    command Getkeysandflags "COMMAND GETKEYSANDFLAGS" {
+    command Getkeysandflags "COMMAND GETKEYSANDFLAGS" => command::describe(reply::get_keys_and_flags) {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of arguments", flags: "loading stale",
         acl: "@connection", arity: -3,
-    }
+    } with WRAPS_COMMAND
     /// Lists the subcommands.
-    command Help "COMMAND HELP" {
+    command Help "COMMAND HELP" => command::describe(|_, out| reply::help(out)) {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "loading stale", acl: "@connection",
     }
     /// Describes commands.
-    command Info "COMMAND INFO [command-name...]" {
+    command Info "COMMAND INFO [command-name...]" => command::describe(reply::info) {
         group: Server, since: "2.8.13", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
         history: &[("7.0.0", "Without names it describes all commands.")],
     }
     /// Lists the names of commands.
-    command List "COMMAND LIST [FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]" {
+    command List "COMMAND LIST [FILTERBY (MODULE module-name | ACLCAT category | PATTERN pattern)]" => command::describe(reply::list) {
         group: Server, since: "7.0.0", cost: "O(N) where N is the number of commands", flags: "loading stale",
         acl: "@connection", tips: &["nondeterministic_output_order"],
     }
@@ -1528,21 +1573,21 @@ macro_rules! table {
         group: Server, since: "8.1.0", cost: "Depends on the subcommand",
     }
     /// Returns commands that stood out.
-    commandlog Get "COMMANDLOG GET count type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" {
+    commandlog Get "COMMANDLOG GET count type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" => command_log::get {
         group: Server, since: "8.1.0", cost: "O(N), N being the number of entries returned",
         flags: "admin loading stale", tips: &["request_policy:all_nodes", "nondeterministic_output"],
     }
     /// Lists the subcommands.
-    commandlog Help "COMMANDLOG HELP" {
+    commandlog Help "COMMANDLOG HELP" => help::show(help::COMMANDLOG) {
         group: Server, since: "8.1.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns how many commands are in a log.
-    commandlog Len "COMMANDLOG LEN type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" {
+    commandlog Len "COMMANDLOG LEN type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" => command_log::len {
         group: Server, since: "8.1.0", cost: "O(1)", flags: "admin loading stale",
         tips: &["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
-    }
+    } with INTERNAL_QUERY
     /// Empties a log.
-    commandlog Reset "COMMANDLOG RESET type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" {
+    commandlog Reset "COMMANDLOG RESET type=(SLOW | LARGE-REQUEST | LARGE-REPLY)" => command_log::reset {
         group: Server, since: "8.1.0", cost: "O(N), N being the number of entries", flags: "admin loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
@@ -1551,54 +1596,54 @@ macro_rules! table {
         group: Server, since: "2.0.0", cost: "That of the subcommand",
     }
     /// Returns options and their values.
-    config Get "CONFIG GET parameter=(parameter)..." {
+    config Get "CONFIG GET parameter=(parameter)..." => config::get {
         group: Server, since: "2.0.0", cost: "O(N) where N is the number of options",
         flags: "admin noscript loading stale", history: &[("7.0.0", "Takes several patterns.")],
-    }
+    } with INTERNAL_QUERY
     /// Lists the subcommands.
-    config Help "CONFIG HELP" {
+    config Help "CONFIG HELP" => help::show(help::CONFIG) {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Sets the counters of INFO to zero.
-    config Resetstat "CONFIG RESETSTAT" {
+    config Resetstat "CONFIG RESETSTAT" => config::resetstat {
         group: Server, since: "2.0.0", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Writes the configuration in force into its file.
-    config Rewrite "CONFIG REWRITE" {
+    config Rewrite "CONFIG REWRITE" => config::rewrite {
         group: Server, since: "2.8.0", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Changes options.
-    config Set "CONFIG SET parameter_value=(parameter value)..." {
+    config Set "CONFIG SET parameter_value=(parameter value)..." => config::set {
         group: Server, since: "2.0.0", cost: "O(N) where N is the number of options",
         flags: "admin noscript loading stale", tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
         history: &[("7.0.0", "Takes several options.")],
-    }
+    } with SECRET_CONFIG_VALUES
     /// Rules about who may do what.
     container Acl "ACL" {
         group: Server, since: "6.0.0", cost: "Depends on the subcommand",
     }
     /// Lists the categories, or the commands of one of them.
-    acl Cat "ACL CAT [category]" {
+    acl Cat "ACL CAT [category]" => acl::cat {
         group: Server, since: "6.0.0", cost: "O(1), the number of commands being fixed",
         flags: "noscript loading stale",
     }
     /// Removes users and closes their connections.
-    acl Deluser "ACL DELUSER username..." {
+    acl Deluser "ACL DELUSER username..." => acl::deluser {
         group: Server, since: "6.0.0", cost: "O(1) for each user", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Says whether a user may execute a command, without executing it.
-    acl Dryrun "ACL DRYRUN username command [arg...]" {
+    acl Dryrun "ACL DRYRUN username command [arg...]" => acl::dryrun {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript loading stale",
-    }
+    } with WRAPS_COMMAND
     /// Invents a password that cannot be guessed.
-    acl Genpass "ACL GENPASS [bits]" {
+    acl Genpass "ACL GENPASS [bits]" => acl::genpass {
         group: Server, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// Returns what is known of a user.
-    acl Getuser "ACL GETUSER username" {
+    acl Getuser "ACL GETUSER username" => acl::getuser {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of passwords and rules of the user",
         flags: "admin noscript loading stale",
         history: &[
@@ -1607,43 +1652,43 @@ macro_rules! table {
         ],
     }
     /// Lists the subcommands.
-    acl Help "ACL HELP" {
+    acl Help "ACL HELP" => help::show(help::ACL) {
         group: Server, since: "6.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns all users as lines of an ACL file.
-    acl List "ACL LIST" {
+    acl List "ACL LIST" => acl::list {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of users", flags: "admin noscript loading stale",
     }
     /// Reads the users from the ACL file again.
-    acl Load "ACL LOAD" {
+    acl Load "ACL LOAD" => acl::wait_for_file(AclFile::load) {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of users", flags: "admin noscript loading stale",
     }
     /// Lists what was denied of late.
-    acl Log "ACL LOG operation=[count | RESET]" {
+    acl Log "ACL LOG operation=[count | RESET]" => acl::log {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of entries shown",
         flags: "admin noscript loading stale",
         history: &[("7.2.0", "Entries have a number, and the times of their first and last event.")],
     }
     /// Writes all users into the ACL file.
-    acl Save "ACL SAVE" {
+    acl Save "ACL SAVE" => acl::wait_for_file(AclFile::save) {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of users", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
     /// Makes a user, or changes what one may do.
-    acl Setuser "ACL SETUSER username [rule...]" {
+    acl Setuser "ACL SETUSER username [rule...]" => acl::setuser {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of rules", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
         history: &[
             ("6.2.0", "Takes patterns of channels."),
             ("7.0.0", "Takes selectors, and permissions of key patterns."),
         ],
-    }
+    } with SECRET_ARGS
     /// Lists the names of all users.
-    acl Users "ACL USERS" {
+    acl Users "ACL USERS" => acl::users {
         group: Server, since: "6.0.0", cost: "O(N), N being the number of users", flags: "admin noscript loading stale",
     }
     /// Returns the name of the user of this connection.
-    acl Whoami "ACL WHOAMI" {
+    acl Whoami "ACL WHOAMI" => acl::whoami {
         group: Server, since: "6.0.0", cost: "O(1)", flags: "noscript loading stale",
     }
     /// The keys that are used the most.
@@ -1651,23 +1696,23 @@ macro_rules! table {
         group: Server, since: "8.6.0", cost: "Depends on the subcommand",
     }
     /// Returns the keys that are used the most.
-    hotkeys Get "HOTKEYS GET" {
+    hotkeys Get "HOTKEYS GET" => hot_keys::get {
         group: Server, since: "8.6.0", cost: "O(K) where K is the number of keys returned", flags: "admin noscript",
     }
     /// Lists the subcommands.
-    hotkeys Help "HOTKEYS HELP" {
+    hotkeys Help "HOTKEYS HELP" => help::show(help::HOTKEYS) {
         group: Server, since: "8.6.0", cost: "O(1)", flags: "loading stale",
     }
     /// Forgets which keys were used the most.
-    hotkeys Reset "HOTKEYS RESET" {
+    hotkeys Reset "HOTKEYS RESET" => hot_keys::reset {
         group: Server, since: "8.6.0", cost: "O(1)", flags: "admin noscript",
     }
     /// Begins to look for the keys that take the most time or traffic.
-    hotkeys Start "HOTKEYS START metrics=METRICS (count [CPU] [NET]) [COUNT k:integer] [DURATION seconds:integer] [SAMPLE ratio:integer] [SLOTS (count slot...)]" {
+    hotkeys Start "HOTKEYS START metrics=METRICS (count [CPU] [NET]) [COUNT k:integer] [DURATION seconds:integer] [SAMPLE ratio:integer] [SLOTS (count slot...)]" => hot_keys::start {
         group: Server, since: "8.6.0", cost: "O(1)", flags: "admin noscript", arity: -2,
     }
     /// Ends the search.
-    hotkeys Stop "HOTKEYS STOP" {
+    hotkeys Stop "HOTKEYS STOP" => hot_keys::stop {
         group: Server, since: "8.6.0", cost: "O(1)", flags: "admin noscript",
     }
     /// Spikes of latency, and how long commands take.
@@ -1675,37 +1720,37 @@ macro_rules! table {
         group: Server, since: "2.8.13", cost: "Depends on the subcommand",
     }
     /// Says what looks wrong with the latency, and what helps.
-    latency Doctor "LATENCY DOCTOR" {
+    latency Doctor "LATENCY DOCTOR" => latency::doctor {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
     }
     /// Draws the spikes of an event.
-    latency Graph "LATENCY GRAPH event" {
+    latency Graph "LATENCY GRAPH event" => latency::graph {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
     }
     /// Lists the subcommands.
-    latency Help "LATENCY HELP" {
+    latency Help "LATENCY HELP" => help::show(help::LATENCY) {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "loading stale",
     }
     /// Returns how long commands take, as distributions.
-    latency Histogram "LATENCY HISTOGRAM [command...]" {
+    latency Histogram "LATENCY HISTOGRAM [command...]" => latency::histogram {
         group: Server, since: "7.0.0", cost: "O(N), N being the number of commands that were called",
         flags: "admin noscript loading stale",
         tips: &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
-    }
+    } with INTERNAL_QUERY
     /// Returns the spikes of an event.
-    latency History "LATENCY HISTORY event" {
+    latency History "LATENCY HISTORY event" => latency::history {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
     }
     /// Returns the latest spike of each event.
-    latency Latest "LATENCY LATEST" {
+    latency Latest "LATENCY LATEST" => latency::latest {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["nondeterministic_output", "request_policy:all_nodes", "response_policy:special"],
-    }
+    } with INTERNAL_QUERY
     /// Forgets the spikes of events.
-    latency Reset "LATENCY RESET [event...]" {
+    latency Reset "LATENCY RESET [event...]" => latency::reset {
         group: Server, since: "2.8.13", cost: "O(1)", flags: "admin noscript loading stale",
         tips: &["request_policy:all_nodes", "response_policy:agg_sum"],
     }
@@ -1714,22 +1759,22 @@ macro_rules! table {
         group: Server, since: "2.2.12", cost: "Depends on the subcommand",
     }
     /// Returns commands that took long.
-    slowlog Get "SLOWLOG GET [count]" {
+    slowlog Get "SLOWLOG GET [count]" => command_log::get {
         group: Server, since: "2.2.12", cost: "O(N), N being the number of entries returned",
         flags: "admin loading stale", tips: &["request_policy:all_nodes", "nondeterministic_output"],
         history: &[("4.0.0", "Tells the address and name of the client.")],
-    }
+    } with INTERNAL_QUERY
     /// Lists the subcommands.
-    slowlog Help "SLOWLOG HELP" {
+    slowlog Help "SLOWLOG HELP" => help::show(help::SLOWLOG) {
         group: Server, since: "6.2.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns how many commands are in the slow log.
-    slowlog Len "SLOWLOG LEN" {
+    slowlog Len "SLOWLOG LEN" => command_log::len {
         group: Server, since: "2.2.12", cost: "O(1)", flags: "admin loading stale",
         tips: &["request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"],
-    }
+    } with INTERNAL_QUERY
     /// Empties the slow log.
-    slowlog Reset "SLOWLOG RESET" {
+    slowlog Reset "SLOWLOG RESET" => command_log::reset {
         group: Server, since: "2.2.12", cost: "O(N), N being the number of entries", flags: "admin loading stale",
         tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
     }
@@ -1738,29 +1783,29 @@ macro_rules! table {
         group: Server, since: "4.0.0", cost: "That of the subcommand",
     }
     /// Says what looks wrong with the memory.
-    memory Doctor "MEMORY DOCTOR" {
+    memory Doctor "MEMORY DOCTOR" => memory::doctor {
         group: Server, since: "4.0.0", cost: "O(1)",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Lists the subcommands.
-    memory Help "MEMORY HELP" {
+    memory Help "MEMORY HELP" => help::show(help::MEMORY) {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns what the allocator says of itself.
-    memory MallocStats "MEMORY MALLOC-STATS" {
+    memory MallocStats "MEMORY MALLOC-STATS" => memory::ask_allocator(AllocatorRequest::Stats) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Asks the allocator to give back what is unused.
-    memory Purge "MEMORY PURGE" {
+    memory Purge "MEMORY PURGE" => memory::ask_allocator(AllocatorRequest::Purge) {
         group: Server, since: "4.0.0", cost: "Depends on how much memory is allocated",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Says what the memory is used for.
-    memory Stats "MEMORY STATS" {
+    memory Stats "MEMORY STATS" => memory::stats {
         group: Server, since: "4.0.0", cost: "O(1)",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
-    }
+    } with DENY_REPLAYED_SCRIPT
     /// Returns how much memory a key and its value take.
     fn memory_usage "MEMORY USAGE key [SAMPLES count]" {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "readonly", keys: "RO",
@@ -1770,307 +1815,307 @@ macro_rules! table {
         group: Server, since: "4.0.0", cost: "Depends on the subcommand",
     }
     /// Lists the subcommands.
-    module Help "MODULE HELP" {
+    module Help "MODULE HELP" => help::show(help::MODULE) {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Lists the modules; there are none.
-    module List "MODULE LIST" {
+    module List "MODULE LIST" => module::list {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript", tips: &["nondeterministic_output_order"],
     }
     /// Would load a module; it is always refused.
-    module Load "MODULE LOAD path [arg...]" {
+    module Load "MODULE LOAD path [arg...]" => module::load {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Would load a module with options; it is always refused.
-    module Loadex "MODULE LOADEX path [CONFIG configs=(name value)]... [ARGS args...]" {
+    module Loadex "MODULE LOADEX path [CONFIG configs=(name value)]... [ARGS args...]" => module::load {
         group: Server, since: "7.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Would unload a module; there is none.
-    module Unload "MODULE UNLOAD name" {
+    module Unload "MODULE UNLOAD name" => module::unload {
         group: Server, since: "4.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Begins to write the append-only log anew.
-    node Bgrewriteaof "BGREWRITEAOF" {
+    node Bgrewriteaof "BGREWRITEAOF" => persistence::bgrewriteaof {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading",
     }
     /// Begins to save all data to a file.
-    node Bgsave "BGSAVE [SCHEDULE]" {
+    node Bgsave "BGSAVE [SCHEDULE]" => persistence::bgsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript no_async_loading", added: "3.2.2 SCHEDULE",
         history: &[("3.2.2", "Takes `SCHEDULE`.")],
     }
     /// Returns the time when data was last saved.
-    node Lastsave "LASTSAVE" {
+    node Lastsave "LASTSAVE" => persistence::lastsave {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "loading stale fast", acl: "@admin @dangerous",
         tips: &["nondeterministic_output"],
     }
     /// Saves all data to a file and waits for it.
-    node Save "SAVE" {
+    node Save "SAVE" => persistence::save {
         group: Server, since: "1.0.0", cost: "O(N) where N is the number of keys",
         flags: "admin noscript no_async_loading no_multi",
     }
     /// Shows every command that the server executes.
-    node Monitor "MONITOR" {
+    node Monitor "MONITOR" => monitor::monitor {
         group: Server, since: "1.0.0", flags: "admin noscript loading stale",
     }
     /// Helps those who test the server.
-    node Debug "DEBUG" {
+    node Debug "DEBUG" => debug::debug {
         group: Server, since: "1.0.0", cost: "That of the subcommand", flags: "admin noscript loading stale", arity: -2,
         internal: true,
     }
     /// Describes the server and counts what it does.
-    node Info "INFO [section...]" {
+    node Info "INFO [section...]" => info::info {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "loading stale", acl: "@dangerous",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
         history: &[("7.0.0", "Takes several sections.")],
-    }
+    } with INTERNAL_QUERY
     /// Draws a picture and tells the version.
-    node Lolwut "LOLWUT [VERSION version]" {
+    node Lolwut "LOLWUT [VERSION version]" => server::lolwut {
         group: Server, since: "5.0.0", flags: "readonly fast",
     }
     /// Ends the server.
-    node Shutdown "SHUTDOWN nosave_save=[NOSAVE | SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]" {
+    node Shutdown "SHUTDOWN nosave_save=[NOSAVE | SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]" => server::shutdown {
         group: Server, since: "1.0.0", cost: "O(N) if data is saved, where N is the number of keys",
         flags: "admin noscript loading stale no_multi allow_busy", added: "7.0.0 NOW FORCE ABORT",
         history: &[("7.0.0", "Takes `NOW`, `FORCE` and `ABORT`.")],
     }
     /// Returns the time of the server.
-    node Time "TIME" {
+    node Time "TIME" => server::time {
         group: Server, since: "2.6.0", cost: "O(1)", flags: "loading stale fast", tips: &["nondeterministic_output"],
     }
     /// Hands the part of the primary over to one of its replicas.
-    node Failover "FAILOVER [TO target=(host port [FORCE])] [ABORT] [TIMEOUT milliseconds]" {
+    node Failover "FAILOVER [TO target=(host port [FORCE])] [ABORT] [TIMEOUT milliseconds]" => replication::failover {
         group: Server, since: "6.2.0", cost: "O(1)", flags: "admin noscript stale",
     }
     /// Begins or continues replication.
-    node Psync "PSYNC replicationid offset" {
+    node Psync "PSYNC replicationid offset" => replication::psync {
         group: Server, since: "2.8.0", flags: "admin noscript no_async_loading no_multi", arity: -3,
     }
     /// Talks between a replica and its primary.
-    node Replconf "REPLCONF" {
+    node Replconf "REPLCONF" => replication::replconf {
         group: Server, since: "3.0.0", cost: "O(1)", flags: "admin noscript loading stale allow_busy", arity: -1,
         internal: true,
     }
     /// Makes the server a replica of another, or a primary.
-    node Replicaof "REPLICAOF args=((host port) | (NO ONE))" {
+    node Replicaof "REPLICAOF args=((host port) | (NO ONE))" => replication::replicaof {
         group: Server, since: "5.0.0", cost: "O(1)", flags: "admin noscript stale no_async_loading",
     }
     /// Returns the part that the server plays in replication.
-    node Role "ROLE" {
+    node Role "ROLE" => replication::role {
         group: Server, since: "2.8.12", cost: "O(1)", flags: "noscript loading stale fast", acl: "@admin @dangerous",
     }
     /// Makes the server a replica of another, or a primary.
-    node Slaveof "SLAVEOF args=((host port) | (NO ONE))" {
+    node Slaveof "SLAVEOF args=((host port) | (NO ONE))" => replication::replicaof {
         group: Server, since: "1.0.0", cost: "O(1)", flags: "admin noscript stale no_async_loading",
         deprecated: Some(("5.0.0", "`REPLICAOF`")),
     }
     /// Begins replication, in the old way.
-    node Sync "SYNC" {
+    node Sync "SYNC" => replication::sync {
         group: Server, since: "1.0.0", flags: "admin noscript no_async_loading no_multi",
     }
     /// Waits until replicas have acknowledged the writes of this connection.
-    node Wait "WAIT numreplicas timeout:integer" {
+    node Wait "WAIT numreplicas timeout:integer" => waits::wait {
         group: Generic, since: "3.0.0", cost: "O(1)", acl: "@connection",
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
     }
     /// Waits until the writes of this connection are synced to append-only logs.
-    node Waitaof "WAITAOF numlocal numreplicas timeout:integer" {
+    node Waitaof "WAITAOF numlocal numreplicas timeout:integer" => waits::waitaof {
         group: Generic, since: "7.2.0", cost: "O(1)", acl: "@connection",
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
     }
     /// Listens to channels whose names fit patterns.
-    node Psubscribe "PSUBSCRIBE pattern..." {
+    node Psubscribe "PSUBSCRIBE pattern..." => pubsub::psubscribe {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of patterns to subscribe to.",
         flags: "pubsub noscript loading stale",
-    }
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_PATTERNS
     /// Sends a message to a channel.
-    node Publish "PUBLISH channel message" {
+    node Publish "PUBLISH channel message" => pubsub::publish {
         group: PubSub, since: "2.0.0",
         cost: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of subscribed patterns (by any client).",
         flags: "pubsub loading stale fast may_replicate",
-    }
+    } with PUBLISHES
     /// Describes publishers and subscribers.
     container Pubsub "PUBSUB" {
         group: PubSub, since: "2.8.0", cost: "That of the subcommand",
     }
     /// Returns the channels that a client listens to.
-    pubsub Channels "PUBSUB CHANNELS [pattern]" {
+    pubsub Channels "PUBSUB CHANNELS [pattern]" => pubsub::channels(Topic::Channel) {
         group: PubSub, since: "2.8.0",
         cost: "O(N) where N is the number of active channels, and assuming constant time pattern matching (relatively short channels and patterns)",
         flags: "pubsub loading stale",
     }
     /// Returns a text about the subcommands.
-    pubsub Help "PUBSUB HELP" {
+    pubsub Help "PUBSUB HELP" => help::show(help::PUBSUB) {
         group: PubSub, since: "6.2.0", cost: "O(1)", flags: "loading stale",
     }
     /// Returns how many patterns a client listens to.
-    pubsub Numpat "PUBSUB NUMPAT" {
+    pubsub Numpat "PUBSUB NUMPAT" => pubsub::numpat {
         group: PubSub, since: "2.8.0", cost: "O(1)", flags: "pubsub loading stale",
     }
     /// Returns how many listen to channels.
-    pubsub Numsub "PUBSUB NUMSUB [channel...]" {
+    pubsub Numsub "PUBSUB NUMSUB [channel...]" => pubsub::numsub(Topic::Channel) {
         group: PubSub, since: "2.8.0",
         cost: "O(N) for the NUMSUB subcommand, where N is the number of requested channels",
         flags: "pubsub loading stale",
     }
     /// Returns the channels of slots that a client listens to.
-    pubsub Shardchannels "PUBSUB SHARDCHANNELS [pattern]" {
+    pubsub Shardchannels "PUBSUB SHARDCHANNELS [pattern]" => pubsub::channels(Topic::Shard) {
         group: PubSub, since: "7.0.0",
         cost: "O(N) where N is the number of active shard channels, and assuming constant time pattern matching (relatively short shard channels).",
         flags: "pubsub loading stale",
     }
     /// Returns how many listen to channels of slots.
-    pubsub Shardnumsub "PUBSUB SHARDNUMSUB [shardchannel...]" {
+    pubsub Shardnumsub "PUBSUB SHARDNUMSUB [shardchannel...]" => pubsub::numsub(Topic::Shard) {
         group: PubSub, since: "7.0.0",
         cost: "O(N) for the SHARDNUMSUB subcommand, where N is the number of requested shard channels",
         flags: "pubsub loading stale",
     }
     /// Stops listening to channels whose names fit patterns.
-    node Punsubscribe "PUNSUBSCRIBE [pattern...]" {
+    node Punsubscribe "PUNSUBSCRIBE [pattern...]" => pubsub::punsubscribe {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of patterns to unsubscribe.",
         flags: "pubsub noscript loading stale",
-    }
+    } with ALLOW_SUBSCRIBED
     /// Sends a message to a channel of a slot.
-    node Spublish "SPUBLISH shardchannel message" {
+    node Spublish "SPUBLISH shardchannel message" => pubsub::spublish {
         group: PubSub, since: "7.0.0",
         cost: "O(N) where N is the number of clients subscribed to the receiving shard channel.",
         flags: "pubsub loading stale fast may_replicate", rules: &[KeySpec::one(1, KeyFlags::NOT_KEY)],
-    }
+    } with PUBLISHES
     /// Listens to channels of a slot.
-    node Ssubscribe "SSUBSCRIBE shardchannel..." {
+    node Ssubscribe "SSUBSCRIBE shardchannel..." => pubsub::ssubscribe {
         group: PubSub, since: "7.0.0", cost: "O(N) where N is the number of shard channels to subscribe to.",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
-    }
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
     /// Listens to channels.
-    node Subscribe "SUBSCRIBE channel..." {
+    node Subscribe "SUBSCRIBE channel..." => pubsub::subscribe {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of channels to subscribe to.",
         flags: "pubsub noscript loading stale",
-    }
+    } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
     /// Stops listening to channels of a slot.
-    node Sunsubscribe "SUNSUBSCRIBE [shardchannel...]" {
+    node Sunsubscribe "SUNSUBSCRIBE [shardchannel...]" => pubsub::sunsubscribe {
         group: PubSub, since: "7.0.0", cost: "O(N) where N is the number of shard channels to unsubscribe.",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
-    }
+    } with ALLOW_SUBSCRIBED
     /// Stops listening to channels.
-    node Unsubscribe "UNSUBSCRIBE [channel...]" {
+    node Unsubscribe "UNSUBSCRIBE [channel...]" => pubsub::unsubscribe {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of channels to unsubscribe.",
         flags: "pubsub noscript loading stale",
-    }
+    } with ALLOW_SUBSCRIBED
     /// Runs a script.
-    node Eval "EVAL script numkeys [key...] [arg...]" {
+    node Eval "EVAL script numkeys [key...] [arg...]" => eval::eval {
         group: Scripting, since: "2.6.0", cost: "Depends on the script that is executed.",
         flags: "noscript stale skip_monitor no_mandatory_keys movablekeys may_replicate", keys: "RW access update",
         note: "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE",
-    }
+    } with RUNS_SCRIPT | REPLAYED
     /// Runs a cached script, named by its SHA1.
-    node Evalsha "EVALSHA sha1 numkeys [key...] [arg...]" {
+    node Evalsha "EVALSHA sha1 numkeys [key...] [arg...]" => eval::evalsha {
         group: Scripting, since: "2.6.0", cost: "Depends on the script that is executed.",
         flags: "noscript stale skip_monitor no_mandatory_keys movablekeys may_replicate", keys: "RW access update",
-    }
+    } with RUNS_CACHED_SCRIPT | REPLAYED
     /// Runs a cached script that changes nothing, named by its SHA1.
-    node EvalshaRo "EVALSHA_RO sha1 numkeys [key...] [arg...]" {
+    node EvalshaRo "EVALSHA_RO sha1 numkeys [key...] [arg...]" => eval::evalsha {
         group: Scripting, since: "7.0.0", cost: "Depends on the script that is executed.",
         flags: "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", keys: "RO access",
-    }
+    } with RUNS_CACHED_SCRIPT
     /// Runs a script that changes nothing.
-    node EvalRo "EVAL_RO script numkeys [key...] [arg...]" {
+    node EvalRo "EVAL_RO script numkeys [key...] [arg...]" => eval::eval {
         group: Scripting, since: "7.0.0", cost: "Depends on the script that is executed.",
         flags: "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", keys: "RO access",
         note: "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS",
-    }
+    } with RUNS_SCRIPT
     /// Calls a function of a library.
-    node Fcall "FCALL function numkeys [key...] [arg...]" {
+    node Fcall "FCALL function numkeys [key...] [arg...]" => eval::fcall {
         group: Scripting, since: "7.0.0", cost: "Depends on the function that is executed.",
         flags: "noscript stale skip_monitor no_mandatory_keys movablekeys may_replicate", keys: "RW access update",
         note: "We cannot tell how the keys will be used so we assume the worst, RW and UPDATE",
-    }
+    } with RUNS_FUNCTION | REPLAYED
     /// Calls a function of a library that changes nothing.
-    node FcallRo "FCALL_RO function numkeys [key...] [arg...]" {
+    node FcallRo "FCALL_RO function numkeys [key...] [arg...]" => eval::fcall {
         group: Scripting, since: "7.0.0", cost: "Depends on the function that is executed.",
         flags: "readonly noscript stale skip_monitor no_mandatory_keys movablekeys", keys: "RO access",
         note: "We cannot tell how the keys will be used so we assume the worst, RO and ACCESS",
-    }
+    } with RUNS_FUNCTION
     /// Manages cached scripts.
     container Script "SCRIPT" {
         group: Scripting, since: "2.6.0", cost: "Depends on subcommand.",
     }
     /// Would let scripts be stepped through.
-    script Debug "SCRIPT DEBUG mode=(YES | SYNC | NO)" {
+    script Debug "SCRIPT DEBUG mode=(YES | SYNC | NO)" => manage::debug {
         group: Scripting, since: "3.2.0", cost: "O(1)", flags: "noscript",
     }
     /// Says which scripts are cached.
-    script Exists "SCRIPT EXISTS sha1..." {
+    script Exists "SCRIPT EXISTS sha1..." => manage::exists {
         group: Scripting, since: "2.6.0",
         cost: "O(N) with N being the number of scripts to check (so checking a single script is an O(1) operation).",
         flags: "noscript", tips: &["request_policy:all_shards", "response_policy:agg_logical_and"],
     }
     /// Forgets all cached scripts.
-    script Flush "SCRIPT FLUSH flush-type=[ASYNC | SYNC]" {
+    script Flush "SCRIPT FLUSH flush-type=[ASYNC | SYNC]" => manage::flush {
         group: Scripting, since: "2.6.0", cost: "O(N) with N being the number of scripts in cache", flags: "noscript",
         added: "6.2.0 flush-type", tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
         history: &[("6.2.0", "Added the `ASYNC` and `SYNC` flushing mode modifiers.")],
-    }
+    } with REPLAYED
     /// Lists the subcommands.
-    script Help "SCRIPT HELP" {
+    script Help "SCRIPT HELP" => help::show(help::SCRIPT) {
         group: Scripting, since: "5.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Ends the script that runs.
-    script Kill "SCRIPT KILL" {
+    script Kill "SCRIPT KILL" => manage::kill {
         group: Scripting, since: "2.6.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     }
     /// Caches a script.
-    script Load "SCRIPT LOAD script" {
+    script Load "SCRIPT LOAD script" => manage::load {
         group: Scripting, since: "2.6.0", cost: "O(N) with N being the length in bytes of the script body.",
         flags: "noscript stale", tips: &["request_policy:all_nodes", "response_policy:all_succeeded"],
-    }
+    } with REPLAYED
     /// Returns the text of a cached script.
-    script Show "SCRIPT SHOW sha1" {
+    script Show "SCRIPT SHOW sha1" => manage::show {
         group: Scripting, since: "8.0.0", cost: "O(1)", flags: "noscript stale",
     }
     /// Manages libraries of functions.
     container Function "FUNCTION" {
         group: Scripting, since: "7.0.0", cost: "Depends on subcommand.",
-    }
+    } with MANAGES_FUNCTIONS
     /// Deletes a library.
-    function Delete "FUNCTION DELETE library-name" {
+    function Delete "FUNCTION DELETE library-name" => functions::change(functions::delete) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "write noscript",
         tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     }
     /// Returns all libraries in a form for RESTORE.
-    function Dump "FUNCTION DUMP" {
+    function Dump "FUNCTION DUMP" => functions::dump {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
     }
     /// Deletes all libraries.
-    function Flush "FUNCTION FLUSH flush-type=[ASYNC | SYNC]" {
+    function Flush "FUNCTION FLUSH flush-type=[ASYNC | SYNC]" => functions::change(functions::flush) {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions deleted",
         flags: "write noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     }
     /// Lists the subcommands.
-    function Help "FUNCTION HELP" {
+    function Help "FUNCTION HELP" => help::show(help::FUNCTION) {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "loading stale",
     }
     /// Ends the function that runs.
-    function Kill "FUNCTION KILL" {
+    function Kill "FUNCTION KILL" => manage::kill {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["request_policy:all_shards", "response_policy:one_succeeded"],
     }
     /// Tells of all libraries.
-    function List "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]" {
+    function List "FUNCTION LIST [LIBRARYNAME library-name-pattern] [WITHCODE]" => functions::list {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions", flags: "noscript",
         tips: &["nondeterministic_output_order"],
     }
     /// Loads a library.
-    function Load "FUNCTION LOAD [REPLACE] function-code" {
+    function Load "FUNCTION LOAD [REPLACE] function-code" => functions::change(functions::load) {
         group: Scripting, since: "7.0.0", cost: "O(1) (considering compilation time is redundant)",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
     }
     /// Loads what DUMP returned.
-    function Restore "FUNCTION RESTORE serialized-value policy=[FLUSH | APPEND | REPLACE]" {
+    function Restore "FUNCTION RESTORE serialized-value policy=[FLUSH | APPEND | REPLACE]" => functions::change(functions::restore) {
         group: Scripting, since: "7.0.0", cost: "O(N) where N is the number of functions on the payload",
         flags: "write denyoom noscript", tips: &["request_policy:all_shards", "response_policy:all_succeeded"],
-    }
+    } with RESTORES_FUNCTIONS
     /// Tells of the function that runs.
-    function Stats "FUNCTION STATS" {
+    function Stats "FUNCTION STATS" => functions::stats {
         group: Scripting, since: "7.0.0", cost: "O(1)", flags: "noscript allow_busy",
         tips: &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"],
     }

@@ -4,7 +4,6 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use shoal_gossip::LinkDirection;
-use shoal_keyspace::command::{ClusterCommand, Handler, NodeCommand};
 use shoal_replication::ManualKind;
 use shoal_resp::{Args, Version};
 use shoal_slots::{NodeId, Slot, SlotSet};
@@ -13,7 +12,12 @@ use crate::data_plane::{is_word, parse_i64};
 use crate::messages::{ReplicationStatus, Ticket};
 use crate::slot_migration::SlotMigration;
 
+const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+
 /// A subcommand with its arguments. Nodes are named as the operator wrote them, since errors repeat that.
+///
+/// This enum gets no new variants. A new subcommand is sent as its own variant of
+/// [`ToControl`](crate::ToControl), with a [`Ticket`] for the reply.
 #[derive(Clone, Debug)]
 pub enum ClusterRequest {
     /// `ADDSLOTS`, `ADDSLOTSRANGE`
@@ -110,102 +114,6 @@ pub enum ClusterRequest {
 }
 
 impl ClusterRequest {
-    /// Reads what follows `CLUSTER <subcommand>`; its arity was checked.
-    ///
-    /// # Errors
-    /// What the client is answered.
-    pub(crate) fn parse(command: ClusterCommand, args: Args<'_>) -> Result<Self, String> {
-        let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
-        Ok(match command {
-            ClusterCommand::Addslots => Self::AddSlots(slots(args)?),
-            ClusterCommand::Addslotsrange => Self::AddSlots(ranges("addslotsrange", args)?),
-            ClusterCommand::Delslots => Self::DelSlots(slots(args)?),
-            ClusterCommand::Delslotsrange => Self::DelSlots(ranges("delslotsrange", args)?),
-            ClusterCommand::Flushslots => Self::FlushSlots,
-            ClusterCommand::Setslot => Self::SetSlot {
-                args: args.iter().map(Bytes::copy_from_slice).collect(),
-                keys_here: 0,
-                replicas_know: false,
-            },
-            ClusterCommand::Slotimport => match args.len() {
-                5.. if is(0, "begin") => Self::BeginImport {
-                    name: text(args, 1),
-                    source: text(args, 2).parse().map_err(refusal)?,
-                    slots: Box::new(migrated_slots(args.slice(3..))?),
-                },
-                2 if is(0, "alive") => Self::KeepImport(text(args, 1)),
-                2 if is(0, "commit") => Self::CommitImport(text(args, 1)),
-                _ => return Err(refusal("syntax error")),
-            },
-            ClusterCommand::Getslotmigrations => Self::GetSlotMigrations(Vec::new()),
-            ClusterCommand::Meet if args.len() > 3 => return Err(wrong_arity("meet")),
-            ClusterCommand::Meet => {
-                let port = |index, name| {
-                    let port = args.get(index).and_then(parse_i64);
-                    port.ok_or_else(|| {
-                        let text = text(args, index);
-                        refusal(format_args!("Invalid {name} port specified: {text}"))
-                    })
-                };
-                Self::Meet {
-                    host: text(args, 0),
-                    port: port(1, "base")?,
-                    bus_port: (args.len() > 2).then(|| port(2, "bus")).transpose()?,
-                }
-            }
-            ClusterCommand::Forget => Self::Forget(text(args, 0)),
-            ClusterCommand::Replicate => Self::Replicate(text(args, 0)),
-            ClusterCommand::Reset => match args.len() {
-                0 => Self::Reset { hard: false },
-                1 if is(0, "hard") => Self::Reset { hard: true },
-                1 if is(0, "soft") => Self::Reset { hard: false },
-                _ => return Err(refusal("syntax error")),
-            },
-            ClusterCommand::Failover => Self::Failover(match args.len() {
-                0 => ManualKind::Plain,
-                1 if is(0, "force") => ManualKind::Force,
-                1 if is(0, "takeover") => ManualKind::Takeover,
-                _ => return Err(refusal("syntax error")),
-            }),
-            ClusterCommand::SetConfigEpoch => {
-                let epoch = args.first().and_then(parse_i64);
-                let text = "value is not an integer or out of range";
-                Self::SetConfigEpoch(epoch.ok_or_else(|| refusal(text))?)
-            }
-            ClusterCommand::Bumpepoch => Self::BumpEpoch,
-            ClusterCommand::Saveconfig => Self::SaveConfig,
-            ClusterCommand::CountFailureReports => Self::CountFailureReports(text(args, 0)),
-            ClusterCommand::Myid => Self::MyId,
-            ClusterCommand::Myshardid => Self::MyShardId,
-            ClusterCommand::Nodes => Self::Nodes,
-            ClusterCommand::Replicas | ClusterCommand::Slaves => Self::Replicas(text(args, 0)),
-            ClusterCommand::Info => Self::Info,
-            ClusterCommand::Slots => Self::Slots,
-            ClusterCommand::Shards => Self::Shards,
-            ClusterCommand::Links => Self::Links,
-            ClusterCommand::Events if args.len() > 1 => return Err(wrong_arity("events")),
-            ClusterCommand::Events => {
-                let since = args.first().map_or(Some(0), parse_i64);
-                let since = since.and_then(|since| u64::try_from(since).ok());
-                let text = "value is not an integer or out of range";
-                Self::Events {
-                    since: since.ok_or_else(|| refusal(text))?,
-                }
-            }
-            ClusterCommand::Help => Self::Help,
-            // These concern keys of this node, and the data plane answers them itself.
-            ClusterCommand::Cancelslotmigrations
-            | ClusterCommand::Countkeysinslot
-            | ClusterCommand::Flushslot
-            | ClusterCommand::Getkeysinslot
-            | ClusterCommand::Keyslot
-            | ClusterCommand::Migrateslots
-            | ClusterCommand::SlotStats => {
-                return Err(refusal("this subcommand does not concern the membership"));
-            }
-        })
-    }
-
     /// Reads what follows `DEBUG DROP-CLUSTER-PACKET-FILTER`.
     pub(crate) fn drop_packets(args: Args<'_>) -> Self {
         let kind = args.first().and_then(parse_i64);
@@ -264,49 +172,129 @@ impl ClusterCall {
     }
 }
 
-/// Requests of programs that put them together themselves.
-#[expect(deprecated, reason = "they still work")]
-impl crate::messages::AdminRequest {
-    pub(crate) fn read(self) -> Result<ClusterCall, String> {
-        let args = Args::from_bytes(&self.args);
-        let mut request = match self.subcommand {
-            "debug drop-packets" => ClusterRequest::drop_packets(args),
-            "debug cut-links" => ClusterRequest::cut_links(args)?,
-            name => {
-                let words = [b"cluster", name.as_bytes()];
-                let spec = shoal_keyspace::command::find(Args::from_slices(&words));
-                let Some(Handler::Node(NodeCommand::Cluster(command))) =
-                    spec.map(|spec| spec.handler)
-                else {
-                    return Err(refusal(format_args!(
-                        "unknown subcommand '{name}'. Try CLUSTER HELP."
-                    )));
-                };
-                ClusterRequest::parse(command, args)?
-            }
-        };
-        match &mut request {
-            ClusterRequest::SetSlot {
-                keys_here,
-                replicas_know,
-                ..
-            } => {
-                *keys_here = self.slot_keys.unwrap_or(0);
-                *replicas_know = self.replicas_know;
-            }
-            ClusterRequest::GetSlotMigrations(exports) => *exports = self.exports,
-            _ => {}
-        }
-        Ok(ClusterCall {
-            ticket: self.ticket,
-            request,
-            version: self.version,
-            tls: self.tls,
-            outside: self.outside,
-            keys: self.keys_total,
-            replication: self.replication,
-        })
+/// A request, or the error reply. The parsers get the arguments after the subcommand, whose arity
+/// was checked.
+pub(crate) type Parsed = Result<ClusterRequest, String>;
+
+/// Parses the arguments of `CLUSTER ADDSLOTS`.
+pub(crate) fn addslots(args: Args<'_>) -> Parsed {
+    slots(args).map(ClusterRequest::AddSlots)
+}
+
+/// Parses the arguments of `CLUSTER ADDSLOTSRANGE`.
+pub(crate) fn addslotsrange(args: Args<'_>) -> Parsed {
+    ranges("addslotsrange", args).map(ClusterRequest::AddSlots)
+}
+
+/// Parses the arguments of `CLUSTER DELSLOTS`.
+pub(crate) fn delslots(args: Args<'_>) -> Parsed {
+    slots(args).map(ClusterRequest::DelSlots)
+}
+
+/// Parses the arguments of `CLUSTER DELSLOTSRANGE`.
+pub(crate) fn delslotsrange(args: Args<'_>) -> Parsed {
+    ranges("delslotsrange", args).map(ClusterRequest::DelSlots)
+}
+
+/// Parses the arguments of `CLUSTER SETSLOT`.
+pub(crate) fn setslot(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::SetSlot {
+        args: args.iter().map(Bytes::copy_from_slice).collect(),
+        keys_here: 0,
+        replicas_know: false,
+    })
+}
+
+/// Parses the arguments of `CLUSTER SLOTIMPORT`.
+pub(crate) fn slotimport(args: Args<'_>) -> Parsed {
+    match args.len() {
+        5.. if starts_with(args, "begin") => Ok(ClusterRequest::BeginImport {
+            name: text(args, 1),
+            source: text(args, 2).parse().map_err(refusal)?,
+            slots: Box::new(migrated_slots(args.slice(3..))?),
+        }),
+        2 if starts_with(args, "alive") => Ok(ClusterRequest::KeepImport(text(args, 1))),
+        2 if starts_with(args, "commit") => Ok(ClusterRequest::CommitImport(text(args, 1))),
+        _ => Err(refusal("syntax error")),
     }
+}
+
+/// Parses the arguments of `CLUSTER MEET`.
+pub(crate) fn meet(args: Args<'_>) -> Parsed {
+    if args.len() > 3 {
+        return Err(wrong_arity("meet"));
+    }
+    let port = |index, name| {
+        let port = args.get(index).and_then(parse_i64);
+        port.ok_or_else(|| format!("ERR Invalid {name} port specified: {}", text(args, index)))
+    };
+    Ok(ClusterRequest::Meet {
+        host: text(args, 0),
+        port: port(1, "base")?,
+        bus_port: (args.len() > 2).then(|| port(2, "bus")).transpose()?,
+    })
+}
+
+/// Parses the arguments of `CLUSTER RESET`.
+pub(crate) fn reset(args: Args<'_>) -> Parsed {
+    match args.len() {
+        0 => Ok(ClusterRequest::Reset { hard: false }),
+        1 if starts_with(args, "hard") => Ok(ClusterRequest::Reset { hard: true }),
+        1 if starts_with(args, "soft") => Ok(ClusterRequest::Reset { hard: false }),
+        _ => Err(refusal("syntax error")),
+    }
+}
+
+/// Parses the arguments of `CLUSTER FAILOVER`.
+pub(crate) fn failover(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::Failover(match args.len() {
+        0 => ManualKind::Plain,
+        1 if starts_with(args, "force") => ManualKind::Force,
+        1 if starts_with(args, "takeover") => ManualKind::Takeover,
+        _ => return Err(refusal("syntax error")),
+    }))
+}
+
+/// Parses the arguments of `CLUSTER SET-CONFIG-EPOCH`.
+pub(crate) fn set_config_epoch(args: Args<'_>) -> Parsed {
+    let epoch = args.first().and_then(parse_i64);
+    Ok(ClusterRequest::SetConfigEpoch(epoch.ok_or(NOT_AN_INTEGER)?))
+}
+
+/// Parses the arguments of `CLUSTER EVENTS`.
+pub(crate) fn events(args: Args<'_>) -> Parsed {
+    if args.len() > 1 {
+        return Err(wrong_arity("events"));
+    }
+    let since = args.first().map_or(Some(0), parse_i64);
+    let since = since.and_then(|since| u64::try_from(since).ok());
+    Ok(ClusterRequest::Events {
+        since: since.ok_or(NOT_AN_INTEGER)?,
+    })
+}
+
+/// Parses the arguments of `CLUSTER FORGET`.
+pub(crate) fn forget(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::Forget(text(args, 0)))
+}
+
+/// Parses the arguments of `CLUSTER REPLICATE`.
+pub(crate) fn replicate(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::Replicate(text(args, 0)))
+}
+
+/// Parses the arguments of `CLUSTER REPLICAS`.
+pub(crate) fn replicas(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::Replicas(text(args, 0)))
+}
+
+/// Parses the arguments of `CLUSTER COUNT-FAILURE-REPORTS`.
+pub(crate) fn count_failure_reports(args: Args<'_>) -> Parsed {
+    Ok(ClusterRequest::CountFailureReports(text(args, 0)))
+}
+
+fn starts_with(args: Args<'_>, word: &str) -> bool {
+    args.first().is_some_and(|arg| is_word(arg, word))
 }
 
 fn refusal(text: impl Display) -> String {

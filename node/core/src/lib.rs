@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod cluster_request;
+mod compat;
 pub mod control_plane;
 pub mod data_plane;
 pub mod disk;

@@ -23,7 +23,6 @@ mod eviction;
 mod expiry;
 mod extended;
 mod field_expiry;
-mod glob;
 mod graveyard;
 mod hashing;
 mod hyperloglog;
@@ -53,7 +52,6 @@ pub use events::{EventClass, KeyEvent};
 pub use eviction::{Eviction, EvictionPolicy};
 pub use expiry::CycleReport;
 pub use field_expiry::FieldCycleReport;
-pub use glob::glob_matches;
 pub use graveyard::Graveyard;
 pub use inspect::{KeyFacts, NodeFacts, StringFacts};
 pub use keyspace::{Keyspace, KeyspaceConfig, KeyspaceStats};
@@ -61,6 +59,7 @@ pub use options::Options;
 pub use parcel::Parcel;
 pub use pieces::{Piece, Pieces};
 pub use reload::ReloadError;
+pub use shoal_commands::glob_matches;
 pub use signals::{Interest, KeyName};
 pub use snapshot::{
     CommandWriter, SnapshotBusy, SnapshotOptions, SnapshotProgress, SnapshotWriter,

@@ -1,24 +1,26 @@
 //! Who executes a command.
 
-use shoal_commands::{
-    AclCommand, ClientCommand, ClusterCommand, CommandCommand, CommandlogCommand, ConfigCommand,
-    FunctionCommand, HotkeysCommand, LatencyCommand, MemoryCommand, ModuleCommand, NUMBERS,
-    NodeCommand, PubsubCommand, ScriptCommand, SlowlogCommand, Table,
-};
+use shoal_commands::{NUMBERS, Table};
 
+use super::compat;
 use crate::ctx::Ctx;
 
 /// A function that executes a command on the keyspace.
 pub type KeyspaceHandler = fn(&mut Ctx<'_>);
 
-/// Who executes a command.
+/// The executor of a command.
+///
+/// Only [`Keyspace`](Self::Keyspace) commands can be executed with this crate. Identify the others
+/// by their name or [attributes](super::attributes).
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(deprecated, reason = "`Node` is kept for compatibility")]
 pub enum Handler {
     /// The keyspace, by this function.
     Keyspace(KeyspaceHandler),
-    /// The node: the command is about connections, the cluster or the server itself.
-    Node(NodeCommand),
-    /// Nothing: one of its subcommands has to be named.
+    /// The node, for commands that existed when `NodeCommand` was frozen.
+    Node(super::NodeCommand),
+    /// No function and no `NodeCommand`: either a container, which only groups its `subcommands`,
+    /// or a node command that was added after `NodeCommand` was frozen.
     #[default]
     Container,
 }
@@ -35,24 +37,15 @@ mod functions {
 }
 
 macro_rules! handler {
-    (fn $function:ident) => { Handler::Keyspace(functions::$function) };
-    (container $name:ident) => { Handler::Container };
-    (node $command:ident) => { Handler::Node(NodeCommand::$command) };
-    (acl $command:ident) => { handler!(Acl AclCommand::$command) };
-    (client $command:ident) => { handler!(Client ClientCommand::$command) };
-    (cluster $command:ident) => { handler!(Cluster ClusterCommand::$command) };
-    (command $command:ident) => { handler!(Command CommandCommand::$command) };
-    (commandlog $command:ident) => { handler!(Commandlog CommandlogCommand::$command) };
-    (config $command:ident) => { handler!(Config ConfigCommand::$command) };
-    (function $command:ident) => { handler!(Function FunctionCommand::$command) };
-    (hotkeys $command:ident) => { handler!(Hotkeys HotkeysCommand::$command) };
-    (latency $command:ident) => { handler!(Latency LatencyCommand::$command) };
-    (memory $command:ident) => { handler!(Memory MemoryCommand::$command) };
-    (module $command:ident) => { handler!(Module ModuleCommand::$command) };
-    (pubsub $command:ident) => { handler!(Pubsub PubsubCommand::$command) };
-    (script $command:ident) => { handler!(Script ScriptCommand::$command) };
-    (slowlog $command:ident) => { handler!(Slowlog SlowlogCommand::$command) };
-    ($container:ident $command:path) => { Handler::Node(NodeCommand::$container($command)) };
+    (fn $function:ident) => {
+        Handler::Keyspace(functions::$function)
+    };
+    (container $name:ident) => {
+        Handler::Container
+    };
+    ($kind:ident $name:ident) => {
+        compat::node_handler(stringify!($kind), stringify!($name))
+    };
 }
 
 macro_rules! handlers {

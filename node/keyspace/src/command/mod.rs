@@ -1,5 +1,6 @@
 //! The commands of [`shoal_commands`] and the functions that execute them.
 
+mod compat;
 mod handler;
 pub mod reply;
 #[cfg(test)]
@@ -8,13 +9,11 @@ pub(crate) mod used_keys;
 use shoal_commands::Command;
 use shoal_resp::Args;
 
+pub use compat::enums::*;
 pub use handler::{Handler, KeyspaceHandler};
 pub use shoal_commands::{
-    AclCategories, AclCommand, ArgFlags, ArgKind, ArgSpec, BeginSearch, ClientCommand,
-    ClusterCommand, CommandCommand, CommandError, CommandFlags, CommandlogCommand, ConfigCommand,
-    FindKeys, FunctionCommand, Group, HotkeysCommand, KeyFinder, KeyFlags, KeyPosition, KeySpec,
-    Keys, LatencyCommand, MemoryCommand, ModuleCommand, NUMBERS, NodeCommand, PubsubCommand,
-    ScriptCommand, SlowlogCommand,
+    AclCategories, ArgFlags, ArgKind, ArgSpec, Attributes, BeginSearch, CommandError, CommandFlags,
+    FindKeys, Group, KeyFinder, KeyFlags, KeyPosition, KeySpec, Keys, NUMBERS,
 };
 
 use handler::TABLE;
@@ -47,6 +46,13 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
 #[must_use]
 pub fn number_of(spec: &CommandSpec) -> usize {
     TABLE.number_of(spec)
+}
+
+/// Returns the attributes of a command or subcommand.
+#[inline]
+#[must_use]
+pub fn attributes(spec: &CommandSpec) -> Attributes {
+    Attributes::of(number_of(spec))
 }
 
 /// The command that a request names and, if it is a container, the subcommand; with the right number of

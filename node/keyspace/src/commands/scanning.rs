@@ -5,11 +5,11 @@ use shoal_resp::{Args, ReplyWriter};
 
 use super::{bulk_item, is_word};
 use crate::entry::Entry;
-use crate::glob::Glob;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use crate::table::{END, Table, mirrored};
 use crate::value::Kind;
+use shoal_commands::Glob;
 
 /// How many elements a scan looks at unless told otherwise.
 const COUNT: usize = 10;

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 use serde_json::Value;
-use shoal_keyspace::command::{CommandCommand, commands, find_by_full_name, reply, resolve};
+use shoal_keyspace::command::{commands, find_by_full_name, reply, resolve};
 use shoal_resp::{Args, ReplyWriter, Version};
 
 /// The COMMAND reply of Redis 7.2.6, decoded, and what Redis 8.6.3 and Valkey 9.1.2 say of newer commands.
@@ -17,7 +17,9 @@ fn captured() -> Vec<Value> {
 }
 
 /// What we answer to a COMMAND request.
+#[expect(deprecated, reason = "covers `reply::command` too")]
 fn answer(words: &[&str], version: Version) -> Vec<u8> {
+    use shoal_keyspace::command::CommandCommand;
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let which = match words
         .get(1)

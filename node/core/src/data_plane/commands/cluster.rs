@@ -4,11 +4,11 @@
 //! waits meanwhile, and because the two queues keep their order, it is answered only after the view that its
 //! command made is in force.
 
-use shoal_keyspace::command::{ClusterCommand, Handler, lookup};
+use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
 use shoal_slots::Slot;
 
-use crate::cluster_request::{self, ClusterCall, ClusterRequest};
+use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
@@ -132,30 +132,33 @@ pub(super) fn slot(number: i64) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
 }
 
-/// Every other subcommand: ask the control plane, and wait.
-pub(crate) fn ask_membership(
+/// `CLUSTER GETSLOTMIGRATIONS`.
+pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let request = ClusterRequest::GetSlotMigrations(plane.migrations.rows());
+    ask_control(plane, call, request)
+}
+
+/// Parses the arguments of a subcommand and forwards the request to the control plane.
+pub(crate) fn forward(
     plane: &mut DataPlane,
     call: &Call<'_>,
-    command: ClusterCommand,
+    parse: fn(Args<'_>) -> Parsed,
 ) -> Flow {
-    let mut request = match ClusterRequest::parse(command, call.args.slice(2..)) {
+    let mut request = match parse(call.args.slice(2..)) {
         Ok(request) => request,
         Err(text) => return plane.clients.error(call.client, &text),
     };
     if let Err(text) = check_migrations(plane, call, &request) {
         return plane.clients.error(call.client, &text);
     }
-    match &mut request {
-        ClusterRequest::SetSlot {
-            args,
-            keys_here,
-            replicas_know,
-        } => {
-            *keys_here = plane.keys_of_slot_change(args);
-            *replicas_know = !plane.replicas_want_slots();
-        }
-        ClusterRequest::GetSlotMigrations(exports) => *exports = plane.migrations.rows(),
-        _ => {}
+    if let ClusterRequest::SetSlot {
+        args,
+        keys_here,
+        replicas_know,
+    } = &mut request
+    {
+        *keys_here = plane.keys_of_slot_change(args);
+        *replicas_know = !plane.replicas_want_slots();
     }
     ask_control(plane, call, request)
 }

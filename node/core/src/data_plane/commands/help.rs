@@ -1,32 +1,63 @@
-//! What `CLIENT HELP`, `CONFIG HELP` and `MEMORY HELP` answer.
+//! The replies of the `HELP` subcommands.
 
-use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
 
 /// Usage and effect of each subcommand.
 pub(crate) type Lines = &'static [(&'static str, &'static str)];
 
-const PUBSUB: Lines = &[
+/// Replies with the help text of the command that `call` belongs to.
+pub(crate) fn show(clients: &mut Clients, call: &Call<'_>, lines: Lines) -> Flow {
+    let name = call
+        .spec
+        .name
+        .trim_end_matches("|help")
+        .to_ascii_uppercase();
+    let mut reply = clients.reply(call.client);
+    reply.array(3 + 2 * lines.len());
+    reply.simple(&format!(
+        "{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
+    ));
+    for (usage, effect) in lines {
+        reply.simple(usage);
+        reply.simple(&format!("    {effect}"));
+    }
+    reply.simple("HELP");
+    reply.simple("    Print this help.");
+    Flow::Next
+}
+
+pub(super) const ACL: Lines = &[
     (
-        "CHANNELS [<pattern>]",
-        "Return the channels that a client listens to, those that fit the pattern.",
-    ),
-    ("NUMPAT", "Return the number of patterns."),
-    (
-        "NUMSUB [<channel> ...]",
-        "Return the number of subscribers of channels, patterns not counted.",
+        "CAT [<category>]",
+        "List the commands of a category, or all categories.",
     ),
     (
-        "SHARDCHANNELS [<pattern>]",
-        "Return the shard channels that a client listens to.",
+        "DELUSER <username> [<username> ...]",
+        "Remove users and close their connections.",
     ),
     (
-        "SHARDNUMSUB [<shardchannel> ...]",
-        "Return the number of subscribers of shard channels.",
+        "DRYRUN <username> <command> [<arg> ...]",
+        "Return whether the user may execute the command, without executing it.",
     ),
+    ("GETUSER <username>", "Get the user's details."),
+    (
+        "GENPASS [<bits>]",
+        "Invent a password of 256 bits, or as many as you say.",
+    ),
+    ("LIST", "Show all users as lines of a configuration file."),
+    ("LOAD", "Read the users from the ACL file again."),
+    ("LOG [<count> | RESET]", "Show what was denied of late."),
+    ("SAVE", "Write the users into the ACL file."),
+    (
+        "SETUSER <username> <attribute> [<attribute> ...]",
+        "Make a user, or change one.",
+    ),
+    ("USERS", "List the names of all users."),
+    ("WHOAMI", "Return the name of the current user."),
 ];
 
-const CLIENT: Lines = &[
+pub(super) const CLIENT: Lines = &[
     (
         "CACHING (YES|NO)",
         "Enable/disable tracking of the keys for next command in OPTIN/OPTOUT modes.",
@@ -97,171 +128,148 @@ const CLIENT: Lines = &[
     ),
 ];
 
-/// `CLIENT HELP`.
-pub(crate) fn client(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(plane, call, "CLIENT", CLIENT)
-}
+pub(super) const COMMANDLOG: Lines = &[
+    (
+        "GET <count> (SLOW|LARGE-REQUEST|LARGE-REPLY)",
+        "Return the last <count> commands (-1: all) that were slow, came with a large request or got a large reply: \
+         id, time, microseconds or bytes, arguments, address and name of the client.",
+    ),
+    (
+        "LEN (SLOW|LARGE-REQUEST|LARGE-REPLY)",
+        "Return the length of a log.",
+    ),
+    ("RESET (SLOW|LARGE-REQUEST|LARGE-REPLY)", "Empty a log."),
+];
 
-/// `PUBSUB HELP`.
-pub(crate) fn pubsub(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(plane, call, "PUBSUB", PUBSUB)
-}
+pub(super) const CONFIG: Lines = &[
+    (
+        "GET <pattern>",
+        "Return parameters matching the glob-like <pattern> and their values.",
+    ),
+    (
+        "SET <directive> <value>",
+        "Set the configuration <directive> to <value>.",
+    ),
+    (
+        "RESETSTAT",
+        "Reset statistics reported by the INFO command.",
+    ),
+    ("REWRITE", "Rewrite the configuration file."),
+];
 
-/// `CONFIG HELP`.
-pub(crate) fn config(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "CONFIG",
-        &[
-            (
-                "GET <pattern>",
-                "Return parameters matching the glob-like <pattern> and their values.",
-            ),
-            (
-                "SET <directive> <value>",
-                "Set the configuration <directive> to <value>.",
-            ),
-            (
-                "RESETSTAT",
-                "Reset statistics reported by the INFO command.",
-            ),
-            ("REWRITE", "Rewrite the configuration file."),
-        ],
-    )
-}
+pub(super) const FUNCTION: Lines = &[
+    (
+        "LOAD [REPLACE] <FUNCTION CODE>",
+        "Load a library; its first line names it.",
+    ),
+    ("DELETE <LIBRARY NAME>", "Delete a library."),
+    (
+        "LIST [LIBRARYNAME PATTERN] [WITHCODE]",
+        "Return the libraries and their functions, with their code if asked.",
+    ),
+    (
+        "STATS",
+        "Return the function that runs, and how many libraries and functions there are.",
+    ),
+    ("KILL", "End the function that runs."),
+    ("FLUSH [ASYNC|SYNC]", "Delete all libraries."),
+    ("DUMP", "Return all libraries in one payload."),
+    (
+        "RESTORE <PAYLOAD> [FLUSH|APPEND|REPLACE]",
+        "Load the libraries of a payload; APPEND refuses names that are taken.",
+    ),
+];
 
-/// `MODULE HELP`.
-pub(crate) fn module(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "MODULE",
-        &[
-            ("LIST", "Return the list of loaded modules; it is empty."),
-            ("LOAD <path> [<arg> ...]", "Refused: there are no modules."),
-            (
-                "LOADEX <path> [[CONFIG NAME VALUE]...] [ARGS ...]",
-                "Refused: there are no modules.",
-            ),
-            ("UNLOAD <name>", "Refused: there are no modules."),
-        ],
-    )
-}
+pub(super) const HOTKEYS: Lines = &[
+    (
+        "GET",
+        "Return what a session found; without one, the keys that were used the most in the last window.",
+    ),
+    ("RESET", "Forget what was found."),
+    (
+        "START METRICS <count> [CPU] [NET] [COUNT <k>] [DURATION <seconds>] [SAMPLE <ratio>] [SLOTS <count> <slot> ...]",
+        "Begin a session that finds the keys that take the most time or traffic.",
+    ),
+    ("STOP", "End the session; GET still shows what it found."),
+];
 
-/// `SLOWLOG HELP`.
-pub(crate) fn slowlog(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "SLOWLOG",
-        &[
-            (
-                "GET [<count>]",
-                "Return the last <count> slow commands (default: 10, -1: all) with id, time, \
-                 microseconds, arguments, address and name of the client.",
-            ),
-            ("LEN", "Return the length of the slow log."),
-            ("RESET", "Empty the slow log."),
-        ],
-    )
-}
+pub(super) const LATENCY: Lines = &[
+    ("DOCTOR", "Say what looks wrong with the latency."),
+    ("GRAPH <event>", "Draw the spikes of an event."),
+    ("HISTORY <event>", "Return the spikes of an event."),
+    ("LATEST", "Return the latest spike of each event."),
+    (
+        "RESET [<event> ...]",
+        "Forget the spikes of events, or of all of them.",
+    ),
+    (
+        "HISTOGRAM [COMMAND ...]",
+        "Return how long commands take, as cumulative distributions.",
+    ),
+];
 
-/// `COMMANDLOG HELP`.
-pub(crate) fn commandlog(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "COMMANDLOG",
-        &[
-            (
-                "GET <count> (SLOW|LARGE-REQUEST|LARGE-REPLY)",
-                "Return the last <count> commands (-1: all) that were slow, came with a large request or got a large reply: \
-                 id, time, microseconds or bytes, arguments, address and name of the client.",
-            ),
-            (
-                "LEN (SLOW|LARGE-REQUEST|LARGE-REPLY)",
-                "Return the length of a log.",
-            ),
-            ("RESET (SLOW|LARGE-REQUEST|LARGE-REPLY)", "Empty a log."),
-        ],
-    )
-}
+pub(super) const MEMORY: Lines = &[
+    ("DOCTOR", "Say what looks wrong with the memory."),
+    ("MALLOC-STATS", "Show what the allocator says of itself."),
+    ("PURGE", "Ask the allocator to give back what is unused."),
+    ("STATS", "Show what the memory is used for."),
+    (
+        "USAGE <key> [SAMPLES <count>]",
+        "Return the bytes that <key> and its value take. Nothing has to be sampled.",
+    ),
+];
 
-/// `HOTKEYS HELP`.
-pub(crate) fn hotkeys(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "HOTKEYS",
-        &[
-            (
-                "GET",
-                "Return what a session found; without one, the keys that were used the most in the last window.",
-            ),
-            ("RESET", "Forget what was found."),
-            (
-                "START METRICS <count> [CPU] [NET] [COUNT <k>] [DURATION <seconds>] [SAMPLE <ratio>] [SLOTS <count> <slot> ...]",
-                "Begin a session that finds the keys that take the most time or traffic.",
-            ),
-            ("STOP", "End the session; GET still shows what it found."),
-        ],
-    )
-}
+pub(super) const MODULE: Lines = &[
+    ("LIST", "Return the list of loaded modules; it is empty."),
+    ("LOAD <path> [<arg> ...]", "Refused: there are no modules."),
+    (
+        "LOADEX <path> [[CONFIG NAME VALUE]...] [ARGS ...]",
+        "Refused: there are no modules.",
+    ),
+    ("UNLOAD <name>", "Refused: there are no modules."),
+];
 
-/// `LATENCY HELP`.
-pub(crate) fn latency(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "LATENCY",
-        &[
-            ("DOCTOR", "Say what looks wrong with the latency."),
-            ("GRAPH <event>", "Draw the spikes of an event."),
-            ("HISTORY <event>", "Return the spikes of an event."),
-            ("LATEST", "Return the latest spike of each event."),
-            (
-                "RESET [<event> ...]",
-                "Forget the spikes of events, or of all of them.",
-            ),
-            (
-                "HISTOGRAM [COMMAND ...]",
-                "Return how long commands take, as cumulative distributions.",
-            ),
-        ],
-    )
-}
+pub(super) const PUBSUB: Lines = &[
+    (
+        "CHANNELS [<pattern>]",
+        "Return the channels that a client listens to, those that fit the pattern.",
+    ),
+    ("NUMPAT", "Return the number of patterns."),
+    (
+        "NUMSUB [<channel> ...]",
+        "Return the number of subscribers of channels, patterns not counted.",
+    ),
+    (
+        "SHARDCHANNELS [<pattern>]",
+        "Return the shard channels that a client listens to.",
+    ),
+    (
+        "SHARDNUMSUB [<shardchannel> ...]",
+        "Return the number of subscribers of shard channels.",
+    ),
+];
 
-/// `MEMORY HELP`.
-pub(crate) fn memory(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    help(
-        plane,
-        call,
-        "MEMORY",
-        &[
-            ("DOCTOR", "Say what looks wrong with the memory."),
-            ("MALLOC-STATS", "Show what the allocator says of itself."),
-            ("PURGE", "Ask the allocator to give back what is unused."),
-            ("STATS", "Show what the memory is used for."),
-            (
-                "USAGE <key> [SAMPLES <count>]",
-                "Return the bytes that <key> and its value take. Nothing has to be sampled.",
-            ),
-        ],
-    )
-}
+pub(super) const SCRIPT: Lines = &[
+    (
+        "DEBUG (YES|SYNC|NO)",
+        "Refused but for NO: there is no debugger.",
+    ),
+    (
+        "EXISTS <sha1> [<sha1> ...]",
+        "Return which of these scripts are cached.",
+    ),
+    ("FLUSH [ASYNC|SYNC]", "Forget all cached scripts."),
+    ("KILL", "End the script that runs."),
+    ("LOAD <script>", "Cache a script without running it."),
+    ("SHOW <sha1>", "Return the text of a cached script."),
+];
 
-pub(crate) fn help(plane: &mut DataPlane, call: &Call<'_>, name: &str, lines: Lines) -> Flow {
-    let mut reply = plane.clients.reply(call.client);
-    reply.array(3 + 2 * lines.len());
-    reply.simple(&format!(
-        "{name} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:"
-    ));
-    for (usage, effect) in lines {
-        reply.simple(usage);
-        reply.simple(&format!("    {effect}"));
-    }
-    reply.simple("HELP");
-    reply.simple("    Print this help.");
-    Flow::Next
-}
+pub(super) const SLOWLOG: Lines = &[
+    (
+        "GET [<count>]",
+        "Return the last <count> slow commands (default: 10, -1: all) with id, time, \
+         microseconds, arguments, address and name of the client.",
+    ),
+    ("LEN", "Return the length of the slow log."),
+    ("RESET", "Empty the slow log."),
+];

@@ -3,7 +3,7 @@
 
 use core::time::Duration;
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Keyspace, Packing, Unpacking};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
@@ -33,28 +33,33 @@ enum Work {
 }
 
 impl Work {
-    /// Whether a request is about so much.
-    fn is_large(name: &str, db: usize, args: Args<'_>, keyspace: &Keyspace, now: Now) -> bool {
-        let len = match name {
-            "restore" | "restore-asking" => args.get(3).map(<[u8]>::len),
-            "dump" => args
-                .get(1)
-                .and_then(|key| keyspace.long_string_len(db, key, now.unix())),
-            _ => None,
+    /// Returns whether the payload of a `RESTORE` or `DUMP` is processed in steps.
+    fn is_large(
+        spec: &CommandSpec,
+        db: usize,
+        args: Args<'_>,
+        keyspace: &Keyspace,
+        now: Now,
+    ) -> bool {
+        let len = if attributes(spec).contains(Attributes::RETURNS_PAYLOAD) {
+            let key = args.get(1);
+            key.and_then(|key| keyspace.long_string_len(db, key, now.unix()))
+        } else {
+            args.get(3).map(<[u8]>::len)
         };
         len.is_some_and(|len| len >= LARGE)
     }
 
     /// `None` if the command will be refused.
     fn begin(
-        name: &str,
+        spec: &CommandSpec,
         db: usize,
         args: Args<'_>,
         keyspace: &mut Keyspace,
         now: Now,
     ) -> Option<Self> {
         let key = args.get(1)?;
-        if name == "dump" {
+        if attributes(spec).contains(Attributes::RETURNS_PAYLOAD) {
             return keyspace.begin_packing(db, key, now.unix()).map(Self::Dump);
         }
         let mut options = args.iter().skip(4);
@@ -111,11 +116,11 @@ impl LargePayloads {
             job.work.offer(keyspace);
             return false;
         }
-        if !Work::is_large(spec.name, db, args, keyspace, now) {
+        if !Work::is_large(spec, db, args, keyspace, now) {
             return false;
         }
         if self.0.is_none() {
-            self.0 = Work::begin(spec.name, db, args, keyspace, now).map(|work| {
+            self.0 = Work::begin(spec, db, args, keyspace, now).map(|work| {
                 Box::new(Job {
                     client,
                     work,

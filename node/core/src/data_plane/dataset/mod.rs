@@ -13,7 +13,7 @@ pub(crate) mod scripts;
 
 use core::time::Duration;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_slots::Instant;
 
 use super::clients::session::Flags;
@@ -145,10 +145,6 @@ impl DataPlane {
         spec: &CommandSpec,
         flags: CommandFlags,
     ) -> bool {
-        /// Ends or changes a transaction.
-        const NEVER_QUEUED: [&str; 7] = [
-            "exec", "discard", "multi", "watch", "unwatch", "reset", "quit",
-        ];
         if !self.evictor.is_over() {
             return false;
         }
@@ -161,7 +157,7 @@ impl DataPlane {
             return false;
         }
         let queued = self.clients.flags_of(client).contains(Flags::MULTI)
-            && !NEVER_QUEUED.contains(&spec.name);
+            && !attributes(spec).intersects(Attributes::NOT_QUEUED | Attributes::QUEUED_WHEN_OOM);
         queued || flags.contains(CommandFlags::DENYOOM)
     }
 

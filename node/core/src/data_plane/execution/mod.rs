@@ -22,8 +22,8 @@ use std::borrow::Cow;
 
 use shoal_acl::{Databases, User};
 use shoal_keyspace::command::{
-    BeginSearch, ClusterCommand, CommandError, CommandFlags, CommandSpec, FindKeys, Handler,
-    KeyspaceHandler, NodeCommand, find_by_full_name, lookup,
+    Attributes, BeginSearch, CommandError, CommandFlags, CommandSpec, FindKeys, Handler,
+    KeyspaceHandler, attributes, find_by_full_name, lookup,
 };
 use shoal_keyspace::{Blocking, Ctx, KeyAhead, Keyspace, KnownKey, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version, is_cross_protocol};
@@ -33,6 +33,7 @@ use super::clients::blocked::Blocked;
 use super::clients::blocking::{Attempt, Waiter};
 use super::clients::monitor::Actor;
 use super::clients::session::{Flags, Session};
+use super::clients::transactions::Transaction;
 use super::dataset::evict::OUT_OF_MEMORY;
 use super::dataset::large_payloads::LARGE;
 use super::dataset::scripts::Busy;
@@ -49,19 +50,6 @@ use slow_path::SlowPath;
 pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
 /// What a replica has no business with: it is exempt from pauses.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
-
-/// What a client may send that can be sent nothing but messages.
-const FOR_SUBSCRIBERS: [&str; 9] = [
-    "ping",
-    "subscribe",
-    "ssubscribe",
-    "unsubscribe",
-    "sunsubscribe",
-    "psubscribe",
-    "punsubscribe",
-    "quit",
-    "reset",
-];
 
 const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 const NOT_SAVED: &str = "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to \
@@ -110,7 +98,9 @@ impl Foreseen {
         let Handler::Keyspace(run) = spec.handler else {
             return None;
         };
-        if spec.flags.contains(CommandFlags::BLOCKING) || spec.name == "dump" {
+        if spec.flags.contains(CommandFlags::BLOCKING)
+            || attributes(spec).contains(Attributes::RETURNS_PAYLOAD)
+        {
             // Its client may have to wait.
             return None;
         }
@@ -359,7 +349,9 @@ impl DataPlane {
         if self.is_out_of_memory(client, spec, flags) {
             return self.reject(client, spec, OUT_OF_MEMORY);
         }
-        if self.hears_only_messages(client) && !FOR_SUBSCRIBERS.contains(&spec.name) {
+        if self.hears_only_messages(client)
+            && !attributes(spec).contains(Attributes::ALLOW_SUBSCRIBED)
+        {
             let text = format!(
                 "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
                  this context",
@@ -381,7 +373,7 @@ impl DataPlane {
         // Some client must be able to end a pause, and replicas are never held back.
         let paused = self.slow_path.contains(SlowPath::PAUSED)
             && !is_replica
-            && spec.name != "client|unpause"
+            && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
             && self.pause.holds(flags.intersects(MAY_WRITE));
         if paused
             || self.waits_for_move(client, spec, args)
@@ -414,14 +406,9 @@ impl DataPlane {
                 self.track_reads(client, None, spec, args);
                 flow
             }
-            Handler::Node(command) => {
+            _ => {
                 self.scripts.set_asking(attempt.asking);
-                self.run_on_node(client, spec, command, args)
-            }
-            Handler::Container => {
-                let name = spec.name;
-                let text = format!("ERR wrong number of arguments for '{name}' command");
-                self.clients.error(client, &text)
+                self.run_on_node(client, spec, args)
             }
         };
         if let Some(counted) = counted {
@@ -551,7 +538,8 @@ impl DataPlane {
             let databases = Databases { selected, count };
             reads_all_keys(&session.user, databases, spec, request.args)
         };
-        let untouched = session.flags.contains(Flags::NO_TOUCH) && spec.name != "touch";
+        let untouched = session.flags.contains(Flags::NO_TOUCH)
+            && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         self.keyspace.set_untouched(untouched);
         let limit = self.settings.reply_limits.of_buffer(session);
         Some(Ctx {
@@ -641,7 +629,6 @@ impl DataPlane {
         &mut self,
         client: ClientId,
         spec: &'static CommandSpec,
-        command: NodeCommand,
         args: Args<'_>,
     ) -> Flow {
         let began = self.timing.begin(self.outbox.now.instant, spec, 0);
@@ -652,7 +639,7 @@ impl DataPlane {
             spec,
             args,
         };
-        let flow = commands::run(self, &call, command);
+        let flow = commands::run(self, &call);
         self.update_slow_path();
         let reply = self
             .clients
@@ -679,20 +666,13 @@ impl DataPlane {
         mut flags: CommandFlags,
     ) -> Option<Cow<'static, str>> {
         let writes = flags.contains(CommandFlags::WRITE);
-        if (writes || spec.name == "ping")
+        if (writes || attributes(spec).contains(Attributes::HEALTH_CHECK))
             && self.slow_path.contains(SlowPath::DISK)
             && let Some(text) = self.disk_refusal()
         {
             return Some(text.into());
         }
-        if let Handler::Node(NodeCommand::Cluster(
-            ClusterCommand::Info
-            | ClusterCommand::Myid
-            | ClusterCommand::Myshardid
-            | ClusterCommand::Nodes,
-        )) = spec.handler
-        {
-            // The membership answers these, and it loads nothing.
+        if attributes(spec).contains(Attributes::ALLOW_LOADING) {
             flags |= CommandFlags::LOADING;
         }
         let is_loading = self.slow_path.contains(SlowPath::LOADING)
@@ -752,19 +732,16 @@ impl DataPlane {
 
     /// The request names no command, or has too few or too many arguments.
     fn refuse_request(&mut self, client: ClientId, error: &CommandError) -> Flow {
-        match error {
-            CommandError::WrongArity { name: "exec" } => {
-                self.abort_exec(client, &error.to_string())
+        match miscalled_command(error) {
+            Some(spec) if Transaction::is_exec(spec) => {
+                return self.abort_exec(client, &error.to_string());
             }
-            _ => {
-                if let Some(spec) = miscalled_command(error) {
-                    self.timing.count_rejected(spec);
-                }
-                self.clients.fail_transaction(client);
-                error.write(&mut self.clients.reply(client));
-                Flow::Next
-            }
+            Some(spec) => self.timing.count_rejected(spec),
+            None => {}
         }
+        self.clients.fail_transaction(client);
+        error.write(&mut self.clients.reply(client));
+        Flow::Next
     }
 
     /// Whether a command has to wait until the disk knows that its slot leaves: it may take a key away, or send the client
@@ -812,7 +789,7 @@ impl DataPlane {
 
     /// Whether `RESTORE` or `DUMP` has to wait until its payload is done, or another one.
     fn waits_for_payload(&mut self, client: ClientId, spec: &CommandSpec, args: Args<'_>) -> bool {
-        if !matches!(spec.name, "restore" | "restore-asking" | "dump")
+        if !attributes(spec).intersects(Attributes::TAKES_PAYLOAD | Attributes::RETURNS_PAYLOAD)
             || self.clients.flags_of(client).contains(Flags::MULTI)
         {
             return false;
@@ -849,7 +826,8 @@ pub(crate) fn reads_all_keys(
     spec: &CommandSpec,
     args: Args<'_>,
 ) -> bool {
-    !matches!(spec.name, "sort" | "sort_ro") || user.may_read_all_keys_in(databases, spec, args)
+    !attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
+        || user.may_read_all_keys_in(databases, spec, args)
 }
 
 /// Returns the command of a request that has the wrong number of arguments.

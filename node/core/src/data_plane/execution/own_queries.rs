@@ -4,7 +4,7 @@
 //! queries therefore ignore `rename-command`, pauses and running scripts, and they appear in no
 //! command statistics, error counts, slow log or `MONITOR` output.
 
-use shoal_keyspace::command::{Handler, resolve};
+use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
 use super::call::{Call, Flow};
@@ -12,32 +12,18 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
 
-/// Commands that only read the state of the node, and are safe in the middle of a script.
-const QUERIES: [&str; 9] = [
-    "cluster|info",
-    "commandlog|len",
-    "config|get",
-    "info",
-    "latency|histogram",
-    "latency|latest",
-    "ping",
-    "slowlog|get",
-    "slowlog|len",
-];
-
 impl DataPlane {
     /// Executes a query of the node itself. Returns `None` if the request is an ordinary command.
     pub(super) fn execute_own_query(&mut self, client: ClientId, args: Args<'_>) -> Option<Flow> {
         let caller = self.clients.flags_of(client);
         let spec = resolve(args).ok()?;
-        let Handler::Node(command) = spec.handler else {
-            return None;
-        };
-        if caller.intersects(Flags::CAREFUL) || !QUERIES.contains(&spec.name) {
+        if caller.intersects(Flags::CAREFUL)
+            || !attributes(spec).contains(Attributes::INTERNAL_QUERY)
+        {
             return None;
         }
         // The readiness probe relies on PING to return the error that clients get.
-        if spec.name == "ping" {
+        if attributes(spec).contains(Attributes::HEALTH_CHECK) {
             if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
                 return Some(self.clients.error(client, text));
             }
@@ -51,6 +37,6 @@ impl DataPlane {
             spec,
             args,
         };
-        Some(commands::run(self, &call, command))
+        Some(commands::run(self, &call))
     }
 }

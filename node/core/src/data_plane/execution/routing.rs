@@ -4,7 +4,7 @@ use core::cell::LazyCell;
 
 use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{
     ClusterView, CommandKind, Role, Route, RouteRequest, Slot, ViewNode, plain_slot, route,
@@ -234,17 +234,18 @@ pub(crate) fn route_request_of(
         kind: kind_of(spec, flags),
         readonly_client: session.flags.contains(Flags::READONLY),
         asking: asking || spec.flags.contains(CommandFlags::ASKING),
-        is_migrate: spec.name == "migrate",
+        is_migrate: attributes(spec).contains(Attributes::MIGRATES_KEYS),
     }
 }
 
 /// Returns whether a command can access keys in two databases.
 fn spans_databases(spec: &CommandSpec) -> bool {
-    matches!(spec.name, "move" | "copy")
+    attributes(spec)
+        .intersects(Attributes::TARGET_DATABASE_ARG | Attributes::TARGET_DATABASE_OPTION)
 }
 
 /// Returns whether a command is routed by shard channels instead of keys.
-const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
+pub(crate) const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
     spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty()
 }
 

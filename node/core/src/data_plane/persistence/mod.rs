@@ -12,11 +12,10 @@ pub(crate) mod snapshots;
 use core::time::Duration;
 
 use shoal_aof::BaseForm;
-use shoal_keyspace::command::{CommandError, Handler, NodeCommand};
+use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
 use super::clients::session::Flags;
-use super::dataset::scripts::is_repeated;
 use super::event::LogLevel;
 use super::execution::MAY_WRITE;
 use super::replication::unapplied::{OnError, Unapplied};
@@ -287,11 +286,12 @@ impl DataPlane {
     fn redo(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), LogDamage> {
         let commands = self.stats.commands;
         let essential = match self.names.resolve(args) {
-            Ok(spec) => match spec.handler {
-                Handler::Keyspace(_) | Handler::Node(NodeCommand::Function(_)) => false,
-                Handler::Node(command) if is_repeated(command) => false,
-                _ => spec.flags.intersects(MAY_WRITE),
-            },
+            Ok(spec) => {
+                let scripting = Attributes::REPLAYED | Attributes::MANAGES_FUNCTIONS;
+                spec.flags.intersects(MAY_WRITE)
+                    && !matches!(spec.handler, Handler::Keyspace(_))
+                    && !attributes(spec).intersects(scripting)
+            }
             Err(error) => matches!(*error, CommandError::Unknown { .. }),
         };
         let applied = self.apply(db, args);

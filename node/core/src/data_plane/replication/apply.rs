@@ -1,7 +1,7 @@
 //! Commands of our primary, or of a file: they are executed as they are, without checks and without a reply.
 
 use bytes::Bytes;
-use shoal_keyspace::command::{ClusterCommand, Handler, KeyspaceHandler, NodeCommand};
+use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Effects};
 use shoal_resp::{Args, ReplyWriter};
 use shoal_slots::Slot;
@@ -11,7 +11,8 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::pubsub::Topic;
 use crate::data_plane::dataset::scripts;
-use crate::data_plane::execution::call::is_word;
+use crate::data_plane::execution::call::{is_word, printable};
+use crate::data_plane::execution::routing::is_shard_pubsub;
 use crate::data_plane::persistence::shutdown::is_appointment;
 use crate::messages::ToControl;
 
@@ -35,25 +36,37 @@ impl DataPlane {
             // It is shown once, whatever kind it is of.
             self.show_command(Actor::Primary(db), executed, spec, args);
         }
-        if let Handler::Node(NodeCommand::Publish | NodeCommand::Spublish) = spec.handler {
-            let topic = Topic::of_publisher(spec.name);
+        let attributes = attributes(spec);
+        if attributes.contains(Attributes::PUBLISHES) {
+            let topic = if is_shard_pubsub(spec) {
+                Topic::Shard
+            } else {
+                Topic::Channel
+            };
             let arg = |index| args.get(index).unwrap_or_default();
             self.deliver(topic, arg(1), arg(2));
             return Ok(());
         }
-        if let Handler::Node(NodeCommand::Cluster(ClusterCommand::Failover)) = spec.handler {
+        if attributes.contains(Attributes::STARTS_FAILOVER) {
             if is_appointment(args, self.view.me().id) {
                 self.outbox.tell_control(ToControl::Inherit);
             }
             return Ok(());
         }
-        if let Handler::Node(NodeCommand::Cluster(ClusterCommand::Setslot)) = spec.handler {
+        if attributes.contains(Attributes::SETS_SLOT) {
             let args = args.iter().skip(2).map(Bytes::copy_from_slice).collect();
             self.outbox.tell_control(ToControl::SlotChange { args });
             return Ok(());
         }
-        if let Handler::Node(NodeCommand::Function(sub)) = spec.handler {
-            return self.apply_function(sub, args).map_err(Unapplied::answered);
+        if attributes.contains(Attributes::MANAGES_FUNCTIONS) {
+            self.dirty += 1;
+            if !spec.flags.contains(CommandFlags::WRITE) {
+                return Err(Unapplied::answered("ERR syntax error".into()));
+            }
+            scripts::replay(self, db, spec, args);
+            let error = self.clients.sink.strip_prefix(b"-");
+            let error = error.map(|text| printable(text.trim_ascii_end()));
+            return error.map_or(Ok(()), |text| Err(Unapplied::answered(text)));
         }
         match spec.handler {
             Handler::Keyspace(run) => {
@@ -63,9 +76,7 @@ impl DataPlane {
                 self.apply_on_keyspace(db, args, run, Blocking::Forbidden, writer);
                 self.clients.sink = reply;
             }
-            Handler::Node(command) if scripts::is_repeated(command) => {
-                scripts::apply_script(self, db, spec, command, args);
-            }
+            _ if attributes.contains(Attributes::REPLAYED) => scripts::replay(self, db, spec, args),
             _ => return Err(Unapplied::for_clients(spec)),
         }
         let error = self.clients.sink.strip_prefix(b"-");

@@ -3,7 +3,7 @@
 //! A command goes there as the bytes that the client sent, unless its handler says what to send instead. What belongs together,
 //! the effects of one command or of one transaction, enters as a unit: two commands or more are framed by `MULTI` and `EXEC`.
 
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_keyspace::{Effects, Options, Propagation};
 use shoal_replication::Primary;
 use shoal_resp::{write_args, write_command};
@@ -243,8 +243,7 @@ fn needs_frame(effects: &Effects, spec: &CommandSpec) -> bool {
     };
     let own = if effects.dirty > 0 { own } else { 0 };
     // What goes through all keys is no unit: each key it finds expired is a matter of its own.
-    let through_all = matches!(spec.name, "randomkey" | "scan");
-    effects.expired.len() + own > 1 && !through_all
+    effects.expired.len() + own > 1 && !attributes(spec).contains(Attributes::SCANS_KEYS)
 }
 
 fn db_number(db: usize) -> u32 {

@@ -3,7 +3,7 @@
 use shoal_resp::{Args, ReplyWriter};
 
 use crate::command::{AclCategories, CommandSpec, commands};
-use crate::glob::Glob;
+use shoal_commands::Glob;
 
 /// Which names are wanted.
 enum Filter {

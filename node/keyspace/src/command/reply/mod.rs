@@ -5,10 +5,12 @@ mod info;
 mod keys;
 mod list;
 
-use shoal_resp::{Args, ReplyWriter};
+use shoal_resp::ReplyWriter;
 
-use super::{CommandCommand, commands};
+use super::commands;
 
+#[expect(deprecated, reason = "re-exported for compatibility")]
+pub use super::compat::command;
 pub use docs::docs;
 pub use info::{all, info};
 pub use keys::{get_keys, get_keys_and_flags};
@@ -35,23 +37,13 @@ const HELP: [&str; 17] = [
     "    List the subcommands.",
 ];
 
-/// Executes COMMAND or one of its subcommands, given the whole request.
-pub fn command(which: CommandCommand, args: Args<'_>, reply: &mut ReplyWriter<'_>) {
-    match which {
-        CommandCommand::All => all(reply),
-        CommandCommand::Count => {
-            reply.integer(i64::try_from(commands().count()).unwrap_or(i64::MAX))
-        }
-        CommandCommand::Docs => docs(args, reply),
-        CommandCommand::Getkeys => get_keys(args, reply),
-        CommandCommand::Getkeysandflags => get_keys_and_flags(args, reply),
-        CommandCommand::Help => help(reply),
-        CommandCommand::Info => info(args, reply),
-        CommandCommand::List => list(args, reply),
-    }
+/// Writes the reply to `COMMAND COUNT`.
+pub fn count(reply: &mut ReplyWriter<'_>) {
+    reply.integer(i64::try_from(commands().count()).unwrap_or(i64::MAX));
 }
 
-fn help(reply: &mut ReplyWriter<'_>) {
+/// Writes the reply to `COMMAND HELP`.
+pub fn help(reply: &mut ReplyWriter<'_>) {
     reply.array(HELP.len());
     HELP.iter().for_each(|line| reply.simple(line));
 }

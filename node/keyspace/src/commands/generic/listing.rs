@@ -3,10 +3,10 @@
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::ctx::Ctx;
-use crate::glob::Glob;
 use crate::keyspace::is_expired;
 use crate::table::{END, POSITION_BITS, mirrored};
 use rand_core::Rng;
+use shoal_commands::Glob;
 
 /// KEYS pattern
 pub(crate) fn keys(ctx: &mut Ctx<'_>) {

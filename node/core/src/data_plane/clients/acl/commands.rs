@@ -1,10 +1,10 @@
 //! `ACL` and its subcommands.
 
 use shoal_acl::{Tokens, is_name};
-use shoal_keyspace::command::{AclCategories, AclCommand, CommandSpec, commands, find};
+use shoal_keyspace::command::{AclCategories, CommandSpec, commands, find};
 use shoal_resp::Args;
 
-use super::{AclFile, help, reply, users_removed};
+use super::{AclFile, reply, users_removed};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::call::{Call, Flow};
@@ -16,30 +16,11 @@ const LOG_SHOWN: usize = 10;
 /// How many bits `ACL GENPASS` gives without an argument.
 const PASSWORD_BITS: i64 = 256;
 
-/// `ACL subcommand`.
-pub(crate) fn acl(plane: &mut DataPlane, call: &Call<'_>, command: AclCommand) -> Flow {
-    match command {
-        AclCommand::Cat => cat(plane, call),
-        AclCommand::Deluser => deluser(plane, call),
-        AclCommand::Dryrun => dryrun(plane, call),
-        AclCommand::Genpass => genpass(plane, call),
-        AclCommand::Getuser => getuser(plane, call),
-        AclCommand::Help => help::help(plane, call),
-        AclCommand::List => list(plane, call),
-        AclCommand::Load => wait_for_file(plane, call, AclFile::load),
-        AclCommand::Log => log(plane, call),
-        AclCommand::Save => wait_for_file(plane, call, AclFile::save),
-        AclCommand::Setuser => setuser(plane, call),
-        AclCommand::Users => users(plane, call),
-        AclCommand::Whoami => whoami(plane, call),
-    }
-}
-
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via \
      the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in \
      order to store users in the Redis configuration.";
 /// The file is read, or replaced, on the disk's own thread, and the client waits.
-fn wait_for_file(
+pub(crate) fn wait_for_file(
     plane: &mut DataPlane,
     call: &Call<'_>,
     begin: impl FnOnce(&AclFile, &mut Outbox),
@@ -64,7 +45,7 @@ fn end_if(plane: &mut DataPlane, call: &Call<'_>, doomed: bool) -> Flow {
 }
 
 /// `ACL SETUSER name [rule …]`
-fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(2).unwrap_or_default();
     if !is_name(name) {
         let text = "ERR Usernames can't contain spaces or null characters";
@@ -85,7 +66,7 @@ fn setuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL DELUSER name [name …]`
-fn deluser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn deluser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let names = call.args.slice(2..);
     if names.iter().any(|name| name == b"default") {
         return plane
@@ -105,7 +86,7 @@ fn deluser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL GETUSER name`
-fn getuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn getuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let policy = plane.access.users.policy();
     let user = plane.access.users.get(call.arg(2).unwrap_or_default());
     let user = user.cloned();
@@ -119,7 +100,7 @@ fn getuser(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL LIST`
-fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let users = &plane.access.users;
     let policy = users.policy();
     let lines: Vec<Vec<u8>> = users.iter().map(|user| user.line(policy)).collect();
@@ -127,7 +108,7 @@ fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL USERS`
-fn users(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn users(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let users = plane.access.users.iter();
     let names: Vec<Vec<u8>> = users.map(|user| user.name().to_vec()).collect();
     bulks(plane, call, names.iter().map(Vec::as_slice))
@@ -147,7 +128,7 @@ fn bulks<'b>(
 }
 
 /// `ACL WHOAMI`
-fn whoami(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn whoami(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let session = plane.clients.get(call.client);
     let name = session.map(|session| session.user.name().to_vec());
     plane
@@ -158,7 +139,7 @@ fn whoami(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL CAT [category]`
-fn cat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn cat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(name) = call.arg(2) else {
         // The names come with the `@` of rules.
         let names: Vec<&[u8]> = AclCategories::all()
@@ -185,7 +166,7 @@ fn cat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL GENPASS [bits]`
-fn genpass(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn genpass(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.args.len() > 3 {
         return usage(plane, call);
     }
@@ -210,7 +191,7 @@ fn genpass(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL LOG [count | RESET]`
-fn log(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn log(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.args.len() > 3 {
         return usage(plane, call);
     }
@@ -237,7 +218,7 @@ fn log(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ACL DRYRUN user command [arg …]`
-fn dryrun(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn dryrun(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(2).unwrap_or_default();
     let lossy = |bytes| String::from_utf8_lossy(bytes).into_owned();
     let Some(user) = plane.access.users.get(name).cloned() else {

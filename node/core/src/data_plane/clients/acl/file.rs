@@ -72,13 +72,13 @@ impl AclFile {
     }
 
     /// `ACL LOAD`
-    pub(super) fn load(&self, outbox: &mut Outbox) {
+    pub(crate) fn load(&self, outbox: &mut Outbox) {
         let path = self.path.clone();
         self.ask(DiskOperation::Length { path }, AclStep::Measure, outbox);
     }
 
     /// `ACL SAVE`
-    pub(super) fn save(&self, outbox: &mut Outbox) {
+    pub(crate) fn save(&self, outbox: &mut Outbox) {
         let file = outbox.name_file();
         let create = DiskOperation::CreateToReplace {
             file,

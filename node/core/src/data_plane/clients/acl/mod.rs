@@ -3,9 +3,8 @@
 //! Every session holds its user, as it is now: when a rule changes a user, the sessions of that user get the new one.
 //! A user that may do everything is not asked about at all; a session of any other one carries a flag.
 
-mod commands;
+pub(crate) mod commands;
 mod file;
-mod help;
 mod reply;
 
 use std::sync::Arc;
@@ -25,7 +24,6 @@ use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataPlane};
 
-pub(crate) use commands::acl;
 pub(crate) use file::{AclFile, AclStep};
 
 const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \

@@ -1,11 +1,9 @@
 //! The commands of publishers and subscribers.
 
 use bytes::Bytes;
-use shoal_keyspace::command::PubsubCommand;
 use shoal_keyspace::glob_matches;
 
 use super::{Topic, write_confirmation};
-use crate::data_plane::commands::help;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::ToControl;
@@ -125,20 +123,8 @@ fn confirm(
     }
 }
 
-/// `PUBSUB`: what is subscribed to at the moment.
-pub(crate) fn pubsub(plane: &mut DataPlane, call: &Call<'_>, command: PubsubCommand) -> Flow {
-    match command {
-        PubsubCommand::Channels => channels(plane, call, Topic::Channel),
-        PubsubCommand::Help => help::pubsub(plane, call),
-        PubsubCommand::Numpat => numpat(plane, call),
-        PubsubCommand::Numsub => numsub(plane, call, Topic::Channel),
-        PubsubCommand::Shardchannels => channels(plane, call, Topic::Shard),
-        PubsubCommand::Shardnumsub => numsub(plane, call, Topic::Shard),
-    }
-}
-
 /// `PUBSUB CHANNELS [pattern]`.
-fn channels(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
+pub(crate) fn channels(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
     if call.args.len() > 3 {
         return plane.clients.wrong_arity(call);
     }
@@ -155,7 +141,7 @@ fn channels(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
 }
 
 /// `PUBSUB NUMSUB [channel …]`.
-fn numsub(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
+pub(crate) fn numsub(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
     let listeners = plane.pubsub.listeners(topic);
     let mut reply = plane.clients.reply(call.client);
     reply.array((call.args.len() - 2) * 2);
@@ -167,7 +153,7 @@ fn numsub(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
 }
 
 /// `PUBSUB NUMPAT`.
-fn numpat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn numpat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let count = plane.pubsub.listeners(Topic::Pattern).len() as i64;
     plane.clients.reply(call.client).integer(count);
     Flow::Next

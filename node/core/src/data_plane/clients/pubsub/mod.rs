@@ -3,7 +3,7 @@
 //! A message goes to the subscribers of its channel in the order in which they came, then to those of every pattern
 //! that fits. In a cluster it also goes over the bus, to all nodes, or with `SPUBLISH` to those of the shard.
 
-mod commands;
+pub(crate) mod commands;
 mod message;
 mod notifications;
 
@@ -18,8 +18,6 @@ use super::session::{Flags, Session};
 use crate::data_plane::ClientId;
 use crate::data_plane::outbox::Outbox;
 
-pub(crate) use commands::{psubscribe, publish, pubsub, punsubscribe, spublish, ssubscribe};
-pub(crate) use commands::{subscribe, sunsubscribe, unsubscribe};
 pub(crate) use message::Message;
 pub(crate) use notifications::Notifications;
 
@@ -35,15 +33,6 @@ pub(crate) enum Topic {
 }
 
 impl Topic {
-    /// What `PUBLISH` or `SPUBLISH` sends to.
-    pub(crate) fn of_publisher(command: &str) -> Self {
-        if command == "spublish" {
-            Self::Shard
-        } else {
-            Self::Channel
-        }
-    }
-
     const fn subscribed(self) -> &'static [u8] {
         match self {
             Self::Channel => b"subscribe",

@@ -9,7 +9,7 @@ mod prefixes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_keyspace::{KeyName, Keyspace};
 use shoal_resp::{Args, ReplyWriter, Version};
 
@@ -270,7 +270,7 @@ impl Session {
             && !self.flags.contains(Flags::MULTI)
             && !self
                 .last_command
-                .is_some_and(|spec| spec.name.starts_with("client|"))
+                .is_some_and(|spec| attributes(spec).contains(Attributes::KEEPS_CACHING))
         {
             tracking.caching = false;
         }

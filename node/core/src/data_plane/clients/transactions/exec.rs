@@ -5,7 +5,7 @@
 //! them, and goes on when they are answered.
 
 use shoal_acl::Context;
-use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Handler, attributes};
 use shoal_slots::ReplOffset;
 
 use super::{Queued, Transaction};
@@ -59,14 +59,16 @@ impl DataPlane {
         asking: bool,
     ) -> Option<Flow> {
         let session = self.clients.get_mut(client)?;
-        if !session.flags.contains(Flags::MULTI) || Transaction::is_about(spec) {
+        if !session.flags.contains(Flags::MULTI)
+            || attributes(spec).contains(Attributes::NOT_QUEUED)
+        {
             return None;
         }
         let db = session.next_db();
         let transaction = session.transaction.get_or_insert_default();
         transaction.asking = asking;
         // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
-        if matches!(spec.handler, Handler::Node(NodeCommand::Select))
+        if attributes(spec).contains(Attributes::SELECTS_DATABASE)
             && let Ok(selected) = parse_database(&self.settings, request.args)
         {
             transaction.selected = Some(selected);
@@ -196,10 +198,9 @@ impl DataPlane {
                 self.run_on_keyspace(client, spec, run, request.request(), keys);
                 self.track_reads(client, None, spec, args);
             }
-            Handler::Node(command) => {
-                self.run_on_node(client, spec, command, args);
+            _ => {
+                self.run_on_node(client, spec, args);
             }
-            Handler::Container => {}
         }
         self.show_command(Actor::Client(client), true, spec, args);
         self.clients.count_error_at(client, start);

@@ -11,7 +11,7 @@ mod watch;
 use std::collections::VecDeque;
 
 use shoal_keyspace::Keyspace;
-use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_slots::UnixMillis;
 
 use super::session::{Flags, Session};
@@ -138,16 +138,7 @@ impl Transaction {
 
     /// Whether this command is `EXEC`.
     pub(crate) fn is_exec(spec: &CommandSpec) -> bool {
-        matches!(spec.handler, Handler::Node(NodeCommand::Exec))
-    }
-
-    /// Whether a command is executed though a transaction has begun: it concerns that.
-    pub(crate) fn is_about(spec: &CommandSpec) -> bool {
-        use NodeCommand::{Discard, Exec, Multi, Quit, Reset, Watch};
-        matches!(
-            spec.handler,
-            Handler::Node(Discard | Exec | Multi | Quit | Reset | Watch)
-        )
+        attributes(spec).contains(Attributes::RUNS_TRANSACTION)
     }
 }
 

@@ -52,7 +52,9 @@ static SUBCOMMANDS: &[Subcommand] = &[
     sub("DIGEST-VALUE", 2, ANY, data::digest_value),
     sub("DROP-CLUSTER-PACKET-FILTER", 3, 3, bus::packet_filter),
     sub("ERROR", 3, 3, protocol::error),
-    sub("HELP", 2, 2, help::help),
+    sub("HELP", 2, 2, |plane, call| {
+        super::help::show(plane.into(), call, help::LINES)
+    }),
     sub("HTSTATS", 3, ANY, keys::htstats),
     sub("HTSTATS-KEY", 3, ANY, keys::htstats_key),
     sub("LEAK", 3, 3, process::leak),

@@ -29,7 +29,7 @@ const CLIENTS: &str = " * Clients: on average they take more than 200 kB each. S
      too much at once: CLIENT LIST shows which.\n";
 
 /// `MEMORY DOCTOR`.
-pub(super) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let report = diagnose(plane);
     plane
         .clients

@@ -4,27 +4,15 @@ mod doctor;
 mod overhead;
 mod stats;
 
-use shoal_keyspace::command::MemoryCommand;
-
+pub(super) use doctor::doctor;
 pub(crate) use overhead::{Overhead, ratio};
+pub(super) use stats::stats;
 
-use super::help;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::{AllocatorAnswer, AllocatorRequest};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::Ticket;
-
-/// `MEMORY subcommand`.
-pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>, command: MemoryCommand) -> Flow {
-    match command {
-        MemoryCommand::Doctor => doctor::doctor(plane, call),
-        MemoryCommand::Help => help::memory(plane, call),
-        MemoryCommand::MallocStats => ask_allocator(plane, call, AllocatorRequest::Stats),
-        MemoryCommand::Purge => ask_allocator(plane, call, AllocatorRequest::Purge),
-        MemoryCommand::Stats => stats::stats(plane, call),
-    }
-}
 
 /// The shell has the allocator, so the client waits for it.
 pub(crate) fn ask_allocator(

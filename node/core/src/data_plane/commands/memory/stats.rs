@@ -15,7 +15,7 @@ enum Figure {
 type Rows = Vec<(&'static str, Figure)>;
 
 /// `MEMORY STATS`: a map, with a map for each database that has keys.
-pub(super) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let overhead = Overhead::of(plane);
     let before = before_databases(&overhead);
     let databases: Vec<(usize, u64)> = (0..plane.keyspace.database_count())

@@ -4,38 +4,19 @@
 //! that takes long stands still between its slices, so that clients are told of the loading; in the stream of a primary,
 //! where others would see what it has half done, it runs in one go.
 
-use shoal_keyspace::command::{CommandSpec, NodeCommand, ScriptCommand};
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_resp::{Args, ReplyWriter};
 use shoal_script::HostCall;
 
-use super::eval::{eval, evalsha, fcall};
 use super::host::Host;
-use super::manage::script;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, parse_i64};
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, DataPlane, commands};
 
-/// Whether a command is about scripts, and may be found in a stream or a log.
-pub(crate) const fn is_repeated(command: NodeCommand) -> bool {
-    matches!(
-        command,
-        NodeCommand::Eval
-            | NodeCommand::Evalsha
-            | NodeCommand::Fcall
-            | NodeCommand::Script(ScriptCommand::Load | ScriptCommand::Flush)
-    )
-}
-
-/// Runs a script, or what it belongs to. The answer is in the sink, unless the script
-/// [stands still](super::Scripting::is_suspended).
-pub(crate) fn apply_script(
-    plane: &mut DataPlane,
-    db: usize,
-    spec: &'static CommandSpec,
-    command: NodeCommand,
-    args: Args<'_>,
-) {
+/// Executes a scripting command of a primary or the AOF. The reply is in the sink, unless a script
+/// [is suspended](super::Scripting::is_suspended).
+pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpec, args: Args<'_>) {
     plane.clients.sink.clear();
     plane.scripts.applied_in = db;
     // A client's EVAL that was refused or queued has left its SHA1 behind.
@@ -46,13 +27,7 @@ pub(crate) fn apply_script(
         spec,
         args,
     };
-    let _ = match command {
-        NodeCommand::Eval => eval(plane, &call, false),
-        NodeCommand::Evalsha => evalsha(plane, &call, false),
-        NodeCommand::Fcall => fcall(plane, &call, false),
-        NodeCommand::Script(sub) => script(plane, &call, sub),
-        _ => return,
-    };
+    commands::run(plane, &call);
 }
 
 /// A script that stood still has come to its end, and no client waits for its answer.
@@ -69,33 +44,27 @@ impl Host<'_> {
     pub(super) fn apply_on_node(
         &mut self,
         spec: &'static CommandSpec,
-        command: NodeCommand,
         call: &HostCall<'_>,
         reply: &mut Vec<u8>,
     ) {
-        match command {
-            NodeCommand::Select => {
-                let chosen = call.args.get(1).and_then(parse_i64);
-                let chosen = chosen.and_then(|db| usize::try_from(db).ok());
-                let databases = self.plane.settings.databases;
-                let mut reply = ReplyWriter::new(reply, call.version);
-                match chosen.filter(|db| *db < databases) {
-                    Some(db) => {
-                        self.state.db = db;
-                        reply.ok();
-                    }
-                    None => reply.error("ERR DB index is out of range"),
+        let attributes = attributes(spec);
+        if attributes.contains(Attributes::SELECTS_DATABASE) {
+            let chosen = call.args.get(1).and_then(parse_i64);
+            let chosen = chosen.and_then(|db| usize::try_from(db).ok());
+            let mut reply = ReplyWriter::new(reply, call.version);
+            match chosen.filter(|db| *db < self.plane.settings.databases) {
+                Some(db) => {
+                    self.state.db = db;
+                    reply.ok();
                 }
+                None => reply.error("ERR DB index is out of range"),
             }
-            NodeCommand::Publish | NodeCommand::Spublish => {
-                let told = self.plane.apply(self.state.db, call.args).is_ok();
-                ReplyWriter::new(reply, call.version).integer(i64::from(told));
-            }
-            _ => {
-                self.plane
-                    .run_on_node(ClientId::NOBODY, spec, command, call.args);
-                reply.extend_from_slice(&self.plane.clients.sink);
-            }
+        } else if attributes.contains(Attributes::PUBLISHES) {
+            let told = self.plane.apply(self.state.db, call.args).is_ok();
+            ReplyWriter::new(reply, call.version).integer(i64::from(told));
+        } else {
+            self.plane.run_on_node(ClientId::NOBODY, spec, call.args);
+            reply.extend_from_slice(&self.plane.clients.sink);
         }
     }
 }

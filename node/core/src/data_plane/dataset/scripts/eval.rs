@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use shoal_keyspace::command::CommandFlags;
 use shoal_resp::Version;
 use shoal_script::{Execution, Run, ScriptFlags, StartError, sha1_hex};
 use shoal_slots::Slot;
@@ -19,7 +20,7 @@ use crate::data_plane::{ClientId, DataPlane};
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 /// `EVAL script numkeys [key ...] [arg ...]`, or `EVAL_RO`.
-pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> Flow {
+pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(1).unwrap_or_default();
     let known = plane.scripts.at_hand.take();
     let keys = match split_keys(call, "ERR value is not an integer or out of range") {
@@ -41,11 +42,11 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> F
         plane.clients.reply(call.client).error_bytes(&text);
         return Flow::Next;
     }
-    run_script(plane, call, &sha, keys, read_only)
+    run_script(plane, call, &sha, keys)
 }
 
 /// `EVALSHA sha1 numkeys [key ...] [arg ...]`, or `EVALSHA_RO`.
-pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> Flow {
+pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let Some(sha) = call.arg(1).and_then(sha_of) else {
         return plane.clients.error(call.client, NO_SCRIPT);
     };
@@ -53,11 +54,11 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
-    run_script(plane, call, &sha, keys, read_only)
+    run_script(plane, call, &sha, keys)
 }
 
 /// `FCALL function numkeys [key ...] [arg ...]`, or `FCALL_RO`.
-pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> Flow {
+pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let name = call.arg(1).unwrap_or_default();
     let function = plane.scripts.functions.libraries.function(name);
     let Some((name, flags)) = function.map(|(name, function)| (name.to_vec(), function.flags))
@@ -70,7 +71,7 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>, read_only: bool) -> 
     };
     let started =
         |plane: &DataPlane, run: &Run<'_>| plane.scripts.functions.libraries.start(&name, run);
-    execute(plane, call, flags, read_only, &name, keys, started)
+    execute(plane, call, flags, &name, keys, started)
 }
 
 /// How many of the arguments from the third on are keys.
@@ -84,18 +85,12 @@ fn split_keys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'st
     }
 }
 
-fn run_script(
-    plane: &mut DataPlane,
-    call: &Call<'_>,
-    sha: &Sha,
-    keys: usize,
-    read_only: bool,
-) -> Flow {
+fn run_script(plane: &mut DataPlane, call: &Call<'_>, sha: &Sha, keys: usize) -> Flow {
     let Some(flags) = plane.scripts.scripts.flags(sha) else {
         return plane.clients.error(call.client, NO_SCRIPT);
     };
     let started = |plane: &DataPlane, run: &Run<'_>| plane.scripts.scripts.start(sha, run);
-    execute(plane, call, flags, read_only, sha, keys, started)
+    execute(plane, call, flags, sha, keys, started)
 }
 
 /// Checks whether a script may run at all, and runs it: to its end, or until others should have their turn.
@@ -103,11 +98,11 @@ fn execute(
     plane: &mut DataPlane,
     call: &Call<'_>,
     flags: ScriptFlags,
-    read_only: bool,
     name: &[u8],
     keys: usize,
     start: impl FnOnce(&DataPlane, &Run<'_>) -> Option<Result<Execution, StartError>>,
 ) -> Flow {
+    let read_only = call.spec.flags.contains(CommandFlags::READONLY);
     let out_of_memory =
         !call.client.is_nobody() && plane.evictor.is_over() && plane.make_room() == Room::None;
     if let Some(text) = plane.refusal_of_script(call.client, flags, read_only, out_of_memory) {

@@ -1,7 +1,7 @@
 //! `FUNCTION` and its subcommands, and libraries that come from elsewhere: from a primary, a log or a snapshot.
 
 use bytes::Bytes;
-use shoal_keyspace::command::FunctionCommand;
+use shoal_keyspace::command::{Attributes, attributes};
 use shoal_keyspace::glob_matches;
 use shoal_rdb::{VERSION_MAX, dump_functions};
 use shoal_resp::{Args, ReplyWriter};
@@ -9,8 +9,6 @@ use shoal_script::{
     HostCall, Libraries, Library, LoadLibraryError, LogLevel, Refused, ScriptHost, Tick,
 };
 
-use super::help;
-use super::manage::kill;
 use crate::data_plane::execution::call::{Call, Flow, is_word, printable};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
@@ -20,65 +18,126 @@ const TICKS_MAX: u32 = 500;
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
 const PROPAGATED_RDB_VERSION: u16 = 10;
 
-/// `FUNCTION subcommand`.
-pub(crate) fn function(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
-    match sub {
-        FunctionCommand::Dump => dump(plane, call),
-        FunctionCommand::Help => help::function(plane, call),
-        FunctionCommand::Kill => kill(plane, call, false),
-        FunctionCommand::List => list(plane, call),
-        FunctionCommand::Stats => stats(plane, call),
-        FunctionCommand::Delete
-        | FunctionCommand::Flush
-        | FunctionCommand::Load
-        | FunctionCommand::Restore => change(plane, call, sub),
-    }
-}
+/// The reply to a subcommand that changes the libraries: the name of a library, `None` for `OK`, or
+/// an error with its code.
+type Changed = Result<Option<Vec<u8>>, Vec<u8>>;
 
-/// What the subcommands that change something answer.
-enum Answer {
-    Ok,
-    Name(Vec<u8>),
-}
-
-/// Changes the libraries, for a client, and tells replicas.
-fn change(plane: &mut DataPlane, call: &Call<'_>, sub: FunctionCommand) -> Flow {
-    let functions = &mut plane.scripts.functions;
-    match functions.change(sub, call.args, false, &mut plane.outbox) {
-        Err(text) => plane.clients.reply(call.client).error_bytes(&text),
-        Ok(answer) => {
-            plane.dirty += 1;
-            let mut words: Vec<&[u8]> = call.args.iter().collect();
-            let portable;
-            if sub == FunctionCommand::Restore
-                && let Some(payload) = words.get_mut(2)
-                && let Ok(body) = shoal_rdb::dump::open(payload)
-            {
-                // Libraries are encoded alike in all RDB versions; only the footer differs.
-                portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
-                *payload = &portable;
-            }
-            plane.propagate_plain(0, &words);
-            if !plane.stream.is_open() {
-                plane.note_offset(call.client);
-            }
-            match answer {
-                Answer::Ok => plane.clients.reply(call.client).ok(),
-                Answer::Name(name) => plane.clients.reply(call.client).bulk(&name),
-            }
+/// Executes a subcommand that changes the libraries, and propagates it unless it is replayed.
+pub(crate) fn change(
+    plane: &mut DataPlane,
+    call: &Call<'_>,
+    apply: fn(&mut Libraries, Args<'_>, &mut LibraryView<'_>) -> Changed,
+) -> Flow {
+    let replayed = call.client.is_nobody();
+    let mut view = LibraryView::new(&mut plane.outbox, replayed);
+    let changed = apply(&mut plane.scripts.functions.libraries, call.args, &mut view);
+    if changed.is_ok() && !replayed {
+        plane.dirty += 1;
+        let mut words: Vec<&[u8]> = call.args.iter().collect();
+        let portable;
+        if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
+            && let Some(payload) = words.get_mut(2)
+            && let Ok(body) = shoal_rdb::dump::open(payload)
+        {
+            // Libraries are encoded alike in all RDB versions; only the footer differs.
+            portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
+            *payload = &portable;
         }
+        plane.propagate_plain(0, &words);
+        if !plane.stream.is_open() {
+            plane.note_offset(call.client);
+        }
+    }
+    let mut reply = plane.clients.reply(call.client);
+    match changed {
+        Ok(None) => reply.ok(),
+        Ok(Some(name)) => reply.bulk(&name),
+        Err(text) => reply.error_bytes(&text),
     }
     Flow::Next
 }
 
-fn dump(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+/// `FUNCTION DELETE library`.
+pub(crate) fn delete(
+    libraries: &mut Libraries,
+    args: Args<'_>,
+    _: &mut LibraryView<'_>,
+) -> Changed {
+    if !libraries.delete(args.get(2).unwrap_or_default()) {
+        return Err(b"ERR Library not found".to_vec());
+    }
+    Ok(None)
+}
+
+/// `FUNCTION FLUSH [ASYNC|SYNC]`.
+pub(crate) fn flush(libraries: &mut Libraries, args: Args<'_>, _: &mut LibraryView<'_>) -> Changed {
+    if args.len() > 3 {
+        return Err(wrong_usage("flush"));
+    }
+    let mode = args.get(2).unwrap_or(b"SYNC");
+    if !is_word(mode, "SYNC") && !is_word(mode, "ASYNC") {
+        return Err(b"ERR FUNCTION FLUSH only supports SYNC|ASYNC option".to_vec());
+    }
+    libraries.flush();
+    Ok(None)
+}
+
+/// `FUNCTION LOAD [REPLACE] code`.
+pub(crate) fn load(
+    libraries: &mut Libraries,
+    args: Args<'_>,
+    view: &mut LibraryView<'_>,
+) -> Changed {
+    let options = args.slice(2..args.len().saturating_sub(1));
+    if let Some(option) = options.iter().find(|option| !is_word(option, "REPLACE")) {
+        return Err([b"ERR Unknown option given: ", option].concat());
+    }
+    let loaded = libraries.load(view, args.last().unwrap_or_default(), !options.is_empty());
+    loaded.map(Some).map_err(|error| with_code(&error))
+}
+
+/// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`. Loads all libraries of the payload, or none.
+pub(crate) fn restore(
+    libraries: &mut Libraries,
+    args: Args<'_>,
+    view: &mut LibraryView<'_>,
+) -> Changed {
+    let policy = args.get(3).unwrap_or(b"append");
+    let (flush, replace) = (is_word(policy, "FLUSH"), is_word(policy, "REPLACE"));
+    if args.len() > 4 {
+        return Err(wrong_usage("restore"));
+    }
+    if !flush && !replace && !is_word(policy, "APPEND") {
+        return Err(
+            b"ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
+                .to_vec(),
+        );
+    }
+    let payload = args.get(2).unwrap_or_default();
+    let sources = dump_functions::read(payload, u64::MAX)
+        .map_err(|error| format!("ERR {error}").into_bytes())?;
+    let mut restored = libraries.beside();
+    for source in sources {
+        let loaded = restored.load(view, &source, false);
+        loaded.map_err(|error| with_code(&error))?;
+    }
+    if flush {
+        *libraries = restored;
+    } else {
+        let joined = libraries.join(&restored, replace);
+        joined.map_err(|error| with_code(&error))?;
+    }
+    Ok(None)
+}
+
+pub(crate) fn dump(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let payload =
         dump_functions::write(VERSION_MAX.min(11), true, plane.scripts.functions.sources());
     plane.clients.reply(call.client).bulk(&payload);
     Flow::Next
 }
 
-fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let (mut with_code, mut pattern) = (false, None);
     let mut args = call.args.iter().skip(2);
     while let Some(arg) = args.next() {
@@ -146,7 +205,7 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
     }
 }
 
-fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let facts = plane.scripts.facts();
     if plane.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
         return plane.clients.error(call.client, super::BUSY_SCRIPT);
@@ -241,87 +300,10 @@ impl Functions {
     pub(crate) fn forget(&mut self) {
         self.libraries.flush();
     }
-
-    /// Changes the libraries as a subcommand of `FUNCTION` says. An error has its code. `obeyed`: it comes from our primary, or
-    /// from a log.
-    fn change(
-        &mut self,
-        sub: FunctionCommand,
-        args: Args<'_>,
-        obeyed: bool,
-        outbox: &mut Outbox,
-    ) -> Result<Answer, Vec<u8>> {
-        let mut view = LibraryView::new(outbox, obeyed);
-        match sub {
-            FunctionCommand::Delete => {
-                let name = args.get(2).unwrap_or_default();
-                match self.libraries.delete(name) {
-                    true => Ok(Answer::Ok),
-                    false => Err(b"ERR Library not found".to_vec()),
-                }
-            }
-            FunctionCommand::Flush => {
-                match args.get(2) {
-                    _ if args.len() > 3 => return Err(wrong_usage("flush")),
-                    None => {}
-                    Some(word) if is_word(word, "SYNC") || is_word(word, "ASYNC") => {}
-                    Some(_) => {
-                        let text = b"ERR FUNCTION FLUSH only supports SYNC|ASYNC option";
-                        return Err(text.to_vec());
-                    }
-                }
-                self.libraries.flush();
-                Ok(Answer::Ok)
-            }
-            FunctionCommand::Load => {
-                let options = args.slice(2..args.len().saturating_sub(1));
-                for option in options {
-                    if !is_word(option, "REPLACE") {
-                        return Err([b"ERR Unknown option given: ", option].concat());
-                    }
-                }
-                let code = args.last().unwrap_or_default();
-                let loaded = self.libraries.load(&mut view, code, !options.is_empty());
-                loaded.map(Answer::Name).map_err(|error| with_code(&error))
-            }
-            FunctionCommand::Restore => self.restore(args, &mut view),
-            _ => Err(b"ERR syntax error".to_vec()),
-        }
-    }
-
-    /// All libraries of the payload are taken, or none.
-    fn restore(&mut self, args: Args<'_>, view: &mut LibraryView<'_>) -> Result<Answer, Vec<u8>> {
-        let policy = args.get(3).unwrap_or(b"append");
-        let (flush, replace) = (is_word(policy, "FLUSH"), is_word(policy, "REPLACE"));
-        if args.len() > 4 {
-            return Err(wrong_usage("restore"));
-        }
-        if !flush && !replace && !is_word(policy, "APPEND") {
-            return Err(
-                b"ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE."
-                    .to_vec(),
-            );
-        }
-        let payload = args.get(2).unwrap_or_default();
-        let sources = dump_functions::read(payload, u64::MAX)
-            .map_err(|error| format!("ERR {error}").into_bytes())?;
-        let mut restored = self.libraries.beside();
-        for source in sources {
-            let loaded = restored.load(view, &source, false);
-            loaded.map_err(|error| with_code(&error))?;
-        }
-        if flush {
-            self.libraries = restored;
-        } else {
-            let joined = self.libraries.join(&restored, replace);
-            joined.map_err(|error| with_code(&error))?;
-        }
-        Ok(Answer::Ok)
-    }
 }
 
 /// What a library sees of the server while it is loaded. It only registers its functions, which takes no time.
-struct LibraryView<'a> {
+pub(crate) struct LibraryView<'a> {
     outbox: &'a mut Outbox,
     /// It may take as long as it likes.
     obeyed: bool,
@@ -360,20 +342,6 @@ impl ScriptHost for LibraryView<'_> {
             true => Tick::Kill("FUNCTION LOAD timeout"),
             false => Tick::Continue,
         }
-    }
-}
-
-impl DataPlane {
-    /// `FUNCTION` of our primary, or of a log.
-    pub(crate) fn apply_function(
-        &mut self,
-        sub: FunctionCommand,
-        args: Args<'_>,
-    ) -> Result<(), String> {
-        self.dirty += 1;
-        let functions = &mut self.scripts.functions;
-        let changed = functions.change(sub, args, true, &mut self.outbox);
-        changed.map(|_| ()).map_err(|text| printable(&text))
     }
 }
 

@@ -9,8 +9,7 @@ use std::borrow::Cow;
 
 use shoal_acl::Context;
 use shoal_keyspace::command::{
-    ClusterCommand, CommandError, CommandFlags, CommandSpec, Handler, KeyspaceHandler,
-    MemoryCommand, NodeCommand,
+    Attributes, CommandError, CommandFlags, CommandSpec, Handler, KeyspaceHandler, attributes,
 };
 use shoal_keyspace::{Blocking, Ctx, Propagation};
 use shoal_resp::{Args, ReplyWriter, Version};
@@ -103,12 +102,16 @@ impl<'a> Host<'a> {
         spec: &'static CommandSpec,
         args: Args<'_>,
     ) -> Result<Option<Slot>, Cow<'static, str>> {
-        let waits = spec.flags.contains(CommandFlags::BLOCKING) && !spec.name.starts_with("xread");
+        let attributes = attributes(spec);
+        let waits = spec.flags.contains(CommandFlags::BLOCKING)
+            && !attributes.contains(Attributes::OPTIONAL_BLOCKING);
         let as_7_0 = self.plane.keyspace.options().encodings_of_7_0;
         let denied =
             spec.flags.contains(CommandFlags::NOSCRIPT) && !self.plane.scripts.deny_nothing;
-        let repeated = self.state.client.is_nobody();
-        if denied || cannot_be_scripted(spec, repeated) || waits && as_7_0 {
+        let unsupported = attributes.contains(Attributes::DENY_SCRIPT)
+            || self.state.client.is_nobody()
+                && attributes.contains(Attributes::DENY_REPLAYED_SCRIPT);
+        if denied || unsupported || waits && as_7_0 {
             return Err("This Redis command is not allowed from script".into());
         }
         if self.state.client.is_nobody() {
@@ -238,7 +241,7 @@ impl<'a> Host<'a> {
         let databases = plane.databases_from(self.state.db);
         let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
-            && spec.name != "touch";
+            && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         plane.keyspace.set_untouched(untouched);
         let limit = plane.reply_limit_in_script(self.state.client);
         run(&mut Ctx {
@@ -285,12 +288,11 @@ impl<'a> Host<'a> {
     fn run_on_node(
         &mut self,
         spec: &'static CommandSpec,
-        command: NodeCommand,
         call: &HostCall<'_>,
         reply: &mut Vec<u8>,
     ) {
         if self.state.client.is_nobody() {
-            return self.apply_on_node(spec, command, call, reply);
+            return self.apply_on_node(spec, call, reply);
         }
         let Some(session) = self.plane.clients.get_mut(self.state.client) else {
             return;
@@ -299,8 +301,7 @@ impl<'a> Host<'a> {
         let (version, blocked) = (session.version, session.blocked);
         session.version = call.version;
         session.db = self.state.db;
-        self.plane
-            .run_on_node(self.state.client, spec, command, call.args);
+        self.plane.run_on_node(self.state.client, spec, call.args);
         if let Some(session) = self.plane.clients.get_mut(self.state.client) {
             session.version = version;
             self.state.db = session.db;
@@ -361,8 +362,7 @@ impl ScriptHost for Host<'_> {
         let start = reply.len();
         match spec.handler {
             Handler::Keyspace(run) => self.run_on_keyspace(spec, run, call, slot, reply),
-            Handler::Node(command) => self.run_on_node(spec, command, call, reply),
-            Handler::Container => {}
+            _ => self.run_on_node(spec, call, reply),
         }
         self.plane.stats.commands += 1;
         if let Some([b'-', text @ ..]) = reply.get(start..) {
@@ -413,34 +413,5 @@ impl ScriptHost for Host<'_> {
             true => Tick::Pause,
             false => Tick::Continue,
         }
-    }
-}
-
-/// What would change the cluster, or wait for another server, in the middle of a script. `repeated`: the script was run elsewhere
-/// first, and what it is told cannot come later.
-fn cannot_be_scripted(spec: &CommandSpec, repeated: bool) -> bool {
-    use ClusterCommand as Cluster;
-    match spec.handler {
-        Handler::Node(NodeCommand::Cluster(sub)) => match sub {
-            Cluster::Countkeysinslot | Cluster::Getkeysinslot | Cluster::Keyslot => false,
-            Cluster::CountFailureReports
-            | Cluster::Events
-            | Cluster::Getslotmigrations
-            | Cluster::Help
-            | Cluster::Info
-            | Cluster::Links
-            | Cluster::Myid
-            | Cluster::Myshardid
-            | Cluster::Nodes
-            | Cluster::Replicas
-            | Cluster::Shards
-            | Cluster::Slaves
-            | Cluster::SlotStats
-            | Cluster::Slots => repeated,
-            _ => true,
-        },
-        Handler::Node(NodeCommand::Memory(sub)) => repeated && sub != MemoryCommand::Help,
-        Handler::Node(NodeCommand::Migrate) => true,
-        _ => false,
     }
 }

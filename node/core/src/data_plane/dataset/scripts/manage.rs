@@ -1,26 +1,13 @@
 //! `SCRIPT` and its subcommands.
 
-use shoal_keyspace::command::ScriptCommand;
+use shoal_keyspace::command::{Attributes, attributes};
 use shoal_script::sha1_hex;
 
-use super::{help, sha_of};
+use super::sha_of;
 use crate::data_plane::DataPlane;
 use crate::data_plane::execution::call::{Call, Flow};
 
-/// `SCRIPT subcommand`.
-pub(crate) fn script(plane: &mut DataPlane, call: &Call<'_>, sub: ScriptCommand) -> Flow {
-    match sub {
-        ScriptCommand::Debug => debug(plane, call),
-        ScriptCommand::Exists => exists(plane, call),
-        ScriptCommand::Flush => flush(plane, call),
-        ScriptCommand::Help => help::script(plane, call),
-        ScriptCommand::Kill => kill(plane, call, true),
-        ScriptCommand::Load => load(plane, call),
-        ScriptCommand::Show => show(plane, call),
-    }
-}
-
-fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
     match plane.scripts.scripts.load(sha, text) {
@@ -33,7 +20,7 @@ fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-fn show(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn show(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let sha = call.arg(2).and_then(sha_of);
     // Not by `plane.reply`, which would keep all of it borrowed.
     let mut reply = plane.clients.reply(call.client);
@@ -44,7 +31,7 @@ fn show(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let known: Vec<bool> = call
         .args
         .iter()
@@ -59,7 +46,7 @@ fn exists(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let said = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
     if call.args.len() > 3 || call.args.len() == 3 && !said {
         return plane.clients.error(
@@ -72,7 +59,7 @@ fn flush(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// There is no debugger here: to switch it off is all that can be done.
-fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_is(2, "NO") {
         plane.clients.reply(call.client).ok();
         return Flow::Next;
@@ -85,7 +72,8 @@ fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `SCRIPT KILL`, `FUNCTION KILL`.
-pub(super) fn kill(plane: &mut DataPlane, call: &Call<'_>, is_eval: bool) -> Flow {
+pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let is_eval = !attributes(call.spec).contains(Attributes::MANAGES_FUNCTIONS);
     if let Err(text) = plane.scripts.kill(is_eval) {
         return plane.clients.error(call.client, text);
     }

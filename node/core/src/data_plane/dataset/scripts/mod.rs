@@ -6,16 +6,15 @@
 
 mod applied;
 mod busy;
-mod eval;
-mod functions;
-mod help;
+pub(crate) mod eval;
+pub(crate) mod functions;
 mod host;
-mod manage;
+pub(crate) mod manage;
 
 use std::sync::Arc;
 
 use shoal_acl::User;
-use shoal_keyspace::command::{CommandFlags, CommandSpec, Handler, NodeCommand};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::{Args, Version};
 use shoal_script::{ParkedExecution, ScriptFlags, Scripts, sha1_hex};
 use shoal_slots::Instant;
@@ -25,11 +24,9 @@ use crate::data_plane::execution::call::Call;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 use crate::messages::Ticket;
 
-pub(crate) use applied::{apply_script, is_repeated};
+pub(crate) use applied::replay;
 pub(crate) use busy::Busy;
-pub(crate) use eval::{eval, evalsha, fcall};
-pub(crate) use functions::{Functions, function};
-pub(crate) use manage::script;
+pub(crate) use functions::Functions;
 
 /// What others are told while a script runs for too long, and who asks a function to end when a script runs.
 pub(crate) const BUSY_SCRIPT: &str = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN \
@@ -115,13 +112,9 @@ pub(crate) struct Facts {
 impl Running {
     /// A script that is about to run.
     fn new(plane: &DataPlane, call: &Call<'_>) -> Self {
-        let is_function = matches!(
-            call.spec.handler,
-            Handler::Node(NodeCommand::Fcall | NodeCommand::FcallRo)
-        );
         Self {
             name: Vec::new(),
-            is_eval: !is_function,
+            is_eval: !attributes(call.spec).contains(Attributes::RUNS_FUNCTION),
             command: Vec::new(),
             started: call.now.instant,
             seen: call.now.instant,
@@ -205,23 +198,18 @@ impl Scripting {
         spec: &CommandSpec,
         args: Args<'_>,
     ) -> Option<CommandFlags> {
-        let Handler::Node(command) = spec.handler else {
+        let (attributes, word) = (attributes(spec), args.get(1)?);
+        let declared = if attributes.contains(Attributes::RUNS_SCRIPT) {
+            let sha = sha1_hex(word);
+            self.at_hand = Some(sha);
+            self.scripts.flags_of_text(&sha, word)?
+        } else if attributes.contains(Attributes::RUNS_CACHED_SCRIPT) {
+            self.scripts.flags(&sha_of(word)?)?
+        } else if attributes.contains(Attributes::RUNS_FUNCTION) {
+            self.functions.libraries.function(word)?.1.flags
+        } else {
             return None;
         };
-        let word = args.get(1).unwrap_or_default();
-        let declared = match command {
-            NodeCommand::Eval | NodeCommand::EvalRo => {
-                let sha = sha1_hex(word);
-                self.at_hand = Some(sha);
-                self.scripts.flags_of_text(&sha, word)
-            }
-            NodeCommand::Evalsha | NodeCommand::EvalshaRo => self.scripts.flags(&sha_of(word)?),
-            NodeCommand::Fcall | NodeCommand::FcallRo => {
-                let function = self.functions.libraries.function(word);
-                function.map(|(_, function)| function.flags)
-            }
-            _ => None,
-        }?;
         let undeclared = declared.contains(ScriptFlags::UNDECLARED);
         (!undeclared).then(|| with_declared(spec.flags, declared))
     }

@@ -2,62 +2,65 @@
 
 use core::time::Duration;
 
-use shoal_keyspace::command::HotkeysCommand;
 use shoal_resp::ReplyWriter;
-use shoal_slots::{Slot, SlotSet};
+use shoal_slots::{Now, Slot, SlotSet};
 
 use super::top::Top;
-use super::{COUNTERS_PER_KEY, HotKeySession, Sampler, Totals};
+use super::{COUNTERS_PER_KEY, HotKeySession, HotKeys, Sampler, Totals};
 use crate::data_plane::DataPlane;
-use crate::data_plane::commands::help;
 use crate::data_plane::execution::call::{Call, Flow, is_word};
 
 /// How many keys `HOTKEYS START` wants to know of if it does not say so, and how many at most.
 const COUNT: usize = 10;
 const COUNT_MAX: i64 = 64;
 
-/// `HOTKEYS subcommand`.
-pub(crate) fn hotkeys(plane: &mut DataPlane, call: &Call<'_>, command: HotkeysCommand) -> Flow {
+/// `HOTKEYS START`.
+pub(crate) fn start(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let totals = plane.totals();
-    plane.hot_keys.pass_time(call.now.instant, totals);
-    let hot_keys = &mut plane.hot_keys;
-    let runs = hot_keys.session.as_ref().is_some_and(|it| it.end.is_none());
-    match command {
-        HotkeysCommand::Get => return get(plane, call, totals),
-        HotkeysCommand::Help => return help::hotkeys(plane, call),
-        HotkeysCommand::Reset if runs => {
-            let text = "ERR hotkey tracking session in progress, stop tracking first";
-            return plane.clients.error(call.client, text);
-        }
-        HotkeysCommand::Reset => {
-            hot_keys.session = None;
-            hot_keys.window = None;
-            hot_keys.follow(plane.settings.hot_keys, call.now.instant);
-        }
-        HotkeysCommand::Start if runs => {
-            let text = "ERR hotkey tracking session already in progress";
-            return plane.clients.error(call.client, text);
-        }
-        HotkeysCommand::Start => match session(plane, call, totals) {
-            Ok(session) => {
-                plane.hot_keys.session = Some(Box::new(session));
-                plane.hot_keys.draw_next();
-            }
-            Err(text) => return plane.clients.error(call.client, &text),
-        },
-        HotkeysCommand::Stop => match &mut hot_keys.session {
-            Some(session) if runs => {
-                session.end = Some((call.now.instant, totals));
-                hot_keys.draw_next();
-            }
-            _ => {
-                return plane
-                    .clients
-                    .error(call.client, "ERR no hotkey tracking session in progress");
-            }
-        },
+    if plane.hot_keys.active_session(call.now, totals).is_some() {
+        let text = "ERR hotkey tracking session already in progress";
+        return plane.clients.error(call.client, text);
     }
+    match session(plane, call, totals) {
+        Ok(session) => plane.hot_keys.session = Some(Box::new(session)),
+        Err(text) => return plane.clients.error(call.client, &text),
+    }
+    plane.hot_keys.draw_next();
     plane.clients.ok(call.client)
+}
+
+/// `HOTKEYS STOP`.
+pub(crate) fn stop(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let totals = plane.totals();
+    let Some(session) = plane.hot_keys.active_session(call.now, totals) else {
+        let text = "ERR no hotkey tracking session in progress";
+        return plane.clients.error(call.client, text);
+    };
+    session.end = Some((call.now.instant, totals));
+    plane.hot_keys.draw_next();
+    plane.clients.ok(call.client)
+}
+
+/// `HOTKEYS RESET`.
+pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let totals = plane.totals();
+    let hot_keys = &mut plane.hot_keys;
+    if hot_keys.active_session(call.now, totals).is_some() {
+        let text = "ERR hotkey tracking session in progress, stop tracking first";
+        return plane.clients.error(call.client, text);
+    }
+    hot_keys.session = None;
+    hot_keys.window = None;
+    hot_keys.follow(plane.settings.hot_keys, call.now.instant);
+    plane.clients.ok(call.client)
+}
+
+impl HotKeys {
+    /// Returns the session if it has not ended by `now`.
+    fn active_session(&mut self, now: Now, totals: Totals) -> Option<&mut HotKeySession> {
+        self.pass_time(now.instant, totals);
+        self.session.as_deref_mut().filter(|it| it.end.is_none())
+    }
 }
 
 /// Reads `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.
@@ -159,7 +162,9 @@ fn selected(
 }
 
 /// `HOTKEYS GET`: what a session found, or else the last window.
-fn get(plane: &mut DataPlane, call: &Call<'_>, totals: Totals) -> Flow {
+pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let totals = plane.totals();
+    plane.hot_keys.pass_time(call.now.instant, totals);
     let all_slots = match plane.settings.cluster_enabled {
         true => plane.view.my_slots(),
         false => SlotSet::full(),

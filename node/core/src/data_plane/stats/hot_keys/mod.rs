@@ -7,7 +7,7 @@
 //! Only samples are looked at. The loop over an input asks once, for all requests that it found together, whether the next
 //! sample is among them; so the others cost what they always do.
 
-mod command;
+pub(crate) mod command;
 mod top;
 
 use core::time::Duration;
@@ -19,8 +19,6 @@ use shoal_slots::{Instant, Now, Slot, SlotSet};
 
 use crate::data_plane::DataPlane;
 use top::Top;
-
-pub(crate) use command::hotkeys;
 
 /// How many counters there are for each key that is to be shown: the more, the better those at the end are known.
 const COUNTERS_PER_KEY: usize = 8;

@@ -9,6 +9,7 @@ mod command;
 use shoal_keyspace::command::CommandSpec;
 use shoal_slots::{ClusterView, SLOT_COUNT, Slot};
 
+use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::execution::Request;
 pub(crate) use command::slot_stats;
 
@@ -92,7 +93,11 @@ impl SlotStats {
     /// It was executed, took so long and left so much output.
     pub(crate) fn end(&mut self, spec: &CommandSpec, begun: Counted, nanos: u64, unsent: usize) {
         let slot = self.at_work.take();
-        let multi = if spec.name == "exec" { MULTI_LEN } else { 0 };
+        let multi = if Transaction::is_exec(spec) {
+            MULTI_LEN
+        } else {
+            0
+        };
         let usage = Usage {
             cpu_micros: nanos / 1000,
             bytes_in: begun.bytes_in + multi,

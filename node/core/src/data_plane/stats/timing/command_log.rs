@@ -5,9 +5,7 @@ use std::collections::VecDeque;
 use shoal_resp::ReplyWriter;
 
 use crate::data_plane::DataPlane;
-use crate::data_plane::commands::help;
 use crate::data_plane::execution::call::{Call, Flow, is_word};
-use shoal_keyspace::command::{CommandlogCommand, SlowlogCommand};
 
 /// So many arguments of a command are kept.
 const ARGS_MAX: usize = 32;
@@ -96,73 +94,58 @@ fn shorten(arg: &[u8]) -> Vec<u8> {
     }
 }
 
-/// `SLOWLOG subcommand`.
-pub(crate) fn slowlog(plane: &mut DataPlane, call: &Call<'_>, command: SlowlogCommand) -> Flow {
-    let kind = LogKind::Slow;
-    match command {
-        SlowlogCommand::Get if call.args.len() == 2 => show(plane, call, kind, SHOWN),
-        SlowlogCommand::Get if call.args.len() == 3 => get(plane, call, kind),
-        SlowlogCommand::Get => plane.clients.wrong_arity(call),
-        SlowlogCommand::Help => help::slowlog(plane, call),
-        SlowlogCommand::Len => len(plane, call, kind),
-        SlowlogCommand::Reset => reset(plane, call, kind),
-    }
-}
+const UNKNOWN_LOG: &str =
+    "ERR type should be one of the following: slow, large-request, large-reply";
 
-/// `COMMANDLOG subcommand`. Its last argument says which log is meant.
-pub(crate) fn commandlog(
-    plane: &mut DataPlane,
-    call: &Call<'_>,
-    command: CommandlogCommand,
-) -> Flow {
-    if command == CommandlogCommand::Help {
-        return help::commandlog(plane, call);
-    }
-    let Some(kind) = call.args.iter().next_back().and_then(LogKind::parse) else {
-        let text = "ERR type should be one of the following: slow, large-request, large-reply";
-        return plane.clients.error(call.client, text);
+/// `SLOWLOG LEN`, `COMMANDLOG LEN type`.
+pub(crate) fn len(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let Some(kind) = named_log(call) else {
+        return plane.clients.error(call.client, UNKNOWN_LOG);
     };
-    match command {
-        CommandlogCommand::Get => get(plane, call, kind),
-        CommandlogCommand::Help => Flow::Next,
-        CommandlogCommand::Len => len(plane, call, kind),
-        CommandlogCommand::Reset => reset(plane, call, kind),
-    }
-}
-
-fn len(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
     let len = plane.timing.log(kind).entries.len();
     let len = i64::try_from(len).unwrap_or(i64::MAX);
     plane.clients.reply(call.client).integer(len);
     Flow::Next
 }
 
-fn reset(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
+/// `SLOWLOG RESET`, `COMMANDLOG RESET type`.
+pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let Some(kind) = named_log(call) else {
+        return plane.clients.error(call.client, UNKNOWN_LOG);
+    };
     plane.timing.log(kind).entries.clear();
     plane.clients.ok(call.client)
 }
 
-/// `GET count`; -1 is all.
-fn get(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind) -> Flow {
+/// Returns the log that `LEN` or `RESET` names. Those of `SLOWLOG` have no argument.
+fn named_log(call: &Call<'_>) -> Option<LogKind> {
+    call.arg(2).map_or(Some(LogKind::Slow), LogKind::parse)
+}
+
+/// `SLOWLOG GET [count]`, `COMMANDLOG GET count type`. A count of -1 returns all entries.
+pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let kind = match call.arg(3) {
+        None => Some(LogKind::Slow),
+        // SLOWLOG takes no type; its arity only sets a minimum.
+        Some(_) if call.spec.arity < 0 => return plane.clients.wrong_arity(call),
+        Some(name) => LogKind::parse(name),
+    };
+    let Some(kind) = kind else {
+        return plane.clients.error(call.client, UNKNOWN_LOG);
+    };
     let count = match call.arg_i64(2) {
+        None if call.args.len() == 2 => Some(SHOWN),
         Some(-1) => Some(usize::MAX),
         count => count.and_then(|count| usize::try_from(count).ok()),
     };
-    match count {
-        Some(count) => show(plane, call, kind, count),
-        None => {
-            let text = "ERR count should be greater than or equal to -1";
-            plane.clients.error(call.client, text)
-        }
-    }
-}
-
-fn show(plane: &mut DataPlane, call: &Call<'_>, kind: LogKind, count: usize) -> Flow {
+    let Some(count) = count else {
+        let text = "ERR count should be greater than or equal to -1";
+        return plane.clients.error(call.client, text);
+    };
     let entries = plane.timing.log(kind).entries.iter().take(count);
-    let entries: Vec<_> = entries.cloned().collect();
     let mut reply = plane.clients.reply(call.client);
     reply.array(entries.len());
-    for (id, entry) in &entries {
+    for (id, entry) in entries {
         write(&mut reply, *id, entry);
     }
     Flow::Next

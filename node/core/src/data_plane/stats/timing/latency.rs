@@ -1,42 +1,29 @@
 //! `LATENCY` and its subcommands.
 
-use shoal_keyspace::command::{LatencyCommand, find_by_full_name};
+use shoal_keyspace::command::find_by_full_name;
 use shoal_resp::ReplyWriter;
 
 use super::events::{Sample, Series};
 use super::histogram::Durations;
 use super::{doctor, graph};
 use crate::data_plane::DataPlane;
-use crate::data_plane::commands::help;
 use crate::data_plane::execution::call::{Call, Flow};
-
-/// `LATENCY subcommand`.
-pub(crate) fn latency(plane: &mut DataPlane, call: &Call<'_>, command: LatencyCommand) -> Flow {
-    match command {
-        LatencyCommand::Doctor => {
-            let report = doctor::report(plane);
-            plane
-                .clients
-                .reply(call.client)
-                .verbatim(b"txt", report.as_bytes());
-            Flow::Next
-        }
-        LatencyCommand::Graph => graph(plane, call),
-        LatencyCommand::Help => help::latency(plane, call),
-        LatencyCommand::Histogram => histogram(plane, call),
-        LatencyCommand::History => history(plane, call),
-        LatencyCommand::Latest => latest(plane, call),
-        LatencyCommand::Reset => reset(plane, call),
-    }
-}
 
 const fn number(value: u64) -> i64 {
     // Milliseconds and counts stay far below.
     value.cast_signed()
 }
 
+/// `LATENCY DOCTOR`.
+pub(crate) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+    let report = doctor::report(plane);
+    let mut reply = plane.clients.reply(call.client);
+    reply.verbatim(b"txt", report.as_bytes());
+    Flow::Next
+}
+
 /// `LATENCY GRAPH event`
-fn graph(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn graph(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let kind = call.arg(2).unwrap_or_default();
     let now = call.now.unix().0.div_euclid(1000);
     let Some((kind, series)) = plane.timing.events.get(kind) else {
@@ -53,7 +40,7 @@ fn graph(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `LATENCY HISTORY event`
-fn history(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn history(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let series = plane.timing.events.get(call.arg(2).unwrap_or_default());
     let samples: Vec<Sample> = series.map_or_else(Vec::new, |(_, series)| {
         series.samples.iter().copied().collect()
@@ -69,7 +56,7 @@ fn history(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `LATENCY LATEST`
-fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let last = |(kind, series): (&'static str, &Series)| {
         let sample = series.samples.back().copied();
         sample.map(|sample| (kind, sample, series.worst))
@@ -88,7 +75,7 @@ fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `LATENCY RESET [event …]`
-fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let kinds = call.args.slice(2..);
     let count = plane.timing.events.reset(kinds.iter(), kinds.is_empty());
     plane
@@ -99,7 +86,7 @@ fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `LATENCY HISTOGRAM [command …]`
-fn histogram(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn histogram(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let named = call.args.slice(2..);
     let all = plane.timing.commands().by_name();
     let wanted: Vec<&str> = match named.is_empty() {

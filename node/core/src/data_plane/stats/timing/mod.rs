@@ -5,18 +5,18 @@
 //! command is timed by itself if it is not quick, if it comes with much data, if an operator wants to see commands that
 //! are about as fast as that, or if quick ones have just been slow together.
 
-mod command_log;
+pub(crate) mod command_log;
 mod commands;
 mod doctor;
 mod events;
 mod graph;
 mod histogram;
-mod latency;
+pub(crate) mod latency;
 mod redact;
 
 use core::time::Duration;
 
-use shoal_keyspace::command::{CommandFlags, CommandSpec};
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
@@ -25,8 +25,8 @@ use crate::data_plane::settings::Settings;
 use command_log::CommandLog;
 use commands::CommandStats;
 
-pub(crate) use command_log::{LogKind, commandlog, slowlog};
-pub(crate) use latency::{latency, percentiles};
+pub(crate) use command_log::LogKind;
+pub(crate) use latency::percentiles;
 pub(crate) use redact::redacted;
 
 /// Nanoseconds since some moment: what the shell lends.
@@ -412,5 +412,5 @@ impl Timing {
 #[inline]
 fn is_quick(spec: &CommandSpec) -> bool {
     spec.flags.contains(CommandFlags::FAST) && !spec.flags.contains(CommandFlags::BLOCKING)
-        || spec.name == "set"
+        || attributes(spec).contains(Attributes::QUICK)
 }

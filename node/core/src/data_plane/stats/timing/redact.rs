@@ -1,9 +1,7 @@
 //! Arguments that no other client may see: passwords, and what could be one.
 
 use shoal_config::is_sensitive;
-use shoal_keyspace::command::{
-    AclCommand, CommandCommand, CommandSpec, ConfigCommand, Handler, NodeCommand, find,
-};
+use shoal_keyspace::command::{Attributes, CommandSpec, attributes, find};
 use shoal_resp::Args;
 
 use crate::data_plane::execution::call::is_word;
@@ -27,7 +25,8 @@ pub(crate) fn redacted<'a>(spec: &CommandSpec, args: Args<'a>) -> Vec<&'a [u8]> 
     let mut all: Vec<&[u8]> = args.iter().collect();
     let (mut spec, mut from) = (spec, 0);
     // Some commands are about another one, whose words are their last arguments.
-    while let Some(inner) = words_of_inner(spec) {
+    while attributes(spec).contains(Attributes::WRAPS_COMMAND) {
+        let inner = usize::from(spec.arity.unsigned_abs()) - 1;
         let Some(found) = find(args.slice(from + inner..)) else {
             return all;
         };
@@ -39,35 +38,21 @@ pub(crate) fn redacted<'a>(spec: &CommandSpec, args: Args<'a>) -> Vec<&'a [u8]> 
     all
 }
 
-/// Where the words of another command begin.
-const fn words_of_inner(spec: &CommandSpec) -> Option<usize> {
-    match spec.handler {
-        Handler::Node(NodeCommand::Acl(AclCommand::Dryrun)) => Some(3),
-        Handler::Node(NodeCommand::Command(
-            CommandCommand::Getkeys | CommandCommand::Getkeysandflags,
-        )) => Some(2),
-        _ => None,
-    }
-}
-
 /// Hides what is secret in the words of a command, which are `shown`.
 fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
-    let Handler::Node(command) = spec.handler else {
-        return;
-    };
-    match command {
-        NodeCommand::Auth => hide(shown, 1..),
-        NodeCommand::Acl(AclCommand::Setuser) => hide(shown, 2..),
-        NodeCommand::Config(ConfigCommand::Set) => hide_values(shown),
-        NodeCommand::Hello => hide_credentials(args, 2, OF_HELLO, shown),
-        NodeCommand::Migrate => hide_credentials(args, 6, OF_MIGRATE, shown),
-        _ => {}
-    }
-}
-
-fn hide(args: &mut [&[u8]], range: core::ops::RangeFrom<usize>) {
-    for arg in args.get_mut(range).into_iter().flatten() {
-        *arg = HIDDEN;
+    let attributes = attributes(spec);
+    if attributes.contains(Attributes::SECRET_ARGS) {
+        let name_words = spec.name.split('|').count();
+        shown
+            .iter_mut()
+            .skip(name_words)
+            .for_each(|arg| *arg = HIDDEN);
+    } else if attributes.contains(Attributes::SECRET_CONFIG_VALUES) {
+        hide_values(shown);
+    } else if attributes.contains(Attributes::SECRET_HELLO_OPTIONS) {
+        hide_credentials(args, 2, OF_HELLO, shown);
+    } else if attributes.contains(Attributes::SECRET_MIGRATE_OPTIONS) {
+        hide_credentials(args, 6, OF_MIGRATE, shown);
     }
 }
 

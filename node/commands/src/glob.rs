@@ -6,15 +6,18 @@
 /// More steps than this per text mean "no match". Honest patterns stay far below.
 const STEPS_MAX: usize = 4_000_000;
 
-/// A pattern.
+/// A glob pattern, for matching against many texts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Glob<'a> {
+pub struct Glob<'a> {
     pattern: &'a [u8],
     everything: bool,
 }
 
 impl<'a> Glob<'a> {
-    pub(crate) fn new(pattern: &'a [u8]) -> Self {
+    /// Creates a pattern. Any bytes are valid.
+    #[inline]
+    #[must_use]
+    pub fn new(pattern: &'a [u8]) -> Self {
         Self {
             pattern,
             everything: pattern == b"*",
@@ -22,7 +25,9 @@ impl<'a> Glob<'a> {
     }
 
     /// Whether the whole text matches.
-    pub(crate) fn matches(&self, text: &[u8]) -> bool {
+    #[inline]
+    #[must_use]
+    pub fn matches(&self, text: &[u8]) -> bool {
         // The reference server does not even look at the stars of a pattern if there is no text.
         let nothing_fits = text.is_empty() && !self.pattern.is_empty();
         self.everything || (!nothing_fits && matches(self.pattern, text))
@@ -32,8 +37,8 @@ impl<'a> Glob<'a> {
 /// Whether a text matches a pattern of `KEYS` or `PSUBSCRIBE`.
 ///
 /// ```
-/// assert!(shoal_keyspace::glob_matches(b"news.*", b"news.sport"));
-/// assert!(!shoal_keyspace::glob_matches(b"news.[ab]", b"news.c"));
+/// assert!(shoal_commands::glob_matches(b"news.*", b"news.sport"));
+/// assert!(!shoal_commands::glob_matches(b"news.[ab]", b"news.c"));
 /// ```
 #[must_use]
 pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
@@ -154,7 +159,7 @@ mod tests {
 
     #[test]
     fn row_31_a_thousand_stars_are_no_stall() {
-        let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
+        let pattern: std::vec::Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));
         assert!(!matches(&pattern, &vec![b'a'; 10_000_000]));
     }

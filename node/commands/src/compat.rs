@@ -1,0 +1,108 @@
+//! Deprecated items, kept for programs written against earlier releases.
+//!
+//! The enums are frozen: a new variant would break exhaustive matches, so new commands get none.
+
+#![allow(deprecated)]
+
+use crate::words::same;
+
+macro_rules! frozen_enums {
+    (
+        node { $($node:ident,)* }
+        $($kind:ident $container:ident($enum:ident) { $($subcommand:ident,)* })*
+    ) => {
+        /// The commands that the node executes, as of the release that froze this enum.
+        #[deprecated(note = "has no variants for new commands; use `Command::name` or `Attributes`")]
+        #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+        #[expect(missing_docs, reason = "named after the commands")]
+        pub enum NodeCommand {
+            $($container($enum),)*
+            $($node,)*
+        }
+
+        $(
+            #[doc = concat!("The subcommands in [`NodeCommand::", stringify!($container), "`].")]
+            #[deprecated(note = "has no variants for new subcommands; use `Command::name`")]
+            #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+            #[expect(missing_docs, reason = "named after the subcommands")]
+            pub enum $enum { $($subcommand,)* }
+        )*
+
+        impl NodeCommand {
+            /// Returns the variant for a row of the table, or `None` if the row is newer than this
+            /// enum.
+            #[doc(hidden)]
+            #[must_use]
+            pub const fn of_row(kind: &str, name: &str) -> Option<Self> {
+                if same(kind, "node") {
+                    $(if same(name, stringify!($node)) {
+                        return Some(Self::$node);
+                    })*
+                }
+                $(if same(kind, stringify!($kind)) {
+                    $(if same(name, stringify!($subcommand)) {
+                        return Some(Self::$container($enum::$subcommand));
+                    })*
+                })*
+                None
+            }
+        }
+    };
+}
+
+frozen_enums! {
+    node {
+        Migrate, Discard, Exec, Multi, Unwatch, Watch, Auth, Echo, Hello, Ping, Quit, Reset, Select,
+        Clusterscan, Asking, Readonly, Readwrite, Bgrewriteaof, Bgsave, Lastsave, Save, Monitor,
+        Debug, Info, Lolwut, Shutdown, Time, Failover, Psync, Replconf, Replicaof, Role, Slaveof,
+        Sync, Wait, Waitaof, Psubscribe, Publish, Punsubscribe, Spublish, Ssubscribe, Subscribe,
+        Sunsubscribe, Unsubscribe, Eval, Evalsha, EvalshaRo, EvalRo, Fcall, FcallRo,
+    }
+    acl Acl(AclCommand) {
+        Cat, Deluser, Dryrun, Genpass, Getuser, Help, List, Load, Log, Save, Setuser, Users, Whoami,
+    }
+    client Client(ClientCommand) {
+        Caching, Capa, Getname, Getredir, Help, Id, Info, Kill, List, NoEvict, NoTouch, Pause,
+        Reply, Setinfo, Setname, Tracking, Trackinginfo, Unblock, Unpause,
+    }
+    cluster Cluster(ClusterCommand) {
+        Addslots, Addslotsrange, Bumpepoch, Cancelslotmigrations, CountFailureReports,
+        Countkeysinslot, Delslots, Delslotsrange, Events, Failover, Flushslot, Flushslots, Forget,
+        Getkeysinslot, Getslotmigrations, Help, Info, Keyslot, Links, Meet, Migrateslots, Myid,
+        Myshardid, Nodes, Replicas, Replicate, Reset, Saveconfig, SetConfigEpoch, Setslot, Shards,
+        Slaves, Slotimport, SlotStats, Slots,
+    }
+    command Command(CommandCommand) {
+        All, Count, Docs, Getkeys, Getkeysandflags, Help, Info, List,
+    }
+    commandlog Commandlog(CommandlogCommand) {
+        Get, Help, Len, Reset,
+    }
+    config Config(ConfigCommand) {
+        Get, Help, Resetstat, Rewrite, Set,
+    }
+    function Function(FunctionCommand) {
+        Delete, Dump, Flush, Help, Kill, List, Load, Restore, Stats,
+    }
+    hotkeys Hotkeys(HotkeysCommand) {
+        Get, Help, Reset, Start, Stop,
+    }
+    latency Latency(LatencyCommand) {
+        Doctor, Graph, Help, Histogram, History, Latest, Reset,
+    }
+    memory Memory(MemoryCommand) {
+        Doctor, Help, MallocStats, Purge, Stats,
+    }
+    module Module(ModuleCommand) {
+        Help, List, Load, Loadex, Unload,
+    }
+    pubsub Pubsub(PubsubCommand) {
+        Channels, Help, Numpat, Numsub, Shardchannels, Shardnumsub,
+    }
+    script Script(ScriptCommand) {
+        Debug, Exists, Flush, Help, Kill, Load, Show,
+    }
+    slowlog Slowlog(SlowlogCommand) {
+        Get, Help, Len, Reset,
+    }
+}

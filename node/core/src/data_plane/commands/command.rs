@@ -1,0 +1,27 @@
+//! `COMMAND` and its subcommands.
+
+use shoal_resp::{Args, ReplyWriter};
+
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
+use crate::data_plane::execution::call::{Call, Flow};
+
+/// Replies with the output of `write`, within the reply limit of the client.
+pub(super) fn describe(
+    plane: &mut DataPlane,
+    call: &Call<'_>,
+    write: fn(Args<'_>, &mut ReplyWriter<'_>),
+) -> Flow {
+    let (client, in_script) = (call.client, plane.scripts.is_running());
+    let session = plane.clients.get(client);
+    let limit = session.map_or(usize::MAX, |it| plane.settings.reply_limits.of_buffer(it));
+    let mut writer = plane.clients.reply(client).limited(limit);
+    let start = writer.len();
+    write(call.args, &mut writer);
+    if in_script && writer.is_full() {
+        writer.truncate(start);
+        return plane.clients.error(client, REPLY_TOO_LARGE);
+    }
+    plane.enforce_reply_limit(client, start);
+    Flow::Next
+}
