@@ -41,6 +41,7 @@ mod cron;
 mod dataset;
 mod event;
 mod execution;
+mod followup;
 mod outbox;
 mod pending_work;
 mod persistence;
@@ -88,8 +89,8 @@ use execution::slow_path::SlowPath;
 use outbox::Outbox;
 use pending_work::PendingWork;
 use persistence::{aof, loading, lost_data, shutdown, snapshots};
-use replication::key_of;
 use replication::primary_link::PrimaryLink;
+use replication::{StatusReporter, key_of};
 use replication::{handover, migration, slot_changes, stream};
 use settings::Settings;
 use stats::Stats;
@@ -223,8 +224,6 @@ pub struct DataPlane {
     lost_data: lost_data::LostData,
     shutdown: shutdown::Shutdown,
     snapshots: snapshots::Snapshots,
-    /// The file of a full synchronisation on its way to replicas.
-    transfer: snapshots::Transfer,
     loading: loading::Loading,
     /// A replica took bytes of a snapshot: there is room for more.
     has_become_due: bool,
@@ -265,7 +264,7 @@ impl DataPlane {
             // What to do with what is found, or is missing, depends on the role of this node.
             plane.outbox.tell_control(ToControl::Starting);
         } else {
-            plane.look_for_log();
+            plane.aof.find(&mut plane.outbox);
         }
         plane
     }
@@ -333,7 +332,6 @@ impl DataPlane {
             lost_data: lost_data::LostData::default(),
             shutdown: shutdown::Shutdown::default(),
             snapshots: snapshots::Snapshots::new(now),
-            transfer: snapshots::Transfer::default(),
             loading: loading::Loading::default(),
             has_become_due: false,
             memory: MemoryWatch::default(),
@@ -389,7 +387,7 @@ impl DataPlane {
         let name = self.config.aclfile()?;
         Some(match name.starts_with('/') {
             true => name,
-            false => self.path_of(&name),
+            false => persistence::files::path_of(&self.config, &name),
         })
     }
 
@@ -610,10 +608,16 @@ impl DataPlane {
                     .large_payloads
                     .forget(Some(client), &mut plane.keyspace)
                 {
-                    plane.release_held();
+                    plane.pause.release(&mut plane.clients, &plane.outbox);
                 }
                 if session.is_replica() {
-                    plane.replica_gone(client, session.number);
+                    plane.primary.detach(now, key_of(client));
+                    let text = format!(
+                        "Connection with replica client id #{} lost.",
+                        session.number
+                    );
+                    plane.outbox.log(LogLevel::Notice, text);
+                    StatusReporter::of(plane).report();
                 }
             }
         });
@@ -621,7 +625,16 @@ impl DataPlane {
 
     /// Something happened on the link to the primary.
     pub fn handle_primary_link(&mut self, now: Now, input: PrimaryLinkInput<'_>) {
-        self.timed_turn(now, |plane| plane.take_link_input(input));
+        self.timed_turn(now, |plane| {
+            let Some(upstream) = &mut plane.upstream else {
+                return;
+            };
+            if let PrimaryLinkInput::Bytes(bytes) = input {
+                plane.stats.repl_input += bytes.len() as u64;
+            }
+            upstream.handle_input(input, &mut plane.outbox);
+            plane.serve_link();
+        });
     }
 
     /// Something happened on a connection that [`DataEvent::LinkConnect`] asked for.

@@ -10,6 +10,7 @@ use super::ClientId;
 use super::event::{DataEvent, LogLevel};
 use super::persistence::files::DiskPurpose;
 use super::persistence::loading::LoadedPart;
+use super::persistence::snapshots::ReloadOptions;
 use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
@@ -55,6 +56,10 @@ pub(crate) enum Followup {
     ReloadLog,
     /// They are back, or the log cannot be loaded.
     LogReloaded { loaded: bool },
+    /// The snapshot of `DEBUG RELOAD` is saved, and is loaded next.
+    ReloadSnapshot(Ticket, ReloadOptions),
+    /// The snapshot before a shutdown is saved, or has failed.
+    FinalSnapshotEnded { done: bool },
     /// The log has everything: the process may end.
     ContinueShutdown,
 }

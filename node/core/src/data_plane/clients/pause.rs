@@ -8,9 +8,10 @@
 
 use std::collections::VecDeque;
 
-use shoal_slots::Instant;
+use shoal_slots::{ClusterView, Instant, Role};
 
-use crate::data_plane::ClientId;
+use super::blocked::Blocked;
+use crate::data_plane::{ClientId, Clients, Outbox};
 
 /// Which commands `CLIENT PAUSE` holds back.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -133,9 +134,23 @@ impl Pause {
         before && !self.is_active()
     }
 
-    /// Those who waited, first come first; each is to be tried again (and may be held again).
-    pub(crate) fn take_held(&mut self) -> VecDeque<ClientId> {
-        core::mem::take(&mut self.held)
+    /// Unblocks the held clients in their order. Their commands may be held again.
+    pub(crate) fn release(&mut self, clients: &mut Clients, outbox: &Outbox) {
+        for client in self.held.drain(..) {
+            if clients.get(client).and_then(|it| it.blocked) == Some(Blocked::Paused) {
+                clients.unblock(client, outbox.now.instant);
+            }
+        }
+    }
+
+    /// Ends the pause of a manual failover on a replica, once the view shows its new role too, so
+    /// that held writes are redirected. Returns whether the pause ended.
+    pub(crate) fn end_if_demoted(&mut self, view: &ClusterView) -> bool {
+        let ends = view.my_role() == Role::Replica && self.for_failover();
+        if ends {
+            self.end_by_failover();
+        }
+        ends
     }
 
     pub(crate) fn deadline(&self) -> Option<Instant> {

@@ -14,6 +14,8 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow, is_word};
 use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::replication::slot_changes::SlotReplicator;
+use crate::data_plane::replication::slot_changes::keys_in_named_slot;
 use crate::messages::ToControl;
 
 /// `CLUSTER FLUSHSLOT` deletes so many keys at once.
@@ -157,8 +159,8 @@ pub(crate) fn forward(
         replicas_know,
     } = &mut request
     {
-        *keys_here = plane.keys_of_slot_change(args);
-        *replicas_know = !plane.replicas_want_slots();
+        *keys_here = keys_in_named_slot(&plane.keyspace, args);
+        *replicas_know = !SlotReplicator::of(plane).replicas_want_slots();
     }
     ask_control(plane, call, request)
 }

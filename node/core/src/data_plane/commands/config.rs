@@ -7,6 +7,9 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::persistence::aof::Surroundings;
+use crate::data_plane::persistence::loading::LoadState;
+use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
 use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::{Ticket, ToControl};
@@ -42,7 +45,7 @@ pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .collect();
     let context = SetContext {
         protected_allowed: plane.is_allowed(plane.config.enable_protected_configs(), call.client),
-        loading: plane.is_loading() || plane.is_loading_beside(),
+        loading: plane.is_loading() || LoadState::of(plane).is_async_loading(),
     };
     match plane.config.update(&pairs, context) {
         Ok(changes) => {
@@ -161,15 +164,20 @@ impl DataPlane {
         self.effects.wanted_events = self.settings.notifications.classes();
         self.primary
             .set_config(settings::primary_config(&self.config));
-        let config = self.replica_config();
+        let config = link_config(&self.config, &self.view);
         if let Some(upstream) = &mut self.upstream {
             upstream.set_config(config);
         }
         settings::tune_keyspace(&self.config, self.keyspace.options_mut());
         self.slot_stats.switch(self.settings.slot_stats);
-        self.look_at_memory();
+        self.watch_memory();
         self.limit_tracking_table();
-        self.log_options_changed();
+        let around = Surroundings::new(&self.snapshots, self.is_replica());
+        let (options, dir) = (self.config.append_only(), self.config.dir());
+        let starting = self.loading.is_starting();
+        self.aof
+            .set_options(options, dir, starting, around, &mut self.outbox);
+        self.follow_up();
         for change in changes {
             if change.id == Id::REQUIREPASS {
                 let password = self.config.requirepass();

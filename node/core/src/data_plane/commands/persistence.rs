@@ -1,104 +1,103 @@
 //! `SAVE`, `BGSAVE`, `LASTSAVE`, `BGREWRITEAOF`.
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::persistence::snapshots::Purpose;
+use crate::data_plane::persistence::aof::Surroundings;
+use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 
 const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \
      order to schedule a BGSAVE whenever possible.";
 
 /// `SAVE`: this client waits until the file is there; others do not.
-pub(crate) fn save(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.snapshots.is_saving_in_background() {
-        return plane.clients.error(call.client, IN_PROGRESS);
+pub(crate) fn save(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
+    if cx.snapshots.is_saving_in_background() {
+        return cx.clients.error(call.client, IN_PROGRESS);
     }
-    plane.snapshots.count_save();
-    let ticket = plane.outbox.draw_ticket();
-    plane.clients.block(call.client, Blocked::Job(ticket));
-    plane.want_snapshot(Purpose::Save(ticket));
+    cx.snapshots.count_save();
+    let ticket = cx.outbox.draw_ticket();
+    cx.clients.block(call.client, Blocked::Job(ticket));
+    cx.want_snapshot(Purpose::Save(ticket));
     Flow::Stop
 }
 
 /// `BGSAVE [SCHEDULE | CANCEL]`; the second is Valkey's, since 8.1.
-pub(crate) fn bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn bgsave(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     let schedule = match call.args.len() {
         1 => false,
         2 if call.arg_is(1, "SCHEDULE") => true,
-        2 if call.arg_is(1, "CANCEL") => return cancel_bgsave(plane, call),
-        _ => return plane.clients.error(call.client, "ERR syntax error"),
+        2 if call.arg_is(1, "CANCEL") => return cancel_bgsave(cx, call),
+        _ => return cx.clients.error(call.client, "ERR syntax error"),
     };
-    let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
-    if plane.snapshots.is_saving_in_background() {
-        return plane.clients.error(call.client, IN_PROGRESS);
+    let executing = cx.clients.flags_of(call.client).contains(Flags::MULTI);
+    if cx.snapshots.is_saving_in_background() {
+        return cx.clients.error(call.client, IN_PROGRESS);
     }
-    if plane.snapshots.is_rewriting() || plane.is_rewriting_log() || executing {
+    if cx.snapshots.is_rewriting() || cx.aof.is_rewriting() || executing {
         if !schedule && !executing {
-            return plane.clients.error(call.client, OTHER_JOB);
+            return cx.clients.error(call.client, OTHER_JOB);
         }
-        plane.snapshots.schedule();
-        plane
-            .clients
+        cx.snapshots.schedule();
+        cx.clients
             .reply(call.client)
             .simple("Background saving scheduled");
         return Flow::Next;
     }
-    plane.want_snapshot(Purpose::Background);
-    plane
-        .clients
+    cx.want_snapshot(Purpose::Background);
+    cx.clients
         .reply(call.client)
         .simple("Background saving started");
     Flow::Next
 }
 
-fn cancel_bgsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let cancelled = if plane.snapshots.is_saving_in_background() {
+fn cancel_bgsave(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
+    let cancelled = if cx.snapshots.is_saving_in_background() {
         let text = "Background saving will be aborted due to user request";
-        plane.outbox.log(LogLevel::Notice, text);
-        match plane.snapshots.background_since() {
-            Some(_) => plane.stop_background_save(),
-            None => plane.snapshots.clear_line(),
+        cx.outbox.log(LogLevel::Notice, text);
+        match cx.snapshots.background_since() {
+            Some(_) => cx.stop_background_save(),
+            None => cx.snapshots.clear_line(),
         }
         "Background saving cancelled"
-    } else if plane.snapshots.unschedule() {
+    } else if cx.snapshots.unschedule() {
         let text = "Scheduled background saving will be cancelled due to user request";
-        plane.outbox.log(LogLevel::Notice, text);
+        cx.outbox.log(LogLevel::Notice, text);
         "Scheduled background saving cancelled"
     } else {
         let text = "ERR Background saving is currently not in progress or scheduled";
-        return plane.clients.error(call.client, text);
+        return cx.clients.error(call.client, text);
     };
-    plane.clients.reply(call.client).simple(cancelled);
+    cx.clients.reply(call.client).simple(cancelled);
     Flow::Next
 }
 
 /// `BGREWRITEAOF`.
-pub(crate) fn bgrewriteaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let executing = plane.clients.flags_of(call.client).contains(Flags::MULTI);
-    if plane.is_rewriting_log() {
+pub(crate) fn bgrewriteaof(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
+    let executing = cx.clients.flags_of(call.client).contains(Flags::MULTI);
+    if cx.aof.is_rewriting() {
         let text = "ERR Background append only file rewriting already in progress";
-        return plane.clients.error(call.client, text);
+        return cx.clients.error(call.client, text);
     }
-    let done = if plane.snapshots.is_saving_in_background() || executing {
-        plane.aof.schedule_rewrite();
+    let around = Surroundings::new(cx.snapshots, cx.upstream.is_some());
+    let done = if cx.snapshots.is_saving_in_background() || executing {
+        cx.aof.schedule_rewrite();
         "scheduled"
-    } else if plane.begin_rewrite() {
+    } else if cx.aof.begin_rewrite(around, cx.outbox) {
         "started"
     } else {
         let text = "ERR Can't execute an AOF background rewriting. Please check the server logs for more information.";
-        return plane.clients.error(call.client, text);
+        return cx.clients.error(call.client, text);
     };
     let text = format!("Background append only file rewriting {done}");
-    plane.clients.reply(call.client).simple(&text);
+    cx.clients.reply(call.client).simple(&text);
     Flow::Next
 }
 
 /// `LASTSAVE`: seconds of the Unix epoch.
-pub(crate) fn lastsave(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let when = i64::try_from(plane.snapshots.status().last_save).unwrap_or(i64::MAX);
-    plane.clients.reply(call.client).integer(when);
+pub(crate) fn lastsave(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
+    let when = i64::try_from(cx.snapshots.status().last_save).unwrap_or(i64::MAX);
+    cx.clients.reply(call.client).integer(when);
     Flow::Next
 }

@@ -2,19 +2,35 @@
 
 use core::time::Duration;
 
+use shoal_config::Config;
+use shoal_keyspace::Keyspace;
 use shoal_replication::{
-    PsyncAnswer, PsyncRefusal, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
+    Primary, PsyncAnswer, PsyncRefusal, PsyncRequest, ReplconfReply, ReplicaStage, Upstream,
 };
 
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, is_word, parse_i64};
-use crate::data_plane::replication::handover::{Patience, Target};
-use crate::data_plane::replication::key_of;
-use crate::data_plane::{DataEvent, DataPlane};
+use crate::data_plane::persistence::{lost_data::LostData, shutdown::appoint};
+use crate::data_plane::replication::handover::{Handover, Patience, Target};
+use crate::data_plane::replication::slot_changes::SlotReplicator;
+use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
+use crate::data_plane::{Clients, DataEvent, DataPlane, Outbox, PrimaryLink, Settings, Stats};
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
+const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
 const SYNTAX: &str = "ERR syntax error";
+
+context! {
+    /// The state of the replication commands that do not change the role of this node.
+    pub(crate) struct ReplicationContext from DataPlane {
+        mut { primary: Primary, handover: Handover, clients: Clients, stats: Stats, outbox: Outbox }
+        ref {
+            upstream: Option<Box<PrimaryLink>>, lost_data: LostData, keyspace: Keyspace,
+            settings: Settings, config: Config,
+        }
+    }
+}
 
 /// `REPLICAOF host port`, `REPLICAOF NO ONE` (and `SLAVEOF`).
 pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -66,12 +82,12 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 /// `ROLE`.
-pub(crate) fn role(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let offset = i64::try_from(plane.offset().0).unwrap_or(i64::MAX);
-    if let Some(upstream) = &plane.upstream {
+pub(crate) fn role(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
+    let offset = i64::try_from(offset(cx.primary, cx.upstream.as_deref()).0).unwrap_or(i64::MAX);
+    if let Some(upstream) = &cx.upstream {
         let (host, port, state) = (upstream.host.clone(), upstream.port, upstream.state_word());
         let offset = if upstream.is_up() { offset } else { -1 };
-        let mut reply = plane.clients.reply(call.client);
+        let mut reply = cx.clients.reply(call.client);
         reply.array(5);
         reply.bulk(b"slave");
         reply.bulk(host.as_bytes());
@@ -80,13 +96,13 @@ pub(crate) fn role(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         reply.integer(offset);
         return Flow::Next;
     }
-    let replicas: Vec<(String, u16, u64)> = plane
+    let replicas: Vec<(String, u16, u64)> = cx
         .primary
         .replicas()
         .filter(|info| info.stage == ReplicaStage::Online)
-        .map(|info| (plane.replica_address(&info), info.port, info.acked.0))
+        .map(|info| (replica_address(cx.clients, &info), info.port, info.acked.0))
         .collect();
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = cx.clients.reply(call.client);
     reply.array(3);
     reply.bulk(b"master");
     reply.integer(offset);
@@ -110,9 +126,12 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
             plane.look_at_waiting();
-            plane.look_at_slot_changes();
-            plane.look_at_handover();
-            plane.look_at_shutdown();
+            SlotReplicator::of(plane).poll();
+            plane
+                .handover
+                .advance(&plane.primary, &plane.clients, &mut plane.outbox);
+            plane.follow_up();
+            plane.poll_shutdown();
         }
         ReplconfReply::Refused(refusal) => {
             return plane.clients.error(call.client, &refusal.to_string());
@@ -126,19 +145,16 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let request = match PsyncRequest::parse(call.args.slice(1..)) {
         Ok(request) => request,
         Err(refusal) => {
-            let name = plane.replica_name(call.client);
+            let name = replica_name(&plane.primary, &plane.clients, call.client);
             let text = format!("Replica {name} asks for synchronization but with a wrong offset");
             plane.outbox.log(LogLevel::Warning, text);
             return plane.clients.error(call.client, &refusal.to_string());
         }
     };
-    if has_pending_output(plane, call) {
-        return plane.clients.error(
-            call.client,
-            "ERR SYNC and PSYNC are invalid with pending output",
-        );
+    if has_pending_output(&plane.clients, call) {
+        return plane.clients.error(call.client, PENDING_OUTPUT);
     }
-    let name = plane.replica_name(call.client);
+    let name = replica_name(&plane.primary, &plane.clients, call.client);
     plane.outbox.log(
         LogLevel::Notice,
         format!("Replica {name} asks for synchronization"),
@@ -149,7 +165,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .hear_claim(key_of(call.client), &name, request, primary, now);
     let source = match heir {
         Some(_) => Upstream::None,
-        None => source_of(plane),
+        None => source_of(&plane.into()),
     };
     let timed_fields = plane.keyspace.has_timed_fields();
     plane.primary.set_timed_fields(timed_fields);
@@ -158,71 +174,62 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .primary
         .psync(call.now, key_of(call.client), request, source);
     if answer == PsyncAnswer::BecomePrimary {
-        take_role(plane, call);
+        let replid = call.arg(1).unwrap_or_default().escape_ascii();
+        let text = format!("Failover request received for replid {replid}.");
+        plane.outbox.log(LogLevel::Notice, text);
+        plane.become_primary();
+        let who = plane.clients.peer_of(call.client);
+        let text = format!("MASTER MODE enabled (failover request from '{who}')");
+        plane.outbox.log(LogLevel::Notice, text);
         let request = PsyncRequest {
             failover: false,
             ..request
         };
-        let source = source_of(plane);
+        let source = source_of(&plane.into());
         answer = plane
             .primary
             .psync(call.now, key_of(call.client), request, source);
     }
     plane.stats.sync_partial_err += plane.primary.stats().partial_refused - refused;
-    let flow = attach(plane, call, answer);
+    let flow = attach(plane.into(), call, answer);
     if let Some(id) = heir {
-        plane.tell_to_take_over(id, &name);
+        let (stream, primary) = (&mut plane.stream, &mut plane.primary);
+        appoint(id, &name, stream, primary, &mut plane.outbox);
     }
     flow
 }
 
-/// Our primary hands its role to us.
-fn take_role(plane: &mut DataPlane, call: &Call<'_>) {
-    let replid = call.arg(1).unwrap_or_default().escape_ascii().to_string();
-    let text = format!("Failover request received for replid {replid}.");
-    plane.outbox.log(LogLevel::Notice, text);
-    plane.become_primary();
-    let who = plane.clients.peer_of(call.client);
-    let text = format!("MASTER MODE enabled (failover request from '{who}')");
-    plane.outbox.log(LogLevel::Notice, text);
-}
-
 /// `SYNC`.
-pub(crate) fn sync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if has_pending_output(plane, call) {
-        return plane.clients.error(
-            call.client,
-            "ERR SYNC and PSYNC are invalid with pending output",
-        );
+pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
+    if has_pending_output(cx.clients, call) {
+        return cx.clients.error(call.client, PENDING_OUTPUT);
     }
-    let source = source_of(plane);
-    let timed_fields = plane.keyspace.has_timed_fields();
-    plane.primary.set_timed_fields(timed_fields);
-    let answer = plane.primary.sync(call.now, key_of(call.client), source);
-    attach(plane, call, answer)
+    let source = source_of(&cx);
+    let timed_fields = cx.keyspace.has_timed_fields();
+    cx.primary.set_timed_fields(timed_fields);
+    let answer = cx.primary.sync(call.now, key_of(call.client), source);
+    attach(cx, call, answer)
 }
 
 /// Where our data comes from, as `PSYNC` must know.
-fn source_of(plane: &DataPlane) -> Upstream {
-    match &plane.upstream {
-        _ if plane.handover.is_active() => Upstream::FailingOver,
+fn source_of(cx: &ReplicationContext<'_>) -> Upstream {
+    match &cx.upstream {
+        _ if cx.handover.is_active() => Upstream::FailingOver,
         // There is nothing to copy.
-        None if plane.lost_data.is_lost() => Upstream::Down,
+        None if cx.lost_data.is_lost() => Upstream::Down,
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,
         Some(_) => Upstream::Down,
     }
 }
 
-fn has_pending_output(plane: &DataPlane, call: &Call<'_>) -> bool {
-    plane
-        .clients
-        .get(call.client)
-        .is_some_and(|session| session.unsent() > 0 && !session.is_replica())
+fn has_pending_output(clients: &Clients, call: &Call<'_>) -> bool {
+    let session = clients.get(call.client);
+    session.is_some_and(|session| session.unsent() > 0 && !session.is_replica())
 }
 
-fn attach(plane: &mut DataPlane, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
-    let name = plane.replica_name(call.client);
+fn attach(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
+    let name = replica_name(cx.primary, cx.clients, call.client);
     match answer {
         PsyncAnswer::Ignored | PsyncAnswer::BecomePrimary => return Flow::Next,
         PsyncAnswer::Refused(refusal) => {
@@ -230,35 +237,35 @@ fn attach(plane: &mut DataPlane, call: &Call<'_>, answer: PsyncAnswer) -> Flow {
             if let PsyncRefusal::NeedsUpgrade(_) = refusal {
                 let why = text.trim_start_matches("NOMASTERLINK ");
                 let line = format!("Synchronization with replica {name} refused: {why}.");
-                plane.outbox.log(LogLevel::Warning, line);
-                plane.clients.error(call.client, &text);
-                plane.clients.close_after_reply(call.client);
+                cx.outbox.log(LogLevel::Warning, line);
+                cx.clients.error(call.client, &text);
+                cx.clients.close_after_reply(call.client);
                 return Flow::Stop;
             }
-            return plane.clients.error(call.client, &text);
+            return cx.clients.error(call.client, &text);
         }
         PsyncAnswer::Continue => {
-            plane.stats.sync_partial_ok += 1;
-            plane.outbox.log(
+            cx.stats.sync_partial_ok += 1;
+            cx.outbox.log(
                 LogLevel::Notice,
                 format!("Partial resynchronization request from {name} accepted."),
             );
         }
         PsyncAnswer::FullSync => {
-            plane.stats.sync_full += 1;
-            plane.outbox.log(
+            cx.stats.sync_full += 1;
+            cx.outbox.log(
                 LogLevel::Notice,
                 format!("Full resync requested by replica {name}"),
             );
         }
     }
-    if let Some(session) = plane.clients.get_mut(call.client) {
+    if let Some(session) = cx.clients.get_mut(call.client) {
         session.flags.insert(Flags::REPLICA);
     }
-    if plane.config.repl_disable_tcp_nodelay() {
-        plane.outbox.push(DataEvent::MergeWrites(call.client));
+    if cx.config.repl_disable_tcp_nodelay() {
+        cx.outbox.push(DataEvent::MergeWrites(call.client));
     }
-    plane.clients.announce(call.client, &mut plane.outbox);
+    cx.clients.announce(call.client, cx.outbox);
     Flow::Next
 }
 
@@ -299,52 +306,53 @@ impl FailoverRequest {
 
 /// `FAILOVER [TO host port [FORCE]] [ABORT] [TIMEOUT milliseconds]`.
 pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    match begin_failover(plane, call) {
-        Ok(()) => plane.clients.reply(call.client).ok(),
-        Err(text) => return plane.clients.error(call.client, text),
+    if let Err(text) = begin_failover(plane.into(), call) {
+        return plane.clients.error(call.client, text);
     }
-    Flow::Next
+    // The pause takes effect before a replica that has already caught up is offered the role.
+    plane.follow_up();
+    plane
+        .handover
+        .advance(&plane.primary, &plane.clients, &mut plane.outbox);
+    plane.follow_up();
+    plane.clients.ok(call.client)
 }
 
-fn begin_failover(plane: &mut DataPlane, call: &Call<'_>) -> Result<(), &'static str> {
-    if plane.settings.cluster_enabled {
+fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'static str> {
+    if cx.settings.cluster_enabled {
         return Err(
             "ERR FAILOVER not allowed in cluster mode. Use CLUSTER FAILOVER command instead.",
         );
     }
     if call.args.len() == 2 && call.arg_is(1, "abort") {
-        if !plane.handover.is_active() {
+        if !cx.handover.is_active() {
             return Err("ERR No failover in progress.");
         }
-        let outbox = &mut plane.outbox;
-        plane.handover.abort("Failover manually aborted", outbox);
-        plane.follow_up();
+        cx.handover.abort("Failover manually aborted", cx.outbox);
         return Ok(());
     }
     let request = FailoverRequest::parse(call)?;
-    let target = failover_target(plane, &request)?;
+    let target = failover_target(&cx, &request)?;
     let patience = request.timeout.map(|timeout| Patience {
         until: call.now.instant + timeout,
         force: request.force,
     });
-    plane.handover.begin(target, patience, &mut plane.outbox);
-    plane.follow_up();
-    plane.look_at_handover();
+    cx.handover.begin(target, patience, cx.outbox);
     Ok(())
 }
 
 /// Whether it is possible here and now; to whom, if a replica was named.
 fn failover_target(
-    plane: &DataPlane,
+    cx: &ReplicationContext<'_>,
     request: &FailoverRequest,
 ) -> Result<Option<Target>, &'static str> {
-    if plane.handover.is_active() {
+    if cx.handover.is_active() {
         return Err("ERR FAILOVER already in progress.");
     }
-    if plane.is_replica() {
+    if cx.upstream.is_some() {
         return Err("ERR FAILOVER is not valid when server is a replica.");
     }
-    if plane.primary.replicas().count() == 0 {
+    if cx.primary.replicas().count() == 0 {
         return Err("ERR FAILOVER requires connected replicas.");
     }
     if request.force && (request.timeout.is_none() || request.to.is_none()) {
@@ -355,8 +363,9 @@ fn failover_target(
     let Some((host, port)) = &request.to else {
         return Ok(None);
     };
-    let found = plane.primary.replicas().find(|info| {
-        i64::from(info.port) == *port && plane.replica_address(info).eq_ignore_ascii_case(host)
+    let found = cx.primary.replicas().find(|info| {
+        i64::from(info.port) == *port
+            && replica_address(cx.clients, info).eq_ignore_ascii_case(host)
     });
     match found {
         None => Err("ERR FAILOVER target HOST and PORT is not a replica."),
@@ -364,7 +373,7 @@ fn failover_target(
             Err("ERR FAILOVER target replica is not online.")
         }
         Some(info) => Ok(Some(Target {
-            host: plane.replica_address(&info),
+            host: replica_address(cx.clients, &info),
             port: info.port,
         })),
     }

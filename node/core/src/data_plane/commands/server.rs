@@ -1,15 +1,27 @@
 //! Commands about the server as a whole: `TIME`, `SHUTDOWN`, `LOLWUT`.
 
-use crate::data_plane::clients::blocked::Blocked;
+use rand_core::Rng;
+use rand_pcg::Pcg64Mcg;
+
+use crate::data_plane::clients::{Clients, blocked::Blocked};
+use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::event::ShutdownRequest;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::{ClientId, DataPlane, REDIS_VERSION, SHOAL_VERSION};
 
+context! {
+    /// The state of `TIME` and `LOLWUT`.
+    pub(crate) struct ServerContext from DataPlane {
+        mut { clients: Clients, rng: Pcg64Mcg }
+        ref { scripts: Scripting }
+    }
+}
+
 /// `TIME`: seconds and microseconds, as text.
-pub(crate) fn time(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn time(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     let micros = call.now.unix_micros;
-    let micros = micros.saturating_add(plane.scripts.waited_micros());
-    let mut reply = plane.clients.reply(call.client);
+    let micros = micros.saturating_add(cx.scripts.waited_micros());
+    let mut reply = cx.clients.reply(call.client);
     reply.array(2);
     reply.bulk((micros / 1_000_000).to_string().as_bytes());
     reply.bulk((micros % 1_000_000).to_string().as_bytes());
@@ -37,10 +49,19 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             return plane.clients.error(call.client, "ERR syntax error");
         }
     }
-    if abort {
-        return abort_shutdown(plane, call, request != ShutdownRequest::default());
+    if !abort {
+        return shut_down(plane, call.client, request);
     }
-    shut_down(plane, call.client, request)
+    if request != ShutdownRequest::default() {
+        return plane.clients.error(call.client, "ERR syntax error");
+    }
+    let Some(step) = plane.shutdown.abort(&mut plane.outbox) else {
+        return plane
+            .clients
+            .error(call.client, "ERR No shutdown in progress.");
+    };
+    plane.run_shutdown_step(step);
+    plane.clients.ok(call.client)
 }
 
 /// Ends the process. The client who asked waits for that.
@@ -55,31 +76,18 @@ pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: Shutdo
     Flow::Stop
 }
 
-fn abort_shutdown(plane: &mut DataPlane, call: &Call<'_>, with_other_words: bool) -> Flow {
-    if with_other_words {
-        return plane.clients.error(call.client, "ERR syntax error");
-    }
-    if !plane.abort_shutdown() {
-        return plane
-            .clients
-            .error(call.client, "ERR No shutdown in progress.");
-    }
-    plane.clients.ok(call.client)
-}
-
 /// `LOLWUT [VERSION n ...]`: a shoal, drawn anew each time from the seed, and our name and version.
-pub(crate) fn lolwut(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    use rand_core::Rng;
+pub(crate) fn lolwut(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     const COLUMNS: usize = 64;
     const FISH: [&str; 6] = ["><>", "<><", "><(('>", "<'))><", "><>", "~"];
     let mut text = String::new();
     for _ in 0..9 {
         let mut line = String::new();
         while line.len() < COLUMNS {
-            let gap = 1 + plane.rng.next_u32() as usize % 17;
+            let gap = 1 + cx.rng.next_u32() as usize % 17;
             line.push_str(&" ".repeat(gap));
             let fish = FISH
-                .get(plane.rng.next_u32() as usize % FISH.len())
+                .get(cx.rng.next_u32() as usize % FISH.len())
                 .copied()
                 .unwrap_or("><>");
             if line.len() + fish.len() > COLUMNS {
@@ -93,8 +101,7 @@ pub(crate) fn lolwut(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     text.push_str(&format!(
         "\nMany small fish, one shoal. Shoal ver. {SHOAL_VERSION}, Redis ver. {REDIS_VERSION}\n"
     ));
-    plane
-        .clients
+    cx.clients
         .reply(call.client)
         .verbatim(b"txt", text.as_bytes());
     Flow::Next

@@ -4,7 +4,14 @@
 //! second, and between two answers our own books say what was added and freed since. In a simulation,
 //! where there is no allocator to ask, the books are all there is.
 
-use crate::data_plane::event::MemoryFacts;
+use shoal_keyspace::Keyspace;
+use shoal_replication::Primary;
+
+use super::evict::Evictor;
+use crate::data_plane::persistence::loading::{LoadState, Loading};
+use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
+use crate::data_plane::stats::timing::Timing;
+use crate::data_plane::{Clients, DataPlane, MemoryFacts, Outbox, Pause, PrimaryLink, Settings};
 
 /// What the parts of the plane know to hold, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -99,5 +106,70 @@ impl MemoryWatch {
     /// What was used before there was any data, if that is known.
     pub(crate) fn startup(&self) -> u64 {
         self.startup.unwrap_or_default()
+    }
+}
+
+context! {
+    /// The components whose memory is accounted for.
+    pub(crate) struct MemoryUsers from DataPlane, MemoryLimit<'_> {
+        ref {
+            keyspace: Keyspace, clients: Clients, primary: Primary, snapshots: Snapshots, aof: Aof,
+            timing: Timing,
+        }
+    }
+}
+
+impl MemoryUsers<'_> {
+    /// Returns the memory that each component reports.
+    pub(crate) fn books(self) -> Books {
+        let backlog = self.primary.backlog();
+        let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
+        let kept = backlog.map_or(0, shoal_replication::Backlog::size);
+        let copies = self.clients.memory.stream();
+        let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
+        Books {
+            keyspace: self.keyspace.memory_used() as u64,
+            garbage: self.keyspace.graveyard().pending_bytes(),
+            snapshot: self.snapshots.memory(self.keyspace),
+            stream,
+            surplus,
+            replicas: match self.primary.replicas().count() {
+                0 => 0,
+                _ => surplus,
+            },
+            clients: self.clients.memory.held(),
+            echo: self.clients.echo.memory(),
+            aof: self.aof.memory(),
+            timing: self.timing.commands().memory(),
+        }
+    }
+}
+
+context! {
+    /// Compares the used memory with `maxmemory`.
+    pub(crate) struct MemoryLimit from DataPlane {
+        mut { evictor: Evictor }
+        ref {
+            memory: MemoryWatch, keyspace: Keyspace, clients: Clients, primary: Primary,
+            snapshots: Snapshots, aof: Aof, timing: Timing, loading: Loading, pause: Pause,
+            upstream: Option<Box<PrimaryLink>>, settings: Settings, outbox: Outbox,
+        }
+    }
+}
+
+impl MemoryLimit<'_> {
+    /// Updates the evictor. Returns whether the used memory has crossed the limit.
+    #[inline]
+    pub(super) fn check(&mut self) -> bool {
+        let limit = self.settings.maxmemory;
+        let over = limit > 0 && self.memory.limited(&MemoryUsers::of(self).books()) > limit;
+        let may_evict = over && self.may_evict();
+        self.evictor.note(over, may_evict, self.outbox.now.instant)
+    }
+
+    /// Returns whether keys may be evicted now. A replica needs `replica-ignore-maxmemory no`.
+    pub(super) fn may_evict(&self) -> bool {
+        let ignores = self.upstream.is_some() && self.settings.replica_ignore_maxmemory;
+        !ignores && !self.pause.is_active() && !LoadState::of(self).is_loading()
     }
 }

@@ -13,51 +13,35 @@ pub(crate) mod scripts;
 
 use core::time::Duration;
 
+use shoal_keyspace::Propagation;
 use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
-use shoal_slots::Instant;
 
 use super::clients::session::Flags;
 use super::event::MemoryFacts;
+use super::replication::Propagator;
 use super::{ClientId, DataPlane};
 use evict::Room;
 use expire::Portion;
-use memory::Books;
+pub(crate) use memory::{MemoryLimit, MemoryUsers};
 
 impl DataPlane {
-    /// The part of the cron turn.
-    pub(crate) fn expire_in_turn(&mut self) {
-        self.expiry.end_period();
-        self.expire_own_keys();
-        self.expire_keys(Portion::Turn);
-    }
-
-    /// Keys that clients of this replica gave a time to live.
-    fn expire_own_keys(&mut self) {
-        let may_change = self.expiry.is_enabled() && !self.pause.is_active() && !self.is_loading();
-        if self.own_keys.len() > 0 && may_change {
-            self.effects.clear();
-            let now = self.outbox.now.unix();
-            self.own_keys
-                .expire(now, &mut self.keyspace, &mut self.effects);
-            self.propagate_effects_of_nobody();
+    /// Runs one step of active expiry.
+    pub(crate) fn expire_keys(&mut self, portion: Portion) {
+        if let Portion::Turn = portion {
+            self.expiry.end_period();
+            // A writable replica expires the keys to which its own clients gave a TTL.
+            if self.own_keys.len() > 0
+                && self.expiry.is_enabled()
+                && !self.pause.is_active()
+                && !self.is_loading()
+            {
+                self.effects.clear();
+                let now = self.outbox.now.unix();
+                self.own_keys
+                    .expire(now, &mut self.keyspace, &mut self.effects);
+                self.propagate_effects_of_nobody();
+            }
         }
-    }
-
-    /// When the next piece of expiry is due; `None` while a script stands still, which must not see that time passes.
-    pub(crate) fn expiry_due(&self) -> Option<Instant> {
-        let due = self.expiry.due();
-        due.filter(|_| !self.scripts.is_suspended())
-    }
-
-    /// The next piece, if its time has come.
-    pub(crate) fn expire_if_due(&mut self) {
-        let now = self.outbox.now.instant;
-        if self.expiry_due().is_some_and(|at| at <= now) {
-            self.expire_keys(Portion::Piece);
-        }
-    }
-
-    fn expire_keys(&mut self, portion: Portion) {
         if !self.expiry.is_enabled() || self.is_replica() || self.pause.is_active() {
             return self.expiry.rest();
         }
@@ -72,7 +56,14 @@ impl DataPlane {
             self.expiry
                 .expire_fields(&mut work, now, &mut self.keyspace, &mut self.effects)
         {
-            self.propagate_changes_of_nobody(db);
+            self.dirty += self.effects.dirty;
+            if let Propagation::Instead(commands) = core::mem::take(&mut self.effects.propagation) {
+                for args in &commands {
+                    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+                    Propagator::of(self).command(db, &args);
+                }
+            }
+            self.propagate_effects_of_nobody();
         }
         self.watch_memory();
     }
@@ -83,58 +74,19 @@ impl DataPlane {
         facts.allocated = facts
             .allocated
             .saturating_sub(self.clients.memory.reserved());
-        self.memory.set_facts(facts, &self.books());
+        let books = MemoryUsers::of(self).books();
+        self.memory.set_facts(facts, &books);
         self.clients.echo.keep(0, self.clients.spare_memory());
         self.watch_memory();
     }
 
-    /// What we ourselves know to hold.
-    pub(crate) fn books(&self) -> Books {
-        let backlog = self.primary.backlog();
-        let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
-        let kept = backlog.map_or(0, shoal_replication::Backlog::size);
-        let copies = self.clients.memory.stream();
-        let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
-        Books {
-            keyspace: self.keyspace.memory_used() as u64,
-            garbage: self.keyspace.graveyard().pending_bytes(),
-            snapshot: self.snapshots.memory(&self.keyspace),
-            stream,
-            surplus,
-            replicas: match self.primary.replicas().count() {
-                0 => 0,
-                _ => surplus,
-            },
-            clients: self.clients.memory.held(),
-            echo: self.clients.echo.memory(),
-            aof: self.aof.memory(),
-            timing: self.timing.commands().memory(),
-        }
-    }
-
-    /// Notes whether the memory is over its limit.
+    /// Compares the used memory with `maxmemory`.
     #[inline]
     pub(crate) fn watch_memory(&mut self) {
-        if self.settings.maxmemory > 0 {
-            self.look_at_memory();
-        }
-    }
-
-    /// As `watch_memory`, after the limit may have changed.
-    pub(crate) fn look_at_memory(&mut self) {
-        let limit = self.settings.maxmemory;
-        let over = limit > 0 && self.memory.limited(&self.books()) > limit;
-        let may_evict = over && self.may_evict();
-        if self.evictor.note(over, may_evict, self.outbox.now.instant) {
-            // A write on the fast path may have done it.
+        let has_limit = self.settings.maxmemory > 0 || self.evictor.is_over();
+        if has_limit && MemoryLimit::of(self).check() {
             self.update_slow_path();
         }
-    }
-
-    /// A replica evicts only if it is told so (`replica-ignore-maxmemory no`).
-    fn may_evict(&self) -> bool {
-        let obeys_primary = self.is_replica() && self.settings.replica_ignore_maxmemory;
-        !obeys_primary && !self.pause.is_active() && !self.is_loading()
     }
 
     /// Makes room before a command. True if there is none, and the command needs some: as it says itself, or because
@@ -167,11 +119,11 @@ impl DataPlane {
         if self.clients.evict(&mut self.outbox) {
             self.watch_memory();
         }
-        if !self.evictor.is_over() || !self.may_evict() {
+        if !self.evictor.is_over() || !MemoryLimit::of(self).may_evict() {
             return Room::Enough;
         }
         // What an eviction makes others say (to replicas, to clients with copies) must not lead to more evictions.
-        let excess = self.memory.limited(&self.books());
+        let excess = self.memory.limited(&MemoryUsers::of(self).books());
         let excess = excess.saturating_sub(self.settings.maxmemory);
         let (now, tenacity) = (self.outbox.now, self.settings.eviction_tenacity);
         let (keyspace, effects) = (&mut self.keyspace, &mut self.effects);
@@ -180,36 +132,18 @@ impl DataPlane {
             .evictor
             .evict(tenacity, excess, now, keyspace, effects, &mut gone);
         self.dirty += gone.len() as u64;
-        let command: &[u8] = match self.settings.lazy_eviction {
-            true => b"UNLINK",
-            false => b"DEL",
-        };
+        let lazy = self.settings.lazy_eviction;
         for (db, key) in &gone {
-            self.propagate_plain(*db, &[command, key]);
+            Propagator::of(self).delete(*db, key, lazy);
         }
         self.clients.echo.sound(Some((1, 1)));
         self.propagate_effects_of_nobody();
         self.clients.echo.sound(None);
         if room == Room::Enough {
-            self.look_at_memory();
+            self.watch_memory();
         }
         self.evictor.settle(room, now.instant);
         room
-    }
-
-    /// When eviction goes on; `None` while a script stands still.
-    pub(crate) fn eviction_due(&self) -> Option<Instant> {
-        let due = self.evictor.due();
-        due.filter(|_| !self.scripts.is_suspended())
-    }
-
-    /// Goes on evicting where commands have not made enough room.
-    pub(crate) fn evict_if_due(&mut self) {
-        let now = self.outbox.now.instant;
-        if self.eviction_due().is_some_and(|at| at <= now) {
-            self.evictor.rest();
-            self.make_room();
-        }
     }
 
     /// The shell says how long the last `handle_timeout` took: the only way to know what expiry and snapshots cost.

@@ -40,6 +40,8 @@ use super::dataset::scripts::Busy;
 use super::outbox::Followup;
 use super::stats::timing::Began;
 use super::{ClientId, DataPlane, Visit, commands};
+use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::replication::refuse_replica;
 use call::{Call, Flow};
 use names::Names;
 use owned_request::{OwnedRequest, encoded_len};
@@ -377,7 +379,7 @@ impl DataPlane {
             && self.pause.holds(flags.intersects(MAY_WRITE));
         if paused
             || self.waits_for_move(client, spec, args)
-            || self.waits_for_snapshot(client, spec, args)
+            || BacklogLimiter::of(self).waits_for_snapshot(client, spec, args)
             || self.waits_for_payload(client, spec, args)
         {
             return Flow::Hold;
@@ -444,7 +446,7 @@ impl DataPlane {
             session.output.truncate(start);
         }
         if session.is_replica() && session.output.len() > start {
-            self.refuse_replica(client, start);
+            refuse_replica(&mut self.clients, client, start, &mut self.outbox);
             return true;
         }
         session.forget_caching();
@@ -712,7 +714,10 @@ impl DataPlane {
     /// Whether there are too few replicas to write.
     pub(crate) fn lacks_replicas(&self) -> bool {
         self.slow_path.contains(SlowPath::MIN_REPLICAS)
-            && self.good_replicas() < self.settings.min_replicas
+            && self
+                .primary
+                .count_good(self.outbox.now, self.settings.min_replicas_lag)
+                < self.settings.min_replicas
     }
 
     /// Why what was executed cannot be written to the disk.

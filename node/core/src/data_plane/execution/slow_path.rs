@@ -8,6 +8,8 @@
 use bitflags::bitflags;
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::persistence::loading::LoadState;
+use crate::data_plane::replication::Propagator;
 
 bitflags! {
     /// What is unusual at the moment.
@@ -65,7 +67,10 @@ impl DataPlane {
         let mut slow = SlowPath::empty();
         slow.set(SlowPath::PAUSED, paused);
         slow.set(SlowPath::LOADING, self.is_loading());
-        slow.set(SlowPath::ASYNC_LOADING, self.is_loading_beside());
+        slow.set(
+            SlowPath::ASYNC_LOADING,
+            LoadState::of(self).is_async_loading(),
+        );
         slow.set(SlowPath::STALE, stale);
         slow.set(SlowPath::REPLICA, replica);
         let wants_replicas = settings.wants_replicas() && !replica;
@@ -78,16 +83,11 @@ impl DataPlane {
         slow.set(SlowPath::SNAPSHOT, self.snapshots.is_writing());
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
-        self.effects.enabled = self.is_recorded();
+        self.effects.enabled = Propagator::of(self).is_recorded();
         // While writes are held back nothing may enter the stream, so nothing expires either. What is past its time stays while
         // a log is loaded, too: deletions are in it.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.attend_moving(self.migrations.wants_touched());
-    }
-
-    /// Whether changes are recorded: there is a log, a backlog or a replica.
-    pub(crate) fn is_recorded(&self) -> bool {
-        self.aof.is_fed() || (!self.is_replica() && self.primary.is_listening())
     }
 }

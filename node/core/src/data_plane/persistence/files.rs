@@ -3,13 +3,12 @@
 //! The plane asks with a purpose; when the answer comes, the part that has that purpose goes on. Nothing is retried here,
 //! and nothing is forgotten: each operation is answered once.
 
-use core::time::Duration;
-
+use shoal_config::Config;
 use shoal_slots::Now;
 
-use super::aof::{LogPurpose, Unread};
-use super::loading::LoadStep;
-use super::snapshots::{SnapshotStep, TransferStep};
+use super::aof::{LogPurpose, Surroundings, Unread};
+use super::loading::{FullResync, LoadStep};
+use super::snapshots::{Scheduler, SnapshotStep, TransferStep};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::acl::{AclFile, AclStep};
 use crate::disk::{DiskAnswer, DiskDone, DiskError, FileKey};
@@ -66,51 +65,70 @@ pub(crate) fn path_in(directory: &str, name: &str) -> String {
     }
 }
 
-impl DataPlane {
-    /// Where a file of this name is: in `dir`.
-    pub(crate) fn path_of(&self, name: &str) -> String {
-        path_in(&self.config.dir(), name)
-    }
+/// Returns the path of a file in the configured `dir`.
+pub(crate) fn path_of(config: &Config, name: &str) -> String {
+    path_in(&config.dir(), name)
+}
 
+/// Returns the path of the RDB file.
+pub(crate) fn rdb_path(config: &Config) -> String {
+    path_of(config, &config.dbfilename())
+}
+
+impl DataPlane {
     /// The disk did, or could not do, what it was asked for.
     pub fn disk_answered(&mut self, now: Now, answer: DiskAnswer) {
         self.turn(now, |plane| {
-            if let Some(purpose) = plane.outbox.purpose_of(answer.ticket) {
-                plane.go_on_after_disk(purpose, answer.result, answer.took);
+            let Some(purpose) = plane.outbox.purpose_of(answer.ticket) else {
+                return;
+            };
+            let (result, took) = (answer.result, answer.took);
+            match purpose {
+                DiskPurpose::Cleanup => {}
+                DiskPurpose::Acl { step, ticket } => {
+                    let path = plane.acl_path().unwrap_or_default();
+                    let file = AclFile::new(path, plane.process.pid, ticket);
+                    let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
+                    file.step_done(step, result, &mut plane.access, clients, outbox);
+                }
+                DiskPurpose::Log(purpose) => {
+                    let around = Surroundings::new(&plane.snapshots, plane.is_replica());
+                    plane
+                        .aof
+                        .answered(purpose, result, took, around, &mut plane.outbox);
+                }
+                DiskPurpose::Unread(what) => {
+                    let empty = plane.keyspace.total_keys() == 0 && !plane.is_replica();
+                    let (path, outbox) = (rdb_path(&plane.config), &mut plane.outbox);
+                    plane.aof.report_unread(what, &result, &path, empty, outbox);
+                }
+                DiskPurpose::Snapshot { file, step } => {
+                    if FullResync::of(plane).file_step_done(file, step, &result) {
+                        return plane.serve_link();
+                    }
+                    let (config, outbox) = (&plane.config, &mut plane.outbox);
+                    if let Some(ended) = plane
+                        .snapshots
+                        .step_done(file, step, result, config, outbox)
+                    {
+                        Scheduler::of(plane).snapshot_ended(ended);
+                    }
+                }
+                DiskPurpose::Transfer { file, step } => {
+                    let (primary, outbox) = (&mut plane.primary, &mut plane.outbox);
+                    plane
+                        .snapshots
+                        .transfer
+                        .step_done(file, step, result, primary, outbox);
+                }
+                DiskPurpose::Load { file, step } => {
+                    let (saving, outbox) = (&plane.settings.saving, &mut plane.outbox);
+                    if let Some(file) = plane.loading.step_done(file, step, result, saving, outbox)
+                    {
+                        plane.file_loaded(file);
+                    }
+                }
             }
         });
-    }
-
-    fn go_on_after_disk(&mut self, purpose: DiskPurpose, result: DiskResult, took: Duration) {
-        match purpose {
-            DiskPurpose::Cleanup => {}
-            DiskPurpose::Acl { step, ticket } => {
-                let path = self.acl_path().unwrap_or_default();
-                let file = AclFile::new(path, self.process.pid, ticket);
-                let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-                file.step_done(step, result, &mut self.access, clients, outbox);
-            }
-            DiskPurpose::Log(purpose) => self.log_answered(purpose, result, took),
-            DiskPurpose::Unread(what) => self.unread_file_answered(what, &result),
-            DiskPurpose::Snapshot { file, step } => {
-                if self.incoming_step_done(file, step, &result) {
-                    return;
-                }
-                let (config, outbox) = (&self.config, &mut self.outbox);
-                if let Some(ended) = self.snapshots.step_done(file, step, result, config, outbox) {
-                    self.snapshot_ended(ended);
-                }
-            }
-            DiskPurpose::Transfer { file, step } => {
-                let (primary, outbox) = (&mut self.primary, &mut self.outbox);
-                self.transfer.step_done(file, step, result, primary, outbox);
-            }
-            DiskPurpose::Load { file, step } => {
-                let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
-                if let Some(file) = self.loading.step_done(file, step, result, saving, outbox) {
-                    self.file_loaded(file);
-                }
-            }
-        }
     }
 }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, CommandFlags, Handler, KeyspaceHandler, attributes};
 use shoal_keyspace::{Blocking, Ctx, Effects};
 use shoal_resp::{Args, ReplyWriter};
-use shoal_slots::Slot;
 
 use super::unapplied::Unapplied;
 use crate::data_plane::DataPlane;
@@ -14,6 +13,7 @@ use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::{is_word, printable};
 use crate::data_plane::execution::routing::is_shard_pubsub;
 use crate::data_plane::persistence::shutdown::is_appointment;
+use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::messages::ToControl;
 
 impl DataPlane {
@@ -121,22 +121,12 @@ impl DataPlane {
         });
         self.dirty += effects.dirty;
         if effects.flushed_all {
-            self.save_flushed();
+            Scheduler::of(self).save_flushed();
         }
         self.watch_memory();
         self.stats.commands += 1;
         if !effects.events.is_empty() {
             self.publish_events(&effects.events);
-        }
-    }
-
-    /// Counts a command that was applied, and began then, for the slot of its keys.
-    pub(crate) fn count_applied(&mut self, args: Args<'_>, len: usize, began: Option<u64>) {
-        if let Ok(spec) = self.names.resolve(args) {
-            let key = spec.keys(args).next().map(|position| position.key);
-            let nanos = self.timing.since(began);
-            self.slot_stats
-                .count_applied(key.map(Slot::of_key), len, nanos);
         }
     }
 }

@@ -6,8 +6,11 @@
 
 use core::fmt;
 
+use shoal_replication::{Primary, ReplicaStage};
 use shoal_slots::Instant;
 
+use super::replica_address;
+use crate::data_plane::Clients;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 
@@ -98,14 +101,20 @@ impl Handover {
         outbox.then(Followup::HoldWrites(true));
     }
 
-    /// Time passed, or a replica acknowledged something: it may be the moment to go on. `synced` are the replicas that have
-    /// everything.
-    pub(crate) fn advance(&mut self, synced: Vec<Target>, outbox: &mut Outbox) {
+    /// Offers the role to a replica that has caught up, or handles the timeout.
+    pub(crate) fn advance(&mut self, primary: &Primary, clients: &Clients, outbox: &mut Outbox) {
         let Self::Waiting { target, patience } = self else {
             return;
         };
         let wanted = |synced: &Target| target.as_ref().is_none_or(|target| target == synced);
-        if let Some(synced) = synced.into_iter().find(wanted) {
+        let mut synced = primary
+            .replicas()
+            .filter(|info| info.stage == ReplicaStage::Online && info.acked == primary.offset())
+            .map(|info| Target {
+                host: replica_address(clients, &info),
+                port: info.port,
+            });
+        if let Some(synced) = synced.find(wanted) {
             let text = format!("Failover target {synced} is synced, failing over.");
             return self.offer(synced, text, outbox);
         }

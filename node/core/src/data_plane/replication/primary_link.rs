@@ -1,7 +1,7 @@
 //! The primary that this node follows, and the link to it.
 //!
 //! `shoal_replication::Replica` speaks the protocol and counts the offset. What it decides is carried out by the plane
-//! (`replication.rs`); here is what is known of that primary besides.
+//! (`link.rs`); here is what is known of that primary besides.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ pub(crate) struct PrimaryLink {
 }
 
 impl PrimaryLink {
-    pub(super) fn new(
+    pub(crate) fn new(
         host: &str,
         port: u16,
         config: ReplicaConfig,

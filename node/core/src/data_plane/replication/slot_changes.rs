@@ -9,10 +9,14 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use shoal_keyspace::Keyspace;
 use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
-use shoal_slots::{Instant, ReplOffset, Slot, SlotSet};
+use shoal_resp::Version;
+use shoal_slots::{ClusterView, Instant, ReplOffset, Slot, SlotSet};
 
-use crate::data_plane::outbox::Outbox;
+use super::{status, stream::Stream};
+use crate::cluster_request::{self, ClusterCall, ClusterRequest};
+use crate::data_plane::{DataPlane, Outbox, Pause, PrimaryLink};
 use crate::messages::{Ticket, ToControl};
 
 /// The version that a replica announces: what replicas of that Valkey understand, ours do. A primary of Valkey 9 that ends names a
@@ -190,6 +194,84 @@ fn open_slot(text: &[u8]) -> Option<Vec<Bytes>> {
         b"MIGRATING"
     };
     Some([slot, word, id].map(Bytes::copy_from_slice).to_vec())
+}
+
+context! {
+    /// Replicates `CLUSTER SETSLOT` before it takes effect.
+    pub(crate) struct SlotReplicator from DataPlane {
+        mut { slot_changes: SlotChanges, primary: Primary, stream: Stream, outbox: Outbox }
+        ref { upstream: Option<Box<PrimaryLink>>, pause: Pause, view: ClusterView, keyspace: Keyspace }
+    }
+}
+
+impl SlotReplicator<'_> {
+    /// Returns whether there are replicas and all of them accept `CLUSTER SETSLOT`.
+    pub(crate) fn replicas_want_slots(&self) -> bool {
+        // Nothing may enter the stream during a manual failover.
+        self.upstream.is_none() && !self.pause.for_failover() && SlotChanges::concern(self.primary)
+    }
+
+    /// Sends a `CLUSTER SETSLOT` that the control plane has accepted to the replicas.
+    pub(crate) fn replicate(&mut self, ticket: Ticket, args: Vec<Bytes>) {
+        // The replicas may have disconnected, or a failover may have begun.
+        if !self.replicas_want_slots() {
+            return self.commit(ticket, args);
+        }
+        self.stream.feed_replicas(0, &setslot(&args), self.primary);
+        let now = self.outbox.now.instant;
+        self.slot_changes.wait(ticket, args, self.primary, now);
+        self.poll();
+    }
+
+    /// Sends the migrating and importing states to replicas after a full resync.
+    pub(crate) fn replicate_open_slots(&mut self, open: &[Vec<Bytes>]) {
+        if self.replicas_want_slots() {
+            for words in open {
+                self.stream.feed_replicas(0, &setslot(words), self.primary);
+            }
+        }
+    }
+
+    /// Commits the changes that all replicas have acknowledged, and fails those that timed out.
+    pub(crate) fn poll(&mut self) {
+        let is_replica = self.upstream.is_some();
+        while let Some((ticket, args)) =
+            self.slot_changes
+                .next_known(self.primary, is_replica, self.outbox)
+        {
+            self.commit(ticket, args);
+        }
+    }
+
+    /// Asks the control plane to apply a change.
+    fn commit(&mut self, ticket: Ticket, args: Vec<Bytes>) {
+        let request = ClusterRequest::SetSlot {
+            keys_here: keys_in_named_slot(self.keyspace, &args),
+            replicas_know: true,
+            args,
+        };
+        self.outbox.tell_control(ToControl::Cluster(ClusterCall {
+            ticket,
+            request,
+            // Neither `OK` nor an error depends on how the client is connected.
+            version: Version::default(),
+            tls: false,
+            outside: false,
+            keys: self.keyspace.total_keys() as u64,
+            replication: status(
+                self.primary,
+                self.upstream.as_deref(),
+                self.view,
+                self.keyspace,
+            ),
+        }));
+    }
+}
+
+/// Returns the number of keys in the slot that the arguments of `CLUSTER SETSLOT` name.
+pub(crate) fn keys_in_named_slot(keyspace: &Keyspace, args: &[Bytes]) -> u64 {
+    let slot = cluster_request::slot(args.first().map(|slot| &slot[..]));
+    slot.map_or(0, |slot| keyspace.count_keys_in_slot(slot) as u64)
 }
 
 #[cfg(test)]

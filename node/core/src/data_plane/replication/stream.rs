@@ -203,6 +203,9 @@ impl Stream {
 
     /// A command that is no change of the data: the log does without it. It enters before what waits.
     pub(crate) fn feed_replicas(&mut self, db: usize, words: &[&[u8]], primary: &mut Primary) {
+        if !primary.is_listening() {
+            return;
+        }
         self.has_grown = true;
         let start = self.bytes.len();
         write_command(&mut self.bytes, words);

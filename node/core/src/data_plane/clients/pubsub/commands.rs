@@ -67,7 +67,9 @@ fn send(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
         } else {
             b"PUBLISH"
         };
-        plane.propagate_to_replicas(0, &[name, channel, message]);
+        plane
+            .stream
+            .feed_replicas(0, &[name, channel, message], &mut plane.primary);
     }
     plane.clients.reply(call.client).integer(receivers);
     Flow::Next

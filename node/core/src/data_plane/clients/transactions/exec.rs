@@ -16,6 +16,9 @@ use crate::data_plane::execution::call::{Call, Flow, parse_database};
 use crate::data_plane::execution::owned_request::OwnedRequest;
 use crate::data_plane::execution::routing::Router;
 use crate::data_plane::execution::{KnownKeys, Request};
+use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::replication::Propagator;
+use crate::data_plane::replication::note_offset;
 use crate::data_plane::{ClientId, DataPlane};
 
 /// `EXEC`.
@@ -162,9 +165,9 @@ impl DataPlane {
 
     /// The effects enter the stream, which stood at `offset` before.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
-        self.end_unit();
+        Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
-            self.note_offset(client);
+            note_offset(&mut self.clients, client, &self.primary, &self.aof);
         }
     }
 
@@ -190,7 +193,7 @@ impl DataPlane {
         }
         self.stats.commands += 1;
         self.scripts.forget_at_hand();
-        self.limit_snapshot_backlog();
+        BacklogLimiter::of(self).enforce_hard_limit();
         self.show_command(Actor::Client(client), false, spec, args);
         match spec.handler {
             Handler::Keyspace(run) => {

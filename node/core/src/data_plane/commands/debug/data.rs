@@ -5,6 +5,7 @@ use crate::data_plane::DataPlane;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::persistence::snapshots::{Purpose, ReloadOptions};
 
 const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
@@ -29,8 +30,8 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let options = ReloadOptions { flush, merge };
     plane.clients.block(call.client, Blocked::Job(ticket));
     match save {
-        true => plane.want_snapshot(Purpose::Reload(ticket, options)),
-        false => plane.load_again(ticket, options),
+        true => Scheduler::of(plane).want_snapshot(Purpose::Reload(ticket, options)),
+        false => plane.reload_snapshot(ticket, options),
     }
     Flow::Stop
 }
@@ -40,7 +41,8 @@ pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.end_migrations_for_reload();
     let ticket = plane.outbox.draw_ticket();
     plane.clients.block(call.client, Blocked::Job(ticket));
-    plane.load_log_again(ticket);
+    plane.aof.reload(ticket, &mut plane.outbox);
+    plane.follow_up();
     Flow::Stop
 }
 
@@ -123,6 +125,6 @@ pub(super) fn replicate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .get(call.client)
         .map_or(0, |session| session.db);
     let words: Vec<&[u8]> = call.args.slice(2..).iter().collect();
-    plane.propagate_to_replicas(db, &words);
+    plane.stream.feed_replicas(db, &words, &mut plane.primary);
     ok(plane, call)
 }

@@ -3,6 +3,7 @@
 use super::{Lines, human, lines, put};
 use crate::data_plane::DataPlane;
 use crate::data_plane::commands::memory::{Overhead, ratio};
+use crate::data_plane::dataset::MemoryUsers;
 
 pub(super) fn memory(plane: &DataPlane, text: &mut String) {
     let overhead = Overhead::of(plane);
@@ -79,7 +80,7 @@ fn fragmentation(plane: &DataPlane, overhead: &Overhead) -> Lines {
 fn parts(plane: &DataPlane, overhead: &Overhead) -> Lines {
     let graveyard = plane.keyspace.graveyard();
     lines! {
-        "mem_not_counted_for_evict": plane.books().not_limited(),
+        "mem_not_counted_for_evict": MemoryUsers::of(plane).books().not_limited(),
         "mem_replication_backlog": overhead.backlog,
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,
         "mem_clients_slaves": overhead.replicas,

@@ -2,11 +2,12 @@
 
 use super::{Lines, lines, put};
 use crate::data_plane::DataPlane;
+use crate::data_plane::persistence::loading::LoadState;
 
 pub(super) fn persistence(plane: &DataPlane, text: &mut String) {
     let mut rows = lines! {
         "loading": u8::from(plane.is_loading()),
-        "async_loading": u8::from(plane.is_loading_beside()),
+        "async_loading": u8::from(LoadState::of(plane).is_async_loading()),
     };
     rows.extend(running(plane));
     rows.extend(saved(plane));

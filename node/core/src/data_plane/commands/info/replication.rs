@@ -6,7 +6,9 @@ use shoal_replication::ReplicaStage;
 
 use super::{lines, put};
 use crate::data_plane::DataPlane;
+use crate::data_plane::replication::offset;
 use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::replication::replica_address;
 
 pub(super) fn replication(plane: &DataPlane, text: &mut String) {
     match &plane.upstream {
@@ -23,12 +25,12 @@ pub(super) fn replication(plane: &DataPlane, text: &mut String) {
     if plane.settings.wants_replicas() {
         put(
             text,
-            lines! { "min_slaves_good_slaves": plane.good_replicas() },
+            lines! { "min_slaves_good_slaves": plane.primary.count_good(plane.outbox.now, plane.settings.min_replicas_lag) },
         );
     }
     for (n, info) in plane.primary.replicas().enumerate() {
         // The replica chooses this text, so it must not be able to add fields.
-        let client = plane.replica_address(&info);
+        let client = replica_address(&plane.clients, &info);
         let client = client.replace(['\r', '\n', ',', '='], "_");
         let lag = match info.stage {
             ReplicaStage::Online => plane.outbox.now.instant.since(info.heard).as_secs(),
@@ -57,7 +59,7 @@ fn link(plane: &DataPlane, upstream: &PrimaryLink) -> super::Lines {
         "master_last_io_seconds_ago": last_io,
         "master_sync_in_progress": u8::from(upstream.is_syncing()),
         "slave_read_repl_offset": upstream.received_offset(),
-        "slave_repl_offset": plane.offset(),
+        "slave_repl_offset": offset(&plane.primary, plane.upstream.as_deref()),
     };
     if upstream.is_syncing() {
         let (total, read) = upstream.sync_progress();
@@ -102,7 +104,7 @@ fn history(plane: &DataPlane) -> super::Lines {
         "master_failover_state": plane.handover.as_str(),
         "master_replid": primary.replid(),
         "master_replid2": primary.replid2(),
-        "master_repl_offset": plane.offset(),
+        "master_repl_offset": offset(&plane.primary, plane.upstream.as_deref()),
         "second_repl_offset": second,
         "repl_backlog_active": u8::from(backlog.is_some()),
         "repl_backlog_size": primary.config().backlog_size,

@@ -1,6 +1,7 @@
 //! What the memory is used for: the numbers behind `INFO memory`, `MEMORY STATS` and `MEMORY DOCTOR`.
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::dataset::MemoryUsers;
 
 /// Memory by its use, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,7 +25,7 @@ pub(crate) struct Overhead {
 impl Overhead {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let keyspace = &plane.keyspace;
-        let books = plane.books();
+        let books = MemoryUsers::of(plane).books();
         let used = plane.memory.used(&books);
         let clients = plane
             .clients

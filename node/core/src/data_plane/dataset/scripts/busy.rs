@@ -19,6 +19,7 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Flow, printable};
 use crate::data_plane::outbox::Outbox;
+use crate::data_plane::persistence::snapshots::Scheduler;
 
 /// How long others have their turn between two slices, which take several times as long.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
@@ -129,9 +130,9 @@ impl DataPlane {
             self.enforce_reply_limit(client, start);
             self.clients.unblock(client, self.outbox.now.instant);
             // Before the next script, which could otherwise postpone them indefinitely.
-            self.begin_due_snapshots();
+            Scheduler::of(self).begin_due_snapshots();
         }
-        self.release_held();
+        self.pause.release(&mut self.clients, &self.outbox);
         self.serve_ready();
     }
 
@@ -165,7 +166,7 @@ impl DataPlane {
     fn note_slow_script(&mut self) {
         let threshold = self.settings.busy_reply_threshold;
         if self.scripts.note_time(threshold, &mut self.outbox) {
-            self.release_held();
+            self.pause.release(&mut self.clients, &self.outbox);
         }
     }
 }

@@ -11,6 +11,8 @@ use shoal_script::{
 
 use crate::data_plane::execution::call::{Call, Flow, is_word, printable};
 use crate::data_plane::outbox::Outbox;
+use crate::data_plane::replication::Propagator;
+use crate::data_plane::replication::note_offset;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 /// A library that takes longer to load is refused. The reference server gives it half a second.
@@ -43,9 +45,9 @@ pub(crate) fn change(
             portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
             *payload = &portable;
         }
-        plane.propagate_plain(0, &words);
+        Propagator::of(plane).command(0, &words);
         if !plane.stream.is_open() {
-            plane.note_offset(call.client);
+            note_offset(&mut plane.clients, call.client, &plane.primary, &plane.aof);
         }
     }
     let mut reply = plane.clients.reply(call.client);

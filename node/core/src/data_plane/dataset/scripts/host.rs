@@ -23,6 +23,7 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::{Request, only_key, reads_all_keys};
+use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Told;
 use crate::data_plane::{ClientId, DataPlane};
 
@@ -356,7 +357,7 @@ impl ScriptHost for Host<'_> {
             Ok(slot) => slot,
             Err(text) => return Err(self.refuse(Some(spec), &text)),
         };
-        self.plane.limit_snapshot_backlog();
+        BacklogLimiter::of(self.plane).enforce_hard_limit();
         let actor = Actor::Script(self.state.client);
         self.plane.show_command(actor, true, spec, call.args);
         let start = reply.len();

@@ -34,6 +34,7 @@ pub(crate) use unread::Unread;
 
 use super::files::DiskResult;
 use super::loading::LoadEnd;
+use super::snapshots::Snapshots;
 use crate::data_plane::ClientId;
 use crate::data_plane::commands::info::{Lines, lines};
 use crate::data_plane::event::LogLevel;
@@ -72,6 +73,16 @@ pub(crate) struct Surroundings {
     pub(crate) saving: bool,
     /// Writes come from a primary.
     pub(crate) replica: bool,
+}
+
+impl Surroundings {
+    pub(crate) fn new(snapshots: &Snapshots, replica: bool) -> Self {
+        Self {
+            snapshot: snapshots.is_busy(),
+            saving: snapshots.is_saving_in_background(),
+            replica,
+        }
+    }
 }
 
 /// What the log says to the end of the process.

@@ -10,20 +10,27 @@ mod incoming;
 mod prefetch;
 mod probe;
 mod rdb;
+mod resync;
+mod startup;
 
 use shoal_slots::Instant;
 
+use super::aof::Aof;
 use super::files::DiskResult;
-use crate::data_plane::DataEvent;
+use super::snapshots::Scheduler;
+use crate::data_plane::dataset::MemoryLimit;
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::settings::Saving;
+use crate::data_plane::{DataEvent, DataPlane, PrimaryLink};
 use crate::disk::FileKey;
 use file::FileLoad;
 pub(crate) use file::{
     Content, LoadEnd, LoadFor, LoadProgress, LoadStep, LoadedFile, LoadedPart, Piece,
 };
-pub(crate) use incoming::{CopyPlan, CopyStep, IncomingCopy, log_loading};
+pub(crate) use incoming::IncomingCopy;
 pub(crate) use rdb::{Accepted, Duplicates, LoadCounts, LoadError, RdbLoader};
+pub(crate) use resync::FullResync;
+pub(crate) use startup::slots_with_keys;
 
 /// A file of this length is loaded before a client could ask.
 const SHORT: u64 = 1024 * 1024;
@@ -100,6 +107,19 @@ impl Loading {
         self.file = Some(Box::new(load));
     }
 
+    /// Starts loading an RDB file.
+    pub(crate) fn open_rdb(
+        &mut self,
+        path: String,
+        purpose: LoadFor,
+        loader: RdbLoader,
+        outbox: &mut Outbox,
+    ) {
+        self.last = LoadCounts::default();
+        let content = Content::Rdb(Box::new(loader));
+        self.open(path, purpose, content, LoadedPart::default(), outbox);
+    }
+
     /// When the load wants to go on; `None` while it waits for the disk.
     pub(crate) fn due(&self, saving: &Saving) -> Option<Instant> {
         self.file.as_ref()?.due(saving)
@@ -155,5 +175,28 @@ impl Loading {
         if let Some(file) = file {
             file.close(outbox);
         }
+    }
+}
+
+context! {
+    /// The components that can be loading a dataset.
+    pub(crate) struct LoadState from DataPlane, Scheduler<'_>, MemoryLimit<'_> {
+        ref { loading: Loading, aof: Aof, upstream: Option<Box<PrimaryLink>> }
+    }
+}
+
+impl LoadState<'_> {
+    /// Returns whether a dataset is being loaded. Most commands get a `-LOADING` error meanwhile.
+    pub(crate) fn is_loading(self) -> bool {
+        self.loading.is_loading() || self.aof.is_loading() || self.serves_old_data() == Some(false)
+    }
+
+    /// Returns whether a full resync is being loaded while the old dataset is still served.
+    pub(crate) fn is_async_loading(self) -> bool {
+        self.serves_old_data() == Some(true)
+    }
+
+    fn serves_old_data(self) -> Option<bool> {
+        self.upstream.as_ref()?.incoming.as_ref()?.shows_old()
     }
 }

@@ -1,6 +1,7 @@
 //! From the bytes of an RDB file, or of a full synchronisation, to keys.
 
 use bytes::Bytes;
+use shoal_config::Config;
 use shoal_keyspace::{Keyspace, Loaded};
 use shoal_rdb::{Checksum, Item, Limits, ModuleName, RdbError, RdbErrorKind, Reader};
 use shoal_replication::History;
@@ -9,7 +10,7 @@ use shoal_slots::{Now, ReplId, ReplOffset};
 use super::prefetch::{Prefetched, ReadItem};
 use crate::data_plane::dataset::scripts::Functions;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::outbox::Outbox;
+use crate::data_plane::{Outbox, Settings};
 
 /// What becomes of a key that is there already.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -29,6 +30,17 @@ pub(crate) struct Accepted {
 }
 
 impl Accepted {
+    pub(crate) fn new(keyspace: &Keyspace, settings: &Settings, config: &Config) -> Self {
+        let mut limits = Limits::default();
+        let longest = keyspace.options().string_len_max as u64;
+        limits.string_len_max = limits.string_len_max.max(longest);
+        limits.verify_checksum = settings.saving.checksum;
+        Self {
+            limits,
+            without_unknown: config.rdb_skip_unknown(),
+        }
+    }
+
     pub(crate) fn reader(self) -> Reader {
         let mut reader = Reader::new(self.limits);
         if self.without_unknown {
@@ -224,6 +236,20 @@ pub(crate) struct RdbLoader {
 }
 
 impl RdbLoader {
+    /// Loads about `budget` keys and the function libraries among them. Returns whether more of the
+    /// input that was fed remains.
+    pub(crate) fn load(
+        &mut self,
+        keyspace: &mut Keyspace,
+        functions: &mut Functions,
+        budget: usize,
+        outbox: &mut Outbox,
+    ) -> Result<bool, LoadError> {
+        let more = self.advance(keyspace, outbox.now, budget);
+        self.log_lines(outbox);
+        more.and_then(|more| self.load_functions(functions, outbox).map(|()| more))
+    }
+
     pub(crate) fn new(accepted: Accepted, duplicates: Duplicates) -> Self {
         Self {
             reader: accepted.reader(),

@@ -12,13 +12,19 @@
 
 use core::time::Duration;
 
+use shoal_keyspace::Keyspace;
+use shoal_keyspace::command::CommandSpec;
+use shoal_replication::Primary;
+use shoal_resp::Args;
 use shoal_slots::Instant;
 
-use super::{Ended, Job, PIECE, Purpose};
-use crate::data_plane::DataPlane;
-use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::replication::client_of;
+use super::{Ended, Job, PIECE, Purpose, Scheduler, Snapshots};
+use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::persistence::loading::LoadState;
+use crate::data_plane::replication::{client_of, replica_name};
+use crate::data_plane::{
+    ClientId, Clients, DataPlane, Flags, LogLevel, Outbox, Settings, SlowPath,
+};
 
 /// The smallest backlog limit, in bytes.
 const LIMIT_MIN: usize = 16 * 1024 * 1024;
@@ -94,57 +100,120 @@ struct Wait {
 }
 
 impl DataPlane {
-    /// Aborts the snapshot if its backlog exceeds the hard limit. Safe within a transaction.
-    #[inline]
-    pub(crate) fn limit_snapshot_backlog(&mut self) {
-        if self.slow_path.contains(SlowPath::SNAPSHOT) {
-            self.exceeds_backlog_limit();
-        }
-    }
-
     /// Pauses writes if the backlog exceeds the limit.
     ///
     /// Must not be called within a transaction, because a pause changes how keys expire.
     #[inline]
     pub(crate) fn throttle_for_snapshot(&mut self) {
         if self.slow_path.contains(SlowPath::SNAPSHOT)
-            && self.exceeds_backlog_limit()
+            && BacklogLimiter::of(self).exceeds_backlog_limit()
             && !self.snapshots.throttle.is_pausing_writes()
             && !self.scripts.is_suspended()
         {
-            self.restart_stall_timer();
+            BacklogLimiter::of(self).restart_stall_timer();
             self.pause.by_snapshot(true);
             self.update_slow_path();
         }
     }
 
-    /// Returns when [`Self::check_snapshot_backlog`] has work to do.
-    #[inline]
-    pub(crate) fn snapshot_backlog_due(&self) -> Option<Instant> {
-        let wait = self.snapshots.throttle.wait;
-        if self.may_end_aborted_snapshot() || wait.is_some() && self.has_backlog_drained() {
-            return Some(self.outbox.now.instant);
-        }
-        Some(wait?.deadline)
-    }
-
-    /// Pauses or resumes writes, detects a stalled consumer, and ends an aborted snapshot.
+    /// Pauses or resumes writes, and detects a stalled consumer.
     pub(crate) fn check_snapshot_backlog(&mut self) {
         self.throttle_for_snapshot();
         if let Some(wait) = self.snapshots.throttle.wait {
-            if self.has_backlog_drained() {
+            if BacklogGauge::of(self).has_drained() {
                 self.snapshots.throttle.wait = None;
                 self.pause.by_snapshot(false);
                 self.update_slow_path();
                 self.pause_changed();
-            } else if self.has_consumer_advanced(wait) {
-                self.restart_stall_timer();
+            } else if BacklogGauge::of(self).has_consumer_advanced(wait) {
+                BacklogLimiter::of(self).restart_stall_timer();
             } else if wait.deadline <= self.outbox.now.instant {
-                self.drop_stalled_consumer();
+                BacklogLimiter::of(self).drop_stalled_consumer();
             }
         }
-        if self.may_end_aborted_snapshot() {
-            self.end_aborted_snapshot();
+    }
+}
+
+context! {
+    /// Measures the backlog of the running snapshot.
+    pub(crate) struct BacklogGauge from DataPlane, BacklogLimiter<'_>, Scheduler<'_> {
+        ref { snapshots: Snapshots, keyspace: Keyspace, primary: Primary, settings: Settings }
+    }
+}
+
+impl<'a> BacklogGauge<'a> {
+    /// Returns when [`DataPlane::check_snapshot_backlog`] has to check on paused writes.
+    #[inline]
+    pub(crate) fn due(&self, now: Instant) -> Option<Instant> {
+        let wait = self.snapshots.throttle.wait?;
+        Some(if self.has_drained() {
+            now
+        } else {
+            wait.deadline
+        })
+    }
+
+    /// Returns whether an aborted snapshot has no disk operation left. The next snapshot must not
+    /// queue more bytes for a disk that is still stalled.
+    #[inline]
+    pub(crate) fn is_aborted_and_idle(&self) -> bool {
+        self.snapshots.job.as_ref().is_some_and(|job| {
+            job.aborted && job.file.as_ref().is_none_or(|file| file.outstanding() == 0)
+        })
+    }
+
+    fn writing_job(&self) -> Option<&'a Job> {
+        self.snapshots.job.as_deref().filter(|job| job.writing)
+    }
+
+    fn len(&self) -> usize {
+        let Some(job) = self.writing_job() else {
+            return 0;
+        };
+        let queued = job.queued(self.primary).min(job.backlog.from_writes);
+        let flushed = self.keyspace.snapshot_flushed_memory();
+        let serialized = self.keyspace.snapshot_memory() - flushed;
+        // A flush allocates nothing, so flushed tables count only once new keys need their memory.
+        let displaced = match usize::try_from(self.settings.maxmemory) {
+            Ok(max @ 1..) if flushed > 0 => {
+                let used = self.keyspace.memory_used() + flushed;
+                used.saturating_sub(max).min(flushed)
+            }
+            _ => 0,
+        };
+        queued + serialized + displaced
+    }
+
+    fn has_drained(&self) -> bool {
+        let job = self.writing_job();
+        job.is_none_or(|job| self.len() + PROGRESS_MIN <= job.backlog.limit)
+    }
+
+    fn has_consumer_advanced(&self, wait: Wait) -> bool {
+        self.writing_job().is_some_and(|job| {
+            job.has_room(self.primary)
+                || job.consumed(self.primary) >= wait.consumed + PROGRESS_MIN as u64
+        })
+    }
+}
+
+context! {
+    /// Enforces the limits on the backlog of the running snapshot.
+    pub(crate) struct BacklogLimiter from DataPlane {
+        mut {
+            snapshots: Snapshots, keyspace: Keyspace, primary: Primary, clients: Clients,
+            outbox: Outbox,
+        }
+        ref { slow_path: SlowPath, settings: Settings }
+    }
+}
+
+impl BacklogLimiter<'_> {
+    /// Aborts the snapshot if its backlog exceeds the hard limit. Safe within a transaction.
+    #[inline]
+    pub(crate) fn enforce_hard_limit(&mut self) {
+        if self.slow_path.contains(SlowPath::SNAPSHOT) {
+            self.exceeds_backlog_limit();
         }
     }
 
@@ -159,10 +228,13 @@ impl DataPlane {
             let mut bytes = self.keyspace.take_snapshot_bytes();
             bytes.shrink_to_fit();
             job.backlog.from_writes += bytes.len();
-            job.hand_over(bytes, &mut self.primary, &mut self.outbox);
+            job.hand_over(bytes, self.primary, self.outbox);
         }
-        job.queued_memory = job.queued(&self.primary);
-        let (len, memory) = (self.backlog_len(), self.snapshots.memory(&self.keyspace));
+        job.queued_memory = job.queued(self.primary);
+        let (len, memory) = (
+            BacklogGauge::of(self).len(),
+            self.snapshots.memory(self.keyspace),
+        );
         let Some(job) = &mut self.snapshots.job else {
             return false;
         };
@@ -176,43 +248,9 @@ impl DataPlane {
         false
     }
 
-    fn writing_job(&self) -> Option<&Job> {
-        self.snapshots.job.as_deref().filter(|job| job.writing)
-    }
-
-    fn backlog_len(&self) -> usize {
-        let Some(job) = self.writing_job() else {
-            return 0;
-        };
-        let queued = job.queued(&self.primary).min(job.backlog.from_writes);
-        let flushed = self.keyspace.snapshot_flushed_memory();
-        let serialized = self.keyspace.snapshot_memory() - flushed;
-        // A flush allocates nothing, so flushed tables count only once new keys need their memory.
-        let displaced = match usize::try_from(self.settings.maxmemory) {
-            Ok(max @ 1..) if flushed > 0 => {
-                let used = self.keyspace.memory_used() + flushed;
-                used.saturating_sub(max).min(flushed)
-            }
-            _ => 0,
-        };
-        queued + serialized + displaced
-    }
-
-    fn has_backlog_drained(&self) -> bool {
-        let job = self.writing_job();
-        job.is_none_or(|job| self.backlog_len() + PROGRESS_MIN <= job.backlog.limit)
-    }
-
-    fn has_consumer_advanced(&self, wait: Wait) -> bool {
-        self.writing_job().is_some_and(|job| {
-            job.has_room(&self.primary)
-                || job.consumed(&self.primary) >= wait.consumed + PROGRESS_MIN as u64
-        })
-    }
-
     fn restart_stall_timer(&mut self) {
-        self.snapshots.throttle.wait = self.writing_job().map(|job| Wait {
-            consumed: job.consumed(&self.primary),
+        self.snapshots.throttle.wait = BacklogGauge::of(self).writing_job().map(|job| Wait {
+            consumed: job.consumed(self.primary),
             deadline: self.outbox.now.instant + STALL_TIMEOUT,
         });
     }
@@ -220,44 +258,77 @@ impl DataPlane {
     /// Disconnects the slowest replica, so that the others can finish, or aborts a file.
     fn drop_stalled_consumer(&mut self) {
         self.snapshots.throttle.overflows = 0;
-        let diskless = self.writing_job().is_some_and(|job| job.file.is_none());
+        let diskless = BacklogGauge::of(self)
+            .writing_job()
+            .is_some_and(|job| job.file.is_none());
         let Some((replica, _)) = self.primary.slowest_receiver().filter(|_| diskless) else {
             return self.abort_snapshot("the disk is stalled and writes were waiting for it");
         };
-        let name = self.replica_name(client_of(replica));
+        let name = replica_name(self.primary, self.clients, client_of(replica));
         let text = format!(
             "Disconnecting replica {name}: its full resync is stalled and writes were waiting for it"
         );
         self.outbox.log(LogLevel::Warning, text);
-        self.clients.close_now(client_of(replica), &mut self.outbox);
+        self.clients.close_now(client_of(replica), self.outbox);
         self.primary.detach(self.outbox.now, replica);
     }
 
-    /// Stops saving old values. [`Self::end_aborted_snapshot`] does the rest later.
+    /// Stops saving old values. [`Scheduler::end_aborted_snapshot`] does the rest later.
     fn abort_snapshot(&mut self, reason: &str) {
         let Some(job) = &mut self.snapshots.job else {
             return;
         };
         (job.writing, job.aborted) = (false, true);
         self.keyspace.abort_snapshot();
-        self.snapshots.release_held(&mut self.outbox);
+        self.snapshots.release_held(self.outbox);
         let text = format!("Aborting the snapshot: {reason}");
         self.outbox.log(LogLevel::Warning, text);
     }
 
-    /// Returns whether an aborted snapshot can make way for the next one. That one must not capture
-    /// half a script or load, nor queue more bytes for a disk that is still stalled.
-    #[inline]
-    fn may_end_aborted_snapshot(&self) -> bool {
-        self.snapshots.job.as_ref().is_some_and(|job| {
-            job.aborted
-                && job.file.as_ref().is_none_or(|file| file.outstanding() == 0)
-                && !self.scripts.is_suspended()
-                && !self.is_loading()
-        })
+    /// Returns whether a command must wait until the snapshot has saved a key that it changes.
+    pub(crate) fn waits_for_snapshot(
+        &mut self,
+        client: ClientId,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) -> bool {
+        if !self.snapshots.is_holding() {
+            return false;
+        }
+        let (keyspace, now) = (&*self.keyspace, self.outbox.now);
+        let owed = |db: usize, spec: &CommandSpec, args: Args<'_>| {
+            let mut keys = spec.keys(args).map(|position| position.key);
+            let owed = spec.flags.intersects(MAY_WRITE).then(|| {
+                keys.find(|key| keyspace.is_owed_to_snapshot(db, key, now.unix()))
+                    .map(|key| (db, key.to_vec()))
+            });
+            owed.flatten()
+        };
+        let key = match self.clients.transaction_to_execute(client, spec) {
+            Some(transaction) => transaction
+                .commands_with_db()
+                .find_map(|(db, kept)| owed(db, kept.spec, kept.args())),
+            // The command is only queued.
+            None if self.clients.flags_of(client).contains(Flags::MULTI) => None,
+            None => owed(self.clients.db_of(client), spec, args),
+        };
+        if let Some((db, key)) = &key {
+            self.snapshots.hold(*db, key, self.keyspace, now);
+        }
+        key.is_some()
     }
+}
 
-    fn end_aborted_snapshot(&mut self) {
+impl Scheduler<'_> {
+    /// Ends an aborted snapshot once the next one can start, which must not capture half a script
+    /// or load.
+    pub(crate) fn end_aborted_snapshot(&mut self) {
+        if !BacklogGauge::of(self).is_aborted_and_idle()
+            || self.scripts.is_suspended()
+            || LoadState::of(self).is_loading()
+        {
+            return;
+        }
         match self.kill_job() {
             None => {}
             // Replicas and the AOF have their own retry logic.

@@ -8,6 +8,7 @@ mod backlog;
 mod file;
 mod header;
 mod pace;
+mod scheduler;
 mod transfer;
 
 use core::time::Duration;
@@ -20,10 +21,12 @@ use shoal_rdb::Family;
 use shoal_replication::{FullSync, Primary, SnapshotFilter, SnapshotReader};
 use shoal_slots::{Instant, Now};
 
+pub(crate) use backlog::{BacklogGauge, BacklogLimiter};
 pub(crate) use file::{SnapshotFile, SnapshotStep};
 pub(crate) use header::Header;
 pub(crate) use pace::Pace;
-pub(crate) use transfer::{Transfer, TransferStep};
+pub(crate) use scheduler::Scheduler;
+pub(crate) use transfer::TransferStep;
 
 use super::files::DiskResult;
 use crate::data_plane::event::LogLevel;
@@ -33,6 +36,7 @@ use crate::disk::FileKey;
 use crate::messages::Ticket;
 use backlog::{Backlog, Throttle};
 use pace::Stride;
+use transfer::Transfer;
 
 /// How much is handed over at a time, at least.
 const PIECE: usize = 64 * 1024;
@@ -239,6 +243,8 @@ pub(crate) struct Snapshots {
     throttle: Throttle,
     stride: Stride,
     status: SaveStatus,
+    /// The file of a full resync that is being sent to replicas.
+    pub(crate) transfer: Transfer,
 }
 
 impl Snapshots {
@@ -250,6 +256,7 @@ impl Snapshots {
             holding: Holding::default(),
             throttle: Throttle::default(),
             stride: Stride::default(),
+            transfer: Transfer::default(),
             status: SaveStatus {
                 last_save: seconds(now),
                 saved_at: now.instant,

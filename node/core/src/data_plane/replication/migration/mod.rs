@@ -24,7 +24,7 @@
 //! target throws away what it got ([`imports`]).
 
 mod client;
-mod guards;
+mod driver;
 mod held;
 mod imports;
 mod keys;

@@ -9,6 +9,8 @@
 //! everything before it, so no acknowledged write can be lost. When the cluster has made this node a replica, clients that
 //! were held back are told where to go, and the process ends.
 
+mod sequence;
+
 use core::time::Duration;
 
 use shoal_replication::{Primary, ReplicaInfo, ReplicaKey, ReplicaStage};
@@ -18,6 +20,7 @@ use shoal_slots::{Instant, NodeId, ReplOffset};
 use crate::data_plane::event::{LogLevel, ShutdownRequest};
 use crate::data_plane::execution::call::is_word;
 use crate::data_plane::outbox::Outbox;
+use crate::data_plane::replication::stream::Stream;
 
 /// A replica gives up as well when it has not been elected within this time.
 const ELECTION_MAX: Duration = Duration::from_secs(5);
@@ -65,6 +68,8 @@ pub(crate) enum ShutdownStep {
     Save,
     /// The append-only log gets everything that was appended, whatever becomes of it if that is forced.
     FinishLog { force: bool },
+    /// The AOF is complete: saves the final snapshot, if one is needed.
+    SaveSnapshot,
     /// Nothing holds the process any more.
     Exit(ShutdownRequest),
     /// The process does not end after all.
@@ -307,6 +312,21 @@ fn expects_heir(primary: &Primary) -> bool {
 pub(crate) fn is_appointment(args: Args<'_>, id: NodeId) -> bool {
     let is = |index, word| args.get(index).is_some_and(|arg| is_word(arg, word));
     is(2, "force") && is(3, "replicaid") && args.get(4) == Some(id.as_bytes().as_slice())
+}
+
+/// Orders a replica to start an election, as the last command in the replication stream.
+pub(crate) fn appoint(
+    id: NodeId,
+    name: &str,
+    stream: &mut Stream,
+    primary: &mut Primary,
+    outbox: &mut Outbox,
+) {
+    let text = format!("Sending CLUSTER FAILOVER FORCE to replica {name}.");
+    outbox.log(LogLevel::Notice, text);
+    let id = id.as_bytes();
+    let command: [&[u8]; 5] = [b"CLUSTER", b"FAILOVER", b"FORCE", b"REPLICAID", id];
+    stream.feed_replicas(0, &command, primary);
 }
 
 #[cfg(test)]

@@ -1,0 +1,103 @@
+//! Handles the requests that components queue for each other in the [`Outbox`](super::Outbox).
+
+use super::DataPlane;
+use super::outbox::Followup;
+use super::persistence::aof::LogLoader;
+use super::persistence::files::rdb_path;
+use super::persistence::loading::{Accepted, Content, Duplicates, LoadFor, RdbLoader};
+use super::persistence::shutdown::ShutdownStep;
+use super::persistence::snapshots::{Purpose, Scheduler};
+use super::replication::handover::Target;
+
+impl DataPlane {
+    /// Resumes the work that a pause was holding back, after a pause began or ended.
+    pub(crate) fn pause_changed(&mut self) {
+        self.primary.set_paused(self.pause.for_failover());
+        self.advance_migrations();
+        self.pause.release(&mut self.clients, &self.outbox);
+    }
+
+    /// Handles all queued followups in order, and updates the slow path.
+    pub(crate) fn follow_up(&mut self) {
+        while let Some(followup) = self.outbox.next_followup() {
+            match followup {
+                Followup::Answer { ticket, reply } => {
+                    self.slot_changes.note_answered(ticket);
+                    if self.scripts.awaits(ticket).is_some() {
+                        self.answer_script(&reply);
+                    } else if let Some(client) = self.clients.waiting().holder(ticket) {
+                        self.clients.unblock(client, self.outbox.now.instant);
+                        self.clients
+                            .reply_late(client, &mut self.outbox, |writer| writer.raw(&reply));
+                    }
+                }
+                Followup::CloseAfterReply(client) => self.clients.close_after_reply(client),
+                Followup::ReleaseHeld => self.pause.release(&mut self.clients, &self.outbox),
+                Followup::AdvanceMigrations => self.advance_migrations(),
+                Followup::Follow(Target { host, port }) => self.follow(&host, port),
+                Followup::BecomePrimary => self.become_primary(),
+                Followup::HoldWrites(hold) => {
+                    self.pause.by_handover(hold);
+                    self.pause_changed();
+                }
+                Followup::PauseForDisk(slow) => {
+                    self.pause.by_disk(slow);
+                    if !slow {
+                        self.pause_changed();
+                    }
+                }
+                Followup::BeginRewriteSnapshot => Scheduler::of(self).begin_queued_rewrite(),
+                Followup::DropRewriteSnapshot => Scheduler::of(self).drop_rewrite_snapshot(),
+                Followup::LoadLogFile { path, old, part } => {
+                    let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
+                    let loader = LogLoader::new(accepted, self.settings.databases, old);
+                    let content = Content::Log(Box::new(loader));
+                    self.loading
+                        .open(path, LoadFor::Log, content, part, &mut self.outbox);
+                }
+                Followup::LoadSavedSnapshot => {
+                    let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
+                    let loader = RdbLoader::new(accepted, Duplicates::Refused);
+                    let path = rdb_path(&self.config);
+                    self.loading
+                        .open_rdb(path, LoadFor::Start, loader, &mut self.outbox);
+                }
+                Followup::ReloadSnapshot(ticket, options) => {
+                    self.reload_snapshot(ticket, options);
+                    Scheduler::of(self).begin_next_job();
+                }
+                Followup::FinalSnapshotEnded { done } => {
+                    let step = self.shutdown.saved(done, &mut self.outbox);
+                    self.run_shutdown_step(step);
+                    Scheduler::of(self).begin_next_job();
+                }
+                Followup::OpenLog => {
+                    let empty = Scheduler::of(self).rdb_writer(Purpose::Rewrite).finish();
+                    self.aof.open(empty, &mut self.outbox);
+                }
+                Followup::BeginService { empty } => {
+                    if empty {
+                        let timeout = self.settings.lost_data_patience;
+                        self.lost_data
+                            .note_empty_start(&self.view, timeout, &mut self.outbox);
+                    }
+                    self.begin_service(None);
+                    self.aof.tidy(&mut self.outbox);
+                }
+                Followup::ReloadLog => {
+                    self.keyspace.flush(None);
+                    self.scripts.functions.forget();
+                    self.aof.begin_reload(&mut self.outbox);
+                }
+                Followup::LogReloaded { loaded } => {
+                    if loaded {
+                        self.dirty = 0;
+                    }
+                    self.watch_memory();
+                }
+                Followup::ContinueShutdown => self.run_shutdown_step(ShutdownStep::SaveSnapshot),
+            }
+        }
+        self.update_slow_path();
+    }
+}

@@ -1,0 +1,275 @@
+//! The replica's side of a full resync: replaces the dataset with the payload of the primary.
+
+use rand_core::Rng;
+use rand_pcg::Pcg64Mcg;
+use shoal_config::{Config, DisklessLoad};
+use shoal_keyspace::{Effects, Keyspace};
+use shoal_replication::{History, Primary};
+use shoal_slots::ReplId;
+
+use super::incoming::{CopyPlan, CopyStep, IncomingCopy, log_loading};
+use super::{Accepted, Duplicates, LoadError, LoadFor, Loading, RdbLoader};
+use crate::data_plane::dataset::large_payloads::LargePayloads;
+use crate::data_plane::dataset::{own_keys::OwnKeys, scripts::Scripting};
+use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::persistence::aof::{Aof, Surroundings};
+use crate::data_plane::persistence::files::{DiskResult, path_of, rdb_path};
+use crate::data_plane::persistence::snapshots::{Scheduler, SnapshotStep, Snapshots};
+use crate::data_plane::replication::{slot_changes::open_slots, stream::Stream};
+use crate::data_plane::settings::{self, Settings};
+use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessFacts};
+use crate::disk::{FileKey, Lane};
+use crate::messages::ToControl;
+
+context! {
+    /// Receives and loads the payload of a full resync.
+    pub(crate) struct FullResync from DataPlane {
+        mut {
+            upstream: Option<Box<PrimaryLink>>, loading: Loading, scripts: Scripting,
+            own_keys: OwnKeys, large_payloads: LargePayloads, rng: Pcg64Mcg,
+            // The rest is shared with `Scheduler`, which cancels saves of the old dataset.
+            snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
+            effects: Effects, clients: Clients, outbox: Outbox,
+        }
+        ref { stream: Stream, settings: Settings, config: Config, process: ProcessFacts }
+    }
+}
+
+impl FullResync<'_> {
+    /// Prepares for a payload of `len` bytes, or for one that ends with an EOF marker.
+    pub(crate) fn begin(&mut self, len: Option<u64>, history: Option<History>) {
+        let empty =
+            self.keyspace.total_keys() == 0 && self.scripts.functions.sources().next().is_none();
+        let way = match self.config.repl_diskless_load() {
+            DisklessLoad::OnEmptyDb if !empty => DisklessLoad::Disabled,
+            way => way,
+        };
+        let goal = match way {
+            DisklessLoad::Disabled => "to disk",
+            _ => "to parser",
+        };
+        let what = match len {
+            Some(len) => format!("{len} bytes from master"),
+            None => "streamed RDB from master with EOF".to_owned(),
+        };
+        let text = format!("MASTER <-> REPLICA sync: receiving {what} {goal}");
+        self.outbox.log(LogLevel::Notice, text);
+        let (now, pid) = (self.outbox.now, self.process.pid);
+        let copy = IncomingCopy::new(CopyPlan {
+            len,
+            started: now,
+            way,
+            same_history: history.is_some_and(|history| history.replid == self.primary.replid()),
+            accepted: Accepted::new(self.keyspace, self.settings, self.config),
+            databases: self.settings.databases,
+            keyspace: settings::keyspace_config(self.config),
+            seed: self.rng.next_u64(),
+            aside: path_of(
+                self.config,
+                &format!("temp-{}.{pid}.rdb", now.unix().secs()),
+            ),
+            target: rdb_path(self.config),
+        });
+        if let Some(upstream) = &mut self.upstream {
+            upstream.incoming = Some(Box::new(copy));
+        }
+    }
+
+    /// Handles the result of a disk operation. Returns `false` if it is for another file.
+    pub(crate) fn file_step_done(
+        &mut self,
+        file: FileKey,
+        step: SnapshotStep,
+        result: &DiskResult,
+    ) -> bool {
+        let upstream = self.upstream.as_mut();
+        let copy = upstream.and_then(|upstream| upstream.incoming.as_mut());
+        let ours = copy.is_some_and(|copy| copy.file_step_done(file, step, result, self.outbox));
+        if ours {
+            self.advance();
+        }
+        ours
+    }
+
+    /// Processes the payload until it has to wait for the network, the disk or a timer.
+    pub(crate) fn advance(&mut self) {
+        while let Some(link) = &mut self.upstream
+            && let Some(copy) = &mut link.incoming
+        {
+            let (saving, outbox) = (&self.settings.saving, &mut *self.outbox);
+            match copy.advance(self.keyspace, saving, outbox) {
+                CopyStep::Wait => return,
+                CopyStep::MakeRoom => self.discard_dataset(),
+                CopyStep::TryFunctions(sources, offset) => {
+                    match self.scripts.functions.try_all(&sources, outbox) {
+                        Ok(()) => copy.functions_accepted(outbox),
+                        Err(reason) => {
+                            let error = LoadError::Function { offset, reason };
+                            self.fail(&error.report());
+                        }
+                    }
+                }
+                CopyStep::LoadFile(path) => {
+                    self.discard_dataset();
+                    let accepted = Accepted::new(self.keyspace, self.settings, self.config);
+                    let loader = RdbLoader::new(accepted, Duplicates::Refused);
+                    self.loading
+                        .open_rdb(path, LoadFor::Primary, loader, self.outbox);
+                }
+                CopyStep::Complete => self.install(),
+                CopyStep::Fail(why) => self.fail(&why),
+            }
+        }
+    }
+
+    /// Discards the dataset and its replication history before the payload is loaded.
+    fn discard_dataset(&mut self) {
+        self.primary.abandon_history();
+        if let Some(upstream) = &mut self.upstream {
+            upstream.link.discard_history();
+        }
+        Scheduler::of(self).stop_background_save();
+        let text = "MASTER <-> REPLICA sync: Flushing old data";
+        self.outbox.log(LogLevel::Notice, text);
+        self.empty_data();
+        log_loading(self.outbox);
+    }
+
+    fn empty_data(&mut self) {
+        self.keyspace.flush(None);
+        self.keyspace.set_replica(true);
+        self.scripts.functions.forget();
+        self.own_keys.clear();
+    }
+
+    /// Replaces the dataset with the loaded payload.
+    fn install(&mut self) {
+        let Some(link) = &mut self.upstream else {
+            return;
+        };
+        let copy = link.incoming.as_mut();
+        let Some(loader) = copy.and_then(|copy| copy.loader()) else {
+            return;
+        };
+        self.loading.note_loaded(loader.counts);
+        // If one of the new function libraries fails to load, the current ones are restored.
+        let (functions, outbox) = (&mut self.scripts.functions, &mut *self.outbox);
+        let ours: Vec<Vec<u8>> = functions.sources().map(<[u8]>::to_vec).collect();
+        functions.forget();
+        if let Err(error) = loader.load_functions(functions, outbox) {
+            functions.forget();
+            for source in &ours {
+                // They were loaded before.
+                let _ = functions.load(source, true, outbox);
+            }
+            return self.fail(&error.report());
+        }
+        let copy = link.incoming.take();
+        let Some(mut copy) = copy.and_then(|copy| copy.into_loaded()) else {
+            return;
+        };
+        if let Some(keyspace) = copy.keyspace.take() {
+            let swapping = "MASTER <-> REPLICA sync: Swapping active DB with loaded DB";
+            let flushing = "MASTER <-> REPLICA sync: Flushing old data";
+            let text = if copy.streamed { swapping } else { flushing };
+            self.outbox.log(LogLevel::Notice, text);
+            if !copy.streamed {
+                log_loading(self.outbox);
+            }
+            if let Some(link) = &mut self.upstream {
+                link.link.discard_history();
+            }
+            Scheduler::of(self).stop_background_save();
+            self.replace_keyspace(keyspace);
+            if copy.streamed {
+                let text = "MASTER <-> REPLICA sync: Discarding old DB in background";
+                self.outbox.log(LogLevel::Notice, text);
+            }
+        }
+        self.finish(&mut copy.loader);
+        if let Some(path) = copy.file {
+            self.remove_file(path);
+        }
+    }
+
+    /// Swaps in `keyspace`, and frees the old one lazily.
+    fn replace_keyspace(&mut self, mut keyspace: Keyspace) {
+        if self.large_payloads.forget(None, self.keyspace) {
+            self.outbox.then(Followup::ReleaseHeld);
+        }
+        // The options may have changed since the load began.
+        *keyspace.options_mut() = self.keyspace.options().clone();
+        let mut old = core::mem::replace(self.keyspace, keyspace);
+        self.keyspace.inherit_signals(&mut old);
+        self.keyspace.succeed(old);
+        self.own_keys.clear();
+    }
+
+    /// Adopts the replication history of the primary after its payload is loaded.
+    pub(super) fn finish(&mut self, loader: &mut RdbLoader) {
+        if let Some(link) = &mut self.upstream {
+            link.incoming = None;
+            link.is_partial = loader.counts.left_out > 0;
+            let created = loader.about.created;
+            if let Some(text) = created.and_then(|created| link.compare_clocks(created)) {
+                self.outbox.log(LogLevel::Warning, text);
+            }
+        }
+        let around = Surroundings::new(self.snapshots, self.upstream.is_some());
+        self.aof.restart(around, self.outbox);
+        let Some(link) = &mut self.upstream else {
+            return;
+        };
+        link.link
+            .snapshot_loaded(self.outbox.now, loader.about.stream_db);
+        // The replication ID is unknown after `SYNC`, and does not describe a dataset with skipped
+        // keys. A new ID keeps sub-replicas and restarts from a partial resync in both cases.
+        let history = match link.link.history() {
+            Some(history) if !link.is_partial => history,
+            known => History {
+                replid: ReplId::random(self.rng),
+                offset: known.map_or_else(|| self.primary.offset(), |known| known.offset),
+            },
+        };
+        self.primary.adopt(history);
+        if self.settings.cluster_enabled {
+            // Valkey lists open slots in the RDB file. Other primaries send them in the stream.
+            self.outbox.tell_control(ToControl::Copied);
+            for args in open_slots(&core::mem::take(&mut loader.about.open_slots)) {
+                self.outbox.tell_control(ToControl::SlotChange { args });
+            }
+        }
+        *self.dirty += 1;
+        let text = "MASTER <-> REPLICA sync: Finished with success";
+        self.outbox.log(LogLevel::Notice, text);
+    }
+
+    /// Applies `rdb-del-sync-files` to the received file.
+    pub(super) fn remove_file(&mut self, path: String) {
+        let text =
+            "Removing the RDB file obtained from the master. This replica has persistence disabled";
+        Scheduler::of(self).remove_sync_file(path, Lane::Load, text);
+    }
+
+    /// Discards a payload that cannot be stored or loaded, and restarts the handshake.
+    pub(super) fn fail(&mut self, why: &str) {
+        self.abort(why);
+        if let Some(link) = &mut self.upstream {
+            link.failure = Some(format!("The copy of the primary cannot be loaded: {why}"));
+            link.link.snapshot_failed(self.outbox.now);
+        }
+    }
+
+    /// Discards the payload, if one is being received.
+    pub(crate) fn abort(&mut self, why: &str) {
+        let link = self.upstream.as_mut();
+        let Some(copy) = link.and_then(|link| link.incoming.take()) else {
+            return;
+        };
+        if copy.discard(why, self.keyspace, self.outbox) {
+            self.loading.abandon_copy(self.outbox);
+            // Leave no partly loaded dataset.
+            self.empty_data();
+        }
+    }
+}

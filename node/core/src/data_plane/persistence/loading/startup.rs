@@ -1,0 +1,183 @@
+//! Drives the load of a file, at startup and later, and acts on its result.
+
+use shoal_keyspace::Keyspace;
+use shoal_slots::{Slot, SlotSet};
+
+use super::{
+    Accepted, Content, Duplicates, FullResync, LoadEnd, LoadFor, LoadState, LoadedFile, Piece,
+    RdbLoader,
+};
+use crate::data_plane::persistence::files::rdb_path;
+use crate::data_plane::persistence::snapshots::ReloadOptions;
+use crate::data_plane::replication::{Propagator, StatusReporter, link_config};
+use crate::data_plane::{DataPlane, LogLevel, PrimaryLink};
+use crate::messages::{Ticket, ToControl};
+
+impl DataPlane {
+    /// See [`LoadState::is_loading`].
+    pub(crate) fn is_loading(&self) -> bool {
+        LoadState::of(self).is_loading()
+    }
+
+    /// Starts loading the RDB file for `DEBUG RELOAD`.
+    pub(crate) fn reload_snapshot(&mut self, ticket: Ticket, options: ReloadOptions) {
+        // A migration may have begun while the file was being saved.
+        self.end_migrations_for_reload();
+        if options.flush {
+            self.keyspace.flush(None);
+            self.scripts.functions.forget();
+        }
+        let duplicates = if options.merge {
+            Duplicates::Replace
+        } else {
+            Duplicates::Refused
+        };
+        let accepted = Accepted::new(&self.keyspace, &self.settings, &self.config);
+        let (path, loader) = (rdb_path(&self.config), RdbLoader::new(accepted, duplicates));
+        self.loading
+            .open_rdb(path, LoadFor::Reload(ticket), loader, &mut self.outbox);
+    }
+
+    /// Loads the next chunk of a file, if it is due and no script is suspended.
+    pub(crate) fn advance_load(&mut self) {
+        if self.scripts.is_suspended() {
+            return;
+        }
+        let now = self.outbox.now;
+        let Some(piece) = self.loading.next_piece(now.instant, &self.settings.saving) else {
+            return;
+        };
+        let Piece {
+            mut content,
+            bytes,
+            budget,
+        } = piece;
+        let more = match &mut content {
+            Content::Rdb(loader) => {
+                loader.feed(&bytes);
+                let (keyspace, functions) = (&mut self.keyspace, &mut self.scripts.functions);
+                loader
+                    .load(keyspace, functions, budget, &mut self.outbox)
+                    .map_err(LoadEnd::Damaged)
+            }
+            Content::Log(loader) => self
+                .load_log_piece(loader, &bytes, budget)
+                .map_err(LoadEnd::Log),
+        };
+        let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
+        if let Some(file) = self.loading.piece_loaded(content, more, saving, outbox) {
+            self.file_loaded(file);
+        }
+    }
+
+    /// Handles the end of a load, whether it succeeded or failed.
+    pub(crate) fn file_loaded(&mut self, file: LoadedFile) {
+        let end = match file.content {
+            Ok(Content::Rdb(mut loader)) => {
+                let finished = loader.finish();
+                loader.log_lines(&mut self.outbox);
+                match finished {
+                    Ok(()) => LoadEnd::Done(loader),
+                    Err(error) => LoadEnd::Damaged(error),
+                }
+            }
+            Ok(Content::Log(mut loader)) => {
+                loader.begin_commands();
+                let replayed = self.redo_commands(&mut loader, usize::MAX);
+                LoadEnd::Log(replayed.map_or_else(Into::into, |_| loader.finish()))
+            }
+            Err(end) => end,
+        };
+        self.watch_memory();
+        match (file.purpose, end) {
+            (LoadFor::Log, end) => self.aof.file_ended(end, file.took, &mut self.outbox),
+            (LoadFor::Start, LoadEnd::Missing) => {
+                let timeout = self.settings.lost_data_patience;
+                self.lost_data
+                    .note_empty_start(&self.view, timeout, &mut self.outbox);
+                self.begin_service(None);
+            }
+            (LoadFor::Start, LoadEnd::Done(loader)) => {
+                let seconds = file.took.as_secs_f64();
+                let text = format!("DB loaded from disk: {seconds:.3} seconds");
+                self.outbox.log(LogLevel::Notice, text);
+                self.begin_service(Some(loader));
+            }
+            (LoadFor::Start, end) => {
+                end.log_failure(&file.path, &mut self.outbox);
+                self.outbox.give_up(end.last_words());
+            }
+            (LoadFor::Reload(ticket), LoadEnd::Done(_)) => {
+                let text = "DB reloaded by DEBUG RELOAD";
+                self.outbox.log(LogLevel::Notice, text);
+                self.outbox.answer(ticket, "+OK\r\n");
+            }
+            (LoadFor::Reload(ticket), end) => {
+                end.log_failure(&file.path, &mut self.outbox);
+                let reply = "-ERR Error trying to load the RDB dump, check server logs.\r\n";
+                self.outbox.answer(ticket, reply);
+            }
+            (LoadFor::Primary, end) => {
+                let mut resync = FullResync::of(self);
+                resync.remove_file(file.path.clone());
+                if let LoadEnd::Done(mut loader) = end {
+                    resync.finish(&mut loader);
+                } else {
+                    end.log_failure(&file.path, resync.outbox);
+                    resync.fail("the DB dump file cannot be loaded");
+                }
+                self.serve_link();
+            }
+        }
+    }
+
+    /// Completes startup. `loader` is present if the dataset came from an RDB file.
+    pub(crate) fn begin_service(&mut self, loader: Option<Box<RdbLoader>>) {
+        self.dirty = 0;
+        self.loading.end_start();
+        self.watch_memory();
+        let history = loader
+            .as_ref()
+            .and_then(|loader| Some((loader.about.history()?, loader.about.stream_db?)));
+        if let Some((history, stream_db)) = history {
+            // The saved history allows a partial resync in either direction.
+            let is_replica = self.is_replica();
+            self.primary.restore(self.outbox.now, history, is_replica);
+            if let Some(upstream) = self.upstream.take() {
+                let config = link_config(&self.config, &self.view);
+                let (host, port, now) = (&upstream.host, upstream.port, self.outbox.now);
+                let mut fresh = PrimaryLink::new(host, port, config, Some(history), now);
+                fresh.link.select_db(stream_db);
+                if let Some(node) = upstream.node() {
+                    fresh.set_node(node);
+                }
+                self.upstream = Some(Box::new(fresh));
+            }
+        }
+        if self.is_replica() {
+            self.serve_link();
+        } else if let Some(loader) = &loader {
+            // After a partial resync, replicas would keep the expired keys that were not loaded.
+            let lazy = self.settings.lazy_expire;
+            for (db, key) in &loader.expired {
+                Propagator::of(self).delete(*db, key, lazy);
+            }
+        }
+        if self.settings.cluster_enabled {
+            let slots = Box::new(slots_with_keys(&self.keyspace));
+            self.outbox.tell_control(ToControl::Loaded { slots });
+        }
+        StatusReporter::of(self).report();
+        self.outbox.tell_control(ToControl::Heartbeat);
+        self.loading.open_doors(&mut self.outbox);
+        self.aof
+            .look_for_unread(rdb_path(&self.config), &mut self.outbox);
+    }
+}
+
+/// Returns the slots that contain at least one key.
+pub(crate) fn slots_with_keys(keyspace: &Keyspace) -> SlotSet {
+    Slot::all()
+        .filter(|slot| keyspace.count_keys_in_slot(*slot) > 0)
+        .collect()
+}

@@ -1,0 +1,122 @@
+//! Performs the steps that [`Shutdown`](super::Shutdown) decides on.
+
+use super::{ShutdownStep, appoint};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::persistence::aof::{LogAtEnd, Surroundings};
+use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
+use crate::data_plane::replication::{client_of, replica_address, replica_name};
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest};
+
+impl DataPlane {
+    /// Starts the shutdown, unless it is in progress.
+    pub(crate) fn begin_shutdown(&mut self, mut request: ShutdownRequest) {
+        if self.shutdown.has_begun() {
+            return;
+        }
+        if self.is_loading() {
+            // A partly loaded dataset must not replace the file that it is loaded from.
+            request.save = Some(false);
+        }
+        request.failover &= self.settings.cluster_enabled && !self.is_replica();
+        let patience = self.settings.saving.shutdown_timeout;
+        self.shutdown
+            .begin(request, patience, &self.primary, &mut self.outbox);
+        self.pause.by_shutdown();
+        self.poll_shutdown();
+        if self.shutdown.due().is_some() {
+            self.primary.request_acks();
+            self.stream.note_growth();
+            let text = "Waiting for replicas before shutting down.";
+            self.outbox.log(LogLevel::Notice, text);
+        }
+    }
+
+    /// Advances the shutdown after an acknowledgment, a role change or a timeout.
+    pub(crate) fn poll_shutdown(&mut self) {
+        // A manual failover may be running, and a suspended script would add to the stream later.
+        let may_appoint = !self.pause.for_failover() && !self.scripts.is_suspended();
+        let (is_replica, outbox) = (self.is_replica(), &mut self.outbox);
+        let step = self
+            .shutdown
+            .look(&self.primary, is_replica, may_appoint, outbox);
+        self.run_shutdown_step(step);
+    }
+
+    /// Performs `step` and the steps that follow from it.
+    pub(crate) fn run_shutdown_step(&mut self, step: ShutdownStep) {
+        match step {
+            ShutdownStep::Wait => {}
+            ShutdownStep::Appoint(id, replica) => {
+                let name = replica_name(&self.primary, &self.clients, client_of(replica));
+                appoint(
+                    id,
+                    &name,
+                    &mut self.stream,
+                    &mut self.primary,
+                    &mut self.outbox,
+                );
+                self.pause.by_handover(true);
+                self.pause_changed();
+            }
+            ShutdownStep::TakenOver => {
+                self.pause.by_handover(false);
+                self.pause.end_by_shutdown();
+                self.pause_changed();
+                self.run_shutdown_step(ShutdownStep::Save);
+            }
+            ShutdownStep::Save => {
+                let replicas = self.primary.replicas().filter(|_| !self.is_replica());
+                let addresses: Vec<_> = replicas
+                    .map(|info| replica_address(&self.clients, &info))
+                    .collect();
+                let outbox = &mut self.outbox;
+                let step = self
+                    .shutdown
+                    .begin_saving(&self.primary, &addresses, outbox);
+                self.run_shutdown_step(step);
+            }
+            ShutdownStep::FinishLog { force } => {
+                let around = Surroundings::new(&self.snapshots, self.is_replica());
+                let end = self.aof.end(force, around, &mut self.outbox);
+                self.follow_up();
+                let step = match end {
+                    LogAtEnd::Safe => ShutdownStep::SaveSnapshot,
+                    LogAtEnd::Waits => ShutdownStep::Wait,
+                    LogAtEnd::Unfinished => self.shutdown.refuse(&mut self.outbox),
+                };
+                self.run_shutdown_step(step);
+            }
+            ShutdownStep::SaveSnapshot if !self.shutdown.has_begun() => {}
+            ShutdownStep::SaveSnapshot => {
+                if self.snapshots.background_since().is_some() {
+                    let text = "There is a child saving an .rdb. Killing it!";
+                    self.outbox.log(LogLevel::Warning, text);
+                    Scheduler::of(self).stop_background_save();
+                }
+                let has_points = !self.settings.saving.points.is_empty();
+                if self.shutdown.wants_snapshot(has_points) {
+                    let text = "Saving the final RDB snapshot before exiting.";
+                    self.outbox.log(LogLevel::Notice, text);
+                    Scheduler::of(self).want_snapshot(Purpose::Shutdown);
+                } else {
+                    let step = self.shutdown.saved(true, &mut self.outbox);
+                    self.run_shutdown_step(step);
+                }
+            }
+            ShutdownStep::Exit(request) => self.outbox.push(DataEvent::Shutdown(request)),
+            ShutdownStep::GoOn => {
+                self.aof.resume();
+                self.pause.end_by_shutdown();
+                self.pause.by_handover(false);
+                self.pause_changed();
+                for client in self.clients.ids() {
+                    let session = self.clients.get(client);
+                    if session.is_some_and(|session| session.blocked == Some(Blocked::Shutdown)) {
+                        let text = "ERR Errors trying to SHUTDOWN. Check logs.";
+                        self.end_wait(client, Some(text));
+                    }
+                }
+            }
+        }
+    }
+}

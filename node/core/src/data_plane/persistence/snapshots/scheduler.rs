@@ -1,0 +1,289 @@
+//! Decides when snapshots start, and what follows when they end.
+
+use shoal_aof::BaseForm;
+use shoal_config::Config;
+use shoal_keyspace::{Effects, Keyspace, SnapshotWriter};
+use shoal_rdb::Writer;
+use shoal_replication::{Primary, SnapshotForm};
+
+use super::{Ended, Header, NewSnapshot, Purpose, SnapshotFile, Snapshots};
+use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::outbox::{Followup, Outbox};
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::persistence::files::{DiskPurpose, path_of, rdb_path};
+use crate::data_plane::persistence::loading::{FullResync, LoadState, Loading};
+use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::{Clients, DataPlane, LogLevel, PrimaryLink, ProcessFacts, Settings};
+use crate::disk::{DiskOperation, Lane};
+
+context! {
+    /// Starts, advances and ends snapshots for saves, AOF rewrites and full resyncs.
+    pub(crate) struct Scheduler from DataPlane, FullResync<'_> {
+        mut {
+            snapshots: Snapshots, keyspace: Keyspace, primary: Primary, aof: Aof, dirty: u64,
+            effects: Effects, clients: Clients, outbox: Outbox,
+        }
+        ref {
+            loading: Loading, upstream: Option<Box<PrimaryLink>>, scripts: Scripting,
+            stream: Stream, settings: Settings, config: Config, process: ProcessFacts,
+        }
+    }
+}
+
+impl Scheduler<'_> {
+    /// Starts a snapshot, or queues it if another one is running.
+    pub(crate) fn want_snapshot(&mut self, purpose: Purpose) {
+        if !self.snapshots.wait_in_line(purpose) {
+            self.begin_snapshot(purpose);
+        }
+    }
+
+    fn begin_snapshot(&mut self, purpose: Purpose) {
+        let pid = self.process.pid;
+        let paths = match purpose {
+            Purpose::Sync(_) => None,
+            // The AOF renames the file.
+            Purpose::Rewrite => Some((path_of(self.config, &self.aof.rewrite_file()), None)),
+            _ => {
+                let target = rdb_path(self.config);
+                Some((
+                    path_of(self.config, &format!("temp-{pid}.rdb")),
+                    Some(target),
+                ))
+            }
+        };
+        let file = paths.map(|(aside, target)| {
+            SnapshotFile::create(aside, target, &self.settings.saving, self.outbox)
+        });
+        let writer = if purpose == Purpose::Rewrite && self.aof.base_form() == BaseForm::Commands {
+            let with_time = self.aof.writes_timestamps();
+            SnapshotWriter::Commands(self.snapshot_header().commands(with_time))
+        } else {
+            SnapshotWriter::Rdb(self.rdb_writer(purpose))
+        };
+        let new = NewSnapshot {
+            purpose,
+            writer,
+            file,
+            unsaved: *self.dirty,
+            pid,
+        };
+        self.snapshots.begin(new, self.keyspace, self.outbox);
+        // A small dataset is complete after this step.
+        self.advance_snapshot();
+    }
+
+    /// Returns an RDB writer that has written everything that precedes the keys.
+    pub(crate) fn rdb_writer(&self, purpose: Purpose) -> Writer {
+        self.snapshot_header().rdb(purpose, &self.settings.saving)
+    }
+
+    fn snapshot_header(&self) -> Header<'_> {
+        let (history, stream_db) = match self.upstream {
+            Some(upstream) => (upstream.history(), upstream.stream_db()),
+            None => {
+                let listening = self.primary.is_listening();
+                let history = listening.then(|| self.primary.history());
+                (history, self.primary.stream_db().unwrap_or(0))
+            }
+        };
+        Header {
+            now: self.outbox.now,
+            memory: self.keyspace.memory_used(),
+            timed_fields: (self.keyspace.has_timed_fields())
+                .then_some(self.keyspace.options().family),
+            history,
+            stream_db,
+            functions: self.scripts.functions.sources().collect(),
+        }
+    }
+
+    /// Serializes the next chunk of the running snapshot, if it is due and its consumer has room.
+    pub(crate) fn advance_snapshot(&mut self) {
+        let ended = self.snapshots.advance(
+            self.keyspace,
+            self.primary,
+            &self.settings.saving,
+            self.outbox,
+        );
+        if let Some(ended) = ended {
+            self.snapshot_ended(ended);
+        }
+    }
+
+    /// Reports the result of a snapshot to its requester, and starts the next job.
+    pub(crate) fn snapshot_ended(&mut self, ended: Ended) {
+        let Ended {
+            purpose,
+            done,
+            saved,
+        } = ended;
+        self.keyspace.abort_snapshot();
+        *self.dirty = self.dirty.saturating_sub(saved);
+        match purpose {
+            Purpose::Background | Purpose::Flush => {}
+            // These two followups start the next job themselves.
+            Purpose::Reload(ticket, options) if done => {
+                return self.outbox.then(Followup::ReloadSnapshot(ticket, options));
+            }
+            Purpose::Shutdown => return self.outbox.then(Followup::FinalSnapshotEnded { done }),
+            Purpose::Save(ticket) | Purpose::Reload(ticket, _) => {
+                let reply = if done { "+OK\r\n" } else { "-ERR\r\n" };
+                self.outbox.answer(ticket, reply);
+            }
+            Purpose::Sync(_) | Purpose::SyncByFile(_) if !done => {
+                self.primary.snapshot_failed(self.outbox.now);
+            }
+            Purpose::Sync(_) => {
+                let receivers = self.primary.receivers();
+                let text = format!(
+                    "Diskless rdb transfer, done reading from pipe, {receivers} replicas still up."
+                );
+                self.outbox.log(LogLevel::Notice, text);
+                self.primary.snapshot_done(self.outbox.now);
+            }
+            // All receivers may have disconnected in the meantime.
+            Purpose::SyncByFile(_) if self.primary.snapshot_running() => {
+                let path = rdb_path(self.config);
+                self.snapshots.transfer.begin(path.clone(), self.outbox);
+                let text = "Removing the RDB file after full resynchronization, to comply with rdb-del-sync-files";
+                self.remove_sync_file(path, Lane::Snapshot, text);
+            }
+            Purpose::SyncByFile(_) => {}
+            Purpose::Rewrite => self.aof.snapshot_ended(done, self.outbox),
+        }
+        self.begin_next_job();
+    }
+
+    /// Applies `rdb-del-sync-files` to the file of a full resync, unless a restart would load it.
+    pub(crate) fn remove_sync_file(&mut self, path: String, lane: Lane, text: &str) {
+        let saving = &self.settings.saving;
+        if saving.delete_sync_files && saving.points.is_empty() && !self.config.appendonly() {
+            self.outbox.log(LogLevel::Notice, text);
+            let remove = DiskOperation::Remove { path };
+            self.outbox.ask_disk(lane, remove, DiskPurpose::Cleanup);
+        }
+    }
+
+    /// Starts the next job: a queued snapshot, an AOF rewrite or a full resync, in this order.
+    pub(crate) fn begin_next_job(&mut self) {
+        if self.scripts.is_suspended() {
+            return;
+        }
+        if let Some(purpose) = self.snapshots.next_in_line() {
+            self.begin_snapshot(purpose);
+        }
+        if !self.snapshots.is_busy() {
+            self.begin_queued_rewrite();
+        }
+        self.begin_sync_if_wanted();
+    }
+
+    /// Starts the snapshots that are due, including those postponed while a script was suspended.
+    ///
+    /// A snapshot must not start between two slices of a script. It would contain the script's
+    /// first writes, which the AOF and the replicas receive again when the script ends.
+    pub(crate) fn begin_due_snapshots(&mut self) {
+        if self.scripts.is_suspended() || self.stream.is_open() {
+            return;
+        }
+        self.begin_next_job();
+        let is_free = !LoadState::of(self).is_loading() && !self.aof.is_rewriting();
+        if is_free
+            && self
+                .snapshots
+                .is_save_due(*self.dirty, &self.settings.saving, self.outbox)
+        {
+            self.want_snapshot(Purpose::Background);
+        }
+    }
+
+    /// Starts a snapshot for replicas that wait for a full resync, unless one is running.
+    pub(crate) fn begin_sync_if_wanted(&mut self) {
+        let now = self.outbox.now;
+        if self.snapshots.is_busy()
+            || LoadState::of(self).is_loading()
+            || self.scripts.is_suspended()
+        {
+            return;
+        }
+        let timed_fields = self.keyspace.has_timed_fields();
+        self.primary.set_timed_fields(timed_fields);
+        if self.primary.snapshot_wanted(now).is_none() {
+            return;
+        }
+        let Some(sync) = self.primary.full_sync_started(now) else {
+            return;
+        };
+        let (target, purpose) = match sync.request.form {
+            SnapshotForm::Counted => ("disk", Purpose::SyncByFile(sync)),
+            SnapshotForm::Marked => ("replicas sockets", Purpose::Sync(sync)),
+        };
+        let text = format!(
+            "Starting BGSAVE for SYNC with target: {target} ({} receivers, offset {})",
+            sync.receivers, sync.history.offset
+        );
+        self.outbox.log(LogLevel::Notice, text);
+        self.want_snapshot(purpose);
+    }
+
+    /// Stops sending a snapshot whose last receiver has disconnected.
+    pub(crate) fn sync_abandoned(&mut self) {
+        self.snapshots.transfer.stop(self.outbox);
+        if self.snapshots.is_for_nobody(&self.settings.saving) {
+            let text = "Diskless rdb transfer, last replica dropped, killing fork child.";
+            self.outbox.log(LogLevel::Notice, text);
+            self.kill_job();
+            self.begin_next_job();
+        }
+    }
+
+    /// Cancels the running snapshot and returns its purpose.
+    pub(super) fn kill_job(&mut self) -> Option<Purpose> {
+        self.snapshots.stop(self.keyspace, self.outbox)
+    }
+
+    /// Cancels a background save, if one is running. This does not count as a failure.
+    pub(crate) fn stop_background_save(&mut self) {
+        if self.snapshots.background_since().is_none() {
+            return;
+        }
+        let purpose = self.kill_job();
+        let text = "Background saving terminated by signal 10";
+        self.outbox.log(LogLevel::Warning, text);
+        if matches!(purpose, Some(Purpose::Sync(_) | Purpose::SyncByFile(_))) {
+            self.primary.snapshot_failed(self.outbox.now);
+        }
+        self.begin_next_job();
+    }
+
+    /// Replaces the RDB file after `FLUSHALL`, so that a restart does not restore the keys.
+    pub(crate) fn save_flushed(&mut self) {
+        self.stop_background_save();
+        if !self.settings.saving.points.is_empty() && !LoadState::of(self).is_loading() {
+            self.want_snapshot(Purpose::Flush);
+        }
+    }
+
+    /// Starts the snapshot that an AOF rewrite waits for, unless another one is running.
+    pub(crate) fn begin_queued_rewrite(&mut self) {
+        if self.aof.wants_snapshot() && !self.snapshots.is_busy() && !self.scripts.is_suspended() {
+            self.want_snapshot(Purpose::Rewrite);
+            self.aof.cut(self.outbox);
+            // The next write may be the first one in the AOF.
+            self.effects.enabled |= self.aof.is_fed();
+        }
+    }
+
+    /// Cancels the snapshot of an abandoned AOF rewrite, and removes its file.
+    pub(crate) fn drop_rewrite_snapshot(&mut self) {
+        if self.snapshots.is_rewriting() {
+            self.kill_job();
+            self.begin_next_job();
+        }
+        let path = path_of(self.config, &self.aof.rewrite_file());
+        let remove = DiskOperation::Remove { path };
+        self.outbox
+            .ask_disk(Lane::Snapshot, remove, DiskPurpose::Cleanup);
+    }
+}

@@ -1,0 +1,242 @@
+//! The replica's side of replication: drives [`shoal_replication::Replica`] and applies its stream.
+
+use bytes::Bytes;
+use shoal_replication::{DisconnectReason, History, Received, ReplicaEventHandler};
+use shoal_slots::{ReplId, Slot};
+
+use super::unapplied::Consequence;
+use super::{Propagator, StatusReporter};
+use crate::data_plane::persistence::loading::FullResync;
+use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLinkInput};
+
+/// The reason that is logged when a disconnection aborts a full resync.
+pub(super) const CONNECTION_ENDED: &str = "the connection ended";
+
+impl DataPlane {
+    /// Closes the connection to the primary, if there is one. The link then reconnects.
+    pub(crate) fn close_primary_link(&mut self) {
+        // No connection is made while the dataset is loaded at startup.
+        if let Some(upstream) = &mut self.upstream
+            && !self.loading.is_starting()
+        {
+            self.outbox.push(DataEvent::ClosePrimaryLink);
+            upstream.handle_input(PrimaryLinkInput::Closed, &mut self.outbox);
+            self.serve_link();
+        }
+    }
+
+    /// Handles the events of the link and applies its commands, until neither is left.
+    pub(crate) fn serve_link(&mut self) {
+        let Some(was_up) = self.upstream.as_ref().map(|link| link.is_up()) else {
+            return;
+        };
+        while self.drain_link() | self.apply_stream() {}
+        let Some(upstream) = &mut self.upstream else {
+            return;
+        };
+        upstream.pace(&mut self.outbox);
+        if upstream.wants_number() {
+            upstream.set_number(self.clients.draw_number(), self.outbox.now);
+        }
+        if was_up != upstream.is_up() || upstream.has_arrived() {
+            StatusReporter::of(self).report();
+        }
+        self.follow_up();
+    }
+
+    /// Handles the events of the link and sends its output. Returns whether there was an event.
+    pub(super) fn drain_link(&mut self) -> bool {
+        let mut any = false;
+        while let Some(event) = self.upstream.as_mut().and_then(|link| link.poll_event()) {
+            any = true;
+            event.dispatch(self);
+        }
+        if let Some(upstream) = &mut self.upstream {
+            upstream.send(&mut self.outbox);
+        }
+        any
+    }
+
+    /// Applies the received commands and forwards them to sub-replicas. Returns whether it
+    /// applied any.
+    fn apply_stream(&mut self) -> bool {
+        let mut any = false;
+        let lent = self.upstream.as_mut().and_then(|link| link.lend_received());
+        if let Some(mut received) = lent {
+            any = self.apply_received(&mut received);
+            if let Some(upstream) = &mut self.upstream {
+                upstream.link.take_back(received);
+            }
+        }
+        if let Some(upstream) = &mut self.upstream {
+            while let Some(raw) = upstream.link.poll_stream() {
+                self.primary.feed_stream(&raw);
+                self.stream.note_growth();
+            }
+            upstream.send(&mut self.outbox);
+        }
+        any
+    }
+
+    fn apply_received(&mut self, received: &mut Received) -> bool {
+        let (mut any, mut in_unit, mut last_offset) = (false, false, None);
+        while !self.pause.for_client()
+            && let Some(upstream) = &mut self.upstream
+            && let Some(command) = received.next_command(&mut upstream.link, self.outbox.now)
+        {
+            // The offset does not move within a transaction.
+            let offset = Some(upstream.offset());
+            if core::mem::replace(&mut last_offset, offset) == offset && command.in_transaction {
+                BacklogLimiter::of(self).enforce_hard_limit();
+            } else {
+                self.throttle_for_snapshot();
+                if self.pause.for_full_buffer() {
+                    break;
+                }
+            }
+            any = true;
+            let (db, alone) = (command.db as usize, !command.in_transaction);
+            if in_unit && alone {
+                Propagator::of(self).end_unit();
+            } else if !in_unit && !alone {
+                self.stream.begin_unit();
+            }
+            in_unit = !alone;
+            let dirty = self.dirty;
+            let counts = self.slot_stats.is_on();
+            let began = counts.then(|| self.timing.read()).flatten();
+            if let Err(error) = self.apply(db, command.args) {
+                let name = command.args.first().unwrap_or_default().escape_ascii();
+                let text = format!(
+                    "== CRITICAL == This replica is sending an error to its master: '{error}' after processing the command '{name}'"
+                );
+                self.outbox.log(LogLevel::Warning, text);
+                let settings = &self.settings;
+                let is_changed_here = !settings.replica_read_only
+                    || (settings.maxmemory > 0 && !settings.replica_ignore_maxmemory);
+                match settings.on_error.on_replica(&error, is_changed_here) {
+                    Consequence::GoOn => {}
+                    Consequence::Panic => {
+                        let reason = format!(
+                            "This replica panicked sending an error to its master after processing the command '{name}'"
+                        );
+                        self.outbox.push(DataEvent::Crash { reason });
+                    }
+                    Consequence::Resync => {
+                        let why = format!("The command '{name}' cannot be applied: {error}");
+                        if let Some(upstream) = &mut self.upstream {
+                            upstream.refuse(why, self.outbox.now);
+                        }
+                        break;
+                    }
+                }
+            }
+            if counts && let Ok(spec) = self.names.resolve(command.args) {
+                let slot = spec
+                    .keys(command.args)
+                    .next()
+                    .map(|it| Slot::of_key(it.key));
+                let (len, nanos) = (command.raw.len(), self.timing.since(began));
+                self.slot_stats.count_applied(slot, len, nanos);
+            }
+            if self.dirty > dirty && self.aof.is_fed() {
+                Propagator::of(self).raw(command.db, command.raw);
+            }
+            if let Some(upstream) = &mut self.upstream {
+                received.applied(&mut upstream.link);
+            }
+            if alone && self.keyspace.is_attended() {
+                self.serve_ready();
+            }
+        }
+        if in_unit {
+            Propagator::of(self).end_unit();
+        }
+        any
+    }
+}
+
+impl ReplicaEventHandler for DataPlane {
+    fn connect(&mut self) {
+        if let Some(upstream) = &mut self.upstream {
+            let expected = self.view.my_primary().map(|primary| primary.id);
+            upstream.connect(expected, &mut self.outbox);
+        }
+    }
+
+    fn disconnect(&mut self, reason: DisconnectReason) {
+        FullResync::of(self).abort(CONNECTION_ENDED);
+        if matches!(
+            reason,
+            DisconnectReason::Stream(_) | DisconnectReason::NotApplicable
+        ) {
+            // The dataset has diverged, so sub-replicas need a full resync too.
+            self.primary.adopt_unnamed();
+        }
+        if let Some(upstream) = &mut self.upstream {
+            upstream.disconnect(&reason, &mut self.outbox);
+        }
+        if matches!(reason, DisconnectReason::HandOverRefused(_)) {
+            self.handover.note_answer(false, &mut self.outbox);
+        }
+    }
+
+    fn full_sync(&mut self, history: Option<History>) {
+        let text = match history {
+            Some(history) => format!(
+                "Full resync from master: {}:{}",
+                history.replid, history.offset
+            ),
+            None => "Full resync from master (SYNC)".to_owned(),
+        };
+        self.outbox.log(LogLevel::Notice, text);
+        self.primary_has_role();
+    }
+
+    fn snapshot_start(&mut self, len: Option<u64>, history: Option<History>) {
+        if let Some(upstream) = &mut self.upstream {
+            upstream.snapshot_begins(self.outbox.now);
+        }
+        FullResync::of(self).begin(len, history);
+    }
+
+    fn snapshot_bytes(&mut self, bytes: Bytes) {
+        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+            payload.push(bytes);
+            FullResync::of(self).advance();
+        }
+    }
+
+    fn snapshot_done(&mut self) {
+        if let Some(payload) = self.upstream.as_mut().and_then(|it| it.incoming.as_mut()) {
+            payload.end();
+            FullResync::of(self).advance();
+        }
+    }
+
+    fn snapshot_aborted(&mut self) {
+        FullResync::of(self).abort(CONNECTION_ENDED);
+    }
+
+    fn partial_sync(&mut self, renamed: Option<ReplId>) {
+        self.primary_has_role();
+        if let Some(renamed) = renamed {
+            let text = format!("Master replication ID changed to {renamed}");
+            self.outbox.log(LogLevel::Notice, text);
+            self.primary.rename_history(renamed);
+        }
+        for text in [
+            "MASTER <-> REPLICA sync: Master accepted a Partial Resynchronization.",
+            "Successful partial resynchronization with master.",
+        ] {
+            self.outbox.log(LogLevel::Notice, text);
+        }
+    }
+
+    fn link_up(&mut self) {
+        if let Some(upstream) = &mut self.upstream {
+            upstream.note_up();
+        }
+    }
+}

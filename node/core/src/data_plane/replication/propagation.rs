@@ -1,0 +1,142 @@
+//! Propagates writes to the replicas and the AOF.
+
+use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::{Effects, Keyspace};
+use shoal_replication::Primary;
+
+use super::stream::{Listeners, Stream};
+use crate::data_plane::execution::Request;
+use crate::data_plane::persistence::{aof::Aof, snapshots::Scheduler};
+use crate::data_plane::stats::slot_stats::SlotStats;
+use crate::data_plane::{
+    ClientId, Clients, DataPlane, LogLevel, Outbox, PrimaryLink, Settings, SlowPath,
+};
+
+impl DataPlane {
+    /// Propagates the effects of a client's command: its writes, expired keys and touched keys.
+    pub(crate) fn repeat_effects(
+        &mut self,
+        client: ClientId,
+        db: usize,
+        spec: &CommandSpec,
+        request: Request<'_>,
+    ) {
+        let changed = self.effects.dirty > 0;
+        self.dirty += self.effects.dirty;
+        self.watch_memory();
+        if changed && self.slow_path.contains(SlowPath::REPLICA) {
+            self.own_keys
+                .remember(db, spec, request.args, &self.keyspace);
+        }
+        if self.effects.flushed_all {
+            Scheduler::of(self).save_flushed();
+            // Snapshots for replicas may have begun.
+            self.update_slow_path();
+        }
+        if self.effects.enabled && (changed || !self.effects.expired.is_empty()) {
+            Propagator::of(self).effects(db, spec, request);
+            if !self.stream.is_open() {
+                note_offset(&mut self.clients, client, &self.primary, &self.aof);
+            }
+        }
+        if self.keyspace.is_attended() {
+            self.settle_touched(changed, Some(client));
+        }
+        if let Some(damage) = self.effects.damaged.take() {
+            let text = format!("Internal error in RDB reading -> {damage}");
+            self.outbox.log(LogLevel::Verbose, text);
+        }
+        self.effects.clear();
+    }
+
+    /// Propagates the effects of expiry or eviction.
+    pub(crate) fn propagate_effects_of_nobody(&mut self) {
+        if !self.effects.events.is_empty() {
+            let events = core::mem::take(&mut self.effects.events);
+            self.publish_events(&events);
+        }
+        self.dirty += self.effects.expired.len() as u64;
+        if self.effects.enabled {
+            Propagator::of(self).expired();
+        }
+        if self.keyspace.is_attended() {
+            self.settle_touched(true, None);
+        }
+        self.effects.clear();
+    }
+}
+
+context! {
+    /// Feeds commands through the [`Stream`] to the replicas and the AOF.
+    pub(crate) struct Propagator from DataPlane {
+        mut { stream: Stream, primary: Primary, aof: Aof, slot_stats: SlotStats }
+        ref {
+            effects: Effects, upstream: Option<Box<PrimaryLink>>, keyspace: Keyspace,
+            settings: Settings, outbox: Outbox,
+        }
+    }
+}
+
+impl<'a> Propagator<'a> {
+    /// Returns whether writes have a consumer: the AOF, a backlog or a replica.
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.aof.is_fed() || (self.upstream.is_none() && self.primary.is_listening())
+    }
+
+    /// Propagates a command that the server generates.
+    pub(crate) fn command(self, db: usize, args: &[&[u8]]) {
+        if self.is_recorded() {
+            let (stream, mut to) = self.split();
+            stream.feed_words(db, args, &mut to);
+        }
+    }
+
+    /// Propagates the deletion of a key, as `UNLINK` if `lazy` is set.
+    pub(crate) fn delete(self, db: usize, key: &[u8], lazy: bool) {
+        self.command(db, &[if lazy { b"UNLINK" } else { b"DEL" }, key]);
+    }
+
+    /// Ends the unit that [`Stream::begin_unit`] began.
+    pub(crate) fn end_unit(self) {
+        let (stream, mut to) = self.split();
+        stream.end_unit(&mut to);
+    }
+
+    /// Propagates an encoded command.
+    #[inline]
+    pub(super) fn raw(self, db: u32, command: &[u8]) {
+        let (stream, mut to) = self.split();
+        stream.feed(db, command, &mut to);
+    }
+
+    #[inline]
+    fn effects(self, db: usize, spec: &CommandSpec, request: Request<'_>) {
+        let (effects, (stream, mut to)) = (self.effects, self.split());
+        stream.repeat(effects, db, spec, request, &mut to);
+    }
+
+    fn expired(self) {
+        let (effects, (stream, mut to)) = (self.effects, self.split());
+        stream.repeat_expired(effects, &mut to);
+    }
+
+    #[inline]
+    fn split(self) -> (&'a mut Stream, Listeners<'a>) {
+        let to = Listeners {
+            primary: self.primary,
+            aof: self.aof,
+            slot_stats: self.settings.slot_stats.then_some(self.slot_stats),
+            options: self.keyspace.options(),
+            now: self.outbox.now.unix(),
+        };
+        (self.stream, to)
+    }
+}
+
+/// Records the end of a client's writes, which `WAIT` and `WAITAOF` wait for.
+pub(crate) fn note_offset(clients: &mut Clients, client: ClientId, primary: &Primary, aof: &Aof) {
+    if let Some(session) = clients.get_mut(client) {
+        session.write_offset = primary.offset();
+        session.write_position = aof.position();
+    }
+}

@@ -1,0 +1,105 @@
+//! Role changes between primary and replica.
+
+use super::link::CONNECTION_ENDED;
+use super::{StatusReporter, link_config};
+use crate::data_plane::clients::blocking::ROLE_CHANGED;
+use crate::data_plane::persistence::loading::FullResync;
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLink};
+
+impl DataPlane {
+    /// Returns whether this node is a replica.
+    pub(crate) const fn is_replica(&self) -> bool {
+        self.upstream.is_some()
+    }
+
+    /// Makes this node a replica of the given primary.
+    pub(crate) fn follow(&mut self, host: &str, port: u16) {
+        let old = self.upstream.as_ref();
+        if old.is_some_and(|old| old.is_at(host, port)) {
+            return;
+        }
+        let fresh_until = old.and_then(|old| old.fresh_until(self.outbox.now));
+        self.lost_data.end(&mut self.primary, &mut self.outbox);
+        let old = self.leave_primary();
+        let history = match &old {
+            // A former replica of this node can continue its history with a partial resync.
+            None => Some(self.primary.history()),
+            Some(old) => old.history(),
+        };
+        if old.is_none() {
+            if !self.handover.is_offered() {
+                self.unblock_everybody(&format!("REDIRECT {host}:{port}"));
+            }
+            self.migrations.abandon(ROLE_CHANGED, &mut self.outbox);
+            self.primary.become_replica();
+            self.outbox.log(LogLevel::Notice, "Before turning into a replica, using my own master parameters to synthesize a cached master: I may be able to synchronize with the new master with just a partial transfer.");
+            self.outbox
+                .push(DataEvent::RoleChanged { is_replica: true });
+        }
+        self.config
+            .set_primary(Some((host.as_bytes(), port)).filter(|_| !self.settings.cluster_enabled));
+        let config = link_config(&self.config, &self.view);
+        let mut link = PrimaryLink::new(host, port, config, history, self.outbox.now);
+        if let Some(old) = &old {
+            // A partial resync does not repeat the last `SELECT`.
+            link.link.select_db(old.stream_db());
+        }
+        if let Some(until) = fresh_until {
+            link.link.set_down_since(until);
+        }
+        if self.handover.is_offered() {
+            link.link.hand_over();
+        }
+        self.upstream = Some(Box::new(link));
+        if self.pause.end_if_demoted(&self.view) {
+            self.pause_changed();
+        }
+        // During startup, the history to resume from is unknown until the dataset is loaded.
+        if !self.loading.is_starting() {
+            self.serve_link();
+        }
+        StatusReporter::of(self).report();
+    }
+
+    /// Completes a `FAILOVER`, if one is in progress, because the new primary accepted `PSYNC`.
+    pub(super) fn primary_has_role(&mut self) {
+        if self.handover.is_offered()
+            && let Some(upstream) = &self.upstream
+        {
+            let text = format!("REDIRECT {}:{}", upstream.host, upstream.port);
+            self.unblock_everybody(&text);
+        }
+        self.handover.note_answer(true, &mut self.outbox);
+    }
+
+    /// Closes the link to the primary without reconnecting, and returns it.
+    fn leave_primary(&mut self) -> Option<Box<PrimaryLink>> {
+        self.upstream.as_mut()?.link.stop();
+        self.drain_link();
+        FullResync::of(self).abort(CONNECTION_ENDED);
+        self.upstream.take()
+    }
+
+    /// Promotes this node, with a new replication ID that continues the old history.
+    pub(crate) fn become_primary(&mut self) {
+        if self.leave_primary().is_none() {
+            return;
+        }
+        self.outbox
+            .push(DataEvent::RoleChanged { is_replica: false });
+        self.config.set_primary(None);
+        self.outbox.log(
+            LogLevel::Notice,
+            "Discarding previously cached master state.",
+        );
+        self.primary.become_primary(self.outbox.now);
+        let (id, second) = (self.primary.replid(), self.primary.replid2());
+        let offset = self.primary.offset();
+        self.outbox.log(
+            LogLevel::Notice,
+            format!("Setting secondary replication ID to {second}, valid up to offset: {}. New replication ID is {id}", offset.0 + 1),
+        );
+        self.own_keys.clear();
+        StatusReporter::of(self).report();
+    }
+}

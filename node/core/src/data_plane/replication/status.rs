@@ -1,0 +1,93 @@
+//! Reports the replication status to the control plane.
+
+use core::time::Duration;
+
+use shoal_keyspace::Keyspace;
+use shoal_replication::{Primary, ReplicaInfo, ReplicaStage};
+use shoal_slots::{ClusterView, Instant, ReplOffset, Role};
+
+use crate::data_plane::{DataPlane, Outbox, PrimaryLink, Settings};
+use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl};
+
+/// The interval at which an unchanged status is reported again.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+context! {
+    /// Sends the replication status to the control plane.
+    pub(crate) struct StatusReporter from DataPlane {
+        mut { reported: Option<(ReplicationStatus, Instant)>, outbox: Outbox }
+        ref {
+            primary: Primary, upstream: Option<Box<PrimaryLink>>, view: ClusterView,
+            keyspace: Keyspace, settings: Settings,
+        }
+    }
+}
+
+impl StatusReporter<'_> {
+    /// Reports the status, in cluster mode.
+    pub(crate) fn report(self) {
+        if self.settings.cluster_enabled {
+            let status = self.status();
+            *self.reported = Some((status, self.outbox.now.instant));
+            self.outbox.tell_control(ToControl::Replication(status));
+        }
+    }
+
+    /// Reports the status if it changed or is due. Each report wakes the control thread.
+    pub(crate) fn report_if_changed(self) {
+        let is_known = self.reported.is_some_and(|(reported, at)| {
+            reported == self.status() && self.outbox.now.instant.since(at) < REPORT_INTERVAL
+        });
+        if !is_known {
+            self.report();
+        }
+    }
+
+    fn status(&self) -> ReplicationStatus {
+        let upstream = self.upstream.as_deref();
+        status(self.primary, upstream, self.view, self.keyspace)
+    }
+}
+
+/// Returns the current replication status.
+pub(crate) fn status(
+    primary: &Primary,
+    upstream: Option<&PrimaryLink>,
+    view: &ClusterView,
+    keyspace: &Keyspace,
+) -> ReplicationStatus {
+    let link = match upstream {
+        // A replica that starts without its primary's address has no link, but may have the data.
+        None if has_lost_primary(view) => PrimaryLinkStatus::Down {
+            since: None,
+            has_data: keyspace.total_keys() > 0,
+        },
+        None => PrimaryLinkStatus::None,
+        Some(upstream) => upstream.status(keyspace.total_keys() > 0),
+    };
+    let is_online = |info: &ReplicaInfo<'_>| info.stage == ReplicaStage::Online;
+    let online = primary.replicas().filter(is_online);
+    ReplicationStatus {
+        offset: offset(primary, upstream),
+        role: if upstream.is_some() {
+            Role::Replica
+        } else {
+            Role::Primary
+        },
+        primary: upstream.and_then(|upstream| upstream.node()),
+        link,
+        loading: upstream.is_some_and(|upstream| upstream.is_syncing()),
+        replicas_online: u32::try_from(online.count()).unwrap_or(u32::MAX),
+    }
+}
+
+/// Returns the replication offset: produced on a primary, applied on a replica.
+pub(crate) fn offset(primary: &Primary, upstream: Option<&PrimaryLink>) -> ReplOffset {
+    upstream.map_or_else(|| primary.offset(), PrimaryLink::offset)
+}
+
+/// Returns whether this node is a replica whose primary has no known address.
+pub(crate) fn has_lost_primary(view: &ClusterView) -> bool {
+    view.my_primary()
+        .is_some_and(|primary| !primary.has_address())
+}
