@@ -88,6 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[expect(clippy::disallowed_methods, reason = "the test needs a second thread")]
     fn value_is_dropped_by_its_own_thread_wherever_the_handle_is_dropped() {
         let owners = Arc::new(());
         let bind = || ThreadBound::new(Rc::new(Arc::clone(&owners)));
