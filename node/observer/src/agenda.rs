@@ -4,6 +4,7 @@ use core::time::Duration;
 
 use shoal_slots::{Instant, NodeId};
 
+use crate::member::micros;
 use crate::question::Topic;
 
 /// What is asked for again and again.
@@ -159,8 +160,4 @@ fn period(topic: Topic, speaks: bool, attentive: bool) -> Duration {
         Topic::Settings => 60_000,
         _ => 10_000,
     })
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }

@@ -1,5 +1,7 @@
 //! What a node says about itself in `INFO`.
 
+use crate::Info;
+
 /// What is asked for: the sections that cost nothing to make.
 pub(crate) const SECTIONS: [&str; 7] = [
     "server",
@@ -46,60 +48,35 @@ pub(crate) struct Facts {
 }
 
 impl Facts {
-    /// Reads the answer to `INFO`. Lines that are not understood are skipped: servers add some with every version.
-    pub(crate) fn read(text: &str) -> Self {
-        let mut facts = Self::default();
-        let mut version = ("", "");
-        for line in text.lines() {
-            let Some((name, value)) = line.trim_end().split_once(':') else {
-                continue;
-            };
-            let number = value.parse().ok();
-            match name {
-                "redis_version" if version.0.is_empty() => version = ("redis", value),
-                "valkey_version" => version = ("valkey", value),
-                "shoal_version" => version = ("shoal", value),
-                "server_time_usec" => facts.clock = number,
-                "connected_clients" => facts.clients = number,
-                "maxclients" => facts.clients_max = number,
-                "used_memory" => facts.memory = number,
-                "maxmemory" => facts.memory_max = number.filter(|max| *max > 0),
-                "maxmemory_policy" => facts.evicts = value != "noeviction",
-                "loading" => facts.loading = value == "1",
-                "rdb_last_bgsave_status" => facts.snapshot_failed = value != "ok",
-                "aof_last_write_status" | "aof_last_bgrewrite_status" => {
-                    facts.log_failed |= value != "ok";
-                }
-                "total_commands_processed" => facts.commands = number,
-                "total_net_input_bytes" => facts.input = number,
-                "total_net_output_bytes" => facts.output = number,
-                "master_link_status" => facts.follows = Some(value == "up"),
-                "master_repl_offset" => facts.offset = number,
-                _ if is_database(name) => {
-                    facts.keys = facts.keys.saturating_add(keys(value).unwrap_or(0));
-                }
-                _ => {}
-            }
+    /// Extracts the fields from a reply to `INFO`.
+    pub(crate) fn read(info: &Info) -> Self {
+        // Shoal and Valkey also report a `redis_version`.
+        let server = ["shoal", "valkey", "redis"].into_iter().find_map(|name| {
+            let version = info.get(&format!("{name}_version"))?;
+            Some(format!("{name} {version:.VERSION_MAX$}"))
+        });
+        let is_not = |name, value| info.get(name).is_some_and(|found| found != value);
+        let keys = info.databases().map(|(_, keys)| keys);
+        Self {
+            server,
+            clock: info.number("server_time_usec"),
+            clients: info.number("connected_clients"),
+            clients_max: info.number("maxclients"),
+            memory: info.number("used_memory"),
+            memory_max: info.number("maxmemory").filter(|max| *max > 0),
+            evicts: is_not("maxmemory_policy", "noeviction"),
+            loading: info.get("loading") == Some("1"),
+            snapshot_failed: is_not("rdb_last_bgsave_status", "ok"),
+            log_failed: is_not("aof_last_write_status", "ok")
+                || is_not("aof_last_bgrewrite_status", "ok"),
+            commands: info.number("total_commands_processed"),
+            input: info.number("total_net_input_bytes"),
+            output: info.number("total_net_output_bytes"),
+            keys: keys.fold(0, u64::saturating_add),
+            follows: info.get("master_link_status").map(|link| link == "up"),
+            offset: info.number("master_repl_offset"),
         }
-        if let (name @ ("redis" | "valkey" | "shoal"), number) = version {
-            let number: String = number.chars().take(VERSION_MAX).collect();
-            facts.server = Some(format!("{name} {number}"));
-        }
-        facts
     }
-}
-
-/// `db0`
-fn is_database(name: &str) -> bool {
-    let number = name.strip_prefix("db").unwrap_or_default();
-    !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// `keys=3,expires=0,avg_ttl=0`
-fn keys(value: &str) -> Option<u64> {
-    let mut fields = value.split(',');
-    let keys = fields.find_map(|field| field.strip_prefix("keys="))?;
-    keys.parse().ok()
 }
 
 #[cfg(test)]
@@ -115,7 +92,7 @@ mod tests {
             (&VALKEY_9, "valkey 9.1.2", 5),
             (&SHOAL, "shoal 0.1.0", 5),
         ] {
-            let primary = Facts::read(family.primary);
+            let primary = Facts::read(&Info::new(family.primary));
             assert_eq!(primary.server.as_deref(), Some(server));
             assert_eq!(primary.clients_max, Some(10_000), "{server}");
             assert_eq!((primary.memory_max, primary.evicts), (None, false));
@@ -125,7 +102,7 @@ mod tests {
             assert!(primary.input > Some(100) && primary.output > Some(100));
             assert!(!primary.loading && !primary.snapshot_failed && !primary.log_failed);
             assert_eq!(primary.follows, None, "{server}");
-            let replica = Facts::read(family.replica);
+            let replica = Facts::read(&Info::new(family.replica));
             assert_eq!(replica.follows, Some(true), "{server}");
             assert!(replica.offset > Some(replica_offset), "{server}");
         }
@@ -133,7 +110,7 @@ mod tests {
 
     #[test]
     fn keys_are_those_of_all_databases() {
-        let facts = Facts::read("db0:keys=3,expires=0\r\ndb12:keys=4\r\ndbx:keys=9\r\n");
-        assert_eq!(facts.keys, 7);
+        let info = Info::new("db0:keys=3,expires=0\r\ndb12:keys=4\r\ndbx:keys=9\r\n");
+        assert_eq!(Facts::read(&info).keys, 7);
     }
 }

@@ -7,6 +7,7 @@ mod doctor;
 mod events;
 mod facts;
 mod heat;
+mod info;
 mod member;
 mod message;
 pub mod metrics;
@@ -16,13 +17,16 @@ mod question;
 pub mod readiness;
 #[cfg(test)]
 mod replies;
+mod status;
 #[cfg(test)]
 mod tests;
 mod timeline;
 
+pub use info::Info;
 pub use message::{
     Cluster, Command, Commands, Event, Finding, Findings, Health, Heat, HotKey, Kind, Level,
     Message, Move, Node, NodeId, Nodes, Role,
 };
 pub use observer::Observer;
 pub use question::{Answer, CLIENT_NAME, Question};
+pub use status::{Snapshot, Status};

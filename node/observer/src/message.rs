@@ -1,7 +1,10 @@
 //! The stream that describes a cluster. Times are in milliseconds: since 1970, or since a simulation began.
 //! What is not known is left out.
 
+use core::fmt;
+
 use serde::Serialize;
+use shoal_slots::SLOT_COUNT;
 
 /// The id of a node, as `CLUSTER MYID` tells it. In a simulation, its address.
 pub type NodeId = String;
@@ -190,6 +193,55 @@ pub struct Event {
     /// What else there is to say.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text: String,
+}
+
+impl Event {
+    /// Creates an event with an empty [`by`](Self::by).
+    pub fn new(
+        at: u64,
+        kind: Kind,
+        nodes: impl IntoIterator<Item: ToString>,
+        text: impl Into<String>,
+    ) -> Self {
+        Self {
+            at,
+            kind,
+            nodes: nodes.into_iter().map(|node| node.to_string()).collect(),
+            by: Vec::new(),
+            text: text.into(),
+        }
+    }
+}
+
+impl fmt::Display for Event {
+    /// Describes the event without its time, as `shoal local`, `simulate` and `top` print it.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (nodes, text) = (self.nodes.join(", "), &self.text);
+        let (first, others) = nodes.split_once(", ").unwrap_or((&nodes, ""));
+        match self.kind {
+            Kind::Done => write!(f, "> {text}"),
+            Kind::Refused => write!(f, "{nodes} refuses: {text}"),
+            Kind::Noted => write!(f, "{nodes}: {text}"),
+            Kind::Suspected if self.by.is_empty() => write!(f, "suspected by some: {nodes}"),
+            Kind::Suspected => write!(f, "suspected by {}: {nodes}", self.by.join(", ")),
+            Kind::Failed => write!(f, "failed, says a majority: {nodes}"),
+            Kind::Recovered => write!(f, "reachable again: {nodes}"),
+            Kind::Stands => write!(f, "{nodes} asks for votes"),
+            Kind::Voted => write!(f, "{first} votes for {others}"),
+            Kind::Promoted => write!(f, "primary now: {nodes}"),
+            Kind::Replaced => write!(f, "no primary any more: {nodes}"),
+            Kind::Unserved => write!(f, "{text} of {SLOT_COUNT} slots are served"),
+            Kind::Served => {
+                let time = text.parse().unwrap_or(0.0) / 1000.0;
+                write!(
+                    f,
+                    "all slots are served again; some were away for {time:.1} s"
+                )
+            }
+            Kind::Moved => write!(f, "slots {text} moved from {first} to {others}"),
+            Kind::Well => f.write_str("all is well: the nodes agree, and replicas are connected"),
+        }
+    }
 }
 
 /// What happened.

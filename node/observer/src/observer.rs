@@ -14,6 +14,7 @@ use crate::doctor;
 use crate::events;
 use crate::facts::Facts;
 use crate::heat::Heat;
+use crate::info::Info;
 use crate::member::{Contact, Opinion, is};
 use crate::message::{Cluster, Findings, Message, Nodes};
 use crate::picture::Picture;
@@ -341,12 +342,12 @@ impl Observer {
             },
             Topic::State => {
                 if self.speaker == Some(node) {
-                    self.picture.refuses = text().contains("cluster_state:fail");
+                    self.picture.refuses = Info::from(frame).get("cluster_state") == Some("fail");
                 }
             }
             Topic::Info => {
                 if let Some(member) = self.picture.members.get_mut(&node) {
-                    member.take_facts(now, took, Facts::read(&text()));
+                    member.take_facts(now, took, Facts::read(&frame.into()));
                 }
             }
             Topic::Events(_) => {

@@ -7,29 +7,32 @@
 //! `CLUSTER INFO` before `INFO`: a restarted primary reports `cluster_state:ok` as soon as it is
 //! demoted, and an earlier `INFO` would still show it as a primary.
 
+use crate::Info;
+
 /// Checks the replication, AOF and shutdown state in the reply to `INFO`.
 ///
 /// # Errors
 /// Returns the reason why the node is not ready.
-pub fn check_node(info: &str) -> Result<(), String> {
-    if field(info, "shutdown_in_milliseconds").is_some() {
+pub fn check_node(info: &Info) -> Result<(), String> {
+    if info.get("shutdown_in_milliseconds").is_some() {
         return Err("is shutting down".into());
     }
-    let Some(link) = field(info, "master_link_status") else {
+    let Some(link) = info.get("master_link_status") else {
         return Ok(());
     };
     if link == "up" {
         // After a full resync the files hold older data until the first rewrite completes. If the
         // replica were promoted and then crashed, it would restart with that data.
-        return match field(info, "aof_awaiting_base") {
+        return match info.get("aof_awaiting_base") {
             Some("1") => Err("aof_awaiting_base:1 (the AOF is not written yet)".into()),
             _ => Ok(()),
         };
     }
-    let reason = if field(info, "master_sync_in_progress") == Some("1") {
+    let reason = if info.get("master_sync_in_progress") == Some("1") {
         "full resync in progress"
     } else {
-        field(info, "master_link_down_reason").unwrap_or("not synchronized with its primary")
+        info.get("master_link_down_reason")
+            .unwrap_or("not synchronized with its primary")
     };
     Err(format!("master_link_status:down ({reason})"))
 }
@@ -38,8 +41,8 @@ pub fn check_node(info: &str) -> Result<(), String> {
 ///
 /// # Errors
 /// Returns the cluster state if the node answers `CLUSTERDOWN`.
-pub fn check_cluster(cluster_info: &str) -> Result<(), String> {
-    match field(cluster_info, "cluster_state") {
+pub fn check_cluster(cluster_info: &Info) -> Result<(), String> {
+    match cluster_info.get("cluster_state") {
         Some("ok") => Ok(()),
         Some(state) if awaits_creation(cluster_info) => {
             Err(format!("cluster_state:{state} (no slots are assigned)"))
@@ -50,16 +53,11 @@ pub fn check_cluster(cluster_info: &str) -> Result<(), String> {
 }
 
 /// Returns whether `CLUSTER INFO` describes a new node that knows of no assigned slot.
-pub fn awaits_creation(cluster_info: &str) -> bool {
-    field(cluster_info, "cluster_slots_assigned") == Some("0")
+pub fn awaits_creation(cluster_info: &Info) -> bool {
+    cluster_info.get("cluster_slots_assigned") == Some("0")
 }
 
 /// Returns whether the reply to `INFO` comes from a node in cluster mode.
-pub fn is_cluster_node(info: &str) -> bool {
-    field(info, "cluster_enabled") == Some("1")
-}
-
-fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    text.lines()
-        .find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+pub fn is_cluster_node(info: &Info) -> bool {
+    info.get("cluster_enabled") == Some("1")
 }

@@ -9,7 +9,7 @@ use shoal_slots::{Instant, Now};
 use crate::message::{Event, Findings, Health, Kind, Level, Message, Node};
 use crate::question::Topic;
 use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
-use crate::{Answer, Observer};
+use crate::{Answer, Info, Observer};
 
 /// A cluster that answers from a script.
 struct Servers {
@@ -194,10 +194,7 @@ fn address(line: &str) -> String {
 }
 
 fn clock(info: &str) -> u64 {
-    let mut values = info
-        .lines()
-        .filter_map(|line| line.strip_prefix("server_time_usec:"));
-    values.next().unwrap().parse().unwrap()
+    Info::new(info).number("server_time_usec").unwrap()
 }
 
 #[test]

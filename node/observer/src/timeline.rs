@@ -1,13 +1,15 @@
-//! What happened, told once each, whatever tells it: a view of the cluster that has changed, or a node that keeps a record.
+//! Merges the reports of all nodes into one sequence of events.
+//!
+//! Reports come from `CLUSTER NODES` and `CLUSTER EVENTS`, repeatedly and out of order. The timeline
+//! decides which of them change the [`Status`] of a node; each such change is an event.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use shoal_gossip::nodes_conf::NodeLine;
-use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{NodeId, SLOT_COUNT, SlotSet};
 
-use crate::member::is;
 use crate::message::{Event, Kind};
+use crate::status::{Status, coverage_change};
 
 /// So many nodes are named that miss another. In a large cluster all of them do.
 const DOUBTERS_MAX: usize = 8;
@@ -18,8 +20,7 @@ const HEARSAY: u64 = 1000;
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     events: VecDeque<Event>,
-    doubts: BTreeMap<NodeId, Doubt>,
-    owners: BTreeSet<NodeId>,
+    nodes: BTreeMap<NodeId, Record>,
     /// Since when some slots are not served, and how few were.
     outage: Option<(u64, usize)>,
     /// Something has happened, and not all is well yet.
@@ -28,15 +29,16 @@ pub(crate) struct Timeline {
     began: u64,
 }
 
-/// What is held against a node.
+/// The accepted reports about one node.
 #[derive(Debug, Default)]
-struct Doubt {
+struct Record {
+    status: Status,
+    /// The nodes that flag it PFAIL.
     by: BTreeSet<NodeId>,
-    failed: bool,
-    /// When the last of this was told.
+    /// The time of the latest PFAIL or FAIL report.
     since: u64,
-    /// When it ended. What is told late about the time before is no news.
-    over: Option<u64>,
+    /// The time of its recovery, unless it was flagged again. Older reports are ignored.
+    recovered: Option<u64>,
 }
 
 impl Timeline {
@@ -47,23 +49,35 @@ impl Timeline {
 
     /// Something that has no state.
     pub(crate) fn tell(&mut self, at: u64, kind: Kind, nodes: &[NodeId], text: String) {
-        self.events.push_back(event(at, kind, nodes, text));
+        self.events.push_back(Event::new(at, kind, nodes, text));
     }
 
-    /// `by` misses a node.
+    /// Changes the status of a node, and emits the resulting events.
+    fn update(&mut self, at: u64, node: NodeId, change: impl FnOnce(&mut Status)) {
+        let status = &mut self.nodes.entry(node).or_default().status;
+        let before = *status;
+        change(status);
+        for kind in status.changes_since(before) {
+            self.tell(at, kind, &[node], String::new());
+            if kind != Kind::Recovered {
+                self.trouble(at);
+            }
+        }
+    }
+
+    /// Records that `by` flags `node` PFAIL. Unlike other events, this one repeats per reporter.
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
-        let doubt = self.doubts.entry(node).or_default();
+        let record = self.nodes.entry(node).or_default();
         // Nodes are asked one after the other: what led to the failure may come after the news of it.
-        let late = doubt.failed && at >= doubt.since;
-        if late || doubt.over.is_some_and(|over| at <= over) {
+        let late = record.status.failed && at >= record.since;
+        if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
         }
-        if doubt.over.take().is_some() {
-            doubt.by.clear();
-        }
-        if doubt.by.len() < DOUBTERS_MAX && doubt.by.insert(by) {
-            doubt.since = doubt.since.max(at);
-            let mut event = event(at, Kind::Suspected, &[node], String::new());
+        record.recovered = None;
+        if record.by.len() < DOUBTERS_MAX && record.by.insert(by) {
+            record.status.suspected = true;
+            record.since = record.since.max(at);
+            let mut event = Event::new(at, Kind::Suspected, [node], "");
             event.by = vec![by.to_string()];
             self.events.push_back(event);
             self.trouble(at);
@@ -72,70 +86,59 @@ impl Timeline {
 
     /// A majority has said that a node failed.
     pub(crate) fn failed(&mut self, at: u64, node: NodeId) {
-        let doubt = self.doubts.entry(node).or_default();
-        if !doubt.failed && doubt.over.is_none_or(|over| at > over) {
-            doubt.failed = true;
-            doubt.since = at;
-            doubt.over = None;
-            self.tell(at, Kind::Failed, &[node], String::new());
-            self.trouble(at);
+        let record = self.nodes.entry(node).or_default();
+        if !record.status.failed && record.recovered.is_none_or(|recovered| at > recovered) {
+            (record.since, record.recovered) = (at, None);
+            self.update(at, node, |status| status.failed = true);
         }
     }
 
     /// A node is trusted again.
     pub(crate) fn recovered(&mut self, at: u64, node: NodeId) {
-        let Some(doubt) = self.doubts.get_mut(&node) else {
-            return;
-        };
-        if doubt.over.is_none() {
-            *doubt = Doubt {
-                over: Some(at),
-                ..Doubt::default()
-            };
-            self.tell(at, Kind::Recovered, &[node], String::new());
+        if let Some(record) = self.nodes.get_mut(&node)
+            && record.status.is_flagged()
+        {
+            record.by.clear();
+            (record.since, record.recovered) = (0, Some(at));
+            self.update(at, node, |it| (it.suspected, it.failed) = (false, false));
         }
     }
 
     /// `by` does not miss a node.
     pub(crate) fn trusted(&mut self, at: u64, node: NodeId, by: NodeId) {
-        let Some(doubt) = self.doubts.get_mut(&node) else {
+        let Some(record) = self.nodes.get_mut(&node) else {
             return;
         };
-        doubt.by.remove(&by);
-        let alone = doubt.failed || doubt.by.is_empty();
-        if alone && at > doubt.since.saturating_add(HEARSAY) {
+        record.by.remove(&by);
+        let alone = record.status.failed || record.by.is_empty();
+        if alone && at > record.since.saturating_add(HEARSAY) {
             self.recovered(at, node);
         }
     }
 
     /// What this node thinks is not known any more.
     pub(crate) fn disregard(&mut self, by: NodeId) {
-        for doubt in self.doubts.values_mut() {
-            doubt.by.remove(&by);
+        for record in self.nodes.values_mut() {
+            record.by.remove(&by);
         }
     }
 
     /// A node has taken slots, and had none.
     pub(crate) fn promoted(&mut self, at: u64, node: NodeId) {
-        if self.owners.insert(node) || at < self.began {
-            self.tell(at, Kind::Promoted, &[node], String::new());
-            self.trouble(at);
+        if at < self.began {
+            // The first view may already show the result of this promotion.
+            self.nodes.entry(node).or_default().status.owns_slots = false;
         }
+        self.update(at, node, |status| status.owns_slots = true);
     }
 
     /// Takes over what is so already when the observer comes.
     pub(crate) fn begin(&mut self, at: u64, view: &BTreeMap<NodeId, NodeLine>) {
         self.began = at;
         for (id, line) in view {
-            let failed = is(line, NodeFlags::FAIL);
-            if failed || is(line, NodeFlags::PFAIL) {
-                let doubt = self.doubts.entry(*id).or_default();
-                doubt.failed = failed;
-                self.troubled = true;
-            }
-            if !line.slots.is_empty() {
-                self.owners.insert(*id);
-            }
+            let status = Status::from(line);
+            self.nodes.entry(*id).or_default().status = status;
+            self.troubled |= status.is_flagged();
         }
     }
 
@@ -148,24 +151,22 @@ impl Timeline {
         after: &BTreeMap<NodeId, NodeLine>,
     ) {
         for (id, line) in after {
-            if is(line, NodeFlags::FAIL) {
+            let reported = Status::from(line);
+            if reported.failed {
                 self.failed(at, *id);
-            } else if is(line, NodeFlags::PFAIL) {
+            } else if reported.suspected {
                 self.suspected(at, *id, by);
             } else {
                 self.trusted(at, *id, by);
             }
-            if !line.slots.is_empty() {
+            if reported.owns_slots {
                 self.promoted(at, *id);
             }
         }
-        let replaced: Vec<NodeId> = self.owners.iter().copied().collect();
-        for id in replaced {
-            // One that has just told of its election is not in the view yet.
-            if owns(before, &id) && !owns(after, &id) {
-                self.owners.remove(&id);
-                self.tell(at, Kind::Replaced, &[id], String::new());
-                self.troubled = true;
+        for id in before.keys() {
+            // A node that has just reported its election has no slots in either view.
+            if owns(before, id) && !owns(after, id) {
+                self.update(at, *id, |status| status.owns_slots = false);
             }
         }
         for (from, old) in before {
@@ -183,23 +184,18 @@ impl Timeline {
         }
     }
 
-    /// So many slots are served now.
+    /// Records the served slots. During an outage, only a new minimum and the end are events.
     pub(crate) fn served(&mut self, at: u64, slots: &SlotSet) {
-        let (served, all) = (slots.len(), usize::from(SLOT_COUNT));
-        match self.outage {
-            None if served < all => {
-                self.outage = Some((at, served));
-                self.tell(at, Kind::Unserved, &[], served.to_string());
-                self.troubled = true;
-            }
-            Some((since, fewest)) if served < fewest => {
-                self.outage = Some((since, served));
-                self.tell(at, Kind::Unserved, &[], served.to_string());
-            }
-            Some((since, _)) if served == all => {
+        let (since, fewest) = self.outage.unwrap_or((at, usize::from(SLOT_COUNT)));
+        match coverage_change(fewest, slots.len()) {
+            Some(Kind::Served) => {
                 self.outage = None;
-                let took = at.saturating_sub(since);
-                self.tell(at, Kind::Served, &[], took.to_string());
+                self.tell(at, Kind::Served, &[], at.saturating_sub(since).to_string());
+            }
+            Some(kind) if slots.len() < fewest => {
+                self.outage = Some((since, slots.len()));
+                self.tell(at, kind, &[], slots.len().to_string());
+                self.troubled = true;
             }
             _ => {}
         }
@@ -207,8 +203,8 @@ impl Timeline {
 
     /// Whether all is well now; told if it was not.
     pub(crate) fn well(&mut self, at: u64, well: bool) {
-        let doubted = self.doubts.values().any(|doubt| doubt.over.is_none());
-        if self.troubled && well && !doubted && self.outage.is_none() {
+        let flagged = self.nodes.values().any(|node| node.status.is_flagged());
+        if self.troubled && well && !flagged && self.outage.is_none() {
             self.troubled = false;
             self.tell(at, Kind::Well, &[], String::new());
         }
@@ -217,8 +213,7 @@ impl Timeline {
     /// A node is no member any more.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.disregard(node);
-        self.doubts.remove(&node);
-        self.owners.remove(&node);
+        self.nodes.remove(&node);
     }
 
     /// All will have to be well again, unless it was over before the observer looked.
@@ -234,14 +229,4 @@ impl Timeline {
 
 fn owns(view: &BTreeMap<NodeId, NodeLine>, id: &NodeId) -> bool {
     view.get(id).is_some_and(|line| !line.slots.is_empty())
-}
-
-fn event(at: u64, kind: Kind, nodes: &[NodeId], text: String) -> Event {
-    Event {
-        at,
-        kind,
-        nodes: nodes.iter().map(ToString::to_string).collect(),
-        by: Vec::new(),
-        text,
-    }
 }

@@ -16,7 +16,7 @@ use bytes::BytesMut;
 use shoal_config::Config;
 use shoal_core::PeerInfo;
 use shoal_observer::metrics::{QUESTIONS, page};
-use shoal_observer::readiness;
+use shoal_observer::{Info, readiness};
 use shoal_platform::http;
 use shoal_platform::system_text;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
@@ -200,11 +200,9 @@ fn check_ready(replies: &[Frame]) -> Result<(), String> {
     if let Some(error) = pong.as_error() {
         return Err(String::from_utf8_lossy(error).into_owned());
     }
-    let text_of =
-        |frame: &Frame| String::from_utf8_lossy(frame.as_bytes().unwrap_or_default()).into_owned();
-    let info = text_of(info);
+    let info = Info::from(info);
     if readiness::is_cluster_node(&info) {
-        readiness::check_cluster(&text_of(cluster_info))?;
+        readiness::check_cluster(&cluster_info.into())?;
     }
     readiness::check_node(&info)
 }

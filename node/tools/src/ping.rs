@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use shoal_observer::readiness;
+use shoal_observer::{Info, readiness};
 use tokio::time::{Instant, sleep};
 
 use crate::remote::{Access, Address, Client, Failure, Login};
@@ -94,7 +94,7 @@ async fn check(
     }
     let mut cluster = Ok(());
     if options.cluster {
-        cluster = readiness::check_cluster(&client.ask(&["CLUSTER", "INFO"]).await?);
+        cluster = readiness::check_cluster(&client.info(&["CLUSTER", "INFO"]).await?);
         answer = "cluster_state:ok".into();
     } else if let Some(info) = ask_if_allowed(&mut client, node, &["INFO", "cluster"]).await? {
         if readiness::is_cluster_node(&info)
@@ -117,8 +117,8 @@ async fn ask_if_allowed(
     client: &mut Client,
     node: &Address,
     command: &[&str],
-) -> Result<Option<String>, Failure> {
-    match client.ask(command).await {
+) -> Result<Option<Info>, Failure> {
+    match client.info(command).await {
         Err(Failure::Refused(text))
             if text.starts_with("NOPERM ") || text.starts_with("ERR unknown command") =>
         {

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use shoal_resp::Frame;
 
+use crate::Info;
 use families::Families;
 use families::Kind::{Counter, Gauge, Histogram, Summary};
 use series::series;
@@ -46,20 +47,13 @@ pub fn page(now: u64, replies: &[Frame]) -> String {
             .get(place)
             .filter(|reply| reply.as_error().is_none())
     };
-    let text = |place| {
-        reply(place)
-            .and_then(Frame::as_bytes)
-            .map(String::from_utf8_lossy)
-    };
-    let info = text(0).unwrap_or_default();
-    page.gauge("up", &[], u8::from(!info.is_empty()));
+    let info = reply(0).map(Info::from).unwrap_or_default();
+    page.gauge("up", &[], u8::from(info != Info::default()));
     let config = reply(1).map(pairs).unwrap_or_default();
     page.take_info(now, &info);
     page.take_config(&config);
-    if let Some(cluster) = text(2) {
-        for (field, value) in fields(&cluster) {
-            page.take_field(field, value);
-        }
+    for (field, value) in reply(2).map(Info::from).unwrap_or_default().fields() {
+        page.take_field(field, value);
     }
     page.take_databases(&info, &config);
     page.take_slow_log(reply(3), reply(4));
@@ -100,18 +94,17 @@ impl Page {
         }
     }
 
-    fn take_info(&mut self, now: u64, info: &str) {
-        let all: BTreeMap<&str, &str> = fields(info).collect();
-        let of = |field: &str| all.get(field).copied().unwrap_or_default();
+    fn take_info(&mut self, now: u64, info: &Info) {
+        let of = |field: &str| info.get(field).unwrap_or_default();
         let primary = [
             ("master_host", of("master_host")),
             ("master_port", of("master_port")),
         ];
-        for (field, value) in fields(info) {
+        for (field, value) in info.fields() {
             if let Some(command) = field.strip_prefix("cmdstat_") {
                 self.take_command(command, value);
             } else if let Some(error) = field.strip_prefix("errorstat_") {
-                let count = part(value, "count").unwrap_or("0");
+                let count = Info::subfield(value, "count").unwrap_or("0");
                 self.counter("errors_total", &[("err", error)], count);
             } else if field.starts_with("slave") && value.starts_with("ip=") {
                 self.take_replica(value);
@@ -120,22 +113,19 @@ impl Page {
             }
         }
         // Percentiles come after the counts that belong to them.
-        for (field, value) in fields(info) {
+        for (field, value) in info.fields() {
             if let Some(command) = field.strip_prefix("latency_percentiles_usec_") {
                 self.take_percentiles(command, value);
             }
         }
-        if let Some(uptime) = all
-            .get("uptime_in_seconds")
-            .and_then(|text| text.parse().ok())
-        {
+        if let Some(uptime) = info.number("uptime_in_seconds") {
             self.gauge("start_time_seconds", &[], now.saturating_sub(uptime));
         }
-        if let Some(took) = all.get("latest_fork_usec").and_then(|text| number(text)) {
+        if let Some(took) = info.get("latest_fork_usec").and_then(number) {
             self.gauge("latest_fork_seconds", &[], took / 1e6);
         }
-        if let Some(status) = all.get("master_link_status") {
-            self.gauge("master_link_up", &primary, u8::from(*status == "up"));
+        if let Some(status) = info.get("master_link_status") {
+            self.gauge("master_link_up", &primary, u8::from(status == "up"));
             let labels = [&primary[..], &[("read_only", of("slave_read_only"))]].concat();
             self.gauge("slave_info", &labels, 1);
         }
@@ -144,7 +134,7 @@ impl Page {
             "master_sync_in_progress",
             "slave_repl_offset",
         ] {
-            if let Some(value) = all.get(field) {
+            if let Some(value) = info.get(field) {
                 self.gauge(field, &primary, value);
             }
         }
@@ -160,10 +150,10 @@ impl Page {
             "process_id",
             "master_replid",
         ];
-        if !all.is_empty() {
+        if info.fields().next().is_some() {
             self.gauge("instance_info", &about.map(|field| (field, of(field))), 1);
         }
-        if let Some(version) = all.get("shoal_version") {
+        if let Some(version) = info.get("shoal_version") {
             self.families
                 .add(Gauge, "shoal_build_info", &[("version", version)], 1);
         }
@@ -172,7 +162,7 @@ impl Page {
     /// `calls=2,usec=31,usec_per_call=15.50,rejected_calls=0,failed_calls=0`
     fn take_command(&mut self, command: &str, value: &str) {
         let labels = [("cmd", command)];
-        let count = |name| part(value, name).and_then(number);
+        let count = |name| Info::subfield(value, name).and_then(number);
         let (calls, micros) = (count("calls").unwrap_or(0.0), count("usec").unwrap_or(0.0));
         self.commands.insert(command.to_owned(), (calls, micros));
         self.counter("commands_total", &labels, calls);
@@ -210,7 +200,7 @@ impl Page {
 
     /// `ip=10.0.0.2,port=6379,state=online,offset=98,lag=0`
     fn take_replica(&mut self, value: &str) {
-        let of = |name| part(value, name).unwrap_or_default();
+        let of = |name| Info::subfield(value, name).unwrap_or_default();
         let labels = [
             ("slave_ip", of("ip")),
             ("slave_port", of("port")),
@@ -221,12 +211,12 @@ impl Page {
     }
 
     /// Databases without a key have no line in `INFO`, and are there all the same.
-    fn take_databases(&mut self, info: &str, config: &[(String, String)]) {
-        let all: BTreeMap<&str, &str> = fields(info).collect();
-        let databases = match all.get("cluster_enabled") {
-            Some(&"1") => Some(1),
+    fn take_databases(&mut self, info: &Info, config: &[(String, String)]) {
+        let databases = match info.get("cluster_enabled") {
+            Some("1") => Some(1),
             _ => value(config, "databases").and_then(|count| count.parse().ok()),
         };
+        let all: BTreeMap<&str, &str> = info.fields().collect();
         let empty = (0..databases.unwrap_or(0)).map(|number: u32| format!("db{number}"));
         let empty: Vec<String> = empty.filter(|name| !all.contains_key(&name[..])).collect();
         let empty = empty.iter().map(|name| (&name[..], "keys=0,expires=0"));
@@ -236,14 +226,11 @@ impl Page {
             number.is_some_and(|number| number.parse::<u32>().is_ok())
         };
         for (name, value) in filled.filter(|(name, _)| is_database(name)).chain(empty) {
+            let of = |name| Info::subfield(value, name);
             let labels = [("db", name)];
-            self.gauge("db_keys", &labels, part(value, "keys").unwrap_or("0"));
-            self.gauge(
-                "db_keys_expiring",
-                &labels,
-                part(value, "expires").unwrap_or("0"),
-            );
-            if let Some(ttl) = part(value, "avg_ttl").and_then(number) {
+            self.gauge("db_keys", &labels, of("keys").unwrap_or("0"));
+            self.gauge("db_keys_expiring", &labels, of("expires").unwrap_or("0"));
+            if let Some(ttl) = of("avg_ttl").and_then(number) {
                 self.gauge("db_avg_ttl_seconds", &labels, ttl / 1e3);
             }
         }
@@ -349,18 +336,6 @@ impl Page {
 
 fn redis(name: &str) -> String {
     format!("redis_{name}")
-}
-
-/// The fields of `INFO` or `CLUSTER INFO`.
-fn fields(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    text.lines()
-        .filter_map(|line| line.trim_end().split_once(':'))
-}
-
-/// The value of a name in `keys=3,expires=0`.
-fn part<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let mut parts = text.split(',').filter_map(|part| part.split_once('='));
-    parts.find_map(|(found, value)| (found == name).then_some(value))
 }
 
 /// A value as a number, if it is one or says whether something is well.

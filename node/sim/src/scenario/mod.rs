@@ -3,6 +3,7 @@
 
 mod act;
 mod bad_day;
+mod compat;
 mod draw;
 mod file;
 mod moment;

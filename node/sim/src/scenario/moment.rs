@@ -3,6 +3,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use shoal_observer::{Event, Kind};
 use shoal_simnet::HostId;
 use shoal_slots::SLOT_COUNT;
 
@@ -17,7 +18,7 @@ pub struct Moment {
     pub what: Happening,
 }
 
-/// What happened.
+/// An [`Event`] of a simulation, with typed hosts and actions instead of strings.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Happening {
@@ -55,24 +56,55 @@ impl fmt::Display for Moment {
 
 impl fmt::Display for Happening {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Done(act) => write!(f, "> {act}"),
-            Self::Refused(host, why) => write!(f, "{host} refuses: {why}"),
-            Self::Noted(host, what) => write!(f, "{host}: {what}"),
-            Self::Stands(host) => write!(f, "{host} asks for votes"),
-            Self::Voted([voter, candidate]) => write!(f, "{voter} votes for {candidate}"),
-            Self::Suspected(hosts)
-            | Self::Failed(hosts)
-            | Self::Recovered(hosts)
-            | Self::Promoted(hosts)
-            | Self::Replaced(hosts) => write!(f, "{}: {}", self.phrase(), Hosts(hosts)),
-            Self::Served(slots) => write!(f, "{slots} of {SLOT_COUNT} slots are served"),
-            Self::Well => f.write_str(self.phrase()),
+        /// The maximum number of nodes that a line names.
+        const NAMED: usize = 5;
+        let kind = match self {
+            // Show the slot count even if it is complete.
+            Self::Served(_) => Kind::Unserved,
+            _ => self.kind(),
+        };
+        let hosts = self.hosts();
+        let event = Event::new(0, kind, hosts.iter().take(NAMED), self.text());
+        match hosts.len().saturating_sub(NAMED) {
+            0 => write!(f, "{event}"),
+            more => write!(f, "{event} and {more} more"),
         }
     }
 }
 
 impl Happening {
+    /// Converts a result of [`shoal_observer::Snapshot::changes_since`].
+    pub(super) fn from_change(kind: Kind, hosts: Vec<HostId>, served: usize) -> Option<Self> {
+        match kind {
+            Kind::Suspected => Some(Self::Suspected(hosts)),
+            Kind::Failed => Some(Self::Failed(hosts)),
+            Kind::Recovered => Some(Self::Recovered(hosts)),
+            Kind::Promoted => Some(Self::Promoted(hosts)),
+            Kind::Replaced => Some(Self::Replaced(hosts)),
+            Kind::Served | Kind::Unserved => Some(Self::Served(served)),
+            _ => None,
+        }
+    }
+
+    /// Returns the kind of the corresponding [`Event`].
+    pub(super) const fn kind(&self) -> Kind {
+        match self {
+            Self::Done(_) => Kind::Done,
+            Self::Refused(..) => Kind::Refused,
+            Self::Noted(..) => Kind::Noted,
+            Self::Suspected(_) => Kind::Suspected,
+            Self::Failed(_) => Kind::Failed,
+            Self::Recovered(_) => Kind::Recovered,
+            Self::Stands(_) => Kind::Stands,
+            Self::Voted(_) => Kind::Voted,
+            Self::Promoted(_) => Kind::Promoted,
+            Self::Replaced(_) => Kind::Replaced,
+            Self::Served(slots) if *slots == SLOT_COUNT as usize => Kind::Served,
+            Self::Served(_) => Kind::Unserved,
+            Self::Well => Kind::Well,
+        }
+    }
+
     /// One word for what it is.
     #[must_use]
     pub const fn name(&self) -> &'static str {
@@ -89,25 +121,6 @@ impl Happening {
             Self::Replaced(_) => "replaced",
             Self::Served(_) => "served",
             Self::Well => "well",
-        }
-    }
-
-    /// What it means for the nodes that it happens to. `shoal local` says the same of real ones. Empty if there is more to say.
-    #[must_use]
-    pub const fn phrase(&self) -> &'static str {
-        match self {
-            Self::Suspected(_) => "suspected by some",
-            Self::Failed(_) => "failed, says a majority",
-            Self::Recovered(_) => "reachable again",
-            Self::Promoted(_) => "primary now",
-            Self::Replaced(_) => "no primary any more",
-            Self::Well => "all is well: the nodes agree, and replicas are connected",
-            Self::Done(_)
-            | Self::Refused(..)
-            | Self::Noted(..)
-            | Self::Stands(_)
-            | Self::Voted(_)
-            | Self::Served(_) => "",
         }
     }
 
@@ -136,23 +149,6 @@ impl Happening {
             | Self::Promoted(hosts)
             | Self::Replaced(hosts) => hosts.as_slice(),
             Self::Done(_) | Self::Served(_) | Self::Well => &[],
-        }
-    }
-}
-
-/// Names as many as a line has room for.
-struct Hosts<'a>(&'a [HostId]);
-
-impl fmt::Display for Hosts<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const NAMED: usize = 5;
-        let named = self.0.iter().take(NAMED);
-        for (place, host) in named.enumerate() {
-            write!(f, "{}{host}", if place == 0 { "" } else { ", " })?;
-        }
-        match self.0.len().checked_sub(NAMED) {
-            Some(more) if more > 0 => write!(f, " and {more} more"),
-            _ => Ok(()),
         }
     }
 }

@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_gossip::Gossip;
 use shoal_observer::{Cluster, Event, Health, Kind, Message, Move, Node, Nodes, Role};
 use shoal_simnet::HostId;
-use shoal_slots::{Epoch, NodeId, SLOT_COUNT, SlotSet};
+use shoal_slots::{Epoch, NodeId, SlotSet};
 
-use super::{Happening, Moment};
+use super::Moment;
 use crate::world::World;
 
 /// How often writes are counted.
@@ -82,23 +82,12 @@ impl<'a> Portrait<'a> {
 
     /// Something happened. `by` are those who miss a suspected node; `outage` is for how long some slot was not served.
     pub(super) fn event(&mut self, moment: &Moment, by: &BTreeSet<HostId>, outage: Duration) {
-        let event = Event {
-            at: millis(moment.at),
-            kind: kind(&moment.what),
-            nodes: moment
-                .what
-                .hosts()
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-            by: by.iter().map(ToString::to_string).collect(),
-            text: match moment.what {
-                Happening::Served(slots) if slots == usize::from(SLOT_COUNT) => {
-                    millis(outage).to_string()
-                }
-                _ => moment.what.text(),
-            },
-        };
+        let Moment { at, what } = moment;
+        let mut event = Event::new(millis(*at), what.kind(), what.hosts(), what.text());
+        event.by = by.iter().map(ToString::to_string).collect();
+        if event.kind == Kind::Served {
+            event.text = millis(outage).to_string();
+        }
         (self.show)(Message::Event(event));
     }
 
@@ -191,26 +180,6 @@ impl<'a> Portrait<'a> {
         }
     }
 }
-
-const fn kind(what: &Happening) -> Kind {
-    match what {
-        Happening::Done(_) => Kind::Done,
-        Happening::Refused(..) => Kind::Refused,
-        Happening::Noted(..) => Kind::Noted,
-        Happening::Suspected(_) => Kind::Suspected,
-        Happening::Failed(_) => Kind::Failed,
-        Happening::Recovered(_) => Kind::Recovered,
-        Happening::Stands(_) => Kind::Stands,
-        Happening::Voted(_) => Kind::Voted,
-        Happening::Promoted(_) => Kind::Promoted,
-        Happening::Replaced(_) => Kind::Replaced,
-        Happening::Served(SLOTS) => Kind::Served,
-        Happening::Served(_) => Kind::Unserved,
-        Happening::Well => Kind::Well,
-    }
-}
-
-const SLOTS: usize = SLOT_COUNT as usize;
 
 fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)

@@ -1,4 +1,4 @@
-//! Looks at a world again and again, and tells what has changed.
+//! Takes snapshots of a running world, and reports the events that the observer derives from them.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use foldhash::fast::FixedState;
 use shoal_gossip::Gossip;
-use shoal_observer::Health;
+use shoal_observer::{Health, Snapshot, Status};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
@@ -27,7 +27,9 @@ pub(super) struct Watch<'a> {
     progress: &'a mut dyn FnMut(Duration),
     /// Who was seen under which name: a dead process cannot be asked.
     names: HashMap<NodeId, HostId, FixedState>,
-    seen: Picture,
+    seen: Snapshot<HostId>,
+    /// The nodes that flag each node PFAIL or FAIL. Collected only for a portrait.
+    doubters: BTreeMap<HostId, BTreeSet<HostId>>,
     /// What [`World::views`] was then.
     views: u64,
     /// When it last looked.
@@ -40,21 +42,6 @@ pub(super) struct Watch<'a> {
     /// The same since all slots were last served.
     current_outage: Duration,
     promises: Option<Promises>,
-}
-
-/// What a look shows.
-#[derive(Default)]
-struct Picture {
-    /// Some running node has this as PFAIL.
-    suspected: BTreeSet<HostId>,
-    /// Some running node has this as FAIL.
-    failed: BTreeSet<HostId>,
-    /// Which nodes say either of a node. Only a portrait shows that.
-    doubters: BTreeMap<HostId, BTreeSet<HostId>>,
-    /// The nodes with slots that no other claims with a greater epoch.
-    owners: BTreeSet<HostId>,
-    /// How many slots have such an owner that serves them, and that clients reach.
-    served: usize,
 }
 
 impl<'a> Watch<'a> {
@@ -71,7 +58,8 @@ impl<'a> Watch<'a> {
             portrait,
             progress,
             names: HashMap::default(),
-            seen: Picture::default(),
+            seen: Snapshot::default(),
+            doubters: BTreeMap::new(),
             views: world.views(),
             looked: world.elapsed(),
             beside: None,
@@ -80,7 +68,7 @@ impl<'a> Watch<'a> {
             current_outage: Duration::ZERO,
             promises: None,
         };
-        watch.seen = watch.picture(world);
+        watch.seen = watch.snapshot(world);
         watch
     }
 
@@ -96,9 +84,7 @@ impl<'a> Watch<'a> {
                 Happening::Suspected(hosts) => hosts.as_slice(),
                 _ => &[],
             };
-            let by = suspected
-                .iter()
-                .filter_map(|host| self.seen.doubters.get(host));
+            let by = suspected.iter().filter_map(|host| self.doubters.get(host));
             let by = by.flatten().copied().collect();
             portrait.event(moment, &by, self.current_outage);
         }
@@ -201,9 +187,13 @@ impl<'a> Watch<'a> {
         }
         let views = core::mem::replace(&mut self.views, world.views());
         if core::mem::take(&mut self.moved) || views != self.views {
-            let picture = self.picture(world);
-            let before = core::mem::replace(&mut self.seen, picture);
-            self.tell_changes(world, &before);
+            let snapshot = self.snapshot(world);
+            let before = core::mem::replace(&mut self.seen, snapshot);
+            for (kind, hosts) in self.seen.changes_since(&before) {
+                if let Some(what) = Happening::from_change(kind, hosts, self.seen.served) {
+                    self.say(world, what);
+                }
+            }
         }
         if self.seen.served < all {
             self.outage.get_or_insert_default();
@@ -221,11 +211,11 @@ impl<'a> Watch<'a> {
         let reached = |host| self.beside.is_none_or(|it| world.network().joins(it, host));
         let answers = |host: HostId| world.is_running(host) && reached(host);
         let health = |host: HostId| {
-            let doubters = self.seen.doubters.get(&host);
+            let doubters = self.doubters.get(&host);
             // What a part of the network thinks that clients do not reach is not heard.
             let doubted = doubters.is_some_and(|by| by.iter().any(|by| reached(*by)));
             match () {
-                () if doubted && self.seen.failed.contains(&host) => Health::Failed,
+                () if doubted && self.seen.status(&host).failed => Health::Failed,
                 () if doubted => Health::Suspected,
                 () if !answers(host) => Health::Silent,
                 () => Health::Well,
@@ -248,35 +238,13 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn tell_changes(&mut self, world: &World, before: &Picture) {
-        let now = &self.seen;
-        let doubted = |picture: &Picture| &picture.suspected | &picture.failed;
-        // A node that all hold for dead was doubted before.
-        let changes = [
-            (
-                &now.suspected - &doubted(before),
-                Happening::Suspected as fn(_) -> _,
-            ),
-            (&now.failed - &before.failed, Happening::Failed),
-            (&doubted(before) - &doubted(now), Happening::Recovered),
-            (&now.owners - &before.owners, Happening::Promoted),
-            (&before.owners - &now.owners, Happening::Replaced),
-        ];
-        let served = (now.served != before.served).then_some(Happening::Served(now.served));
-        for (hosts, happening) in changes {
-            if !hosts.is_empty() {
-                self.say(world, happening(hosts.into_iter().collect()));
-            }
-        }
-        if let Some(served) = served {
-            self.say(world, served);
-        }
-    }
-
-    fn picture(&mut self, world: &World) -> Picture {
-        let mut picture = Picture::default();
+    /// Combines the views of all running nodes. A slot belongs to the claimant with the greatest
+    /// epoch, and counts as served only if that node is in state `ok` and clients reach it.
+    fn snapshot(&mut self, world: &World) -> Snapshot<HostId> {
+        let mut snapshot = Snapshot::default();
+        self.doubters.clear();
         let hosts = world.hosts().into_iter();
-        let (mut suspected, mut failed) = (vec![false; hosts.len()], vec![false; hosts.len()]);
+        let mut statuses = vec![Status::default(); hosts.len()];
         let running = hosts.filter_map(|host| Some((host, world.gossip(host)?)));
         let mut running: Vec<(HostId, &Gossip)> = running.collect();
         self.names
@@ -287,44 +255,31 @@ impl<'a> Watch<'a> {
         for (host, gossip) in running {
             let slots = gossip.slots_of(&gossip.my_id());
             if gossip.myself().is_primary() && !slots.is_subset(&taken) {
-                picture.owners.insert(host);
+                statuses[host.0 as usize].owns_slots = true;
                 let reached = |place| world.network().joins(place, host);
                 if gossip.state() == ClusterState::Ok && self.beside.is_none_or(reached) {
-                    picture.served += slots.difference(&taken).len();
+                    snapshot.served += slots.difference(&taken).len();
                 }
                 taken.union_with(&slots);
             }
             // Most nodes doubt the same peers as another node, and only a portrait names the doubting nodes.
-            if opinions.insert(gossip.unwell_digest()) || self.portrait.is_some() {
-                self.note(host, gossip.suspected_ids(), &mut suspected, &mut picture);
-                self.note(host, gossip.failed_ids(), &mut failed, &mut picture);
+            if !opinions.insert(gossip.unwell_digest()) && self.portrait.is_none() {
+                continue;
+            }
+            let suspected = gossip.suspected_ids().map(|id| (id, false));
+            for (id, failed) in suspected.chain(gossip.failed_ids().map(|id| (id, true))) {
+                let Some(peer) = self.names.get(id) else {
+                    continue;
+                };
+                statuses[peer.0 as usize].suspected |= !failed;
+                statuses[peer.0 as usize].failed |= failed;
+                if self.portrait.is_some() {
+                    self.doubters.entry(*peer).or_default().insert(host);
+                }
             }
         }
-        let marked = |marks: Vec<bool>| {
-            (0..)
-                .map(HostId)
-                .zip(marks)
-                .filter_map(|(host, is)| is.then_some(host))
-                .collect()
-        };
-        (picture.suspected, picture.failed) = (marked(suspected), marked(failed));
-        picture
-    }
-
-    /// A node doubts these. `marks` are by the numbers of hosts.
-    fn note<'i>(
-        &self,
-        by: HostId,
-        ids: impl Iterator<Item = &'i NodeId>,
-        marks: &mut [bool],
-        picture: &mut Picture,
-    ) {
-        for host in ids.filter_map(|id| self.names.get(id)) {
-            marks[host.0 as usize] = true;
-            if self.portrait.is_some() {
-                picture.doubters.entry(*host).or_default().insert(by);
-            }
-        }
+        snapshot.nodes = (0..).map(HostId).zip(statuses).collect();
+        snapshot
     }
 }
 

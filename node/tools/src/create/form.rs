@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use shoal_observer::Info;
 use shoal_slots::{NodeId, SlotSet};
 use tokio::time::{Instant, sleep};
 
@@ -245,11 +246,20 @@ async fn share_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), Stri
 
 /// Waits until every node serves, and every replica has its copy.
 pub(crate) async fn wait_until_it_serves(members: &mut [Member]) -> Result<(), String> {
-    let has = |text: &str, line: &str| text.lines().any(|found| found.trim_end() == line);
-    let serves = |info: &str| has(info, "cluster_state:ok");
+    let serves = |info: &Info| info.get("cluster_state") == Some("ok");
     all(members, "serve", &["CLUSTER", "INFO"], serves).await?;
-    let copied = |info: &str| has(info, "role:master") || has(info, "master_link_status:up");
-    all(members, "replicate", &["INFO", "replication"], copied).await
+    all(
+        members,
+        "replicate",
+        &["INFO", "replication"],
+        has_shard_data,
+    )
+    .await
+}
+
+/// Returns whether a node is a primary, or a replica whose link is up.
+pub(crate) fn has_shard_data(info: &Info) -> bool {
+    info.get("role") == Some("master") || info.get("master_link_status") == Some("up")
 }
 
 /// Waits until a command's answer satisfies a condition on every node.
@@ -257,13 +267,13 @@ async fn all(
     members: &mut [Member],
     what: &str,
     words: &[&str],
-    fits: impl Fn(&str) -> bool,
+    fits: impl Fn(&Info) -> bool,
 ) -> Result<(), String> {
     let deadline = Instant::now() + STEP_MAX;
     for member in members {
         loop {
             let answer = member.ask(words).await;
-            if answer.as_deref().is_ok_and(&fits) {
+            if answer.as_ref().is_ok_and(|text| fits(&Info::new(text))) {
                 break;
             }
             if Instant::now() >= deadline {

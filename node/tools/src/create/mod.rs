@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::remote::{Address, Login};
 use crate::terminal::{run, say};
-pub(crate) use form::{add_replica, form_cluster, wait_until_it_serves};
+pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_it_serves};
 pub(crate) use member::Member;
 
 /// From so many nodes on, each primary gets a replica if the operator does not say how many.
@@ -154,14 +154,7 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     };
     let mut rows: Vec<[String; 3]> = Vec::new();
     for line in &first.nodes {
-        let primary = first
-            .nodes
-            .iter()
-            .find(|other| Some(other.id) == line.primary);
-        let (role, about) = match primary {
-            Some(primary) => ("replica", format!("of {}", place(primary))),
-            None => ("primary", line.slots.to_string()),
-        };
+        let (role, about) = role_columns(line, &first.nodes, place);
         rows.push([place(line), role.into(), about]);
     }
     rows.sort();
@@ -177,4 +170,16 @@ async fn show(members: &mut [Member]) -> Result<(), String> {
     let Address { host, port } = &first.address;
     say(&format!("Connect with:  redis-cli -c -h {host} -p {port}"));
     Ok(())
+}
+
+/// Returns the role of a node for a table, followed by its slots or the `name` of its primary.
+pub(crate) fn role_columns(
+    line: &NodeLine,
+    view: &[NodeLine],
+    name: impl Fn(&NodeLine) -> String,
+) -> (&'static str, String) {
+    match view.iter().find(|other| Some(other.id) == line.primary) {
+        Some(primary) => ("replica", format!("of {}", name(primary))),
+        None => ("primary", line.slots.to_string()),
+    }
 }

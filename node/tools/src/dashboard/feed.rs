@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use shoal_observer::{Event, Kind, Message, Node};
+use shoal_platform::clock::unix_micros;
 use tokio::sync::{broadcast, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -64,13 +65,7 @@ impl Feed {
 
     /// Tells all readers what a person did, and what came of it.
     pub(super) async fn tell(&self, kind: Kind, nodes: Vec<String>, text: String) {
-        let event = Event {
-            at: shoal_platform::clock::unix_micros() / 1000,
-            kind,
-            nodes,
-            by: Vec::new(),
-            text,
-        };
+        let event = Event::new(unix_micros() / 1000, kind, nodes, text);
         let _ = self.0.send(Request::Tell(event)).await;
     }
 }
@@ -96,7 +91,7 @@ impl Desk {
             readers: broadcast::Sender::new(BEHIND_MAX),
             history: History::default(),
             // Readers of an earlier process have lower ones.
-            id: shoal_platform::clock::unix_micros(),
+            id: unix_micros(),
             read: None,
             sample: Instant::now(),
         }
@@ -151,7 +146,7 @@ impl Desk {
         };
         // Samples tell of the nodes, and the rest is only of interest as it is now.
         if let Message::Event(_) | Message::Cluster(_) = message {
-            let now = shoal_platform::clock::unix_micros() / 1000;
+            let now = unix_micros() / 1000;
             self.history.push(now, entry.clone());
         }
         let _ = self.readers.send(entry);

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use shoal_observer::Info;
+use shoal_observer::readiness::is_cluster_node;
 use shoal_rdb::{VERSION_WITH_TIMED_FIELDS, dump};
 use shoal_resp::{Frame, write_command};
 use shoal_slots::topology::parse_slots;
@@ -11,10 +13,10 @@ use shoal_slots::{Slot, SlotMap};
 use super::budget::Budget;
 use super::entry::Entry;
 use super::functions;
-use super::info::Info;
+use super::info::{evicted_keys, free_memory, incompleteness, predates_functions};
 use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
 use super::target::connect;
-use crate::remote::{Access, Address, Client, Failure, text_of};
+use crate::remote::{Access, Address, Client, Failure};
 
 /// The largest COUNT of a SCAN.
 const KEYS: u64 = 1000;
@@ -63,8 +65,8 @@ impl Servers {
     pub(super) async fn open(access: Access, seed: &Address) -> Result<Self, String> {
         let mut client = connect(&access, seed).await?;
         let said = |failure: Failure| format!("{seed}: {failure}");
-        let info = client.ask(&["INFO", "cluster"]).await.map_err(said)?;
-        let is_cluster = info.contains("cluster_enabled:1");
+        let info = client.info(&["INFO", "cluster"]).await.map_err(said)?;
+        let is_cluster = is_cluster_node(&info);
         let (mut slots, mut addresses) = (SlotMap::new(), vec![seed.clone()]);
         if is_cluster {
             let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
@@ -84,8 +86,8 @@ impl Servers {
         for node in addresses {
             let mut client = connect(&access, &node).await?;
             let said = |failure: Failure| format!("{node}: {failure}");
-            let info = Info(client.ask(&["INFO"]).await.map_err(said)?);
-            let mut reason = info.incompleteness();
+            let info = client.info(&["INFO"]).await.map_err(said)?;
+            let mut reason = incompleteness(&info);
             if is_cluster && reason.is_none() {
                 reason = cluster_incompleteness(&mut client).await;
             }
@@ -94,7 +96,7 @@ impl Servers {
             }
             parts.extend(info.databases().map(|(database, keys)| Part {
                 node: node.clone(),
-                run: info.field("run_id").unwrap_or_default().to_owned(),
+                run: info.get("run_id").unwrap_or_default().to_owned(),
                 database,
                 keys,
             }));
@@ -117,7 +119,7 @@ impl Servers {
 
     /// Returns the number of keys that the servers had evicted when they were opened.
     pub(super) fn evicted_keys(&self) -> u64 {
-        self.nodes.iter().map(|(_, info)| info.evicted_keys()).sum()
+        self.nodes.iter().map(|(_, info)| evicted_keys(info)).sum()
     }
 
     /// How many keys each database has.
@@ -193,7 +195,7 @@ impl Servers {
     pub(super) async fn functions(&self) -> Result<Vec<Bytes>, String> {
         let mut libraries: Vec<Bytes> = Vec::new();
         for (node, info) in &self.nodes {
-            if info.predates_functions() {
+            if predates_functions(info) {
                 continue;
             }
             let mut client = connect(&self.access, node).await?;
@@ -215,10 +217,11 @@ impl Servers {
 ///
 /// A server that denies these commands is not checked.
 async fn cluster_incompleteness(client: &mut Client) -> Option<&'static str> {
-    let state = client.ask(&["CLUSTER", "INFO"]).await.unwrap_or_default();
-    if state.contains("cluster_state:fail") {
+    let state = client.info(&["CLUSTER", "INFO"]).await.unwrap_or_default();
+    if state.get("cluster_state") == Some("fail") {
         return Some("reports that its cluster is down. Run the command again when it is up");
     }
+    // Search the text, so that the check also works on lines that a parser would reject.
     let nodes = client.ask(&["CLUSTER", "NODES"]).await.unwrap_or_default();
     nodes
         .contains("->-")
@@ -254,7 +257,7 @@ impl Scan {
         }
         let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
         let (next, keys) = frames.pop().and_then(scanned).ok_or_else(unexpected)?;
-        let free = Info(frames.first().map(text_of).unwrap_or_default()).free_memory();
+        let free = frames.first().and_then(|info| free_memory(&info.into()));
         self.budget = Budget { free };
 
         request.clear();

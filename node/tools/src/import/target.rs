@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use shoal_observer::Info;
+use shoal_observer::readiness::is_cluster_node;
 use shoal_resp::{Frame, write_command};
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{Address as Place, Redirect, RedirectKind, SLOT_COUNT, Slot, SlotMap};
@@ -10,8 +12,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::budget::Budget;
-use super::info::Info;
-use crate::remote::{Access, Address, Client, Failure, text_of};
+use super::info::{evicted_keys, free_memory};
+use crate::remote::{Access, Address, Client, Failure};
 
 /// How long a node may be away: a failover takes less.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -42,8 +44,8 @@ impl Target {
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
         let mut client = connect(&access, &seed).await?;
         let said = |failure: Failure| format!("{seed}: {failure}");
-        let info = client.ask(&["INFO", "cluster"]).await.map_err(said)?;
-        if !info.contains("cluster_enabled:1") {
+        let info = client.info(&["INFO", "cluster"]).await.map_err(said)?;
+        if !is_cluster_node(&info) {
             return Err(format!(
                 "{seed} is no member of a cluster. To copy one server to another let it be a replica for a while: \
                  REPLICAOF"
@@ -212,7 +214,7 @@ impl Target {
                 .zip(replies)
                 .map(|(place, reply)| match reply.as_error() {
                     Some(error) => Err(format!("{place}: {}", String::from_utf8_lossy(error))),
-                    None => Ok((place.clone(), Info(text_of(&reply)))),
+                    None => Ok((place.clone(), Info::from(&reply))),
                 });
         infos.collect()
     }
@@ -227,10 +229,7 @@ impl Target {
     /// Returns the budget of the primary with the least free memory.
     pub(super) async fn budget(&mut self) -> Result<Budget, String> {
         let infos = self.info("memory").await?;
-        let free = infos
-            .iter()
-            .filter_map(|(_, info)| info.free_memory())
-            .min();
+        let free = infos.iter().filter_map(|(_, info)| free_memory(info)).min();
         Ok(Budget { free })
     }
 
@@ -238,7 +237,7 @@ impl Target {
     pub(super) async fn newly_evicted(&mut self) -> Result<u64, String> {
         let mut evicted = 0;
         for (place, info) in self.info("stats").await? {
-            let now = info.evicted_keys();
+            let now = evicted_keys(&info);
             evicted += now.saturating_sub(self.evicted.insert(place, now).unwrap_or(now));
         }
         Ok(evicted)

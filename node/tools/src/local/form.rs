@@ -49,12 +49,7 @@ async fn form_or_wait(options: &Options, nodes: &Nodes) -> Result<(), String> {
 async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
     let deadline = Instant::now() + START_MAX;
     for node in &mut nodes.0 {
-        loop {
-            let ours = format!("process_id:{}", node.pid());
-            let info = node.ask(&["INFO", "server"]).await;
-            if info.is_ok_and(|info| has_line(&info, &ours)) {
-                break;
-            }
+        while node.info("server").await.number("process_id") != Some(node.pid()) {
             if let Some(reason) = node.death() {
                 return Err(reason);
             }
@@ -68,8 +63,4 @@ async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
         }
     }
     Ok(())
-}
-
-pub(super) fn has_line(text: &str, line: &str) -> bool {
-    text.lines().any(|found| found.trim_end() == line)
 }

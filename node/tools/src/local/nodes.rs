@@ -6,10 +6,11 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
+use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
+use shoal_observer::Info;
 use shoal_platform::fs::make_directories;
 use tokio::time::{Instant, sleep};
 
-use super::table::Row;
 use super::{Options, conf, say};
 use crate::remote::{Access, Address, Client, Failure};
 
@@ -75,26 +76,24 @@ impl Nodes {
         Ok(nodes)
     }
 
-    pub(super) fn find(&mut self, port: u16) -> Option<&mut Node> {
-        self.0.iter_mut().find(|node| node.port == port)
+    /// Returns the node at `port`, unless it is paused or has exited.
+    pub(super) fn running(&mut self, port: u16) -> Option<&mut Node> {
+        let node = self.0.iter_mut().find(|node| node.port == port);
+        node.filter(|node| node.state == State::Running)
     }
 
-    /// All nodes, as the first one that answers sees them. Who answers is asked first the next time.
-    pub(super) async fn rows(&mut self) -> Vec<Row> {
-        let mut rows = Vec::new();
-        let mut answered = 0;
-        for (place, node) in self.0.iter_mut().enumerate() {
-            if node.state != State::Running {
-                continue;
-            }
-            if let Ok(answer) = node.ask(&["CLUSTER", "NODES"]).await {
-                rows = answer.lines().filter_map(Row::parse).collect();
-                answered = place;
-                break;
+    /// Returns `CLUSTER NODES` of the first node that answers. That node is asked first next time.
+    pub(super) async fn view(&mut self) -> Vec<NodeLine> {
+        for (index, node) in self.0.iter_mut().enumerate() {
+            if node.state == State::Running
+                && let Ok(text) = node.ask(&["CLUSTER", "NODES"]).await
+                && let Ok(view) = parse_nodes(&text)
+            {
+                self.0.rotate_left(index);
+                return view;
             }
         }
-        self.0.rotate_left(answered);
-        rows
+        Vec::new()
     }
 
     /// Stops all nodes: first politely, then for sure.
@@ -157,6 +156,11 @@ impl Node {
             }
             Err(why) => Err(self.complaint(words, &why)),
         }
+    }
+
+    /// Returns one section of `INFO`, or no fields if the node does not answer.
+    pub(super) async fn info(&mut self, section: &str) -> Info {
+        Info::new(self.ask(&["INFO", section]).await.unwrap_or_default())
     }
 
     fn complaint(&self, words: &[&str], why: &Failure) -> String {

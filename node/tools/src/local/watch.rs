@@ -1,17 +1,17 @@
-//! What becomes of the cluster while it runs, told in the words of the simulation; and what the person at the terminal does to it.
+//! Prints the events of the running cluster, and executes the commands that the user types.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use shoal_sim::Happening;
+use shoal_gossip::nodes_conf::NodeLine;
+use shoal_observer::{Event, Kind, Snapshot, Status};
 use shoal_slots::Slot;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
 use super::nodes::{Node, Nodes, POLL, State};
-use super::table::{self, Row};
 use super::typed::{self, HELP, Wish};
-use super::{form::has_line, say};
+use super::{say, table};
+use crate::create::has_shard_data;
 
 /// How often it is looked at the cluster while nothing happens.
 const LOOK: Duration = Duration::from_secs(1);
@@ -27,23 +27,15 @@ struct Lost {
     slot: Slot,
     at: Instant,
     /// The other node that has the slots now, and since when.
-    heir: Option<(String, Duration)>,
-}
-
-/// Which ports are in which state, as the nodes see it.
-#[derive(Default)]
-struct Picture {
-    suspected: BTreeSet<String>,
-    failed: BTreeSet<String>,
-    owners: BTreeSet<String>,
+    heir: Option<(u16, Duration)>,
 }
 
 /// See the module.
 struct Watch {
     /// When the cluster began to serve: times count from then.
     began: Instant,
-    rows: Vec<Row>,
-    seen: Picture,
+    /// The latest reply to `CLUSTER NODES`.
+    view: Vec<NodeLine>,
     lost: Vec<Lost>,
     /// Something has happened, and not all is well yet.
     troubled: bool,
@@ -53,11 +45,10 @@ struct Watch {
 pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
     let mut ended = signal(SignalKind::child()).map_err(|error| error.to_string())?;
     let mut lines = typed::lines();
-    let rows = nodes.rows().await;
+    let view = nodes.view().await;
     let mut watch = Watch {
         began: Instant::now(),
-        seen: Picture::of(&rows),
-        rows,
+        view,
         lost: Vec::new(),
         troubled: false,
     };
@@ -77,20 +68,6 @@ pub(super) async fn watch(nodes: &mut Nodes) -> Result<(), String> {
     }
 }
 
-impl Picture {
-    fn of(rows: &[Row]) -> Self {
-        let ports = |holds: fn(&Row) -> bool| {
-            let rows = rows.iter().filter(|row| holds(row));
-            rows.map(|row| row.port.clone()).collect()
-        };
-        Self {
-            suspected: ports(Row::is_suspected),
-            failed: ports(Row::is_failed),
-            owners: ports(|row| row.first_slot().is_some()),
-        }
-    }
-}
-
 impl Watch {
     fn tell(&self, text: &str) {
         let since = self.began.elapsed().as_secs_f64();
@@ -100,17 +77,18 @@ impl Watch {
     /// One look at everything.
     async fn look(&mut self, nodes: &mut Nodes) {
         self.tell_ends(nodes);
-        let rows = nodes.rows().await;
-        if !rows.is_empty() {
-            let now = Picture::of(&rows);
-            self.rows = rows;
-            self.tell_changes(&now);
-            self.seen = now;
+        let view = nodes.view().await;
+        if !view.is_empty() {
+            let before = snapshot(&std::mem::replace(&mut self.view, view));
+            for (kind, ports) in snapshot(&self.view).changes_since(&before) {
+                self.tell(&Event::new(0, kind, ports, "").to_string());
+                self.troubled = true;
+            }
         }
         self.tell_takeovers(nodes).await;
-        if self.troubled && self.lost.is_empty() && is_well(nodes, &self.seen).await {
+        if self.troubled && self.lost.is_empty() && is_well(nodes, &self.view).await {
             self.troubled = false;
-            self.tell(&Happening::Well.to_string());
+            self.tell(&Event::new(0, Kind::Well, None::<u16>, "").to_string());
         }
     }
 
@@ -133,13 +111,13 @@ impl Watch {
     /// From now on no process answers at this port.
     fn lose(&mut self, port: u16) {
         self.troubled = true;
-        let row = self.rows.iter().find(|row| row.is_at(port));
-        let slot = row.and_then(Row::first_slot).and_then(Slot::new);
-        let known = self.lost.iter().any(|lost| lost.port == port);
-        if let (Some(row), Some(slot), false) = (row, slot, known) {
+        if let Some(line) = self.view.iter().find(|line| line.port == port)
+            && let Some(slot) = line.slots.iter().next()
+            && self.lost.iter().all(|lost| lost.port != port)
+        {
             self.lost.push(Lost {
                 port,
-                slots: row.slots().to_owned(),
+                slots: line.slots.to_string(),
                 key: key_in(slot),
                 slot,
                 at: Instant::now(),
@@ -148,49 +126,19 @@ impl Watch {
         }
     }
 
-    fn tell_changes(&mut self, now: &Picture) {
-        let before = &self.seen;
-        let doubted = |picture: &Picture| &picture.suspected | &picture.failed;
-        let changes = [
-            (
-                &now.suspected - &doubted(before),
-                Happening::Suspected(Vec::new()),
-            ),
-            (&now.failed - &before.failed, Happening::Failed(Vec::new())),
-            (
-                &doubted(before) - &doubted(now),
-                Happening::Recovered(Vec::new()),
-            ),
-            (
-                &now.owners - &before.owners,
-                Happening::Promoted(Vec::new()),
-            ),
-            (
-                &before.owners - &now.owners,
-                Happening::Replaced(Vec::new()),
-            ),
-        ];
-        for (ports, happening) in changes {
-            if !ports.is_empty() {
-                let ports: Vec<String> = ports.into_iter().collect();
-                self.tell(&format!("{}: {}", happening.phrase(), ports.join(", ")));
-                self.troubled = true;
-            }
-        }
-    }
-
     /// Asks for a key wherever slots are missed: what counts is when clients get answers again.
     async fn tell_takeovers(&mut self, nodes: &mut Nodes) {
         for mut lost in std::mem::take(&mut self.lost) {
             let took = lost.at.elapsed();
-            let owner = self.rows.iter().find(|row| row.has_slot(lost.slot.get()));
-            let other = owner.filter(|owner| !owner.is_at(lost.port));
-            if let (Some(heir), None) = (other, &lost.heir) {
-                lost.heir = Some((heir.port.clone(), took));
+            let owner = self.view.iter().find(|line| line.slots.contains(lost.slot));
+            let owner = owner.map(|line| line.port);
+            if let Some(heir) = owner.filter(|port| *port != lost.port) {
+                lost.heir.get_or_insert((heir, took));
             }
-            let port = owner.and_then(|owner| owner.port.parse().ok());
-            let node = port.and_then(|port| nodes.find(port));
-            if serves(node, &lost.key).await {
+            // `TYPE` changes nothing, and does not count as an access to the key.
+            if let Some(node) = owner.and_then(|port| nodes.running(port))
+                && node.ask(&["TYPE", &lost.key]).await.is_ok()
+            {
                 self.tell(&lost.end());
             } else if took > TAKEOVER_MAX {
                 let Lost { port, slots, .. } = &lost;
@@ -211,20 +159,12 @@ impl Watch {
             Wish::Revive(port) => return self.revive(port, nodes),
             Wish::Kill(port) | Wish::End(port) | Wish::Pause(port) => port,
         };
-        let runs = |node: &&mut Node| node.state() == State::Running;
-        let victim = match port {
-            Some(port) => nodes.find(port).filter(runs),
-            None => {
-                let mut owners = self.rows.iter().filter(|row| row.first_slot().is_some());
-                let first = owners.find_map(|row| {
-                    let port = row.port.parse().ok()?;
-                    let runs = |node: &Node| node.port == port && node.state() == State::Running;
-                    nodes.0.iter().any(runs).then_some(port)
-                });
-                first.and_then(|port| nodes.find(port))
-            }
-        };
-        let Some(node) = victim else {
+        let port = port.or_else(|| {
+            let owners = self.view.iter().filter(|line| !line.slots.is_empty());
+            let mut ports = owners.map(|line| line.port);
+            ports.find(|port| nodes.running(*port).is_some())
+        });
+        let Some(node) = port.and_then(|port| nodes.running(port)) else {
             return say("No such node runs. Enter shows all nodes");
         };
         let port = node.port;
@@ -278,13 +218,11 @@ impl Lost {
     }
 }
 
-/// Whether a client that asks there for the key gets an answer.
-async fn serves(node: Option<&mut Node>, key: &str) -> bool {
-    match node.filter(|node| node.state() == State::Running) {
-        // It changes nothing, and does not count as a use of the key.
-        Some(node) => node.ask(&["TYPE", key]).await.is_ok(),
-        None => false,
-    }
+/// Returns the status of each node, identified by its port.
+fn snapshot(view: &[NodeLine]) -> Snapshot<u16> {
+    let mut snapshot = Snapshot::default();
+    snapshot.nodes = view.iter().map(|line| (line.port, line.into())).collect();
+    snapshot
 }
 
 /// A key of this slot. One in 16384 is, so it is soon found.
@@ -295,16 +233,13 @@ fn key_in(slot: Slot) -> String {
 }
 
 /// Whether every node runs, none is doubted, and every replica is connected.
-async fn is_well(nodes: &mut Nodes, seen: &Picture) -> bool {
+async fn is_well(nodes: &mut Nodes, view: &[NodeLine]) -> bool {
     let runs = |node: &Node| node.state() == State::Running;
-    if !seen.suspected.is_empty() || !seen.failed.is_empty() || !nodes.0.iter().all(runs) {
+    if view.iter().any(|line| Status::from(line).is_flagged()) || !nodes.0.iter().all(runs) {
         return false;
     }
     for node in &mut nodes.0 {
-        let info = node.ask(&["INFO", "replication"]).await;
-        let connected =
-            |info: &str| has_line(info, "role:master") || has_line(info, "master_link_status:up");
-        if !info.is_ok_and(|info| connected(&info)) {
+        if !has_shard_data(&node.info("replication").await) {
             return false;
         }
     }

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use shoal_observer::Info;
 use shoal_platform::system_text;
 use shoal_platform::tls::{self, Stream};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
@@ -88,7 +89,12 @@ impl Client {
         Ok(text_of(&frame))
     }
 
-    /// The same for a reply of several parts.
+    /// Sends `INFO` or `CLUSTER INFO`, and parses the reply.
+    pub(crate) async fn info(&mut self, words: &[&str]) -> Result<Info, Failure> {
+        self.ask(words).await.map(Info::new)
+    }
+
+    /// Sends a command and returns its reply; an error reply is an error.
     pub(crate) async fn ask_frame(&mut self, words: &[&str]) -> Result<Frame, Failure> {
         let arguments: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
         let mut request = Vec::new();

@@ -143,35 +143,15 @@ impl Board {
         format!("  {time} {after:>+9.3} s  {}", self.sentence(event))
     }
 
+    /// Describes an event, with addresses instead of node IDs.
     fn sentence(&self, event: &Event) -> String {
-        let name = |id: &NodeId| {
-            let node = self.nodes.get(id);
-            node.map_or_else(|| id.clone(), |node| node.address.clone())
-        };
-        let names = |ids: &[NodeId]| ids.iter().map(name).collect::<Vec<_>>().join(", ");
-        let (nodes, text) = (names(&event.nodes), event.text.as_str());
-        let first = names(event.nodes.get(..1).unwrap_or_default());
-        let others = names(event.nodes.get(1..).unwrap_or_default());
-        match event.kind {
-            Kind::Done => format!("> {text}"),
-            Kind::Refused => format!("{nodes} refuses: {text}"),
-            Kind::Suspected if event.by.is_empty() => format!("suspected by some: {nodes}"),
-            Kind::Suspected => format!("suspected by {}: {nodes}", names(&event.by)),
-            Kind::Failed => format!("failed, says a majority: {nodes}"),
-            Kind::Recovered => format!("reachable again: {nodes}"),
-            Kind::Stands => format!("{nodes} asks for votes"),
-            Kind::Voted => format!("{first} votes for {others}"),
-            Kind::Promoted => format!("primary now: {nodes}"),
-            Kind::Replaced => format!("no primary any more: {nodes}"),
-            Kind::Unserved => format!("{text} of {SLOT_COUNT} slots are served"),
-            Kind::Served => {
-                let seconds = text.parse().unwrap_or(0.0) / 1000.0;
-                format!("all slots are served again; some were away for {seconds:.1} s")
+        let mut event = event.clone();
+        for id in event.nodes.iter_mut().chain(&mut event.by) {
+            if let Some(node) = self.nodes.get(id) {
+                id.clone_from(&node.address);
             }
-            Kind::Moved => format!("slots {text} moved from {first} to {others}"),
-            Kind::Well => "all is well: the nodes agree, and replicas are connected".into(),
-            _ => format!("{nodes}: {text}"),
         }
+        event.to_string()
     }
 }
 
@@ -257,15 +237,7 @@ mod tests {
             ],
             ..Nodes::default()
         }));
-        let event = |at, kind, text: &str| {
-            Message::Event(Event {
-                at,
-                kind,
-                nodes: vec!["1".into()],
-                by: Vec::new(),
-                text: text.into(),
-            })
-        };
+        let event = |at, kind, text: &str| Message::Event(Event::new(at, kind, ["1"], text));
         board.take(event(5_000, Kind::Failed, ""));
         board.take(event(7_250, Kind::Served, "2250"));
         let text = board.text();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use shoal_observer::{Health, Kind, Node, Role};
+use shoal_observer::{Health, Info, Kind, Node, Role};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -125,7 +125,7 @@ impl Operator {
         let deadline = Instant::now() + HAND_OVER_MAX;
         while Instant::now() < deadline {
             let info = member.ask(&["INFO", "replication"]).await?;
-            if info.lines().any(|line| line.trim_end() == "role:master") {
+            if Info::new(info).get("role") == Some("master") {
                 return Ok(format!("{} is the primary now", heir.address));
             }
             sleep(POLL).await;

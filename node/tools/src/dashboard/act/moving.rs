@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use shoal_observer::{Node, Role};
+use shoal_observer::{Info, Node, Role};
 use shoal_resp::{Frame, write_command};
 use shoal_slots::{Slot, SlotSet};
 use tokio::time::{Instant, sleep};
@@ -272,9 +272,8 @@ async fn databases_with_keys(node: &mut Member, slot: &str) -> Result<Vec<String
 
 /// Returns the databases of a node that have any key.
 async fn used_databases(node: &mut Member) -> Result<Vec<String>, String> {
-    let info = node.ask(&["INFO", "keyspace"]).await?;
-    let number = |line: &str| Some(line.strip_prefix("db")?.split_once(':')?.0.to_owned());
-    Ok(info.lines().filter_map(number).collect())
+    let info = Info::new(node.ask(&["INFO", "keyspace"]).await?);
+    Ok(info.databases().map(|(db, _)| db.to_string()).collect())
 }
 
 async fn has_keys(node: &mut Member, db: &str, slot: &str) -> Result<bool, String> {

@@ -1,0 +1,83 @@
+//! The parser of `INFO` and `CLUSTER INFO` replies.
+
+use core::str::FromStr;
+
+use shoal_resp::Frame;
+
+/// A reply to `INFO` or `CLUSTER INFO`: one `name:value` field per line.
+///
+/// Section headings and other lines without a colon are skipped.
+///
+/// ```
+/// use shoal_observer::Info;
+///
+/// let info = Info::new("# Server\r\nrole:master\r\nhz:10\r\ndb3:keys=12,expires=1\r\n");
+/// assert_eq!(info.get("role"), Some("master"));
+/// assert_eq!(info.number("hz"), Some(10));
+/// assert_eq!(info.get("db3").and_then(|db| Info::subfield(db, "expires")), Some("1"));
+/// assert_eq!(Vec::from_iter(info.databases()), [(3, 12)]);
+/// ```
+#[derive(Clone, Debug, Default, Eq, PartialEq)]
+pub struct Info(String);
+
+impl Info {
+    /// Wraps the text of a reply.
+    pub fn new(text: impl Into<String>) -> Self {
+        Self(text.into())
+    }
+
+    /// Returns the name and value of each field, in the order of the reply.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        let lines = self.0.lines();
+        lines.filter_map(|line| line.trim_end().split_once(':'))
+    }
+
+    /// Returns the value of a field.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&str> {
+        let mut fields = self.fields();
+        fields.find_map(|(found, value)| (found == name).then_some(value))
+    }
+
+    /// Returns the value of a field, or `None` if it is missing or not a valid `T`.
+    #[must_use]
+    pub fn number<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// Returns the index and key count of each non-empty database.
+    pub fn databases(&self) -> impl Iterator<Item = (u32, u64)> {
+        self.fields().filter_map(|(name, value)| {
+            let index = name.strip_prefix("db")?.parse().ok()?;
+            Some((index, Self::subfield(value, "keys")?.parse().ok()?))
+        })
+    }
+
+    /// Returns one part of a compound value such as `keys=3,expires=0`.
+    #[must_use]
+    pub fn subfield<'a>(value: &'a str, name: &str) -> Option<&'a str> {
+        let mut parts = value.split(',');
+        parts.find_map(|part| part.strip_prefix(name)?.strip_prefix('='))
+    }
+}
+
+impl From<&Frame> for Info {
+    /// Reads a string reply. Any other reply, including an error, has no fields.
+    fn from(reply: &Frame) -> Self {
+        Self::new(String::from_utf8_lossy(
+            reply.as_bytes().unwrap_or_default(),
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keyspace_section_lists_databases() {
+        let info = Info::new("# Keyspace\r\ndb0:keys=12,expires=1\r\ndb13:keys=1\r\ndbx:keys=9");
+        assert_eq!(Vec::from_iter(info.databases()), [(0, 12), (13, 1)]);
+        assert_eq!(Info::new("# Keyspace").databases().count(), 0);
+    }
+}

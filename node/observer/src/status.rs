@@ -1,0 +1,121 @@
+//! The rules that derive events from changes of cluster state.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use shoal_gossip::nodes_conf::NodeLine;
+use shoal_gossip::wire::NodeFlags;
+use shoal_slots::SLOT_COUNT;
+
+use crate::message::Kind;
+
+/// The state of every node at one time. `N` identifies a node: an ID, a port or a simulated host.
+///
+/// A program that has its own view of a cluster compares snapshots to get the events that an
+/// [`Observer`](crate::Observer) reports.
+///
+/// ```
+/// use shoal_observer::{Kind, Snapshot};
+///
+/// let before = Snapshot::default();
+/// let mut after = before.clone();
+/// after.nodes.entry(7000).or_default().failed = true;
+/// assert_eq!(after.changes_since(&before), [(Kind::Failed, vec![7000])]);
+/// assert_eq!(before.changes_since(&after), [(Kind::Recovered, vec![7000])]);
+/// ```
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Snapshot<N> {
+    /// The status of each node. A missing node has the default status.
+    pub nodes: BTreeMap<N, Status>,
+    /// The number of slots that clients can use.
+    pub served: usize,
+}
+
+impl<N: Copy + Ord> Snapshot<N> {
+    /// Returns each kind of event that leads from `before` to this state, with the affected nodes.
+    ///
+    /// The kinds are in the order of a failover, and the nodes in ascending order.
+    #[must_use]
+    pub fn changes_since(&self, before: &Self) -> Vec<(Kind, Vec<N>)> {
+        let nodes: BTreeSet<&N> = self.nodes.keys().chain(before.nodes.keys()).collect();
+        let mut changes = Vec::new();
+        for (kind, applies) in RULES {
+            let affected = nodes.iter().map(|node| **node);
+            let affected = affected.filter(|node| applies(before.status(node), self.status(node)));
+            changes.push((kind, Vec::from_iter(affected)));
+        }
+        changes.retain(|(_, nodes)| !nodes.is_empty());
+        changes.extend(coverage_change(before.served, self.served).map(|kind| (kind, Vec::new())));
+        changes
+    }
+
+    /// Returns the status of a node.
+    #[must_use]
+    pub fn status(&self, node: &N) -> Status {
+        self.nodes.get(node).copied().unwrap_or_default()
+    }
+}
+
+impl<N> Default for Snapshot<N> {
+    fn default() -> Self {
+        let nodes = BTreeMap::new();
+        Self { nodes, served: 0 }
+    }
+}
+
+/// The properties of a node whose changes are events.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+#[non_exhaustive]
+pub struct Status {
+    /// Whether some node flags it PFAIL.
+    pub suspected: bool,
+    /// Whether some node flags it FAIL.
+    pub failed: bool,
+    /// Whether it is a primary with slots.
+    pub owns_slots: bool,
+}
+
+impl Status {
+    /// Returns whether the node is flagged PFAIL or FAIL.
+    #[must_use]
+    pub const fn is_flagged(self) -> bool {
+        self.suspected || self.failed
+    }
+
+    /// Returns the events that lead from `before` to this status.
+    pub(crate) fn changes_since(self, before: Self) -> impl Iterator<Item = Kind> {
+        let rules = RULES.into_iter();
+        rules.filter_map(move |(kind, applies)| applies(before, self).then_some(kind))
+    }
+}
+
+impl From<&NodeLine> for Status {
+    fn from(line: &NodeLine) -> Self {
+        Self {
+            suspected: line.flags.contains(NodeFlags::PFAIL),
+            failed: line.flags.contains(NodeFlags::FAIL),
+            owns_slots: !line.slots.is_empty(),
+        }
+    }
+}
+
+/// An event, and the condition on the old and the new status under which it occurs.
+type Rule = (Kind, fn(Status, Status) -> bool);
+
+const RULES: [Rule; 5] = [
+    (Kind::Suspected, |old, new| {
+        !old.is_flagged() && new.suspected
+    }),
+    (Kind::Failed, |old, new| !old.failed && new.failed),
+    (Kind::Recovered, |old, new| {
+        old.is_flagged() && !new.is_flagged()
+    }),
+    (Kind::Promoted, |old, new| !old.owns_slots && new.owns_slots),
+    (Kind::Replaced, |old, new| old.owns_slots && !new.owns_slots),
+];
+
+/// Returns the event for a change in the number of served slots.
+pub(crate) fn coverage_change(old: usize, new: usize) -> Option<Kind> {
+    let full = new == usize::from(SLOT_COUNT);
+    (new != old).then_some(if full { Kind::Served } else { Kind::Unserved })
+}
