@@ -1,44 +1,29 @@
 //! `shoal doctor`: what is wrong with a cluster, and what to do about it. For people, and for scripts, which read the exit code.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Parser;
 use shoal_observer::{Finding, Level};
-use tokio::time::Instant;
 
-use crate::remote::{Address, Login, Watcher};
-use crate::terminal::{run_to, say};
-
-/// How long nodes have to tell everything. Those that do not answer are silent after two seconds.
-const PATIENCE: Duration = Duration::from_secs(10);
+use crate::remote::Seeds;
+use crate::terminal::{options, run_to, say};
 
 /// Say what is wrong with a cluster, and what to do about it. The exit code is 0 if nothing is, 1 if there are warnings or errors, and 2 if no
 /// node can be asked.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal doctor", version)]
 struct Options {
-    /// Some nodes of the cluster; they name the others [default: 127.0.0.1:6379].
-    #[arg(value_name = "HOST:PORT")]
-    nodes: Vec<Address>,
     #[command(flatten)]
-    login: Login,
+    seeds: Seeds,
 }
 
 /// Asks, and ends.
 pub fn main() -> ExitCode {
-    let options = Options::parse_from(std::env::args_os().skip(1));
-    run_to(examine(options), ExitCode::from(2))
+    run_to(examine(options()), ExitCode::from(2))
 }
 
 async fn examine(options: Options) -> Result<ExitCode, String> {
-    let access = options.login.prepare()?;
-    let nodes = match options.nodes.is_empty() {
-        true => vec![Address::here(6379)],
-        false => options.nodes,
-    };
-    let mut watcher = Watcher::new(access, &nodes);
-    watcher.find(Instant::now() + PATIENCE).await?;
+    let watcher = options.seeds.discover().await?;
     let findings = watcher.observer().findings(watcher.now()).findings;
     for finding in &findings {
         say(&text(finding));

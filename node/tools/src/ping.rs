@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use clap::Parser;
 use shoal_observer::{Info, readiness};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::remote::{Access, Address, Client, Failure, Login};
-use crate::terminal::{refuse, run, say};
+use crate::remote::{Access, Address, Client, Failure, Login, may_retry};
+use crate::terminal::{options, refuse, run, say};
 
 /// How often a node is asked again.
 const POLL: Duration = Duration::from_millis(100);
@@ -22,7 +22,11 @@ const POLL: Duration = Duration::from_millis(100);
 #[command(name = "shoal ping", version)]
 struct Options {
     /// The nodes [default: 127.0.0.1:6379].
-    #[arg(value_name = "HOST:PORT")]
+    #[arg(
+        value_name = "HOST:PORT",
+        default_value = ":6379",
+        hide_default_value = true
+    )]
     nodes: Vec<Address>,
     /// Be content with any answer: a node that loads its data, or wants a password, is alive.
     #[arg(long, conflicts_with = "cluster")]
@@ -39,29 +43,21 @@ struct Options {
 
 /// Asks, and ends.
 pub fn main() -> ExitCode {
-    let options = Options::parse_from(std::env::args_os().skip(1));
-    run(ping(options))
+    run(ping(options()))
 }
 
 async fn ping(options: Options) -> Result<(), String> {
     let access = options.login.prepare()?;
     let deadline = Instant::now() + Duration::from_secs(options.wait.into());
-    let nodes = match options.nodes.is_empty() {
-        true => vec![Address::here(6379)],
-        false => options.nodes.clone(),
-    };
     let mut complaints = Vec::new();
-    for node in &nodes {
-        loop {
-            match ask(&options, &access, node).await {
-                Ok(answer) => say(&format!("{node} {answer}")),
-                Err(_) if Instant::now() < deadline => {
-                    sleep(POLL).await;
-                    continue;
-                }
-                Err(why) => complaints.push(format!("{node} {why}")),
-            }
-            break;
+    for node in &options.nodes {
+        let mut result = ask(&options, &access, node).await;
+        while result.is_err() && may_retry(deadline, POLL).await {
+            result = ask(&options, &access, node).await;
+        }
+        match result {
+            Ok(answer) => say(&format!("{node} {answer}")),
+            Err(why) => complaints.push(format!("{node} {why}")),
         }
     }
     match complaints.is_empty() {

@@ -1,9 +1,16 @@
-//! What subcommands have in common that a person at a terminal starts, or a script: what they say, and how they end.
+//! Arguments, output, signals and the runtime, shared by all commands.
 
 use std::io::Write;
 use std::process::ExitCode;
 
+use clap::Parser;
 use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Parses the arguments after the name of the command. Exits if they are invalid.
+pub(crate) fn options<T: Parser>() -> T {
+    T::parse_from(std::env::args_os().skip(1))
+}
 
 /// Writes a line for the user.
 pub(crate) fn say(text: &str) {
@@ -11,9 +18,10 @@ pub(crate) fn say(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
-/// Writes `text` to standard output without a line ending.
+/// Writes `text` to standard output without a line ending, and flushes it.
 pub(crate) fn raw(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
+    let _ = std::io::stdout().flush();
 }
 
 /// Writes `reason` to standard error and returns a failure code.
@@ -21,6 +29,19 @@ pub(crate) fn raw(text: &str) {
 pub(crate) fn refuse(reason: &str) -> ExitCode {
     eprintln!("{reason}");
     ExitCode::FAILURE
+}
+
+/// Installs handlers for SIGINT and SIGTERM, and returns a future that waits for either.
+pub(crate) fn stop_signal() -> Result<impl Future<Output = ()>, String> {
+    let listen = |kind| signal(kind).map_err(|error| error.to_string());
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
 }
 
 /// Runs a subcommand to its end. Why it failed goes to the standard error.

@@ -1,14 +1,15 @@
 //! One file of a log, read to its end or to where it stops making sense.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
 use shoal_aof::{LogItem, LogLimits, LogReader, Place, TornKind};
 use shoal_platform::system_text;
 
-use super::preamble::check_preamble;
-use super::{Unsound, say};
+use super::Unsound;
+use crate::check_rdb;
+use crate::terminal::{raw, say};
 
 /// What is done about what is found.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -66,7 +67,10 @@ pub(super) fn check_file(
         return Ok(Checked::Empty);
     }
     let start = if preamble {
-        check_preamble(name, &mut file)?
+        let len = check_rdb::check(name, &mut file)
+            .map_err(|_| Unsound::because("RDB preamble of AOF file is not sane, aborting."))?;
+        say("RDB preamble is OK, proceeding with AOF tail...");
+        len
     } else {
         0
     };
@@ -244,9 +248,8 @@ fn fix(file: &File, name: &str, size: u64, ok: u64, last: bool) -> Result<Checke
         "This will shrink the AOF {name} from {size} bytes, with {} bytes, to {ok} bytes",
         size - ok
     ));
-    crate::terminal::raw("Continue? [y/N]: ");
+    raw("Continue? [y/N]: ");
     // The end of the input means no.
-    let _ = io::stdout().flush();
     let mut answer = String::new();
     let answered = io::stdin().read_line(&mut answer).is_ok();
     if !answered || !answer.starts_with(['y', 'Y']) {

@@ -2,10 +2,10 @@
 //! cut what is not.
 
 mod file;
-mod preamble;
 
 use std::borrow::Cow;
-use std::io;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -13,13 +13,8 @@ use shoal_aof::{FileInfo, Form, Manifest};
 use shoal_config::read_text;
 use shoal_platform::system_text;
 
-use crate::terminal;
+use crate::terminal::say;
 use file::{Checked, Mode, check_file};
-
-/// Says a line.
-fn say(text: &str) {
-    terminal::raw(&format!("{text}\n"));
-}
 
 /// Ends the check: the log is not sound, or cannot be looked at. The reason was said.
 #[derive(Debug)]
@@ -32,72 +27,49 @@ impl Unsound {
     }
 }
 
-/// What is asked for.
-#[derive(Debug)]
-struct Request {
-    path: String,
-    mode: Mode,
-}
-
 /// Runs the tool with these words behind its name.
 pub fn main(name: &str, words: &[String]) -> ExitCode {
-    let Some(request) = read_words(words) else {
-        say(&format!(
-            "Usage: {name} [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>"
-        ));
-        return ExitCode::FAILURE;
-    };
-    let request = match request {
-        Ok(request) => request,
-        Err(Unsound) => return ExitCode::FAILURE,
-    };
-    match run(&request) {
+    match run(name, words) {
         Ok(()) => ExitCode::SUCCESS,
         Err(Unsound) => ExitCode::FAILURE,
     }
 }
 
-fn read_words(words: &[String]) -> Option<Result<Request, Unsound>> {
-    let request = |path: &String, mode| {
-        let path = path.clone();
-        Some(Ok(Request { path, mode }))
-    };
-    match words {
-        [path] => request(path, Mode::Check),
-        [fix, path] if fix == "--fix" => request(path, Mode::Fix),
+fn run(program: &str, words: &[String]) -> Result<(), Unsound> {
+    let (name, mode) = match words {
+        [path] => (path, Mode::Check),
+        [fix, path] if fix == "--fix" => (path, Mode::Fix),
         [truncate, time, path] if truncate == "--truncate-to-timestamp" => match time.parse() {
-            Ok(time) => request(path, Mode::TruncateTo(time)),
-            Err(_) => Some(Err(Unsound::because("Invalid timestamp, aborting..."))),
+            Ok(time) => (path, Mode::TruncateTo(time)),
+            Err(_) => return Err(Unsound::because("Invalid timestamp, aborting...")),
         },
-        _ => None,
-    }
-}
-
-fn run(request: &Request) -> Result<(), Unsound> {
-    let path = Path::new(&request.path);
-    let start = read_start(path).map_err(|error| {
-        let error = system_text(&error);
-        Unsound::because(&format!("Cannot open file {}: {error}", request.path))
-    })?;
+        _ => {
+            return Err(Unsound::because(&format!(
+                "Usage: {program} [--fix|--truncate-to-timestamp $timestamp] <file.manifest|file.aof>"
+            )));
+        }
+    };
+    let path = Path::new(name);
+    let start = read_start(path)?;
     if is_manifest(&start) {
-        check_parts(path, request.mode)
+        check_parts(path, mode)
     } else {
         say("Start checking Old-Style AOF");
         let preamble = Form::of(&start) == Some(Form::Rdb);
-        let checked = check_file(&request.path, path, preamble, true, request.mode)?;
-        conclude(checked, &request.path, "AOF", request.mode);
+        let checked = check_file(name, path, preamble, true, mode)?;
+        conclude(checked, name, "AOF", mode);
         Ok(())
     }
 }
 
 /// Enough of a file to see what it is.
-fn read_start(path: &Path) -> io::Result<Vec<u8>> {
-    use std::io::Read;
+fn read_start(path: &Path) -> Result<Vec<u8>, Unsound> {
     let mut start = Vec::new();
-    std::fs::File::open(path)?
-        .take(64 * 1024)
-        .read_to_end(&mut start)?;
-    Ok(start)
+    let read = File::open(path).and_then(|file| file.take(64 * 1024).read_to_end(&mut start));
+    read.map(|_| start).map_err(|error| {
+        let error = system_text(&error);
+        Unsound::because(&format!("Cannot open file {}: {error}", path.display()))
+    })
 }
 
 /// Whether the first line that is no comment is one of a manifest.
@@ -116,11 +88,7 @@ fn check_parts(path: &Path, mode: Mode) -> Result<(), Unsound> {
     let last = manifest.files().last().map(|file| file.name.clone());
     let check = |info: &FileInfo, kind: &str| {
         let path = directory.join(&info.name);
-        let start = read_start(&path).map_err(|error| {
-            let error = system_text(&error);
-            Unsound::because(&format!("Cannot open file {}: {error}", path.display()))
-        })?;
-        let preamble = Form::of(&start) == Some(Form::Rdb);
+        let preamble = Form::of(&read_start(&path)?) == Some(Form::Rdb);
         if kind == "BASE AOF" {
             let form = if preamble { "RDB" } else { "RESP" };
             say(&format!("Start to check BASE AOF ({form} format)."));

@@ -4,21 +4,18 @@
 mod report;
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::Read;
 use std::process::ExitCode;
 
+use indicatif::{ProgressBar, ProgressStyle};
 use shoal_platform::system_text;
 use shoal_rdb::{Item, Limits, Reader};
 
+use crate::terminal::say;
 use report::Report;
 
 /// How much is read at once.
 const READ_LEN: usize = 1 << 20;
-
-/// Says a line.
-fn say(text: &str) {
-    crate::terminal::raw(&format!("{text}\n"));
-}
 
 /// Runs the tool with these words behind its name.
 pub fn main(name: &str, words: &[String]) -> ExitCode {
@@ -60,38 +57,32 @@ pub(crate) fn check(name: &str, file: &mut File) -> Result<u64, Damaged> {
     // What a node cannot hold may be sound all the same.
     reader.leave_out_unknown();
     let mut report = Report::default();
-    let mut progress = Progress::new(size);
+    let style = ProgressStyle::with_template("[{bar:50}] {percent}%");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
+    let progress = ProgressBar::new(size).with_style(style.progress_chars("#."));
     let mut buffer = vec![0; READ_LEN];
-    loop {
+    let result = loop {
         match take_items(&mut reader, &mut report) {
-            Ok(false) => {}
-            Ok(true) => {
-                progress.clear();
-                let offset = reader.offset();
-                say(&format!("[offset {offset}] \\o/ RDB looks OK! \\o/"));
-                report.show();
-                return Ok(offset);
-            }
+            Ok(false) => progress.set_position(reader.offset()),
+            Ok(true) => break Ok(reader.offset()),
             Err(what) => {
-                progress.clear();
                 if let Some(key) = reader.refused_key() {
                     report.set_key(key);
                 }
-                return Err(report.damage(reader.offset(), &what));
+                break Err(what);
             }
         }
-        progress.show(reader.offset());
-        let failure = match file.read(&mut buffer) {
-            Ok(0) => "Unexpected EOF reading RDB file".to_owned(),
-            Ok(len) => {
-                reader.feed(buffer.get(..len).unwrap_or_default());
-                continue;
-            }
-            Err(error) => system_text(&error),
-        };
-        progress.clear();
-        return Err(report.damage(reader.offset(), &failure));
-    }
+        match file.read(&mut buffer) {
+            Ok(0) => break Err("Unexpected EOF reading RDB file".to_owned()),
+            Ok(len) => reader.feed(buffer.get(..len).unwrap_or_default()),
+            Err(error) => break Err(system_text(&error)),
+        }
+    };
+    progress.finish_and_clear();
+    let offset = result.map_err(|what| report.damage(reader.offset(), &what))?;
+    say(&format!("[offset {offset}] \\o/ RDB looks OK! \\o/"));
+    report.show();
+    Ok(offset)
 }
 
 /// Takes what can be read. True at the end.
@@ -106,43 +97,10 @@ fn take_items(reader: &mut Reader, report: &mut Report) -> Result<bool, String> 
     Ok(false)
 }
 
-/// How far it is, for people who wait: a line on the terminal that is written over.
-struct Progress {
-    size: u64,
-    shown: Option<u64>,
-    wanted: bool,
-}
-
-impl Progress {
-    fn new(size: u64) -> Self {
-        Self {
-            size,
-            shown: None,
-            wanted: io::stderr().is_terminal(),
-        }
-    }
-
-    fn show(&mut self, offset: u64) {
-        let percent = offset.saturating_mul(100).checked_div(self.size);
-        if self.wanted && percent != self.shown {
-            self.shown = percent;
-            let percent = percent.unwrap_or(0).min(100);
-            let done = usize::try_from(percent / 2).unwrap_or(0);
-            let bar = format!("{}{}", "#".repeat(done), ".".repeat(50 - done));
-            // A terminal that went away is no reason to stop.
-            let _ = write!(io::stderr(), "\r[{bar}] {percent}%");
-        }
-    }
-
-    fn clear(&mut self) {
-        if self.shown.take().is_some() {
-            let _ = write!(io::stderr(), "\r{}\r", " ".repeat(60));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io::{self, Write};
+
     use super::*;
     use shoal_rdb::{Writer, WriterConfig};
 

@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use shoal_observer::Info;
 use shoal_slots::{NodeId, SlotSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::member::{Member, POLL};
 use super::plan::{Plan, place, plan};
 use super::reach::explain;
 use super::{check_places, expect_empty};
+use crate::remote::may_retry;
 use crate::terminal::say;
 
 /// How long each step may take before we give up.
@@ -114,9 +115,7 @@ async fn acquaint(members: &mut [Member]) -> Result<(), String> {
     let (mut best, mut since, mut explained) = (usize::MAX, Instant::now(), false);
     introduce(members).await?;
     loop {
-        for member in members.iter_mut() {
-            member.look().await?;
-        }
+        refresh(members).await?;
         let missing = missing(members);
         if missing.is_empty() {
             return Ok(());
@@ -133,11 +132,18 @@ async fn acquaint(members: &mut [Member]) -> Result<(), String> {
             introduce(members).await?;
             since = Instant::now();
         }
-        if Instant::now() >= deadline {
+        if !may_retry(deadline, POLL).await {
             return Err(explain(members, &missing).await);
         }
-        sleep(POLL).await;
     }
+}
+
+/// Updates every member's view of the cluster.
+async fn refresh(members: &mut [Member]) -> Result<(), String> {
+    for member in members {
+        member.look().await?;
+    }
+    Ok(())
 }
 
 /// Who is not in touch with whom.
@@ -194,9 +200,7 @@ async fn replicate(members: &mut [Member], replicas: Vec<(usize, NodeId)>) -> Re
 /// Slots that no node has, though there are empty primaries for them: an earlier run was interrupted while giving them out. Where there are keys,
 /// slots may have been lost, and what to do then is for the operator to say.
 async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
-    for member in members.iter_mut() {
-        member.look().await?;
-    }
+    refresh(members).await?;
     let mut free = SlotSet::full();
     if let Some(member) = members.first() {
         free.subtract(&member.slots());
@@ -222,9 +226,7 @@ async fn finish_interrupted(members: &mut [Member]) -> Result<(), String> {
 
 /// Gives slots to the primaries that have none, in equal parts.
 async fn share_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), String> {
-    for member in members.iter_mut() {
-        member.look().await?;
-    }
+    refresh(members).await?;
     let empty = members
         .iter_mut()
         .filter(|member| member.is_empty_primary());
@@ -234,12 +236,8 @@ async fn share_slots(members: &mut [Member], slots: &SlotSet) -> Result<(), Stri
     for (index, member) in empty.into_iter().enumerate() {
         let part = all * (index + 1) / count - all * index / count;
         let part: SlotSet = left.by_ref().take(part).collect();
-        let mut words = vec!["CLUSTER".to_owned(), "ADDSLOTSRANGE".to_owned()];
-        for range in part.ranges() {
-            words.extend([range.start().to_string(), range.end().to_string()]);
-        }
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        member.ask(&words).await?;
+        let command = ["CLUSTER", "ADDSLOTSRANGE"];
+        member.ask_with_ranges(&command, &part, &[]).await?;
     }
     Ok(())
 }
@@ -276,7 +274,7 @@ async fn all(
             if answer.as_ref().is_ok_and(|text| fits(&Info::new(text))) {
                 break;
             }
-            if Instant::now() >= deadline {
+            if !may_retry(deadline, POLL).await {
                 let last = answer.unwrap_or_else(|error| error);
                 return Err(format!(
                     "{} does not {what} after {} s:\n{last}",
@@ -284,7 +282,6 @@ async fn all(
                     STEP_MAX.as_secs()
                 ));
             }
-            sleep(POLL).await;
         }
     }
     Ok(())

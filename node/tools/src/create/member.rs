@@ -8,9 +8,9 @@ use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
 use shoal_gossip::wire::NodeFlags;
 use shoal_resp::Frame;
 use shoal_slots::{NodeId, SlotSet};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::remote::{Access, Address, Client, Failure, text_of};
+use crate::remote::{Access, Address, Client, Failure, field, may_retry, text_of};
 
 /// How often conditions are looked at.
 pub(super) const POLL: Duration = Duration::from_millis(50);
@@ -42,18 +42,18 @@ impl Member {
     ) -> Result<Self, String> {
         let complaint = |why: &dyn std::fmt::Display| format!("{address}: {why}");
         let mut client = loop {
-            match reach(access, address).await {
+            let failure = match reach(access, address).await {
                 Ok(client) => break client,
-                Err(failure) if failure.is("NOAUTH") => {
-                    return Err(complaint(
-                        &"it wants a password: put it into the environment as REDISCLI_AUTH",
-                    ));
-                }
-                Err(Failure::Unreachable(_)) if Instant::now() < deadline => sleep(POLL).await,
-                Err(failure) if failure.is("LOADING") && Instant::now() < deadline => {
-                    sleep(POLL).await;
-                }
-                Err(failure) => return Err(complaint(&failure)),
+                Err(failure) => failure,
+            };
+            if failure.is("NOAUTH") {
+                return Err(complaint(
+                    &"it wants a password: put it into the environment as REDISCLI_AUTH",
+                ));
+            }
+            let starting = matches!(failure, Failure::Unreachable(_)) || failure.is("LOADING");
+            if !starting || !may_retry(deadline, POLL).await {
+                return Err(complaint(&failure));
             }
         };
         let id = client.ask(&["CLUSTER", "MYID"]).await.map_err(|failure| {
@@ -98,10 +98,7 @@ impl Member {
 
     /// The same for a reply of several parts.
     pub(crate) async fn ask_frame(&mut self, words: &[&str]) -> Result<Frame, String> {
-        let mut result = Err(Failure::Unreachable("not connected".into()));
-        if let Some(client) = &mut self.client {
-            result = client.ask_frame(words).await;
-        }
+        let mut result = async { self.client()?.ask_frame(words).await }.await;
         if let Err(Failure::Unreachable(_)) = result {
             self.client = None;
             result = match Client::connect(&self.access, &self.address).await {
@@ -126,36 +123,40 @@ impl Member {
     /// the command on a new connection, which would use database 0.
     pub(crate) async fn ask_in(&mut self, db: &str, words: &[&str]) -> Result<Frame, String> {
         self.select(db).await?;
-        let result = match &mut self.client {
-            Some(client) => client.ask_frame(words).await,
-            None => Err(Failure::Unreachable("not connected".into())),
-        };
+        let result = async { self.client()?.ask_frame(words).await }.await;
         result.map_err(|failure| format!("{}: {}: {failure}", self.address, words.join(" ")))
     }
 
-    /// Sends a command that is written already, once, and waits for as long as it takes.
+    /// Sends an encoded command once, without the usual time limit.
     pub(crate) async fn send(&mut self, request: &[u8]) -> Result<(), String> {
-        let complaint = |why: &dyn std::fmt::Display| format!("{}: {why}", self.address);
-        let client = self
-            .client
-            .as_mut()
-            .ok_or_else(|| complaint(&"not connected"))?;
-        let replies = client
-            .exchange(request, 1)
-            .await
-            .map_err(|why| complaint(&why))?;
-        match replies.first().and_then(Frame::as_error) {
-            Some(error) => Err(complaint(&String::from_utf8_lossy(error))),
-            None => Ok(()),
-        }
+        let replies = async { self.client()?.exchange(request, 1).await }.await;
+        let result = replies.and_then(|replies| replies.iter().try_for_each(Failure::check));
+        result.map_err(|failure| format!("{}: {failure}", self.address))
+    }
+
+    /// Sends `command` followed by the bounds of each range of `slots`, and then `suffix`.
+    pub(crate) async fn ask_with_ranges(
+        &mut self,
+        command: &[&str],
+        slots: &SlotSet,
+        suffix: &[&str],
+    ) -> Result<String, String> {
+        let bounds = slots.ranges().flat_map(|it| [*it.start(), *it.end()]);
+        let bounds: Vec<String> = bounds.map(|slot| slot.to_string()).collect();
+        let bounds: Vec<&str> = bounds.iter().map(String::as_str).collect();
+        self.ask(&[command, &bounds, suffix].concat()).await
+    }
+
+    fn client(&mut self) -> Result<&mut Client, Failure> {
+        let client = self.client.as_mut();
+        client.ok_or_else(|| Failure::Unreachable("not connected".into()))
     }
 
     /// What an option of it is set to; nothing if it has none of this name.
     pub(super) async fn option(&mut self, name: &str) -> Option<String> {
         let client = self.client.as_mut()?;
         let frame = client.ask_frame(&["CONFIG", "GET", name]).await.ok()?;
-        let value = frame.as_items()?.get(1)?.as_bytes()?;
-        Some(String::from_utf8_lossy(value).into_owned())
+        field(&frame, name).map(text_of)
     }
 
     /// Its own line.

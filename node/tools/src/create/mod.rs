@@ -15,7 +15,7 @@ use shoal_gossip::wire::NodeFlags;
 use tokio::time::Instant;
 
 use crate::remote::{Address, Login};
-use crate::terminal::{run, say};
+use crate::terminal::{options, run, say};
 pub(crate) use form::{add_replica, form_cluster, has_shard_data, wait_until_it_serves};
 pub(crate) use member::Member;
 
@@ -43,7 +43,7 @@ struct Options {
 
 /// Does it, and ends.
 pub fn main() -> ExitCode {
-    run(create(Options::parse_from(std::env::args_os().skip(1))))
+    run(create(options()))
 }
 
 async fn create(options: Options) -> Result<(), String> {

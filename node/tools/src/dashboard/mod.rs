@@ -10,51 +10,39 @@ mod server;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Parser;
 use tokio::signal::ctrl_c;
-use tokio::time::Instant;
 
-use crate::remote::{Access, Address, Login, Watcher};
-use crate::terminal::{run, say};
+use crate::remote::{Access, Address, Seeds};
+use crate::terminal::{options, run, say};
 pub(crate) use server::Dashboard;
 
 /// The port, or the next one that is free.
 const PORT: u16 = 7980;
 const PORTS: u16 = 100;
-/// How long nodes have to tell everything. Those that do not answer are silent after two seconds.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Show a cluster in a browser, and do from there what operators do most. Ctrl-C ends it.
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal dashboard", version)]
 struct Options {
-    /// Some nodes of the cluster; they name the others [default: 127.0.0.1:6379].
-    #[arg(value_name = "HOST:PORT")]
-    nodes: Vec<Address>,
     /// Where to listen. Anywhere but on this machine alone, the page opens only with the token that is printed [default: 127.0.0.1:7980, or the
     /// next free port].
     #[arg(long, value_name = "IP[:PORT]|PORT", value_parser = listen_address)]
     listen: Option<SocketAddr>,
     #[command(flatten)]
-    login: Login,
+    seeds: Seeds,
 }
 
 /// Serves it until the user ends it.
 pub fn main() -> ExitCode {
-    run(serve(Options::parse_from(std::env::args_os().skip(1))))
+    run(serve(options()))
 }
 
 async fn serve(options: Options) -> Result<(), String> {
-    let access = options.login.prepare()?;
-    let nodes = match options.nodes.is_empty() {
-        true => vec![Address::here(6379)],
-        false => options.nodes,
-    };
     // A user that has mistyped an address learns it here, and not from an empty page.
-    let mut watcher = Watcher::new(access.clone(), &nodes);
-    watcher.find(Instant::now() + PATIENCE).await?;
+    let access = options.seeds.discover().await?.access;
+    let nodes = options.seeds.nodes;
     let dashboard = match options.listen {
         Some(address) => Dashboard::open(address, 1, access, nodes).await?,
         None => open_here(access, nodes).await?,

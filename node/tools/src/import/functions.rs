@@ -4,6 +4,7 @@ use bytes::Bytes;
 use shoal_resp::Frame;
 
 use super::target::Target;
+use crate::remote::field;
 
 /// The command whose reply [`parse_list`] reads.
 pub(super) const LIST: [&str; 3] = ["FUNCTION", "LIST", "WITHCODE"];
@@ -22,9 +23,8 @@ pub(super) struct Outcome {
 /// Returns the code of each library in a reply to [`LIST`], or `None` if it is no such reply.
 pub(super) fn parse_list(reply: &Frame) -> Option<Vec<Bytes>> {
     let code = reply.as_items()?.iter().map(|library| {
-        let mut fields = library.as_pairs()?;
-        let (_, code) = fields.find(|(name, _)| name.as_bytes() == Some(b"library_code"))?;
-        code.as_bytes().map(Bytes::copy_from_slice)
+        let code = field(library, "library_code")?.as_bytes()?;
+        Some(Bytes::copy_from_slice(code))
     });
     code.collect()
 }

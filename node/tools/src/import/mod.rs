@@ -23,7 +23,6 @@ use clap::{Parser, ValueEnum};
 use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
 use shoal_rdb::{Family, Limits, TimedField, Value, dump};
 use shoal_resp::{Frame, write_command};
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::remote::{Address, Login};
 use crate::terminal::{self, say};
@@ -81,18 +80,14 @@ struct Options {
 
 /// Runs the import to its end.
 pub fn main() -> ExitCode {
-    let options = Options::parse_from(std::env::args_os().skip(1));
-    terminal::run(run(options))
+    terminal::run(run(terminal::options()))
 }
 
 async fn run(options: Options) -> Result<(), String> {
-    let mut interrupted = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
-    let mut terminated = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
-    let stopped = "Stopped. The same command goes on from here".to_owned();
+    let stopped = terminal::stop_signal()?;
     tokio::select! {
         result = import(&options) => result,
-        _ = interrupted.recv() => Err(stopped),
-        _ = terminated.recv() => Err(stopped),
+        () = stopped => Err("Stopped. The same command goes on from here".into()),
     }
 }
 

@@ -4,10 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use shoal_observer::Info;
-use shoal_observer::readiness::is_cluster_node;
 use shoal_rdb::{VERSION_WITH_TIMED_FIELDS, dump};
 use shoal_resp::{Frame, write_command};
-use shoal_slots::topology::parse_slots;
 use shoal_slots::{Slot, SlotMap};
 
 use super::budget::Budget;
@@ -15,7 +13,7 @@ use super::entry::Entry;
 use super::functions;
 use super::info::{evicted_keys, free_memory, incompleteness, predates_functions};
 use super::source::{Batch, PAYLOAD_MAX, Place, TOO_LONG, VERSION, refusal};
-use super::target::connect;
+use super::target::{connect, connect_seed, slot_map};
 use crate::remote::{Access, Address, Client, Failure};
 
 /// The largest COUNT of a SCAN.
@@ -63,21 +61,12 @@ impl Servers {
     /// # Errors
     /// Fails if a server cannot be reached, or if a scan could miss part of the data.
     pub(super) async fn open(access: Access, seed: &Address) -> Result<Self, String> {
-        let mut client = connect(&access, seed).await?;
-        let said = |failure: Failure| format!("{seed}: {failure}");
-        let info = client.info(&["INFO", "cluster"]).await.map_err(said)?;
-        let is_cluster = is_cluster_node(&info);
+        let (mut client, is_cluster) = connect_seed(&access, seed).await?;
         let (mut slots, mut addresses) = (SlotMap::new(), vec![seed.clone()]);
         if is_cluster {
-            let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
-            let topology = parse_slots(&reply.map_err(said)?);
-            let topology = topology.map_err(|error| format!("{seed}: {error}"))?;
-            slots = SlotMap::from_topology(&topology, &seed.host, access.has_tls());
-            let primaries = slots.primaries().map(|place| Address {
-                host: place.host.clone(),
-                port: place.port,
-            });
-            addresses = primaries.collect();
+            let map = slot_map(&mut client, &access, seed).await;
+            slots = map.map_err(|why| format!("{seed}: {why}"))?;
+            addresses = slots.primaries().map(Address::from).collect();
             if addresses.is_empty() {
                 return Err(format!("The cluster of the source {seed} serves no slots"));
             }
@@ -252,9 +241,7 @@ impl Scan {
             &[b"SCAN", &cursor, b"COUNT", count.as_bytes()],
         );
         let mut frames = client.exchange(&request, 2).await?;
-        if let Some(error) = frames.iter().find_map(Frame::as_error) {
-            return Err(Failure::Refused(String::from_utf8_lossy(error).into()));
-        }
+        frames.iter().try_for_each(Failure::check)?;
         let unexpected = || Failure::Refused("unexpected reply to SCAN".into());
         let (next, keys) = frames.pop().and_then(scanned).ok_or_else(unexpected)?;
         let free = frames.first().and_then(|info| free_memory(&info.into()));

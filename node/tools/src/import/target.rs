@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use shoal_observer::Info;
 use shoal_observer::readiness::is_cluster_node;
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 use shoal_slots::topology::parse_slots;
 use shoal_slots::{Address as Place, Redirect, RedirectKind, SLOT_COUNT, Slot, SlotMap};
 use tokio::task::JoinSet;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::budget::Budget;
 use super::info::{evicted_keys, free_memory};
-use crate::remote::{Access, Address, Client, Failure};
+use crate::remote::{Access, Address, Client, Failure, encode, field, text_of};
 
 /// How long a node may be away: a failover takes less.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -42,10 +42,7 @@ pub(super) struct Target {
 impl Target {
     /// Learns the cluster from one of its nodes.
     pub(super) async fn open(access: Access, seed: Address) -> Result<Self, String> {
-        let mut client = connect(&access, &seed).await?;
-        let said = |failure: Failure| format!("{seed}: {failure}");
-        let info = client.info(&["INFO", "cluster"]).await.map_err(said)?;
-        if !is_cluster_node(&info) {
+        if !connect_seed(&access, &seed).await?.1 {
             return Err(format!(
                 "{seed} is no member of a cluster. To copy one server to another let it be a replica for a while: \
                  REPLICAOF"
@@ -70,7 +67,7 @@ impl Target {
 
     /// Asks any node that answers for the map of slots.
     async fn refresh(&mut self) -> Result<(), String> {
-        let known = self.map.primaries().map(address_of);
+        let known = self.map.primaries().map(Address::from);
         let mut places: Vec<Address> = known.collect();
         places.insert(0, self.seed.clone());
         let mut reason = String::new();
@@ -89,11 +86,7 @@ impl Target {
     async fn ask_slots(&self, place: &Address) -> Result<SlotMap, String> {
         let client = Client::connect(&self.access, place).await;
         let mut client = client.map_err(|failure| failure.to_string())?;
-        let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
-        let reply = reply.map_err(|failure| failure.to_string())?;
-        let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
-        let tls = self.access.has_tls();
-        Ok(SlotMap::from_topology(&topology, &place.host, tls))
+        slot_map(&mut client, &self.access, place).await
     }
 
     /// Sends so many commands for each key to the primary that has it, and answers with their replies, key by key.
@@ -183,8 +176,7 @@ impl Target {
 
     /// Tells every primary the same, and answers with what they say.
     pub(super) async fn tell_all(&mut self, words: &[&[u8]]) -> Result<Vec<Frame>, String> {
-        let mut request = Vec::new();
-        write_command(&mut request, words);
+        let request = encode(words);
         let places: Vec<Place> = self.map.primaries().cloned().collect();
         let mut replies = Vec::new();
         for place in places {
@@ -208,14 +200,10 @@ impl Target {
                 self.tell_all(&words).await?
             }
         };
-        let infos =
-            self.map
-                .primaries()
-                .zip(replies)
-                .map(|(place, reply)| match reply.as_error() {
-                    Some(error) => Err(format!("{place}: {}", String::from_utf8_lossy(error))),
-                    None => Ok((place.clone(), Info::from(&reply))),
-                });
+        let infos = self.map.primaries().zip(replies).map(|(place, reply)| {
+            Failure::check(&reply).map_err(|failure| format!("{place}: {failure}"))?;
+            Ok((place.clone(), Info::from(&reply)))
+        });
         infos.collect()
     }
 
@@ -247,25 +235,39 @@ impl Target {
     pub(super) async fn databases(&mut self) -> Result<u32, String> {
         let option: [&[u8]; 3] = [b"CONFIG", b"GET", b"cluster-databases"];
         let replies = self.tell_all(&option).await?;
-        let count = |reply: &Frame| {
-            let (_, value) = reply.as_pairs()?.next()?;
-            core::str::from_utf8(value.as_bytes()?).ok()?.parse().ok()
-        };
+        let count = |reply| text_of(field(reply, "cluster-databases")?).parse().ok();
         let counts = replies.iter().map(|reply| count(reply).unwrap_or(1));
         Ok(counts.min().unwrap_or(1))
-    }
-}
-
-fn address_of(place: &Place) -> Address {
-    Address {
-        host: place.host.clone(),
-        port: place.port,
     }
 }
 
 pub(super) async fn connect(access: &Access, address: &Address) -> Result<Client, String> {
     let client = Client::connect(access, address).await;
     client.map_err(|failure| format!("Cannot connect to {address}: {failure}"))
+}
+
+/// Connects to the node that the user named. Also returns whether it is in cluster mode.
+pub(super) async fn connect_seed(
+    access: &Access,
+    seed: &Address,
+) -> Result<(Client, bool), String> {
+    let mut client = connect(access, seed).await?;
+    let info = client.info(&["INFO", "cluster"]).await;
+    let info = info.map_err(|failure| format!("{seed}: {failure}"))?;
+    Ok((client, is_cluster_node(&info)))
+}
+
+/// Reads `CLUSTER SLOTS` from a client that is connected to `node`.
+pub(super) async fn slot_map(
+    client: &mut Client,
+    access: &Access,
+    node: &Address,
+) -> Result<SlotMap, String> {
+    let reply = client.ask_frame(&["CLUSTER", "SLOTS"]).await;
+    let reply = reply.map_err(|failure| failure.to_string())?;
+    let topology = parse_slots(&reply).map_err(|error| error.to_string())?;
+    let tls = access.has_tls();
+    Ok(SlotMap::from_topology(&topology, &node.host, tls))
 }
 
 /// Asks over a connection that is there, or a new one. What fails takes its connection with it.
@@ -278,7 +280,7 @@ async fn exchange(
 ) -> Result<(Client, Vec<Frame>), Failure> {
     let mut client = match idle {
         Some(client) => client,
-        None => Client::connect(access, &address_of(place)).await?,
+        None => Client::connect(access, &place.into()).await?,
     };
     let frames = client.exchange(requests, count).await?;
     Ok((client, frames))

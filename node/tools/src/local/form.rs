@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::nodes::{Node, Nodes, POLL};
 use super::{Options, say};
 use crate::create::{Member, form_cluster, wait_until_it_serves};
-use crate::remote::{Access, Address};
+use crate::remote::{Access, Address, may_retry};
 
 /// How long a process may take to accept commands.
 const START_MAX: Duration = Duration::from_secs(30);
@@ -53,13 +53,12 @@ async fn wait_for_processes(nodes: &mut Nodes) -> Result<(), String> {
             if let Some(reason) = node.death() {
                 return Err(reason);
             }
-            if Instant::now() >= deadline {
+            if !may_retry(deadline, POLL).await {
                 return Err(format!(
                     "Node {} does not accept commands after {START_MAX:?}",
                     node.port
                 ));
             }
-            sleep(POLL).await;
         }
     }
     Ok(())

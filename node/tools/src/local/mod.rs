@@ -16,13 +16,12 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
 
 use nodes::Nodes;
 
+use crate::dashboard;
 use crate::remote::{Access, Address};
-pub(crate) use crate::terminal::say;
-use crate::{dashboard, terminal};
+use crate::terminal::{self, say};
 
 /// Run a whole cluster on this machine until Ctrl-C.
 #[derive(Clone, Debug, Parser)]
@@ -70,20 +69,17 @@ impl Options {
 
 /// Runs the cluster to its end.
 pub fn main() -> ExitCode {
-    let options = Options::parse_from(std::env::args_os().skip(1));
-    terminal::run(run(&options))
+    terminal::run(run(&terminal::options()))
 }
 
 async fn run(options: &Options) -> Result<(), String> {
     let started = Instant::now();
-    let mut interrupted = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
-    let mut terminated = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
+    let stopped = terminal::stop_signal()?;
     let ports = options.ports()?;
     let mut nodes = Nodes::start(options, &ports)?;
     let outcome = tokio::select! {
         ended = serve(options, &mut nodes, started) => ended,
-        _ = interrupted.recv() => Ok(()),
-        _ = terminated.recv() => Ok(()),
+        () = stopped => Ok(()),
     };
     say("\nStopping all nodes ...");
     nodes.stop(Duration::from_secs(5)).await;

@@ -9,10 +9,10 @@ use rustix::process::{Pid, Signal, kill_process};
 use shoal_gossip::nodes_conf::{NodeLine, parse_nodes};
 use shoal_observer::Info;
 use shoal_platform::fs::make_directories;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{Options, conf, say};
-use crate::remote::{Access, Address, Client, Failure};
+use crate::remote::{Access, Address, Client, may_retry};
 
 /// How often conditions are looked at.
 pub(crate) const POLL: Duration = Duration::from_millis(20);
@@ -107,9 +107,7 @@ impl Nodes {
         }
         let deadline = Instant::now() + patience;
         for node in &mut self.0 {
-            while matches!(node.child.try_wait(), Ok(None)) && Instant::now() < deadline {
-                sleep(POLL).await;
-            }
+            while matches!(node.child.try_wait(), Ok(None)) && may_retry(deadline, POLL).await {}
         }
         drop(self);
     }
@@ -143,28 +141,22 @@ fn spawn(words: &[String]) -> Result<Child, String> {
 impl Node {
     /// Asks the node, connecting first if need be.
     pub(crate) async fn ask(&mut self, words: &[&str]) -> Result<String, String> {
+        let port = self.port;
+        let describe = |why| format!("Node {port} failed at {}: {why}", words.join(" "));
         let mut client = match self.client.take() {
             Some(client) => client,
-            None => Client::connect(&Access::default(), &Address::here(self.port))
+            None => Client::connect(&Access::default(), &Address::here(port))
                 .await
-                .map_err(|why| self.complaint(words, &why))?,
+                .map_err(describe)?,
         };
-        match client.ask(words).await {
-            Ok(answer) => {
-                self.client = Some(client);
-                Ok(answer)
-            }
-            Err(why) => Err(self.complaint(words, &why)),
-        }
+        let answer = client.ask(words).await.map_err(describe)?;
+        self.client = Some(client);
+        Ok(answer)
     }
 
     /// Returns one section of `INFO`, or no fields if the node does not answer.
     pub(super) async fn info(&mut self, section: &str) -> Info {
         Info::new(self.ask(&["INFO", section]).await.unwrap_or_default())
-    }
-
-    fn complaint(&self, words: &[&str], why: &Failure) -> String {
-        format!("Node {} failed at {}: {why}", self.port, words.join(" "))
     }
 
     /// Its process.

@@ -26,6 +26,13 @@ impl Address {
     }
 }
 
+impl From<&shoal_slots::Address> for Address {
+    fn from(address: &shoal_slots::Address) -> Self {
+        let (host, port) = (address.host.clone(), address.port);
+        Self { host, port }
+    }
+}
+
 impl FromStr for Address {
     type Err = String;
 

@@ -11,6 +11,7 @@ use shoal_platform::tls::{self, Stream};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
 use super::{Access, Address};
@@ -34,13 +35,29 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
-    fn network(error: &io::Error) -> Self {
-        Self::Unreachable(system_text(error))
+    /// Fails with [`Self::Refused`] if `reply` is an error reply.
+    pub(crate) fn check(reply: &Frame) -> Result<(), Self> {
+        match reply.as_error() {
+            Some(error) => Err(Self::Refused(String::from_utf8_lossy(error).into_owned())),
+            None => Ok(()),
+        }
     }
 
     /// Whether this is an error reply that begins so.
     pub(crate) fn is(&self, code: &str) -> bool {
         matches!(self, Self::Refused(text) if text.split(' ').next() == Some(code))
+    }
+}
+
+impl From<io::Error> for Failure {
+    fn from(error: io::Error) -> Self {
+        Self::Unreachable(system_text(&error))
+    }
+}
+
+impl From<Elapsed> for Failure {
+    fn from(_: Elapsed) -> Self {
+        Self::Unreachable("it does not answer".into())
     }
 }
 
@@ -96,24 +113,9 @@ impl Client {
 
     /// Sends a command and returns its reply; an error reply is an error.
     pub(crate) async fn ask_frame(&mut self, words: &[&str]) -> Result<Frame, Failure> {
-        let arguments: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut request = Vec::new();
-        write_command(&mut request, &arguments);
-        let exchange = async {
-            self.stream.write_all(&request).await?;
-            self.stream.flush().await?;
-            self.reply().await
-        };
-        let frame = timeout(ANSWER_MAX, exchange)
-            .await
-            .map_err(|_| Failure::Unreachable("it does not answer".into()))?
-            .map_err(|error| Failure::network(&error))?;
-        match frame.as_error() {
-            Some(error) => Err(Failure::Refused(
-                String::from_utf8_lossy(error).into_owned(),
-            )),
-            None => Ok(frame),
-        }
+        let frames = timeout(ANSWER_MAX, self.exchange(&encode(words), 1)).await??;
+        let frame = frames.into_iter().next().unwrap_or(Frame::Null);
+        Failure::check(&frame).map(|()| frame)
     }
 
     /// Sends commands that are written already, all in one go, and reads their replies, errors among them. It takes as long as it
@@ -123,25 +125,17 @@ impl Client {
         requests: &[u8],
         count: usize,
     ) -> Result<Vec<Frame>, Failure> {
-        let late = |_| Failure::Unreachable("it does not answer".into());
-        let failed = |error| Failure::network(&error);
         for part in requests.chunks(PART) {
-            let written = timeout(PART_MAX, self.stream.write_all(part)).await;
-            written.map_err(late)?.map_err(failed)?;
+            timeout(PART_MAX, self.stream.write_all(part)).await??;
         }
-        let flushed = timeout(PART_MAX, self.stream.flush()).await;
-        flushed.map_err(late)?.map_err(failed)?;
+        timeout(PART_MAX, self.stream.flush()).await??;
         let mut frames = Vec::with_capacity(count);
         while frames.len() < count {
             let frame = self.decoder.decode(&mut self.input);
-            match frame.map_err(|error| failed(io::Error::other(error)))? {
-                Some(frame) => frames.push(frame),
-                None => {
-                    let read = timeout(PART_MAX, self.stream.read_buf(&mut self.input)).await;
-                    if read.map_err(late)?.map_err(failed)? == 0 {
-                        return Err(Failure::Unreachable("it closed the connection".into()));
-                    }
-                }
+            if let Some(frame) = frame.map_err(io::Error::other)? {
+                frames.push(frame);
+            } else if timeout(PART_MAX, self.stream.read_buf(&mut self.input)).await?? == 0 {
+                return Err(Failure::Unreachable("it closed the connection".into()));
             }
         }
         Ok(frames)
@@ -151,18 +145,22 @@ impl Client {
     pub(crate) async fn ended(&mut self) {
         let _ = self.stream.read_buf(&mut self.input).await;
     }
+}
 
-    async fn reply(&mut self) -> io::Result<Frame> {
-        loop {
-            let frame = self.decoder.decode(&mut self.input);
-            if let Some(frame) = frame.map_err(io::Error::other)? {
-                return Ok(frame);
-            }
-            if self.stream.read_buf(&mut self.input).await? == 0 {
-                return Err(io::Error::other("it closed the connection"));
-            }
-        }
-    }
+/// Encodes one command.
+pub(crate) fn encode(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let mut request = Vec::new();
+    write_command(
+        &mut request,
+        &Vec::from_iter(words.iter().map(AsRef::as_ref)),
+    );
+    request
+}
+
+/// Returns the value of `name` in a map, or in an array of alternating names and values.
+pub(crate) fn field<'a>(map: &'a Frame, name: &str) -> Option<&'a Frame> {
+    let mut pairs = map.as_pairs()?;
+    pairs.find_map(|(key, value)| (key.as_bytes() == Some(name.as_bytes())).then_some(value))
 }
 
 /// A text or a number as text; nothing of anything else.
@@ -174,15 +172,11 @@ pub(crate) fn text_of(frame: &Frame) -> String {
     }
 }
 
-async fn dial(access: &Access, address: &Address) -> Result<Stream, Failure> {
+async fn dial(access: &Access, address: &Address) -> io::Result<Stream> {
     let Address { host, port } = address;
-    let stream = TcpStream::connect((host.as_str(), *port))
-        .await
-        .map_err(|error| Failure::network(&error))?;
+    let stream = TcpStream::connect((host.as_str(), *port)).await?;
     match &access.connector {
         None => Ok(Stream::Plain(stream)),
-        Some(connector) => tls::begin(connector, host, stream)
-            .await
-            .map_err(|error| Failure::network(&error)),
+        Some(connector) => tls::begin(connector, host, stream).await,
     }
 }

@@ -5,7 +5,20 @@ mod address;
 mod client;
 mod watcher;
 
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
 pub(crate) use access::{Access, Login};
 pub(crate) use address::Address;
-pub(crate) use client::{Client, Failure, text_of};
-pub(crate) use watcher::Watcher;
+pub(crate) use client::{Client, Failure, encode, field, text_of};
+pub(crate) use watcher::{Seeds, Watcher};
+
+/// Sleeps before the next attempt and returns `true`, or returns `false` if `deadline` has passed.
+pub(crate) async fn may_retry(deadline: Instant, interval: Duration) -> bool {
+    if Instant::now() >= deadline {
+        return false;
+    }
+    sleep(interval).await;
+    true
+}

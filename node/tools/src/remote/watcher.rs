@@ -3,20 +3,40 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use clap::Args;
 use shoal_observer::{Answer, CLIENT_NAME, Message, Nodes, Observer, Question};
 use shoal_platform::clock::Clock;
-use shoal_resp::write_command;
 use shoal_slots::Now;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::{Access, Address, Client};
+use super::{Access, Address, Client, Login, encode};
 
 /// After this time a node counts as silent.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
+/// The time limit for the first queries of all nodes.
+const DISCOVERY_MAX: Duration = Duration::from_secs(10);
+
 /// A connection that is not used is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The arguments of the commands that watch a cluster.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Seeds {
+    /// Some nodes of the cluster; they name the others.
+    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:6379")]
+    pub(crate) nodes: Vec<Address>,
+    #[command(flatten)]
+    login: Login,
+}
+
+impl Seeds {
+    /// Returns a watcher that has queried every node of the cluster once.
+    pub(crate) async fn discover(&self) -> Result<Watcher, String> {
+        Watcher::discover(self.login.prepare()?, &self.nodes, DISCOVERY_MAX).await
+    }
+}
 
 /// What a connection has to say.
 enum News {
@@ -27,7 +47,7 @@ enum News {
 
 /// A cluster that is watched as long as a caller calls [`Self::next`].
 pub(crate) struct Watcher {
-    access: Access,
+    pub(crate) access: Access,
     clock: Clock,
     observer: Observer,
     /// One for each address; they end when this is dropped.
@@ -78,35 +98,41 @@ impl Watcher {
     /// Goes on until there is something new. Nothing is lost if the future is dropped.
     pub(crate) async fn next(&mut self) -> Message {
         loop {
-            let now = self.clock.now();
-            while let Some(question) = self.observer.poll_question(now) {
-                self.ask(question);
-            }
-            if let Some(message) = self.observer.poll_message(now) {
+            self.send_questions();
+            if let Some(message) = self.observer.poll_message(self.now()) {
                 return message;
             }
             self.wait().await;
         }
     }
 
-    /// Goes on until every node has told what there is to know, or until the deadline.
+    /// Creates a watcher, and runs it until every node has been queried or `limit` has passed.
     ///
     /// # Errors
-    /// Why none of the given nodes has a picture of its cluster.
-    pub(crate) async fn find(&mut self, deadline: Instant) -> Result<(), String> {
-        while !self.observer.knows_all() {
-            if let Some(why) = self.observer.refusal() {
+    /// Fails if none of `nodes` returns a view of its cluster.
+    pub(crate) async fn discover(
+        access: Access,
+        nodes: &[Address],
+        limit: Duration,
+    ) -> Result<Self, String> {
+        let (mut watcher, deadline) = (Self::new(access, nodes), Instant::now() + limit);
+        while !watcher.observer.knows_all() {
+            if let Some(why) = watcher.observer.refusal() {
                 return Err(explain(why));
             }
-            let now = self.clock.now();
-            while let Some(question) = self.observer.poll_question(now) {
-                self.ask(question);
-            }
-            if timeout_at(deadline, self.wait()).await.is_err() {
+            watcher.send_questions();
+            if timeout_at(deadline, watcher.wait()).await.is_err() {
                 break;
             }
         }
-        Ok(())
+        Ok(watcher)
+    }
+
+    fn send_questions(&mut self) {
+        let now = self.now();
+        while let Some(question) = self.observer.poll_question(now) {
+            self.ask(question);
+        }
     }
 
     /// Takes one piece of news, or lets the time pass.
@@ -221,15 +247,9 @@ async fn exchange(
             client
         }
     };
-    let mut request = Vec::new();
-    let commands = question.commands();
-    let count = commands.len();
-    for command in commands {
-        let words: Vec<&[u8]> = command.iter().map(String::as_bytes).collect();
-        write_command(&mut request, &words);
-    }
+    let request: Vec<u8> = question.commands().flat_map(|it| encode(&it)).collect();
     let began = Instant::now();
-    let replies = client.exchange(&request, count).await;
+    let replies = client.exchange(&request, question.commands().len()).await;
     Ok(Answer::Replies {
         frames: replies.map_err(|failure| failure.to_string())?,
         took: began.elapsed(),

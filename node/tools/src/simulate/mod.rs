@@ -3,6 +3,7 @@
 //! What runs is the code of the real node, without its shell. The same arguments give the same run, event by event.
 
 mod options;
+mod output;
 mod trace;
 mod view;
 
@@ -10,14 +11,13 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use clap::Parser;
 use indicatif::ProgressBar;
 use shoal_config::Config;
 use shoal_sim::{Happening, Moment, Report, Scenario, Traffic};
 
-use crate::local::say;
+use crate::terminal::{self, say};
 use options::Options;
-use trace::Trace;
+use output::Output;
 use view::View;
 
 /// The allocator's options, read when a process starts.
@@ -47,7 +47,7 @@ fn use_large_pages() {
 /// Runs the simulation to its end.
 pub fn main() -> ExitCode {
     use_large_pages();
-    let options = Options::parse_from(std::env::args_os().skip(1));
+    let options: Options = terminal::options();
     let scenario = options.scenario();
     if options.print {
         say(scenario.to_string().trim_end());
@@ -60,7 +60,7 @@ pub fn main() -> ExitCode {
         scenario.seed,
         timeout(scenario.options.node_timeout),
     ));
-    let mut trace = match options.trace.as_deref().map(Trace::create).transpose() {
+    let mut trace = match options.trace.as_deref().map(Output::create).transpose() {
         Ok(trace) => trace,
         Err(error) => {
             say(&format!("the trace cannot be written: {error}"));
@@ -79,7 +79,7 @@ pub fn main() -> ExitCode {
     let spinner = ProgressBar::new_spinner();
     let mut tell = |moment: &Moment| {
         if let Some(trace) = &mut trace {
-            trace.write(moment);
+            trace.write(format_args!("{}\n", trace::line(moment)));
         }
         if is_told(moment) {
             spinner.suspend(|| say(&moment.to_string()));
@@ -100,7 +100,7 @@ pub fn main() -> ExitCode {
     };
     spinner.finish_and_clear();
     show(&report, scenario.options.nodes, started.elapsed());
-    let traced = trace.map_or(Ok(()), Trace::finish);
+    let traced = trace.map_or(Ok(()), Output::finish);
     if let Err(error) = &traced {
         say(&format!("the trace is not complete: {error}"));
     }

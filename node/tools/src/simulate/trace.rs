@@ -1,40 +1,11 @@
 //! The trace: every moment as a line of JSON, for programs that look for something.
 
 use std::fmt::Write as _;
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
-use std::path::Path;
 
 use shoal_sim::Moment;
 
-/// A file that is being written.
-pub(super) struct Trace {
-    file: BufWriter<File>,
-    /// The first error. Nothing is written after it.
-    error: Option<io::Error>,
-}
-
-impl Trace {
-    pub(super) fn create(path: &Path) -> io::Result<Self> {
-        Ok(Self {
-            file: BufWriter::new(File::create(path)?),
-            error: None,
-        })
-    }
-
-    pub(super) fn write(&mut self, moment: &Moment) {
-        if self.error.is_none() {
-            self.error = writeln!(self.file, "{}", line(moment)).err();
-        }
-    }
-
-    pub(super) fn finish(mut self) -> io::Result<()> {
-        self.error.take().map_or_else(|| self.file.flush(), Err)
-    }
-}
-
 /// `{"at":22.05,"what":"failed","nodes":["10.0.0.1"],"text":""}`, with the time in seconds since the beginning.
-fn line(moment: &Moment) -> String {
+pub(super) fn line(moment: &Moment) -> String {
     let Moment { at, what } = moment;
     let nodes: Vec<String> = what
         .hosts()
@@ -51,7 +22,7 @@ fn line(moment: &Moment) -> String {
     )
 }
 
-/// A string as JSON has it.
+/// Quotes a JSON string. Unlike `serde_json`, writes every control character as `\uXXXX`.
 fn quoted(text: &str) -> String {
     let mut quoted = String::from('"');
     for char in text.chars() {

@@ -2,7 +2,7 @@
 
 mod board;
 
-use std::io::{IsTerminal, Write, stdout};
+use std::io::{IsTerminal, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -11,12 +11,10 @@ use rustix::termios::tcgetwinsize;
 use tokio::signal::ctrl_c;
 use tokio::time::{Instant, interval, sleep_until};
 
-use crate::remote::{Address, Login, Watcher};
-use crate::terminal::{run, say};
+use crate::remote::Seeds;
+use crate::terminal::{options, raw, run, say};
 use board::Board;
 
-/// How long nodes have to tell everything. Those that do not answer are silent after two seconds.
-const PATIENCE: Duration = Duration::from_secs(10);
 /// Commands a second are known when a node was asked twice.
 const TWICE: Duration = Duration::from_millis(2200);
 /// How often it is drawn.
@@ -26,29 +24,20 @@ const REDRAW: Duration = Duration::from_millis(500);
 #[derive(Clone, Debug, Parser)]
 #[command(name = "shoal top", version)]
 struct Options {
-    /// Some nodes of the cluster; they name the others [default: 127.0.0.1:6379].
-    #[arg(value_name = "HOST:PORT")]
-    nodes: Vec<Address>,
     /// Print it once, as is done without a terminal.
     #[arg(long)]
     once: bool,
     #[command(flatten)]
-    login: Login,
+    seeds: Seeds,
 }
 
 /// Shows it until the user ends it.
 pub fn main() -> ExitCode {
-    run(show(Options::parse_from(std::env::args_os().skip(1))))
+    run(show(options()))
 }
 
 async fn show(options: Options) -> Result<(), String> {
-    let access = options.login.prepare()?;
-    let nodes = match options.nodes.is_empty() {
-        true => vec![Address::here(6379)],
-        false => options.nodes,
-    };
-    let mut watcher = Watcher::new(access, &nodes);
-    watcher.find(Instant::now() + PATIENCE).await?;
+    let mut watcher = options.seeds.discover().await?;
     let mut board = Board::default();
     if options.once || !stdout().is_terminal() {
         let end = Instant::now() + TWICE;
@@ -80,7 +69,7 @@ struct Screen;
 impl Screen {
     /// Another page, without a cursor.
     fn open() -> Self {
-        print("\x1b[?1049h\x1b[?25l");
+        raw("\x1b[?1049h\x1b[?25l");
         Self
     }
 
@@ -95,18 +84,12 @@ impl Screen {
             page.push_str("\x1b[K\n");
         }
         page.push_str("\x1b[J");
-        print(&page);
+        raw(&page);
     }
 }
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        print("\x1b[?25h\x1b[?1049l");
+        raw("\x1b[?25h\x1b[?1049l");
     }
-}
-
-fn print(text: &str) {
-    // Who has closed the terminal sees nothing.
-    let _ = stdout().write_all(text.as_bytes());
-    let _ = stdout().flush();
 }

@@ -103,8 +103,7 @@ impl Operator {
         let known = self.feed.nodes().await;
         let addresses = known.iter().filter_map(|node| node.address.parse().ok());
         let addresses: Vec<Address> = self.seeds.iter().cloned().chain(addresses).collect();
-        let mut watcher = Watcher::new(self.access.clone(), &addresses);
-        watcher.find(Instant::now() + LOOK_MAX).await?;
+        let watcher = Watcher::discover(self.access.clone(), &addresses, LOOK_MAX).await?;
         Ok(watcher.nodes().nodes)
     }
 

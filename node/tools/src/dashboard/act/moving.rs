@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use shoal_observer::{Info, Node, Role};
-use shoal_resp::{Frame, write_command};
+use shoal_resp::Frame;
 use shoal_slots::{Slot, SlotSet};
 use tokio::time::{Instant, sleep};
 
 use super::find;
 use crate::create::Member;
-use crate::remote::Access;
+use crate::remote::{Access, encode, field, text_of};
 
 /// How often it is looked how far a migration is.
 const POLL: Duration = Duration::from_millis(200);
@@ -71,50 +71,33 @@ pub(super) async fn carry(
 
 /// `CLUSTER MIGRATESLOTS`; whether the node knows it.
 async fn migrate_slots(source: &mut Member, to: &Node, slots: &SlotSet) -> Result<bool, String> {
-    let mut words = vec![
-        "CLUSTER".to_owned(),
-        "MIGRATESLOTS".into(),
-        "SLOTSRANGE".into(),
-    ];
-    for range in slots.ranges() {
-        words.extend([range.start().to_string(), range.end().to_string()]);
-    }
-    words.extend(["NODE".into(), to.id.clone()]);
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match source.ask(&words).await {
+    let (command, target) = (["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE"], ["NODE", &to.id]);
+    match source.ask_with_ranges(&command, slots, &target).await {
         Err(why) if why.to_ascii_lowercase().contains("unknown subcommand") => return Ok(false),
         answer => drop(answer?),
     }
+    let text = |row: &Frame, name| field(row, name).map(text_of).unwrap_or_default();
     let deadline = Instant::now() + PATIENCE;
     while Instant::now() < deadline {
         let rows = source.ask_frame(&["CLUSTER", "GETSLOTMIGRATIONS"]).await?;
         // The newest comes first.
         let row = rows.as_items().and_then(|rows| {
             let mut rows = rows.iter();
-            rows.find(|row| {
-                field(row, "target_node") == to.id && field(row, "operation") == "EXPORT"
-            })
+            rows.find(|row| text(row, "target_node") == to.id && text(row, "operation") == "EXPORT")
         });
         let row = row.ok_or("The node has forgotten the migration")?;
-        match field(row, "state").as_str() {
+        match text(row, "state").as_str() {
             "success" => return Ok(true),
             "failed" | "cancelled" => {
                 return Err(format!(
                     "The slots stay where they were: {}",
-                    field(row, "message")
+                    text(row, "message")
                 ));
             }
             _ => sleep(POLL).await,
         }
     }
     Err("The migration does not end. CLUSTER GETSLOTMIGRATIONS tells how far it is".into())
-}
-
-fn field(row: &Frame, wanted: &str) -> String {
-    let mut pairs = row.as_pairs().into_iter().flatten();
-    let value = pairs.find(|(name, _)| name.as_bytes() == Some(wanted.as_bytes()));
-    let value = value.and_then(|(_, value)| value.as_bytes());
-    String::from_utf8_lossy(value.unwrap_or_default()).into_owned()
 }
 
 /// As `redis-cli --cluster reshard` does it.
@@ -229,9 +212,7 @@ async fn move_database(
         words.extend(login.iter().map(String::as_bytes));
         words.push(b"KEYS");
         words.extend(keys);
-        let mut request = Vec::new();
-        write_command(&mut request, &words);
-        source.send(&request).await?;
+        source.send(&encode(&words)).await?;
     }
 }
 
