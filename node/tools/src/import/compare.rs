@@ -1,0 +1,177 @@
+//! Compares the target with the source, and copies the keys that differ.
+
+use std::time::Instant;
+
+use indicatif::HumanCount;
+use shoal_rdb::{Limits, TimedField, Value, dump};
+use shoal_resp::{Frame, write_command};
+
+use super::budget::Budget;
+use super::entry::{Databases, Entry, now_ms};
+use super::plan::Existing;
+use super::report::{Refusals, speed};
+use super::source::Source;
+use super::{Import, Tally};
+use crate::terminal::say;
+
+/// The number of comparisons after which an import that still finds differences fails.
+const ROUNDS: u32 = 3;
+/// Times to live are known to the millisecond, and asked for one after the other.
+const LATE: i64 = 2000;
+
+impl Import {
+    /// Compares until a pass finds nothing to copy, at most [`ROUNDS`] times. Returns the last pass.
+    pub(super) async fn converge(&mut self, source: &mut Source) -> Result<Tally, String> {
+        let only_first = self.databases == Databases::Skip;
+        source.rewind(only_first).await?;
+        let mut tally = Tally::default();
+        for _ in 0..ROUNDS {
+            tally = self.compare(source).await?;
+            self.check_evictions().await?;
+            tally.resharded = !source.rewind(only_first).await?;
+            if tally.written == 0 && !tally.resharded {
+                break;
+            }
+        }
+        Ok(tally)
+    }
+
+    /// Returns the reasons why the copy is incomplete after the comparison `last`.
+    pub(super) fn failures(&self, last: &Tally) -> Vec<String> {
+        let mut failures: Vec<String> = self.refused.report().into_iter().collect();
+        if last.written > 0 {
+            failures.push(format!(
+                "{} keys still differed after {ROUNDS} comparisons. Stop the clients that write to the source or the \
+                 cluster, then run the same command with --replace",
+                HumanCount(last.written)
+            ));
+        }
+        if last.resharded {
+            failures.push(
+                "Slots of the source moved during the last comparison. Run the same command with --replace".into(),
+            );
+        }
+        if self.existing == Existing::Fail && last.taken > 0 {
+            failures.push(format!(
+                "{} keys differ between the source and the cluster since the import was interrupted. --replace \
+                 overwrites them; --keep leaves them as they are",
+                HumanCount(last.taken)
+            ));
+        }
+        failures
+    }
+
+    /// Reads both sides, and copies the keys that differ.
+    async fn compare(&mut self, source: &mut Source) -> Result<Tally, String> {
+        let (began, mut equal, mut tally) = (Instant::now(), 0, Tally::default());
+        // This pass meets every refused key again.
+        self.refused = Refusals::default();
+        let bar = self.begin_pass("comparing", source)?;
+        let budget = self.target.budget().await?;
+        let mut batch = source.next().await?;
+        while let Some(current) = batch {
+            self.record_names(&current.entries);
+            let (next, differing) =
+                tokio::join!(source.next(), self.differing(&current.entries, budget));
+            let differing = differing?;
+            equal += (current.entries.len() - differing.len()) as u64;
+            self.store(differing, &mut tally).await?;
+            self.refused.extend(current.refused);
+            bar.inc(current.read);
+            batch = next?;
+        }
+        bar.finish_and_clear();
+        say(&speed("compared and equal", equal, began.elapsed()));
+        if tally.written > 0 {
+            say(&format!(
+                "{} had changed, and were copied again",
+                HumanCount(tally.written)
+            ));
+        }
+        if tally.taken + tally.shadowed > 0 {
+            say(&format!(
+                "{} have another value in the cluster, which stays: their name was taken",
+                HumanCount(tally.taken + tally.shadowed)
+            ));
+        }
+        Ok(tally)
+    }
+
+    /// Returns the entries that the target lacks or has with another value or TTL.
+    async fn differing(
+        &mut self,
+        mut entries: &[Entry],
+        budget: Budget,
+    ) -> Result<Vec<Entry>, String> {
+        // The target's values may be much larger than those of the source.
+        let mut sizes = vec![0; entries.len()];
+        if budget.free.is_some() {
+            let replies = self
+                .ask(entries, 1, |_, key, out| Budget::measure(key, out))
+                .await?;
+            sizes = replies
+                .iter()
+                .map(|reply| budget.size_in(reply.last()))
+                .collect();
+        }
+        let write = |_: usize, key: &[u8], out: &mut Vec<u8>| {
+            write_command(out, &[b"PTTL", key]);
+            write_command(out, &[b"DUMP", key]);
+        };
+        let mut differing = Vec::new();
+        while !entries.is_empty() {
+            let count = budget.fitting(sizes.iter().copied());
+            sizes.drain(..count);
+            let pipeline = entries.split_off(..count).unwrap_or_default();
+            let replies = self.ask(pipeline, 2, write).await?;
+            let pairs = pipeline.iter().zip(&replies);
+            let found = pairs.filter(|(entry, reply)| !is_there(entry, reply));
+            differing.extend(found.map(|(entry, _)| entry.clone()));
+        }
+        Ok(differing)
+    }
+}
+
+/// Returns whether the target has this entry, judging by its replies to PTTL and DUMP.
+fn is_there(entry: &Entry, reply: &[Frame]) -> bool {
+    let Some(left) = entry.time_to_live() else {
+        return true;
+    };
+    match reply {
+        _ if reply.iter().any(|frame| frame.as_error().is_some()) => false,
+        [.., Frame::Integer(there), Frame::Bulk(payload)] => {
+            let in_time = match (*there, left) {
+                (-1, 0) => true,
+                (-1, _) | (_, 0) => false,
+                (there, left) => (there - left).abs() < LATE,
+            };
+            in_time && is_same(&entry.payload, payload)
+        }
+        // The key is missing, which is correct if it or all of its fields are about to expire.
+        _ => {
+            let no_fields_left = || {
+                let value = dump::read(&entry.payload, &Limits::default());
+                value.is_ok_and(|value| lasting(value, now_ms() + LATE).is_empty_aggregate())
+            };
+            (1..LATE).contains(&left)
+                || (dump::family(&entry.payload).is_some() && no_fields_left())
+        }
+    }
+}
+
+fn is_same(one: &[u8], other: &[u8]) -> bool {
+    if one == other {
+        return true;
+    }
+    let until = now_ms() + LATE;
+    let read = |payload| dump::read(payload, &Limits::default()).map(|value| lasting(value, until));
+    matches!((read(one), read(other)), (Ok(one), Ok(other)) if one.holds_same(&other))
+}
+
+/// Removes the hash fields that expire by `until`: a server may or may not have deleted them yet.
+fn lasting(mut value: Value, until: i64) -> Value {
+    if let Value::TimedHash(fields) = &mut value {
+        fields.retain(|TimedField { expire_at, .. }| expire_at.is_none_or(|at| at > until));
+    }
+    value
+}

@@ -1,0 +1,245 @@
+//! Writes keys and function libraries to the target.
+
+use std::time::{Duration, Instant};
+
+use indicatif::{HumanCount, ProgressBar};
+use shoal_rdb::{Family, dump};
+use shoal_resp::{Frame, write_command};
+
+use super::entry::{Databases, Entry};
+use super::journal::Journal;
+use super::plan::{Existing, check_fit};
+use super::report::{bar, speed};
+use super::source::{Batch, Place, Source, refusal};
+use super::{Import, Options, Tally, functions};
+use crate::terminal::say;
+
+/// The interval between checks for evictions in the target while keys are copied.
+const EVICTION_CHECK: Duration = Duration::from_secs(1);
+
+impl Import {
+    /// Copies everything from the place of the journal on.
+    pub(super) async fn copy(
+        &mut self,
+        source: &mut Source,
+        journal: &mut Journal,
+    ) -> Result<(), String> {
+        let bar = self.begin_pass("copying", source)?;
+        match journal.place.clone() {
+            Some(place) if source.go_to(&place) => {
+                let copied = HumanCount(journal.copied);
+                bar.suspend(|| {
+                    say(&format!(
+                        "Going on after {copied} keys that were copied before"
+                    ))
+                });
+            }
+            Some(_) => {
+                bar.suspend(|| say("The source was started again or has changed: copying anew"));
+                journal.copied = 0;
+            }
+            // Saved before the first write, so that any interruption can be resumed.
+            None => journal.note(Place::Start)?,
+        }
+        let (began, before) = (Instant::now(), journal.copied);
+        let (mut tally, mut checked) = (Tally::default(), began);
+        bar.set_position(before);
+        let mut batch = source.next().await?;
+        while let Some(Batch {
+            entries,
+            read,
+            place,
+            ..
+        }) = batch
+        {
+            self.record_names(&entries);
+            // The next keys are read while these are written.
+            let (next, stored) = tokio::join!(source.next(), self.store(entries, &mut tally));
+            stored?;
+            journal.copied = before + tally.written;
+            journal.note(place)?;
+            bar.inc(read);
+            if checked.elapsed() >= EVICTION_CHECK {
+                self.check_evictions().await?;
+                checked = Instant::now();
+            }
+            batch = next?;
+        }
+        journal.note(Place::End)?;
+        bar.finish_and_clear();
+        self.check_evictions().await?;
+        say(&speed("copied", tally.written, began.elapsed()));
+        Ok(())
+    }
+
+    /// Adapts to the databases that the source has now, and returns a progress bar.
+    pub(super) fn begin_pass(
+        &mut self,
+        what: &'static str,
+        source: &Source,
+    ) -> Result<ProgressBar, String> {
+        let databases = source.databases();
+        check_fit(self.databases, &databases, self.target_databases)?;
+        if self.databases == Databases::Merge && databases.len() > 1 {
+            self.names.get_or_insert_default();
+        }
+        Ok(bar(what, source.key_count()))
+    }
+
+    pub(super) fn record_names(&mut self, entries: &[Entry]) {
+        if let Some(names) = &mut self.names {
+            names.record(entries);
+        }
+    }
+
+    /// Fails if the target has evicted keys since the last check.
+    pub(super) async fn check_evictions(&mut self) -> Result<(), String> {
+        match self.target.newly_evicted().await? {
+            0 => Ok(()),
+            evicted => Err(format!(
+                "The cluster evicted {} keys during the import, so the copy is incomplete. Raise its maxmemory, then \
+                 run the same command again",
+                HumanCount(evicted)
+            )),
+        }
+    }
+
+    /// Writes keys into the target.
+    pub(super) async fn store(
+        &mut self,
+        mut entries: Vec<Entry>,
+        tally: &mut Tally,
+    ) -> Result<(), String> {
+        if let Some(names) = &self.names {
+            let before = entries.len();
+            entries.retain(|entry| !names.is_shadowed(entry));
+            tally.shadowed += (before - entries.len()) as u64;
+        }
+        // Redis and Valkey encode hash field TTLs differently, and one cluster may contain both.
+        // Shoal reads either encoding.
+        let mut for_valkey = Vec::new();
+        for (entry, error) in self.restore(entries, tally).await? {
+            let version = Family::Valkey.version_with_timed_fields();
+            let converted = dump::family(&entry.payload)
+                .and_then(|_| dump::for_version(&entry.payload, version).ok())
+                .map(|payload| payload.into_owned().into());
+            match converted {
+                Some(payload) => for_valkey.push(Entry { payload, ..entry }),
+                None => self
+                    .refused
+                    .extend([refusal(entry.database, &entry.key, &error)]),
+            }
+        }
+        for (entry, error) in self.restore(for_valkey, tally).await? {
+            let why = format!("{error} (hash field TTLs need Redis 7.4, Valkey 9 or Shoal)");
+            self.refused
+                .extend([refusal(entry.database, &entry.key, &why)]);
+        }
+        Ok(())
+    }
+
+    /// Sends RESTORE for each entry that has not expired. Returns the rejected ones with the error.
+    async fn restore(
+        &mut self,
+        entries: Vec<Entry>,
+        tally: &mut Tally,
+    ) -> Result<Vec<(Entry, String)>, String> {
+        let alive = entries.into_iter().filter_map(|entry| {
+            let left = entry.time_to_live()?;
+            Some((entry, left.to_string()))
+        });
+        let (entries, lefts): (Vec<Entry>, Vec<String>) = alive.unzip();
+        let count = if self.existing == Existing::Replace {
+            5
+        } else {
+            4
+        };
+        let write = |index: usize, key: &[u8], out: &mut Vec<u8>| {
+            if let (Some(entry), Some(left)) = (entries.get(index), lefts.get(index)) {
+                let words: [&[u8]; 5] =
+                    [b"RESTORE", key, left.as_bytes(), &entry.payload, b"REPLACE"];
+                write_command(out, words.get(..count).unwrap_or_default());
+            }
+        };
+        let replies = self.ask(&entries, 1, write).await?;
+        let mut rejected = Vec::new();
+        for (entry, reply) in entries.into_iter().zip(replies) {
+            let error = reply.iter().find_map(Frame::as_error);
+            match error.map(String::from_utf8_lossy) {
+                None => tally.written += 1,
+                Some(error) if error.starts_with("BUSYKEY") => tally.taken += 1,
+                Some(error) if error.starts_with("OOM") => {
+                    return Err(format!("The cluster is full: {error}"));
+                }
+                Some(error) => rejected.push((entry, error.into_owned())),
+            }
+        }
+        Ok(rejected)
+    }
+
+    /// Sends the `width` commands that `write` produces for each entry's index and target name.
+    /// Returns their replies per entry, after the reply to SELECT if that is needed.
+    pub(super) async fn ask(
+        &mut self,
+        entries: &[Entry],
+        width: usize,
+        write: impl Fn(usize, &[u8], &mut Vec<u8>),
+    ) -> Result<Vec<Vec<Frame>>, String> {
+        let names: Vec<_> = entries
+            .iter()
+            .map(|entry| self.databases.name(entry))
+            .collect();
+        let keys: Vec<&[u8]> = names.iter().map(|name| &**name).collect();
+        let selects = self.databases == Databases::Same && self.target_databases > 1;
+        let write = |index: usize, out: &mut Vec<u8>| {
+            let (Some(entry), Some(key)) = (entries.get(index), keys.get(index)) else {
+                return;
+            };
+            if selects {
+                write_command(out, &[b"SELECT", entry.database.to_string().as_bytes()]);
+            }
+            write(index, key, out);
+        };
+        self.target
+            .ask(&keys, width + usize::from(selects), write)
+            .await
+    }
+
+    /// Copies the function libraries. Returns a description of each one that could not be copied.
+    pub(super) async fn copy_functions(
+        &mut self,
+        source: &Source,
+        options: &Options,
+    ) -> Result<Vec<String>, String> {
+        let libraries = match source.functions().await {
+            Ok(libraries) => libraries,
+            Err(error) => return Ok(vec![format!("the function libraries: {error}")]),
+        };
+        let outcome = functions::copy(&mut self.target, libraries, options.replace).await?;
+        if outcome.copied > 0 {
+            say(&format!("{} libraries of functions copied", outcome.copied));
+        }
+        let mut errors = outcome.refused;
+        for error in &mut errors {
+            if error.starts_with("ERR Function ") && error.ends_with("already exists") {
+                error.push_str(
+                    " in another library of the cluster; remove that library with FUNCTION DELETE \
+                     on every primary, and run the command again",
+                );
+            }
+        }
+        for error in outcome.taken {
+            if self.existing == Existing::Keep {
+                say(&format!(
+                    "A function library of the cluster is kept: {error}"
+                ));
+            } else {
+                errors.push(format!("{error} with other code; use --replace or --keep"));
+            }
+        }
+        let described = errors
+            .iter()
+            .map(|error| format!("a library of functions: {error}"));
+        Ok(described.collect())
+    }
+}

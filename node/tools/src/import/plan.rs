@@ -1,0 +1,129 @@
+//! Decides how an import treats existing keys and additional databases, and whether it resumes.
+
+use std::io::{BufRead, IsTerminal, stdin};
+use std::path::Path;
+
+use clap::ValueEnum;
+use indicatif::HumanCount;
+
+use super::Options;
+use super::entry::Databases;
+use super::journal::{Journal, Rules};
+use super::source::{Place, Source};
+use super::target::Target;
+use crate::terminal::say;
+
+/// The treatment of keys that the target has already.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Existing {
+    Replace,
+    Keep,
+    /// They are kept, and the import fails if any of them differs from the source.
+    Fail,
+}
+
+/// Decides whether the state file at `path` applies, and how existing keys are treated.
+///
+/// The command line overrules the state file. The file never permits overwriting, because clients
+/// may have written to the target since it was saved.
+pub(super) async fn plan(
+    options: &Options,
+    path: &Path,
+    source: &Source,
+    target: &mut Target,
+    target_databases: u32,
+) -> Result<(Journal, Existing), String> {
+    let (keys, databases) = (target.count().await?, source.databases());
+    let earlier = Journal::read(path)?.filter(|journal| {
+        let chosen = journal.rules.databases;
+        (keys > 0 || journal.place != Some(Place::Done))
+            && options.databases.is_none_or(|option| option == chosen)
+            && check_fit(chosen, &databases, target_databases).is_ok()
+    });
+    let interrupted = earlier
+        .as_ref()
+        .filter(|journal| journal.place != Some(Place::Done));
+    let existing = match interrupted {
+        _ if options.keep => Existing::Keep,
+        _ if options.replace || keys == 0 => Existing::Replace,
+        Some(journal) if journal.rules.keep => Existing::Keep,
+        Some(_) => Existing::Fail,
+        None => {
+            return Err(format!(
+                "The cluster has {} keys already. --replace overwrites those that the source has, too; --keep leaves them \
+                 as they are",
+                HumanCount(keys)
+            ));
+        }
+    };
+    let keep = existing == Existing::Keep;
+    let journal = match earlier {
+        Some(mut journal) => {
+            journal.rules.keep = keep;
+            if keys == 0 {
+                (journal.place, journal.copied) = (Some(Place::Start), 0);
+            }
+            journal
+        }
+        None => {
+            let databases = choose(options.databases, &databases, target_databases)?;
+            Journal::new(path, Rules { databases, keep })
+        }
+    };
+    Ok((journal, existing))
+}
+
+/// Fails if `chosen` needs a database beyond the `there` databases of the target.
+pub(super) fn check_fit(
+    chosen: Databases,
+    databases: &[(u32, u64)],
+    there: u32,
+) -> Result<(), String> {
+    match databases.iter().find(|(database, _)| *database >= there) {
+        Some((database, _)) if chosen == Databases::Same => Err(format!(
+            "The cluster has {there} databases, and the source has keys in database {database}. Start the nodes with \
+             more `cluster-databases`, or choose another --databases"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// What becomes of databases above 0, if the cluster has so many: what was said, or what the person at the terminal answers.
+fn choose(
+    said: Option<Databases>,
+    databases: &[(u32, u64)],
+    there: u32,
+) -> Result<Databases, String> {
+    let chosen = said.unwrap_or(Databases::Same);
+    let fit = check_fit(chosen, databases, there);
+    if said.is_some() || fit.is_ok() {
+        return fit.map(|()| chosen);
+    }
+    let others: Vec<String> = databases
+        .iter()
+        .filter(|(database, _)| *database > 0)
+        .map(|(database, keys)| format!("{} in database {database}", HumanCount(*keys)))
+        .collect();
+    let question = format!(
+        "The cluster has databases up to {}, and the source has more keys: {}.\n  \
+         merge   they keep their names; where two databases have the same one, the lower database counts\n  \
+         prefix  key 'a' of database 3 is called 'db3:a'\n  \
+         skip    only database 0 is copied",
+        there - 1,
+        others.join(", ")
+    );
+    if !stdin().is_terminal() {
+        return Err(format!("{question}\nSay which with --databases"));
+    }
+    loop {
+        say(&format!("{question}\nWhich one?"));
+        let mut line = String::new();
+        let read = stdin().lock().read_line(&mut line);
+        if read.map_err(|error| error.to_string())? == 0 {
+            return Err("No answer: nothing was copied".into());
+        }
+        if let Ok(chosen) = Databases::from_str(line.trim(), true) {
+            return check_fit(chosen, databases, there).map(|()| chosen);
+        }
+    }
+}

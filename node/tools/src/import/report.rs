@@ -1,0 +1,56 @@
+//! Progress bars and summaries.
+
+use std::time::Duration;
+
+use indicatif::{HumanCount, ProgressBar, ProgressState, ProgressStyle};
+
+/// How many keys are named that could not be copied.
+const NAMED: usize = 10;
+
+/// The keys and libraries that cannot be copied: their number, and the first few with the reason.
+#[derive(Debug, Default)]
+pub(super) struct Refusals {
+    count: usize,
+    named: Vec<String>,
+}
+
+impl Refusals {
+    pub(super) fn extend(&mut self, refusals: impl IntoIterator<Item = String>) {
+        for refusal in refusals {
+            self.count += 1;
+            if self.named.len() < NAMED {
+                self.named.push(refusal);
+            }
+        }
+    }
+
+    pub(super) fn report(&self) -> Option<String> {
+        let (count, mut named) = (self.count, self.named.join("\n  "));
+        if count > NAMED {
+            named += &format!("\n  and {} more", count - NAMED);
+        }
+        (count > 0).then(|| format!("{count} could not be copied:\n  {named}"))
+    }
+}
+
+pub(super) fn bar(what: &'static str, total: u64) -> ProgressBar {
+    let bar = ProgressBar::new(total).with_message(what);
+    let template = "{msg} {wide_bar} {human_pos} of {human_len} keys, {rate} a second, {eta} left";
+    match ProgressStyle::with_template(template) {
+        Ok(style) => bar.with_style(style.with_key("rate", write_rate)),
+        Err(_) => bar,
+    }
+}
+
+fn write_rate(state: &ProgressState, out: &mut dyn std::fmt::Write) {
+    // Writing into a string does not fail.
+    let _ = write!(out, "{}", HumanCount(state.per_sec() as u64));
+}
+
+/// `200,000 keys copied in 2.5 s, 80,000 a second`
+pub(super) fn speed(what: &str, keys: u64, took: Duration) -> String {
+    let seconds = took.as_secs_f64();
+    let rate = (keys as f64 / seconds.max(1e-3)) as u64;
+    let (keys, rate) = (HumanCount(keys), HumanCount(rate));
+    format!("{keys} keys {what} in {seconds:.1} s, {rate} a second")
+}
