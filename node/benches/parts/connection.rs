@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use shoal_observer::Info;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 
 /// What is read at once, at most.
@@ -126,10 +127,8 @@ impl Connection {
         let Frame::Bulk(text) = self.ask(&["INFO", section])? else {
             return Err(io::ErrorKind::InvalidData.into());
         };
-        let text = String::from_utf8_lossy(&text);
-        let mut fields = text.lines().filter_map(|line| line.split_once(':'));
-        let found = fields.find(|(name, _)| *name == field);
-        Ok(found.map_or_else(String::new, |(_, value)| value.trim().to_owned()))
+        let info = Info::new(String::from_utf8_lossy(&text));
+        Ok(info.get(field).unwrap_or_default().to_owned())
     }
 
     /// A field of `INFO` that is a number.

@@ -4,7 +4,7 @@
 
 use std::net::{Shutdown, TcpStream};
 
-use crate::harness::{Client, Server, wait_for};
+use crate::harness::{Client, Server, request, wait_for};
 
 fn servers() -> impl Iterator<Item = Server> {
     let ways = [["yes", "1"], ["no", "1"], ["yes", "3"]].into_iter();
@@ -12,13 +12,6 @@ fn servers() -> impl Iterator<Item = Server> {
         let threads = ["--io-threads", threads, "--io-threads-always-active", "yes"];
         Server::start(&[&["--save", "", "--io-uring", ring][..], &threads].concat())
     })
-}
-
-fn request(words: &[&str]) -> Vec<u8> {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut request = Vec::new();
-    shoal_resp::write_command(&mut request, &words);
-    request
 }
 
 #[test]

@@ -25,12 +25,9 @@ fn a_failover_can_be_watched_and_rehearsed_in_a_browser() {
     // It goes on to tell what happens, and waits if nobody reads that.
     std::thread::spawn(move || lines.count());
     let mut client = wait_for("the first node", || Client::try_connect(first));
-    let info = client.text(&["INFO", "server"]);
-    let pid = info
-        .lines()
-        .find_map(|line| line.strip_prefix("process_id:"));
+    let pid = client.info("process_id");
 
-    command.arg(browser).arg(url.unwrap()).arg(pid.unwrap());
+    command.arg(browser).arg(url.unwrap()).arg(pid);
     command.arg(format!("127.0.0.1:{first}"));
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");

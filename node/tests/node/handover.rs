@@ -42,14 +42,7 @@ fn the_role_goes_to_redis_server_and_back() {
     }
     them.wait_until(&["GET", "two"], |value| value == "theirs ours");
     assert_eq!(them.text(&["DBSIZE"]), us.text(&["DBSIZE"]));
-    let full = |client: &mut Client| {
-        let stats = client.text(&["INFO", "stats"]);
-        let line = stats
-            .lines()
-            .find_map(|line| line.strip_prefix("sync_full:"));
-        line.unwrap().parse::<u64>().unwrap()
-    };
-    let all = full(&mut us) + full(&mut them);
+    let all = us.info_number("sync_full") + them.info_number("sync_full");
     assert_eq!(all, 1, "only the first copy was a whole one");
 }
 

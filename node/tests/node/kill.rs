@@ -11,7 +11,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Client, Server, wait_for};
+use shoal_observer::Info;
+
+use crate::harness::{Client, Server, request, wait_for};
 
 const WRITERS: usize = 4;
 
@@ -89,11 +91,7 @@ fn count_up(port: u16, writer: usize, counts: &Mutex<Vec<Count>>, stop: &AtomicB
         &["INCR", &other],
         &["EXEC"],
     ];
-    let mut request = Vec::new();
-    for words in &commands {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        shoal_resp::write_command(&mut request, &words);
-    }
+    let request = commands.map(request).concat();
     while !stop.load(Ordering::Relaxed) {
         counts.lock().unwrap()[writer].sent += 1;
         if !client.try_send(&request) {
@@ -270,7 +268,8 @@ fn a_change_of_nodes_conf_may_be_interrupted_anywhere() {
         server.restart();
         let mut client = server.client();
         assert_eq!(client.text(&["CLUSTER", "MYID"]), id, "round {round}");
-        slots = info_number(&mut client, "cluster_slots_assigned");
+        let info = Info::from(&client.ask(&["CLUSTER", "INFO"]));
+        slots = info.number("cluster_slots_assigned").unwrap();
         assert!(
             (acknowledged..=sent).contains(&slots),
             "round {round}: {slots}, not {acknowledged}..={sent}"
@@ -286,10 +285,7 @@ fn add_slots(server: &mut Server, from: u64, until_killed: u64) -> (u64, u64) {
     let thread = std::thread::spawn(move || {
         for slot in from..16384 {
             shared.lock().unwrap().1 = slot + 1;
-            let words = ["CLUSTER", "ADDSLOTS", &slot.to_string()];
-            let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-            let mut request = Vec::new();
-            shoal_resp::write_command(&mut request, &words);
+            let request = request(&["CLUSTER", "ADDSLOTS", &slot.to_string()]);
             if !client.try_send(&request) || client.try_receive().is_none() {
                 return;
             }
@@ -302,12 +298,4 @@ fn add_slots(server: &mut Server, from: u64, until_killed: u64) -> (u64, u64) {
     server.kill();
     thread.join().unwrap();
     *reached.lock().unwrap()
-}
-
-fn info_number(client: &mut Client, field: &str) -> u64 {
-    let info = client.text(&["CLUSTER", "INFO"]);
-    let found = info
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{field}:")));
-    found.unwrap().trim().parse().unwrap()
 }

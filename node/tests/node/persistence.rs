@@ -14,14 +14,6 @@ fn start(words: &[&str]) -> Server {
     Server::start(&[&DEBUG[..], words].concat())
 }
 
-fn info(client: &mut Client, field: &str) -> String {
-    let text = client.text(&["INFO"]);
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{field}:")));
-    line.unwrap_or_default().to_owned()
-}
-
 fn save_in_background(client: &mut Client) {
     assert_eq!(client.text(&["BGSAVE"]), "Background saving started");
     client.wait_until(&["INFO", "persistence"], |info| {
@@ -178,11 +170,11 @@ fn a_full_disk_is_survived() {
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "10", "key", "100"]);
     save_in_background(&mut client);
-    assert_eq!(info(&mut client, "rdb_last_bgsave_status"), "ok");
+    assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
     client.text(&["CONFIG", "SET", "rdbcompression", "no"]);
     client.text(&["DEBUG", "POPULATE", "40000", "more", "100"]);
     save_in_background(&mut client);
-    assert_eq!(info(&mut client, "rdb_last_bgsave_status"), "err");
+    assert_eq!(client.info("rdb_last_bgsave_status"), "err");
     let reply = client.text(&["SET", "a", "b"]);
     assert!(reply.starts_with("-MISCONF "), "{reply}");
     client.text(&["CONFIG", "SET", "stop-writes-on-bgsave-error", "no"]);
@@ -190,7 +182,7 @@ fn a_full_disk_is_survived() {
     client.text(&["CONFIG", "SET", "stop-writes-on-bgsave-error", "yes"]);
     client.wait_until(&["SET", "a", "b"], |reply| reply == "OK");
     save_in_background(&mut client);
-    assert_eq!(info(&mut client, "rdb_last_bgsave_status"), "ok");
+    assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
     server.kill();
 }
 
@@ -222,14 +214,14 @@ fn clients_are_answered_while_data_is_loaded() {
         client.text(&["GET", "key:1"]),
         "-LOADING Redis is loading the dataset in memory"
     );
-    assert_eq!(info(&mut client, "loading"), "1");
-    assert_ne!(info(&mut client, "loading_total_bytes"), "");
+    assert_eq!(client.info("loading"), "1");
+    assert_ne!(client.info("loading_total_bytes"), "");
     // A pause for each key: on a busy machine they take longer than they are.
     wait_for_long("the end of the load", || {
         (client.text(&["PING"]) == "PONG").then_some(())
     });
     assert_eq!(client.text(&["DBSIZE"]), "3000");
-    assert_eq!(info(&mut client, "rdb_last_load_keys_loaded"), "3000");
+    assert_eq!(client.info("rdb_last_load_keys_loaded"), "3000");
 }
 
 /// An array, which Redis has since 8.8, and a string.

@@ -71,14 +71,6 @@ fn files_of(peer: &std::path::Path) -> TempDir {
     files
 }
 
-fn field(client: &mut Client, name: &str) -> String {
-    let info = client.text(&["INFO"]);
-    let found = info
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{name}:")));
-    found.unwrap_or_default().to_owned()
-}
-
 /// Whose data comes from whom: each follows the one before.
 struct Chain {
     what: String,
@@ -103,8 +95,8 @@ impl Chain {
             let mut copy = self.client(*place);
             let what = format!("{}: {place} to follow {}", self.what, places[0]);
             wait_for_long(&what, || {
-                let up = field(&mut copy, "master_link_status") == "up";
-                let offset = |client: &mut Client| field(client, "master_repl_offset");
+                let up = copy.info("master_link_status") == "up";
+                let offset = |client: &mut Client| client.info("master_repl_offset");
                 (up && offset(&mut copy) == offset(&mut first)).then_some(())
             });
             assert_eq!(digest(&mut copy), digest(&mut first), "{what}");
@@ -114,7 +106,7 @@ impl Chain {
     /// How often this one sent everything, and how often only what was missing.
     fn syncs(&self, place: usize) -> (u64, u64) {
         let mut client = self.client(place);
-        let mut count = |name| field(&mut client, name).parse().unwrap();
+        let mut count = |name| client.info_number(name);
         (count("sync_full"), count("sync_partial_ok"))
     }
 }
@@ -144,7 +136,7 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
     for place in [1, 2] {
         let mut client = chain.client(place);
         wait_for_long("a link to come up", || {
-            (field(&mut client, "master_link_status") == "up").then_some(())
+            (client.info("master_link_status") == "up").then_some(())
         });
     }
     let before = load.acknowledged_by(&address);

@@ -4,27 +4,25 @@
 
 use std::fs::hard_link;
 
-use crate::harness::{Client, Server, shoal, text_of, wait_for};
+use shoal_observer::Info;
+
+use crate::harness::{Client, Server, shoal, wait_for};
 
 const DEBUG: [&str; 2] = ["--enable-debug-command", "yes"];
-
-fn run_id(info: &str) -> Option<&str> {
-    info.lines().find_map(|line| line.strip_prefix("run_id:"))
-}
 
 /// Sends the command, which has no reply, and waits for another life of the same process.
 fn begin_anew(server: &Server, words: &[&str]) -> Client {
     let mut client = server.client();
-    let before = client.text(&["INFO", "server"]);
+    let before = client.info("run_id");
     client.send(format!("{}\r\n", words.join(" ")).as_bytes());
     assert!(client.try_receive().is_none(), "the connection ends");
     wait_for("the process to begin anew", || {
         let mut client = Client::try_connect(server.port)?;
         // The process may still be ending, and its connections with it.
         client.try_send(b"INFO server\r\n").then_some(())?;
-        let info = text_of(&client.try_receive()?);
-        assert!(info.contains(&format!("process_id:{}", server.pid())));
-        (run_id(&info)? != run_id(&before)?).then_some(client)
+        let info = Info::from(&client.try_receive()?);
+        assert_eq!(info.number("process_id"), Some(server.pid()));
+        (info.get("run_id")? != before).then_some(client)
     })
 }
 

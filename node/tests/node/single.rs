@@ -6,7 +6,9 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::harness::{Client, Server, free_port, redis_cli, run, shoal, text_of, wait_for};
+use crate::harness::{
+    Client, Server, free_port, redis_cli, request, run, shoal, text_of, wait_for,
+};
 
 #[test]
 fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
@@ -283,10 +285,7 @@ fn without_an_address_only_the_unix_socket_serves() {
     let server = Server::start(&["--unixsocket", "redis.sock"]);
     let ask = |words: &[&str]| {
         let mut socket = UnixStream::connect(server.home.path().join("redis.sock")).unwrap();
-        let mut request = Vec::new();
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        shoal_resp::write_command(&mut request, &words);
-        socket.write_all(&request).unwrap();
+        socket.write_all(&request(words)).unwrap();
         let mut answer = [0; 5];
         socket.read_exact(&mut answer).unwrap();
         assert_eq!(&answer, b"+OK\r\n");

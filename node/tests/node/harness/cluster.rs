@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use shoal_observer::Info;
 use tempfile::TempDir;
 
 use super::netns::Place;
@@ -139,10 +140,8 @@ impl Node {
 
     /// The value of a line of an INFO-like answer.
     pub(crate) fn fact(&self, words: &[&str], name: &str) -> Option<String> {
-        let text = self.try_client()?.try_ask(words)?;
-        let text = super::text_of(&text);
-        text.lines()
-            .find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim().into()))
+        let info = Info::from(&self.try_client()?.try_ask(words)?);
+        info.get(name).map(Into::into)
     }
 
     /// How this node sees the cluster; `None` if it does not answer.
@@ -252,15 +251,8 @@ pub(crate) fn wait_for_agreement(nodes: &[&Node], within: Duration) -> View {
 }
 
 /// Waits for anything about a node, longer than [`wait_for`] does.
-pub(crate) fn wait_long<T>(what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + AGREEMENT;
-    loop {
-        if let Some(value) = condition() {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "still waiting for: {what}");
-        std::thread::sleep(super::POLL);
-    }
+pub(crate) fn wait_long<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+    super::wait_up_to(AGREEMENT, what, condition)
 }
 
 /// Primaries first, then one replica for each, in the same order.

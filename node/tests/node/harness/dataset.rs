@@ -1,8 +1,6 @@
 //! Data of every type in every encoding, made by commands that all servers know.
 
-use shoal_resp::write_command;
-
-use super::{Client, text_of};
+use super::{Client, request, text_of};
 
 /// Fills a server.
 pub(crate) fn fill(client: &mut Client) {
@@ -214,13 +212,6 @@ fn texts(client: &mut Client, words: &[&str]) -> Vec<String> {
     items.iter().map(text_of).collect()
 }
 
-fn encode(words: &[&str]) -> Vec<u8> {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let mut request = Vec::new();
-    write_command(&mut request, &words);
-    request
-}
-
 fn ok(client: &mut Client, words: &[&str]) {
     let reply = client.ask(words);
     assert!(reply.as_error().is_none(), "{words:?}: {reply:?}");
@@ -255,7 +246,7 @@ fn collections(client: &mut Client) {
                 &["HSET", &format!("hash:{name}"), &n, &text],
                 &["ZADD", &format!("zset:{name}"), &score, &text],
             ];
-            client.send(&commands.map(encode).concat());
+            client.send(&commands.map(request).concat());
         }
         // The replies are short: they wait in the buffers of the connection.
         for _ in 0..5 * count {

@@ -26,6 +26,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
+use shoal_observer::Info;
 use shoal_resp::{Decoder, Frame, Limits, write_command};
 use tempfile::TempDir;
 
@@ -349,10 +350,7 @@ impl Client {
     }
 
     fn try_ask(&mut self, words: &[&str]) -> Option<Frame> {
-        let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut request = Vec::new();
-        write_command(&mut request, &words);
-        self.stream.write_all(&request).ok()?;
+        self.stream.write_all(&request(words)).ok()?;
         self.try_receive()
     }
 
@@ -365,6 +363,17 @@ impl Client {
     /// As [`Self::ask`], for texts, numbers and errors (with their dash).
     pub(crate) fn text(&mut self, words: &[&str]) -> String {
         text_of(&self.ask(words))
+    }
+
+    /// Returns a field of `INFO`, or `""` if it is missing.
+    pub(crate) fn info(&mut self, name: &str) -> String {
+        let info = Info::from(&self.ask(&["INFO"]));
+        info.get(name).unwrap_or_default().to_owned()
+    }
+
+    /// Returns a numeric field of `INFO`. Panics if it is missing.
+    pub(crate) fn info_number(&mut self, name: &str) -> u64 {
+        self.info(name).parse().expect(name)
     }
 
     /// Waits until a command's answer fits.
@@ -381,6 +390,14 @@ impl Client {
         }
         panic!("{what} does not give what it should; last: {last}");
     }
+}
+
+/// Encodes one command.
+pub(crate) fn request(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+    let mut request = Vec::new();
+    write_command(&mut request, &words);
+    request
 }
 
 /// A reply as text: bulks and simple strings as they are, errors with a dash, arrays with blanks.

@@ -70,14 +70,6 @@ fn add_values(client: &mut Client, count: u32, size: usize) {
     }
 }
 
-fn info_number(client: &mut Client, name: &str) -> u64 {
-    let info = client.text(&["INFO"]);
-    let mut values = info
-        .lines()
-        .filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-    values.next().unwrap().trim().parse().unwrap()
-}
-
 #[test]
 fn source_near_maxmemory_evicts_nothing() {
     for peer in peers() {
@@ -94,7 +86,7 @@ fn source_near_maxmemory_evicts_nothing() {
         // A new connection, because the old one has a large query buffer.
         client.text(&["QUIT"]);
         let mut client = setup.source.client();
-        let limit = (info_number(&mut client, "used_memory") + (1 << 20)).to_string();
+        let limit = (client.info_number("used_memory") + (1 << 20)).to_string();
         setup.run(&[
             "CONFIG",
             "SET",
@@ -105,13 +97,13 @@ fn source_near_maxmemory_evicts_nothing() {
         ]);
 
         succeeded(&setup.import(&[]));
-        assert_eq!(info_number(&mut client, "evicted_keys"), 0, "{}", peer.name);
+        assert_eq!(client.info_number("evicted_keys"), 0, "{}", peer.name);
         assert_eq!(setup.cluster.size(), 241, "{}", peer.name);
 
         // Without sizes the import reads one key at a time.
         setup.run(&["ACL", "SETUSER", "default", "-memory"]);
         succeeded(&setup.import(&["--replace"]));
-        assert_eq!(info_number(&mut client, "evicted_keys"), 0, "{}", peer.name);
+        assert_eq!(client.info_number("evicted_keys"), 0, "{}", peer.name);
     }
 }
 
@@ -130,7 +122,7 @@ fn comparison_with_large_kept_values_evicts_nothing() {
     }
     for node in &setup.cluster.0 {
         let mut client = node.client();
-        let limit = (info_number(&mut client, "used_memory") + (1 << 20)).to_string();
+        let limit = (client.info_number("used_memory") + (1 << 20)).to_string();
         client.text(&[
             "CONFIG",
             "SET",
@@ -228,7 +220,7 @@ fn evicting_target_fails_import_until_it_has_room() {
     add_values(&mut setup.source.client(), 400, 20_000);
     for node in &setup.cluster.0 {
         let mut client = node.client();
-        let limit = (info_number(&mut client, "used_memory") + (3 << 20)).to_string();
+        let limit = (client.info_number("used_memory") + (3 << 20)).to_string();
         client.text(&[
             "CONFIG",
             "SET",

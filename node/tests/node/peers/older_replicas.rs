@@ -6,10 +6,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
 use shoal_keyspace::command::{ArgSpec, CommandFlags, CommandSpec, commands};
-use shoal_resp::{Frame, write_command};
+use shoal_observer::Info;
+use shoal_resp::Frame;
 
 use crate::harness::peers::{Peer, peers};
-use crate::harness::{Client, Server, shoal, text_of, tool, wait_for_long};
+use crate::harness::{Client, Server, request, shoal, text_of, tool, wait_for_long};
 
 const OPTIONS: [&str; 6] = [
     "--databases",
@@ -98,9 +99,7 @@ fn run(client: &mut Client, script: &str) {
 }
 
 fn run_binary(client: &mut Client, words: &[&[u8]]) {
-    let mut request = Vec::new();
-    write_command(&mut request, words);
-    client.send(&request);
+    client.send(&request(words));
     assert_eq!(text_of(&client.receive()), "OK");
 }
 
@@ -186,11 +185,9 @@ impl Deployment {
 
     fn wait_for_replicas(&self) {
         let offset = |server: &Server| {
-            let info = server.client().text(&["INFO", "replication"]);
-            let mut lines = info.lines();
-            let offset = lines.find_map(|line| line.strip_prefix("master_repl_offset:"));
-            let offset: u64 = offset.unwrap().parse().unwrap();
-            (!info.contains("master_link_status:down")).then_some(offset)
+            let info = Info::from(&server.client().ask(&["INFO", "replication"]));
+            let offset: u64 = info.number("master_repl_offset").unwrap();
+            (info.get("master_link_status") != Some("down")).then_some(offset)
         };
         let goal = offset(&self.primary);
         for (peer, replica) in &self.replicas {
