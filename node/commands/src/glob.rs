@@ -123,6 +123,8 @@ fn match_class(pattern: &[u8], start: usize, byte: u8) -> (bool, usize) {
 
 #[cfg(test)]
 mod tests {
+    use std::{vec, vec::Vec};
+
     use super::*;
 
     #[test]
@@ -159,7 +161,7 @@ mod tests {
 
     #[test]
     fn row_31_a_thousand_stars_are_no_stall() {
-        let pattern: std::vec::Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
+        let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));
         assert!(!matches(&pattern, &vec![b'a'; 10_000_000]));
     }
