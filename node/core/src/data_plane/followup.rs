@@ -24,7 +24,7 @@ impl DataPlane {
                 Followup::Answer { ticket, reply } => {
                     self.slot_changes.note_answered(ticket);
                     if self.scripts.awaits(ticket).is_some() {
-                        self.answer_script(&reply);
+                        self.resume_script(Some(&reply));
                     } else if let Some(client) = self.clients.waiting().holder(ticket) {
                         self.clients.unblock(client, self.outbox.now.instant);
                         self.clients

@@ -12,7 +12,7 @@
 //! # A call from outside
 //!
 //! 1. `turn` (`pending_work.rs`) notes the time, and why commands have to take the slow path, if they have (`slow_path.rs`).
-//! 2. The part works that the call is about. Commands go from `input.rs` through `execute.rs` to their handlers: those on keys
+//! 2. The part works that the call is about. Commands go from `input.rs` through `execution` to their handlers: those on keys
 //!    are in `shoal_keyspace`, the others in `commands`, or with the part that they are about. What they change goes through
 //!    `stream.rs` to replicas and to the log. Messages of the control plane come in by `control.rs`, commands of our primary by
 //!    `primary_link.rs` and `apply.rs`. What is due stands in the list of timers in `cron.rs`.
@@ -81,7 +81,6 @@ use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::expire::Expiry;
 use dataset::memory::MemoryWatch;
 use dataset::{evict, large_payloads, own_keys, scripts};
-use execution::call::Flow;
 pub(crate) use execution::call::{is_word, parse_i64};
 use execution::names;
 use execution::prefetch::Batch;
@@ -354,22 +353,6 @@ impl DataPlane {
         }
     }
 
-    fn admit(&self, peer: &PeerInfo) -> Result<(), Rejected> {
-        match self.clients.len() >= self.settings.clients_max {
-            true => Err(Rejected::because("ERR max number of clients reached")),
-            false => self.protect_from(peer),
-        }
-    }
-
-    /// Protected mode: clients from other machines stay out as long as clients need no password.
-    fn protect_from(&self, peer: &PeerInfo) -> Result<(), Rejected> {
-        let is_open = self.settings.protected_mode && !self.access.users().must_authenticate();
-        match is_open && !peer.is_local() {
-            true => Err(Rejected::because(PROTECTED_MODE)),
-            false => Ok(()),
-        }
-    }
-
     /// Makes the configured users, before any client is let in. `file` is what can be read in [`Self::acl_path`], or why
     /// it cannot be read.
     ///
@@ -402,7 +385,12 @@ impl DataPlane {
     /// [`Rejected`] when there are too many clients or protected mode forbids the peer.
     pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        if let Err(rejected) = self.admit(&peer) {
+        let admitted = if self.clients.len() >= self.settings.clients_max {
+            Err(Rejected::because("ERR max number of clients reached"))
+        } else {
+            check_protected_mode(&self.settings, &self.access, &peer)
+        };
+        if let Err(rejected) = admitted {
             self.stats.connections_rejected += 1;
             return Err(rejected);
         }
@@ -422,7 +410,7 @@ impl DataPlane {
     /// [`Rejected`] when protected mode forbids the peer.
     pub fn connect_own(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
-        self.protect_from(&peer)?;
+        check_protected_mode(&self.settings, &self.access, &peer)?;
         let user = Arc::new(User::default_user(Policy::default()));
         let client = self.clients.connect(peer, &user, now);
         if let Some(session) = self.clients.get_mut(client) {
@@ -529,13 +517,6 @@ impl DataPlane {
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
         self.timed_turn(now, |_| {});
-    }
-
-    /// A command that a visitor cannot execute waits for [`Self::catch_up`].
-    fn leave_to_host(&mut self, client: ClientId) -> Flow {
-        self.visit = Visit::Over;
-        self.clients.resume_later(client);
-        Flow::Hold
     }
 
     /// How many bytes are missing of the argument that a client is about to send, as far as it has said. Until they are there
@@ -749,4 +730,16 @@ impl DataPlane {
     pub const fn clients(&self) -> usize {
         self.clients.len()
     }
+}
+
+/// Rejects clients from other machines while protected mode is on and no password is required.
+fn check_protected_mode(
+    settings: &Settings,
+    access: &acl::Access,
+    peer: &PeerInfo,
+) -> Result<(), Rejected> {
+    if settings.protected_mode && !access.users().must_authenticate() && !peer.is_local() {
+        return Err(Rejected::because(PROTECTED_MODE));
+    }
+    Ok(())
 }

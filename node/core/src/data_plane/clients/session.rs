@@ -250,6 +250,12 @@ impl Session {
         self.flags.contains(Flags::REPLICA)
     }
 
+    /// Returns whether the client is limited to the Pub/Sub commands. In RESP2, replies cannot be
+    /// distinguished from messages.
+    pub(crate) fn is_in_subscriber_mode(&self) -> bool {
+        self.flags.contains(Flags::SUBSCRIBED) && self.version == Version::Resp2
+    }
+
     pub(crate) const fn is_closing(&self) -> bool {
         self.flags.contains(Flags::CLOSING)
     }

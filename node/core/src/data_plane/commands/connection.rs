@@ -9,7 +9,11 @@ use crate::data_plane::{DataPlane, REDIS_VERSION};
 
 /// `PING [message]`.
 pub(crate) fn ping(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.hears_only_messages(call.client) {
+    if plane
+        .clients
+        .get(call.client)
+        .is_some_and(|it| it.is_in_subscriber_mode())
+    {
         return pong(plane, call);
     }
     match (call.args.len(), call.arg(1)) {

@@ -5,16 +5,15 @@
 //! has looked, so the work per byte stays constant however the bytes are cut.
 
 use bytes::Bytes;
-use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::call::Flow;
 use super::prefetch::Batch;
+use super::recorder::Recorder;
 use super::{Foreseen, Request};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::replication::key_of;
-use crate::data_plane::stats::hot_keys::Sample;
 use crate::data_plane::stats::timing::LogKind;
 use crate::data_plane::{ClientId, DataPlane, Visit};
 
@@ -235,7 +234,7 @@ impl DataPlane {
             let mut output = session.output.len();
             let otherwise = session.adjust(parser, &self.settings.limits);
             if output > looked_at {
-                self.note_reply(client, request.args, output - start);
+                Recorder::of(self).note_reply(client, request.args, output - start);
                 let closed = self.clients.limit_output(client, &mut self.outbox);
                 if closed {
                     return Step::End(input.len());
@@ -310,16 +309,26 @@ impl DataPlane {
         let output = |plane: &Self| plane.clients.get(client).map_or(0, |it| it.output.len());
         let start = output(self);
         let sampled = self.hot_keys.wants(self.stats.commands);
-        let sampled = sampled.then(|| (self.sample(client, request.args), self.timing.read()));
+        let sampled = sampled.then(|| {
+            (
+                Recorder::of(self).sample(client, request.args),
+                self.timing.read(),
+            )
+        });
         let flow = self.execute_request(client, request, foreseen);
         if flow == Flow::Hold {
             return flow;
         }
         let reply_len = output(self).saturating_sub(start);
         if request.len() >= self.timing.large_request() {
-            self.log_large(client, request.args, LogKind::LargeRequest, request.len());
+            Recorder::of(self).log_large(
+                client,
+                request.args,
+                LogKind::LargeRequest,
+                request.len(),
+            );
         }
-        self.note_reply(client, request.args, reply_len);
+        Recorder::of(self).note_reply(client, request.args, reply_len);
         if let Some((mut sample, began)) = sampled {
             sample.nanos = self.timing.since(began);
             sample.bytes = (request.len() + reply_len) as u64;
@@ -328,44 +337,6 @@ impl DataPlane {
                 .add(&sample, executed, keyspace, &mut self.rng);
         }
         flow
-    }
-
-    /// The keys that a request is about to use. One that is only queued uses none yet.
-    fn sample(&self, client: ClientId, args: Args<'_>) -> Sample {
-        let mut sample = Sample::default();
-        let (Ok(spec), Some(session)) = (self.names.resolve(args), self.clients.get(client)) else {
-            return sample;
-        };
-        let mut add = |db: usize, spec: &CommandSpec, args: Args<'_>| {
-            let keys = spec.keys(args).map(|it| (db, it.key.to_vec()));
-            sample.keys.extend(keys);
-        };
-        match self.clients.transaction_to_execute(client, spec) {
-            Some(transaction) => {
-                for (db, queued) in transaction.commands_with_db() {
-                    add(db, queued.spec, queued.args());
-                }
-            }
-            None if session.flags.contains(Flags::MULTI) => {}
-            None => add(session.db, spec, args),
-        }
-        sample
-    }
-
-    /// A command was answered with so many bytes.
-    pub(crate) fn note_reply(&mut self, client: ClientId, args: Args<'_>, len: usize) {
-        if len >= self.timing.large_reply() {
-            self.log_large(client, args, LogKind::LargeReply, len);
-        }
-    }
-
-    #[cold]
-    fn log_large(&mut self, client: ClientId, args: Args<'_>, kind: LogKind, len: usize) {
-        let (now, session) = (self.outbox.now, self.clients.get(client));
-        if let Ok(spec) = self.names.resolve(args) {
-            self.timing
-                .log_command(now, session, spec, args, kind, len as u64);
-        }
     }
 }
 

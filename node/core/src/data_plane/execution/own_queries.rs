@@ -8,6 +8,7 @@ use shoal_keyspace::command::{Attributes, attributes, resolve};
 use shoal_resp::Args;
 
 use super::call::{Call, Flow};
+use super::refusals::Refusals;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::{ClientId, DataPlane, commands};
@@ -27,7 +28,7 @@ impl DataPlane {
             if let Some(Busy::Refuse(text)) = self.scripts.is_busy_for(spec, self.is_loading()) {
                 return Some(self.clients.error(client, text));
             }
-            if let Some(text) = self.state_refusal(caller, spec, spec.flags) {
+            if let Some(text) = Refusals::of(self).of_command(caller, spec, spec.flags) {
                 return Some(self.clients.error(client, &text));
             }
         }

@@ -13,6 +13,7 @@ use super::{Attempt, Waiter, Wake};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::Flow;
+use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::{Router, kind_of};
 use crate::data_plane::{ClientId, DataPlane, Visit};
 
@@ -88,7 +89,7 @@ impl DataPlane {
         };
         if session.blocked.is_none() {
             let reply_len = session.output.len().saturating_sub(start);
-            self.note_reply(client, waiter.request.args(), reply_len);
+            Recorder::of(self).note_reply(client, waiter.request.args(), reply_len);
             self.finish_command(client, start);
             self.count_delayed(client);
             self.clients.resume_later(client);

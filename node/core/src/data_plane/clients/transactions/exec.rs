@@ -14,6 +14,7 @@ use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::execution::call::{Call, Flow, parse_database};
 use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::Router;
 use crate::data_plane::execution::{KnownKeys, Request};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
@@ -208,7 +209,7 @@ impl DataPlane {
         self.show_command(Actor::Client(client), true, spec, args);
         self.clients.count_error_at(client, start);
         let output = self.clients.get(client).map_or(0, |it| it.output.len());
-        self.note_reply(client, args, output.saturating_sub(start));
+        Recorder::of(self).note_reply(client, args, output.saturating_sub(start));
         self.clients
             .limit_output_in_transaction(client, start, &mut self.outbox);
     }

@@ -20,6 +20,7 @@ use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Flow, printable};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::Scheduler;
+use crate::data_plane::settings::Settings;
 
 /// How long others have their turn between two slices, which take several times as long.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
@@ -78,26 +79,20 @@ impl DataPlane {
             return;
         }
         if self.scripts.awaited.is_none() {
-            return self.go_on_with_script(None);
+            self.resume_script(None);
+        } else if self.scripts.running.as_ref().is_some_and(|it| it.killed) {
+            self.resume_script(Some(b"-ERR Script killed by user with SCRIPT KILL...\r\n"));
+        } else if self.scripts.note_time(&self.settings, &mut self.outbox) {
+            self.pause.release(&mut self.clients, &self.outbox);
         }
-        let killed = |running: &Running| running.killed;
-        match self.scripts.running.as_ref().is_some_and(killed) {
-            true => self.answer_script(b"-ERR Script killed by user with SCRIPT KILL...\r\n"),
-            false => self.note_slow_script(),
-        }
-    }
-
-    /// The answer is there for which the script stands still.
-    pub(crate) fn answer_script(&mut self, reply: &[u8]) {
-        self.scripts.awaited = None;
-        if let Some(error) = reply.strip_prefix(b"-") {
-            self.clients.errors.count(error);
-        }
-        self.go_on_with_script(Some(reply));
     }
 
     /// Runs the next slice. `answer` is the reply to the command that the script awaits, if any.
-    fn go_on_with_script(&mut self, answer: Option<&[u8]>) {
+    pub(crate) fn resume_script(&mut self, answer: Option<&[u8]>) {
+        self.scripts.awaited = None;
+        if let Some([b'-', error @ ..]) = answer {
+            self.clients.errors.count(error);
+        }
         let Some((parked, mut script)) = self.scripts.suspended.take() else {
             return;
         };
@@ -116,7 +111,10 @@ impl DataPlane {
         self.outbox.now = now;
         let Some(finished) = finished else {
             self.scripts.suspended = execution.map(|execution| (execution.park(), script));
-            return self.note_slow_script();
+            if self.scripts.note_time(&self.settings, &mut self.outbox) {
+                self.pause.release(&mut self.clients, &self.outbox);
+            }
+            return;
         };
         let client = script.state.client;
         self.end_script(execution, script, finished.outcome.error_counted);
@@ -161,14 +159,6 @@ impl DataPlane {
         }
         self.clients.errors.set_counted(error_counted);
     }
-
-    /// Time passed for the script at hand. Clients that wait learn when it was too much.
-    fn note_slow_script(&mut self) {
-        let threshold = self.settings.busy_reply_threshold;
-        if self.scripts.note_time(threshold, &mut self.outbox) {
-            self.pause.release(&mut self.clients, &self.outbox);
-        }
-    }
 }
 
 /// What becomes of a command while a script stands still.
@@ -188,14 +178,15 @@ impl Scripting {
         running.map(|running| running.seen + BETWEEN_SLICES)
     }
 
-    /// Notes that time passed for the script at hand. Returns whether it has become too much.
-    fn note_time(&mut self, threshold: Duration, outbox: &mut Outbox) -> bool {
+    /// Updates the running time of the script. Returns `true` when it first exceeds
+    /// `busy-reply-threshold`; held commands must then be released to get their `BUSY` error.
+    fn note_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {
             return false;
         };
         running.seen = now;
-        if running.is_slow || now.since(running.started) < threshold {
+        if running.is_slow || now.since(running.started) < settings.busy_reply_threshold {
             return false;
         }
         running.is_slow = true;

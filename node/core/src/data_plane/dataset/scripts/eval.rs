@@ -1,21 +1,19 @@
 //! `EVAL`, `EVALSHA`, `FCALL` and their read-only forms.
 
-use std::borrow::Cow;
-
 use shoal_keyspace::command::CommandFlags;
 use shoal_resp::Version;
-use shoal_script::{Execution, Run, ScriptFlags, StartError, sha1_hex};
+use shoal_script::{Run, ScriptFlags, sha1_hex};
 use shoal_slots::Slot;
 use smallvec::SmallVec;
 
 use super::busy::Suspended;
 use super::host::{Rights, State};
 use super::{Running, Sha, sha_of};
+use crate::data_plane::DataPlane;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::evict::Room;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
-use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::execution::refusals::Refusals;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
@@ -42,7 +40,7 @@ pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         plane.clients.reply(call.client).error_bytes(&text);
         return Flow::Next;
     }
-    run_script(plane, call, &sha, keys)
+    execute(plane, call, Code::Script(&sha), keys)
 }
 
 /// `EVALSHA sha1 numkeys [key ...] [arg ...]`, or `EVALSHA_RO`.
@@ -54,7 +52,7 @@ pub(crate) fn evalsha(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
-    run_script(plane, call, &sha, keys)
+    execute(plane, call, Code::Script(&sha), keys)
 }
 
 /// `FCALL function numkeys [key ...] [arg ...]`, or `FCALL_RO`.
@@ -69,9 +67,7 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
-    let started =
-        |plane: &DataPlane, run: &Run<'_>| plane.scripts.functions.libraries.start(&name, run);
-    execute(plane, call, flags, &name, keys, started)
+    execute(plane, call, Code::Function(&name, flags), keys)
 }
 
 /// How many of the arguments from the third on are keys.
@@ -85,28 +81,30 @@ fn split_keys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'st
     }
 }
 
-fn run_script(plane: &mut DataPlane, call: &Call<'_>, sha: &Sha, keys: usize) -> Flow {
-    let Some(flags) = plane.scripts.scripts.flags(sha) else {
-        return plane.clients.error(call.client, NO_SCRIPT);
-    };
-    let started = |plane: &DataPlane, run: &Run<'_>| plane.scripts.scripts.start(sha, run);
-    execute(plane, call, flags, sha, keys, started)
+/// The code that a command runs.
+#[derive(Clone, Copy)]
+enum Code<'a> {
+    Script(&'a Sha),
+    Function(&'a [u8], ScriptFlags),
 }
 
-/// Checks whether a script may run at all, and runs it: to its end, or until others should have their turn.
-fn execute(
-    plane: &mut DataPlane,
-    call: &Call<'_>,
-    flags: ScriptFlags,
-    name: &[u8],
-    keys: usize,
-    start: impl FnOnce(&DataPlane, &Run<'_>) -> Option<Result<Execution, StartError>>,
-) -> Flow {
+/// Checks whether a script may start, and runs its first slice. `keys` is the number of keys.
+fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) -> Flow {
+    let (name, flags) = match code {
+        Code::Script(sha) => (&sha[..], plane.scripts.scripts.flags(sha)),
+        Code::Function(name, flags) => (name, Some(flags)),
+    };
+    let Some(flags) = flags else {
+        return plane.clients.error(call.client, NO_SCRIPT);
+    };
     let read_only = call.spec.flags.contains(CommandFlags::READONLY);
-    let out_of_memory =
-        !call.client.is_nobody() && plane.evictor.is_over() && plane.make_room() == Room::None;
-    if let Some(text) = plane.refusal_of_script(call.client, flags, read_only, out_of_memory) {
-        return plane.clients.error(call.client, &text);
+    let mut out_of_memory = false;
+    if !call.client.is_nobody() {
+        out_of_memory = plane.evictor.is_over() && plane.make_room() == Room::None;
+        let caller = plane.clients.flags_of(call.client);
+        if let Some(text) = Refusals::of(plane).of_script(caller, flags, read_only, out_of_memory) {
+            return plane.clients.error(call.client, &text);
+        }
     }
     let (version, kept_flags, kept_db) = match plane.clients.get(call.client) {
         Some(session) => (session.version, session.flags, session.db),
@@ -132,12 +130,16 @@ fn execute(
         argv,
         version,
     };
-    let execution = match start(plane, &run) {
+    let started = match code {
+        Code::Script(sha) => plane.scripts.scripts.start(sha, &run),
+        Code::Function(name, _) => plane.scripts.functions.libraries.start(name, &run),
+    };
+    let execution = match started {
         Some(Ok(execution)) => execution,
         Some(Err(error)) => return plane.clients.error(call.client, &format!("ERR {error}")),
         None => return plane.clients.error(call.client, NO_SCRIPT),
     };
-    plane.scripts.running = Some(Running::new(plane, call));
+    plane.scripts.running = Some(Running::new(call, kept_flags));
     let flow = plane.begin_script(
         execution,
         Suspended {
@@ -156,71 +158,4 @@ fn execute(
         }
     }
     flow
-}
-
-impl DataPlane {
-    /// What forbids a script as a whole to run.
-    fn refusal_of_script(
-        &self,
-        client: ClientId,
-        flags: ScriptFlags,
-        read_only: bool,
-        out_of_memory: bool,
-    ) -> Option<Cow<'static, str>> {
-        if client.is_nobody() {
-            return None;
-        }
-        let obeyed = self.clients.flags_of(client).contains(Flags::REPLICA);
-        let stale = self.slow_path.contains(SlowPath::STALE);
-        if flags.contains(ScriptFlags::UNDECLARED) {
-            return stale.then_some(
-                "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'."
-                    .into(),
-            );
-        }
-        if flags.contains(ScriptFlags::NO_CLUSTER) && self.settings.cluster_enabled {
-            return Some("ERR Can not run script on cluster, 'no-cluster' flag is set.".into());
-        }
-        if stale && !flags.contains(ScriptFlags::ALLOW_STALE) {
-            return Some("MASTERDOWN Link with MASTER is down, replica-serve-stale-data is set to 'no' and 'allow-stale' flag \
-                 is not set on the script.".into());
-        }
-        if !flags.contains(ScriptFlags::NO_WRITES) {
-            if self.is_replica() && self.settings.replica_read_only && !obeyed {
-                return Some(
-                    "READONLY Can not run script with write flag on readonly replica".into(),
-                );
-            }
-            if self.slow_path.contains(SlowPath::DISK) && !obeyed && self.disk_refusal().is_some() {
-                return self.disk_refusal_of_script().map(Cow::Owned);
-            }
-            if read_only {
-                return Some(
-                    "ERR Can not execute a script with write flag using *_ro command.".into(),
-                );
-            }
-            if self.lacks_replicas() {
-                return Some("NOREPLICAS Not enough good replicas to write.".into());
-            }
-        }
-        let frugal = flags.intersects(ScriptFlags::ALLOW_OOM | ScriptFlags::NO_WRITES);
-        (out_of_memory && !frugal).then_some("OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'".into())
-    }
-
-    /// What scripts that may write are told while the disk fails.
-    fn disk_refusal_of_script(&self) -> Option<String> {
-        if self.save_refusal().is_some() {
-            return Some(
-                "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk. \
-                 Writable scripts are blocked. Use 'no-writes' flag for read only scripts."
-                    .to_owned(),
-            );
-        }
-        let text = self.aof.refusal()?;
-        let (_, error) = text.rsplit_once(": ").unwrap_or(("", &text));
-        Some(format!(
-            "MISCONF Redis is configured to persist data to AOF, but it's currently unable to persist to disk. \
-             Writable scripts are blocked. Use 'no-writes' flag for read only scripts. AOF error: {error}"
-        ))
-    }
 }

@@ -9,6 +9,7 @@ use shoal_script::{
     HostCall, Libraries, Library, LoadLibraryError, LogLevel, Refused, ScriptHost, Tick,
 };
 
+use super::ScriptsContext;
 use crate::data_plane::execution::call::{Call, Flow, is_word, printable};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::replication::Propagator;
@@ -132,14 +133,13 @@ pub(crate) fn restore(
     Ok(None)
 }
 
-pub(crate) fn dump(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let payload =
-        dump_functions::write(VERSION_MAX.min(11), true, plane.scripts.functions.sources());
-    plane.clients.reply(call.client).bulk(&payload);
+pub(crate) fn dump(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    let payload = dump_functions::write(VERSION_MAX.min(11), true, cx.scripts.functions.sources());
+    cx.clients.reply(call.client).bulk(&payload);
     Flow::Next
 }
 
-pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn list(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     let (mut with_code, mut pattern) = (false, None);
     let mut args = call.args.iter().skip(2);
     while let Some(arg) = args.next() {
@@ -148,17 +148,17 @@ pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         } else if pattern.is_none() && is_word(arg, "LIBRARYNAME") {
             pattern = args.next();
             if pattern.is_none() {
-                return plane
+                return cx
                     .clients
                     .error(call.client, "ERR library name argument was not given");
             }
         } else {
             let text = [b"ERR Unknown argument ", arg].concat();
-            plane.clients.reply(call.client).error_bytes(&text);
+            cx.clients.reply(call.client).error_bytes(&text);
             return Flow::Next;
         }
     }
-    let libraries = plane.scripts.functions.libraries.clone();
+    let libraries = &cx.scripts.functions.libraries;
     let wanted = |library: &&Library| {
         pattern.is_none_or(|pattern| {
             let (name, pattern) = (
@@ -169,7 +169,7 @@ pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         })
     };
     let chosen: Vec<&Library> = libraries.iter().filter(wanted).collect();
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = cx.clients.reply(call.client);
     reply.array(chosen.len());
     for library in chosen {
         show(&mut reply, library, with_code);
@@ -207,19 +207,16 @@ fn show(reply: &mut ReplyWriter<'_>, library: &Library, with_code: bool) {
     }
 }
 
-pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let facts = plane.scripts.facts();
-    if plane.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
-        return plane.clients.error(call.client, super::BUSY_SCRIPT);
+pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+    let facts = cx.scripts.facts();
+    if cx.scripts.running.as_ref().is_some_and(|it| it.is_eval) {
+        return cx.clients.error(call.client, super::BUSY_SCRIPT);
     }
-    let running = plane.scripts.running.take();
-    let elapsed = running
-        .as_ref()
-        .map_or(0, |running| running.elapsed_millis());
-    let mut reply = plane.clients.reply(call.client);
+    let running = cx.scripts.running.as_ref();
+    let mut reply = cx.clients.reply(call.client);
     reply.map(2);
     reply.bulk(b"running_script");
-    match &running {
+    match running {
         None => reply.null(),
         Some(running) => {
             reply.map(3);
@@ -231,7 +228,7 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 reply.bulk(word);
             }
             reply.bulk(b"duration_ms");
-            reply.integer(elapsed);
+            reply.integer(running.elapsed_millis());
         }
     }
     reply.bulk(b"engines");
@@ -245,7 +242,6 @@ pub(crate) fn stats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         reply.bulk(name.as_bytes());
         reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
     }
-    plane.scripts.running = running;
     Flow::Next
 }
 

@@ -20,9 +20,12 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
 use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::recorder::Recorder;
+use crate::data_plane::execution::refusals::Refusals;
 use crate::data_plane::execution::routing::{Router, kind_of};
+use crate::data_plane::execution::run::reads_all_keys;
 use crate::data_plane::execution::slow_path::SlowPath;
-use crate::data_plane::execution::{Request, only_key, reads_all_keys};
+use crate::data_plane::execution::{Request, only_key};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Told;
 use crate::data_plane::{ClientId, DataPlane};
@@ -156,21 +159,21 @@ impl<'a> Host<'a> {
         if !spec.flags.contains(CommandFlags::WRITE) || self.state.wrote {
             return Ok(());
         }
-        let plane = &self.plane;
+        let (plane, refusals) = (&self.plane, Refusals::of(self.plane));
         let obeyed = plane
             .clients
             .flags_of(self.state.client)
             .contains(Flags::REPLICA);
-        if plane.is_replica() && plane.settings.replica_read_only && !obeyed {
+        if refusals.is_read_only() && !obeyed {
             return Err("-READONLY You can't write against a read only replica.".into());
         }
         if plane.slow_path.contains(SlowPath::DISK)
             && !obeyed
-            && let Some(text) = plane.disk_refusal()
+            && let Some(text) = refusals.disk_error()
         {
             return Err(Cow::Owned(format!("-{text}")));
         }
-        if plane.lacks_replicas() {
+        if refusals.lacks_replicas() {
             return Err("-NOREPLICAS Not enough good replicas to write.".into());
         }
         Ok(())
@@ -280,7 +283,7 @@ impl<'a> Host<'a> {
         plane.stream.tell(Told::default());
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {
-            plane.end_timing(self.state.client, spec, call.args, began, failed);
+            Recorder::of(plane).end_timing(self.state.client, spec, call.args, began, failed);
         } else if let Some(nanos) = guess {
             plane.timing.count_guessed(spec, nanos, failed);
         }

@@ -21,7 +21,7 @@ use shoal_slots::Instant;
 
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::execution::call::Call;
-use crate::data_plane::{DataPlane, REDIS_VERSION};
+use crate::data_plane::{Clients, DataPlane, REDIS_VERSION};
 use crate::messages::Ticket;
 
 pub(crate) use applied::replay;
@@ -56,6 +56,13 @@ pub(crate) struct Scripting {
     asking: bool,
     /// `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
     deny_nothing: bool,
+}
+
+context! {
+    /// The state that the subcommands of `SCRIPT` and `FUNCTION` need.
+    pub(crate) struct ScriptsContext from DataPlane {
+        mut { clients: Clients, scripts: Scripting }
+    }
 }
 
 impl Default for Scripting {
@@ -111,7 +118,7 @@ pub(crate) struct Facts {
 
 impl Running {
     /// A script that is about to run.
-    fn new(plane: &DataPlane, call: &Call<'_>) -> Self {
+    fn new(call: &Call<'_>, caller: Flags) -> Self {
         Self {
             name: Vec::new(),
             is_eval: !attributes(call.spec).contains(Attributes::RUNS_FUNCTION),
@@ -121,8 +128,7 @@ impl Running {
             is_slow: false,
             killed: false,
             wrote: false,
-            obeyed: call.client.is_nobody()
-                || plane.clients.flags_of(call.client).contains(Flags::REPLICA),
+            obeyed: call.client.is_nobody() || caller.contains(Flags::REPLICA),
             user: None,
         }
     }

@@ -1,0 +1,269 @@
+//! The slow path: every check that a command must pass before it runs.
+//!
+//! The checks are in the order of Redis. The order is observable, because a request can fail
+//! several of them.
+
+use shoal_keyspace::command::{
+    Attributes, CommandError, CommandFlags, CommandSpec, Handler, attributes, find_by_full_name,
+};
+use shoal_resp::is_cross_protocol;
+
+use super::call::Flow;
+use super::holds::Holds;
+use super::refusals::Refusals;
+use super::routing::Router;
+use super::slow_path::SlowPath;
+use super::{KnownKeys, MAY_WRITE, Request};
+use crate::data_plane::clients::blocked::Blocked;
+use crate::data_plane::clients::blocking::Attempt;
+use crate::data_plane::clients::monitor::Actor;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
+use crate::data_plane::dataset::scripts::Busy;
+use crate::data_plane::persistence::snapshots::BacklogLimiter;
+use crate::data_plane::replication::refuse_replica;
+use crate::data_plane::{ClientId, DataPlane};
+
+/// Commands that a replica's connection may not send, because it is exempt from pauses.
+const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
+
+impl DataPlane {
+    /// Executes a request on the slow path.
+    pub(super) fn execute_slowly(&mut self, client: ClientId, request: Request<'_>) -> Flow {
+        if self.clients.flags_of(client).contains(Flags::OWN)
+            && let Some(flow) = self.execute_own_query(client, request.args)
+        {
+            return flow;
+        }
+        let Some(session) = self.clients.get_mut(client) else {
+            return Flow::Stop;
+        };
+        let before = session.flags;
+        // ASKING and SKIP hold for one command, whatever it is; this one.
+        session
+            .flags
+            .remove(Flags::ASKING | Flags::REPLY_SKIP | Flags::REPLY_SKIP_NEXT);
+        session
+            .flags
+            .set(Flags::REPLY_SKIP, before.contains(Flags::REPLY_SKIP_NEXT));
+        let start = session.output.len();
+        let asking = before.contains(Flags::ASKING);
+        let attempt = Attempt::first(asking);
+        let flow = self.execute_for(client, |plane| {
+            plane.check_and_run(client, attempt, request)
+        });
+        let Some(session) = self.clients.get_mut(client) else {
+            return Flow::Stop;
+        };
+        if flow == Flow::Hold {
+            // Not executed: it will find things as they were.
+            session.flags = before;
+            self.clients.block(client, Blocked::Paused);
+            self.pause.hold(client);
+            return flow;
+        }
+        if asking && session.flags.contains(Flags::MULTI) {
+            // It holds for a whole transaction.
+            session.flags.insert(Flags::ASKING);
+        }
+        if matches!(session.blocked, Some(Blocked::Keys { .. })) {
+            return Flow::Stop;
+        }
+        let closed = self.finish_command(client, start);
+        self.serve_ready();
+        if closed { Flow::Stop } else { flow }
+    }
+
+    /// Checks a command and, if nothing speaks against it, executes or queues it.
+    pub(crate) fn check_and_run(
+        &mut self,
+        client: ClientId,
+        attempt: Attempt,
+        request: Request<'_>,
+    ) -> Flow {
+        let args = request.args;
+        let resolved = self.names.resolve(args);
+        let named = match &resolved {
+            Ok(spec) => Some(*spec),
+            Err(error) => miscalled_command(error),
+        };
+        if let Some(session) = self.clients.get_mut(client) {
+            session.last_command = named;
+        }
+        let spec = match resolved {
+            Ok(spec) => spec,
+            Err(_) if is_cross_protocol(args) => {
+                self.clients.refuse_cross_protocol(client, &mut self.outbox);
+                return Flow::Stop;
+            }
+            Err(error) if named.is_some_and(Transaction::is_exec) => {
+                return self.abort_exec(client, &error.to_string());
+            }
+            Err(error) => {
+                if let Some(spec) = named {
+                    self.timing.count_rejected(spec);
+                }
+                self.clients.fail_transaction(client);
+                error.write(&mut self.clients.reply(client));
+                return Flow::Next;
+            }
+        };
+        let caller = self.clients.flags_of(client);
+        if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
+            return self.reject(client, spec, "NOAUTH Authentication required.");
+        }
+        if caller.contains(Flags::MULTI) && spec.flags.contains(CommandFlags::NO_MULTI) {
+            let text = "ERR Command not allowed inside a transaction";
+            return self.reject(client, spec, text);
+        }
+        if let Some(text) = self.permission_refusal(client, spec, args) {
+            return self.reject(client, spec, &text);
+        }
+        if self.slow_path.contains(SlowPath::SCRIPT) {
+            match self.scripts.is_busy_for(spec, self.is_loading()) {
+                Some(Busy::Hold) => return Flow::Hold,
+                Some(Busy::Refuse(text)) => return self.reject(client, spec, text),
+                None => {}
+            }
+        }
+        // EXEC does what was queued, and a script may say of itself what it does.
+        let flags = match self.clients.transaction_to_execute(client, spec) {
+            Some(transaction) => transaction.flags(spec.flags),
+            None => self
+                .scripts
+                .declared_flags(spec, args)
+                .unwrap_or(spec.flags),
+        };
+        if Holds::of(self).awaits_slot_state(client, spec, args) {
+            return Flow::Hold;
+        }
+        let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
+            Ok(slot) => slot,
+            Err(text) => return self.redirect(client, spec, &text),
+        };
+        if let Some(text) = Refusals::of(self).redirection(caller, flags) {
+            if self.handover.is_offered() {
+                // The other one may not know yet that it is the primary, and would send the client back.
+                return Flow::Hold;
+            }
+            return self.redirect(client, spec, &text);
+        }
+        if self.is_out_of_memory(client, spec, flags) {
+            return self.reject(client, spec, OUT_OF_MEMORY);
+        }
+        if self
+            .clients
+            .get(client)
+            .is_some_and(Session::is_in_subscriber_mode)
+            && !attributes(spec).contains(Attributes::ALLOW_SUBSCRIBED)
+        {
+            let text = format!(
+                "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in \
+                 this context",
+                spec.name
+            );
+            return self.reject(client, spec, &text);
+        }
+        if !self.slow_path.is_empty()
+            && let Some(text) = Refusals::of(self).of_command(caller, spec, flags)
+        {
+            return self.reject(client, spec, &text);
+        }
+        let is_replica = caller.contains(Flags::REPLICA);
+        if is_replica && flags.intersects(TOUCHES_KEYS) {
+            let text = "ERR Replica can't interact with the keyspace";
+            return self.reject(client, spec, text);
+        }
+        self.throttle_for_snapshot();
+        // Some client must be able to end a pause, and replicas are never held back.
+        let paused = self.slow_path.contains(SlowPath::PAUSED)
+            && !is_replica
+            && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
+            && self.pause.holds(flags.intersects(MAY_WRITE));
+        if paused
+            || Holds::of(self).awaits_migration(client, spec, args)
+            || BacklogLimiter::of(self).waits_for_snapshot(client, spec, args)
+            || Holds::of(self).awaits_payload(client, spec, args)
+        {
+            return Flow::Hold;
+        }
+        if let Some(flow) = self.queue_command(client, spec, flags, request, attempt.asking) {
+            self.slot_stats.count_queued(slot, request);
+            return flow;
+        }
+        let first = attempt.again.is_none();
+        if first {
+            self.show_command(Actor::Client(client), false, spec, args);
+        }
+        let counted = self.slot_stats.is_on().then(|| {
+            let unsent = self.clients.get(client).map_or(0, Session::unsent);
+            self.slot_stats.begin(slot, request, unsent)
+        });
+        let flow = match spec.handler {
+            Handler::Keyspace(run) => {
+                let flow = if spec.flags.contains(CommandFlags::BLOCKING) {
+                    self.run_blocking(client, spec, run, request, attempt)
+                } else {
+                    let keys = KnownKeys { slot, hash: None };
+                    self.run_on_keyspace(client, spec, run, request, keys);
+                    Flow::Next
+                };
+                self.track_reads(client, None, spec, args);
+                flow
+            }
+            _ => {
+                self.scripts.set_asking(attempt.asking);
+                self.run_on_node(client, spec, args)
+            }
+        };
+        if let Some(counted) = counted {
+            let session = self.clients.get(client);
+            match session.filter(|session| session.blocked.is_none()) {
+                Some(session) => {
+                    let (nanos, unsent) = (self.timing.last_nanos(), session.unsent());
+                    self.slot_stats.end(spec, counted, nanos, unsent);
+                }
+                None => self.slot_stats.put_off(),
+            }
+        }
+        if first {
+            self.show_command(Actor::Client(client), true, spec, args);
+        }
+        flow
+    }
+
+    /// What is to be done after every command that was not executed the fast way; its reply begins at `start`.
+    /// Returns whether the session was closed for it.
+    pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
+        self.stats.commands += 1;
+        // The shell has not slept yet.
+        self.outbox.pass_time(self.timing.wake_up());
+        self.clients.count_error_at(client, start);
+        let Some(session) = self.clients.get_mut(client) else {
+            return true;
+        };
+        let reply = session.output.get(start..).unwrap_or_default();
+        let imports = &mut self.migrations.imports;
+        imports.check_reply(client, reply, &mut self.outbox);
+        if session.flags.is_mute() {
+            session.output.truncate(start);
+        }
+        if session.is_replica() && session.output.len() > start {
+            refuse_replica(&mut self.clients, client, start, &mut self.outbox);
+            return true;
+        }
+        session.forget_caching();
+        self.clients.send_pending(client, &mut self.outbox);
+        self.clients.enforce_output_limit(client, &mut self.outbox)
+            || self.clients.flags_of(client).contains(Flags::CUT_OFF)
+    }
+}
+
+/// Returns the command of a request that has the wrong number of arguments.
+fn miscalled_command(error: &CommandError) -> Option<&'static CommandSpec> {
+    match error {
+        CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),
+        _ => None,
+    }
+}

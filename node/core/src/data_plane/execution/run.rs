@@ -1,0 +1,207 @@
+//! Runs the handler of a command that passed its checks, and propagates the effects.
+
+use shoal_acl::{Databases, User};
+use shoal_keyspace::command::{Attributes, CommandSpec, KeyspaceHandler, attributes};
+use shoal_keyspace::{Blocking, Ctx, Propagation};
+use shoal_resp::{Args, ReplyWriter, Version};
+
+use super::call::{Call, Flow};
+use super::owned_request::OwnedRequest;
+use super::recorder::Recorder;
+use super::{KnownKeys, Request};
+use crate::data_plane::clients::blocking::{Attempt, Waiter};
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::{ClientId, DataPlane, commands};
+
+impl DataPlane {
+    /// Runs a keyspace handler for a client and propagates its effects to replicas and the AOF.
+    ///
+    /// Returns the start of the reply if the reply is an error or exceeded the client's limit.
+    #[inline]
+    pub(crate) fn run_on_keyspace(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        run: KeyspaceHandler,
+        request: Request<'_>,
+        keys: KnownKeys,
+    ) -> Option<usize> {
+        let began = self
+            .timing
+            .begin(self.outbox.now.instant, spec, request.len());
+        let mut ctx = self.context(client, spec, request, keys)?;
+        let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
+        run(&mut ctx);
+        let failed = ctx.reply.since(mark).first() == Some(&b'-');
+        let full = ctx.reply.is_full();
+        self.after_handler(client, spec, request, db);
+        Recorder::of(self).end_timing(client, spec, request.args, began, failed);
+        if full {
+            self.enforce_reply_limit(client, start);
+        }
+        (failed || full).then_some(start)
+    }
+
+    /// As `run_on_keyspace`, for a command that may wait for data.
+    pub(crate) fn run_blocking(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        run: KeyspaceHandler,
+        request: Request<'_>,
+        attempt: Attempt,
+    ) -> Flow {
+        let began = self
+            .timing
+            .begin(self.outbox.now.instant, spec, request.len());
+        let Some(mut ctx) = self.context(client, spec, request, KnownKeys::default()) else {
+            return Flow::Stop;
+        };
+        let (start, mark, db) = (ctx.reply.len(), ctx.reply.mark(), ctx.db);
+        ctx.blocking = Blocking::Allowed;
+        run(&mut ctx);
+        let failed = ctx.reply.since(mark).first() == Some(&b'-');
+        let blocking = ctx.blocking;
+        self.after_handler(client, spec, request, db);
+        if let Blocking::Wanted(on) = blocking {
+            let request = match &on.rewritten {
+                None => OwnedRequest::new(spec, request.args),
+                Some(args) => {
+                    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
+                    OwnedRequest::new(spec, Args::from_slices(&args))
+                }
+            };
+            let waiter = Waiter::new(request, &on, attempt, self.outbox.now.instant);
+            let (clients, keyspace) = (&mut self.clients, &mut self.keyspace);
+            self.blocked_clients
+                .block(client, waiter, &on.keys, clients, keyspace);
+            return Flow::Stop;
+        }
+        Recorder::of(self).end_timing(client, spec, request.args, began, failed);
+        self.enforce_reply_limit(client, start);
+        Flow::Next
+    }
+
+    /// What a handler of the keyspace gets to work with.
+    #[inline(always)]
+    fn context<'a>(
+        &'a mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        request: Request<'a>,
+        keys: KnownKeys,
+    ) -> Option<Ctx<'a>> {
+        let session = self.clients.get_to_answer(client)?;
+        let as_7_0 = self.keyspace.options().encodings_of_7_0;
+        let all_keys = !session.flags.contains(Flags::LIMITED) || {
+            let (selected, count) = (session.db, self.settings.databases);
+            let databases = Databases { selected, count };
+            reads_all_keys(&session.user, databases, spec, request.args)
+        };
+        let untouched = session.flags.contains(Flags::NO_TOUCH)
+            && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
+        self.keyspace.set_untouched(untouched);
+        let limit = self.settings.reply_limits.of_buffer(session);
+        Some(Ctx {
+            keyspace: &mut self.keyspace,
+            args: request.args,
+            db: session.db,
+            reply: ReplyWriter::new(&mut session.output, session.version)
+                .limited(limit)
+                .with_seventeen_digits(as_7_0),
+            slot: keys.slot,
+            hash: keys.hash,
+            now: self.outbox.now.unix(),
+            from_primary: false,
+            all_keys,
+            blocking: Blocking::Forbidden,
+            effects: &mut self.effects,
+        })
+    }
+
+    /// Runs a handler in the name of a client who does not see its reply.
+    pub(crate) fn run_unanswered(
+        &mut self,
+        client: ClientId,
+        db: usize,
+        spec: &'static CommandSpec,
+        run: KeyspaceHandler,
+        request: Request<'_>,
+    ) {
+        self.clients.sink.clear();
+        run(&mut Ctx {
+            keyspace: &mut self.keyspace,
+            args: request.args,
+            reply: ReplyWriter::new(&mut self.clients.sink, Version::Resp2),
+            db,
+            slot: None,
+            hash: None,
+            now: self.outbox.now.unix(),
+            from_primary: false,
+            all_keys: true,
+            blocking: Blocking::Forbidden,
+            effects: &mut self.effects,
+        });
+        self.after_handler(client, spec, request, db);
+    }
+
+    /// Looks at what a handler left behind.
+    #[inline]
+    pub(crate) fn after_handler(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        db: usize,
+    ) {
+        if !self.effects.events.is_empty() {
+            let events = core::mem::take(&mut self.effects.events);
+            self.publish_events(&events);
+        }
+        if self.effects.dirty > 0
+            || !self.effects.expired.is_empty()
+            || !matches!(self.effects.propagation, Propagation::Verbatim)
+            || self.keyspace.is_attended()
+        {
+            self.repeat_effects(client, db, spec, request);
+        }
+    }
+
+    /// Runs a command that is about the node.
+    pub(crate) fn run_on_node(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Flow {
+        let began = self.timing.begin(self.outbox.now.instant, spec, 0);
+        let start = self.clients.get(client).map_or(0, |it| it.output.len());
+        let call = Call {
+            now: self.outbox.now,
+            client,
+            spec,
+            args,
+        };
+        let flow = commands::run(self, &call);
+        self.update_slow_path();
+        let reply = self
+            .clients
+            .get(client)
+            .and_then(|session| session.output.get(start..));
+        let failed = reply.and_then(<[u8]>::first) == Some(&b'-');
+        Recorder::of(self).end_timing(client, spec, args, began, failed);
+        flow
+    }
+}
+
+/// Whether a command may read keys that it does not name. Only SORT asks.
+#[inline]
+pub(crate) fn reads_all_keys(
+    user: &User,
+    databases: Databases,
+    spec: &CommandSpec,
+    args: Args<'_>,
+) -> bool {
+    !attributes(spec).contains(Attributes::READS_UNNAMED_KEYS)
+        || user.may_read_all_keys_in(databases, spec, args)
+}
