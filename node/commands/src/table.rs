@@ -1923,12 +1923,12 @@ macro_rules! full_table {
         tips: &["request_policy:all_shards", "response_policy:agg_min"],
     }
     /// Listens to channels whose names fit patterns.
-    node Psubscribe "PSUBSCRIBE pattern..." => pubsub::psubscribe {
+    node Psubscribe "PSUBSCRIBE pattern..." => pubsub::subscribe(Topic::Pattern) {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of patterns to subscribe to.",
         flags: "pubsub noscript loading stale",
     } with ALLOW_SUBSCRIBED | SUBSCRIBES_PATTERNS
     /// Sends a message to a channel.
-    node Publish "PUBLISH channel message" => pubsub::publish {
+    node Publish "PUBLISH channel message" => pubsub::publish(Topic::Channel) {
         group: PubSub, since: "2.0.0",
         cost: "O(N+M) where N is the number of clients subscribed to the receiving channel and M is the total number of subscribed patterns (by any client).",
         flags: "pubsub loading stale fast may_replicate",
@@ -1970,33 +1970,33 @@ macro_rules! full_table {
         flags: "pubsub loading stale",
     }
     /// Stops listening to channels whose names fit patterns.
-    node Punsubscribe "PUNSUBSCRIBE [pattern...]" => pubsub::punsubscribe {
+    node Punsubscribe "PUNSUBSCRIBE [pattern...]" => pubsub::unsubscribe(Topic::Pattern) {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of patterns to unsubscribe.",
         flags: "pubsub noscript loading stale",
     } with ALLOW_SUBSCRIBED
     /// Sends a message to a channel of a slot.
-    node Spublish "SPUBLISH shardchannel message" => pubsub::spublish {
+    node Spublish "SPUBLISH shardchannel message" => pubsub::publish(Topic::Shard) {
         group: PubSub, since: "7.0.0",
         cost: "O(N) where N is the number of clients subscribed to the receiving shard channel.",
         flags: "pubsub loading stale fast may_replicate", rules: &[KeySpec::one(1, KeyFlags::NOT_KEY)],
     } with PUBLISHES
     /// Listens to channels of a slot.
-    node Ssubscribe "SSUBSCRIBE shardchannel..." => pubsub::ssubscribe {
+    node Ssubscribe "SSUBSCRIBE shardchannel..." => pubsub::subscribe(Topic::Shard) {
         group: PubSub, since: "7.0.0", cost: "O(N) where N is the number of shard channels to subscribe to.",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
     } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
     /// Listens to channels.
-    node Subscribe "SUBSCRIBE channel..." => pubsub::subscribe {
+    node Subscribe "SUBSCRIBE channel..." => pubsub::subscribe(Topic::Channel) {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of channels to subscribe to.",
         flags: "pubsub noscript loading stale",
     } with ALLOW_SUBSCRIBED | SUBSCRIBES_CHANNELS
     /// Stops listening to channels of a slot.
-    node Sunsubscribe "SUNSUBSCRIBE [shardchannel...]" => pubsub::sunsubscribe {
+    node Sunsubscribe "SUNSUBSCRIBE [shardchannel...]" => pubsub::unsubscribe(Topic::Shard) {
         group: PubSub, since: "7.0.0", cost: "O(N) where N is the number of shard channels to unsubscribe.",
         flags: "pubsub noscript loading stale", rules: &[KeySpec::range(1, -1, 1, KeyFlags::NOT_KEY)],
     } with ALLOW_SUBSCRIBED
     /// Stops listening to channels.
-    node Unsubscribe "UNSUBSCRIBE [channel...]" => pubsub::unsubscribe {
+    node Unsubscribe "UNSUBSCRIBE [channel...]" => pubsub::unsubscribe(Topic::Channel) {
         group: PubSub, since: "2.0.0", cost: "O(N) where N is the number of channels to unsubscribe.",
         flags: "pubsub noscript loading stale",
     } with ALLOW_SUBSCRIBED

@@ -1,7 +1,24 @@
-//! Contexts: structs that borrow a subset of the fields of [`DataPlane`](super::DataPlane).
+//! Contexts: structs that borrow a subset of the fields of [`DataPlane`].
 //!
 //! Code that coordinates several components is written against a context, so its declaration
 //! lists all the state that the code can read or change.
+
+use super::DataPlane;
+use super::clients::{Clients, acl::Access, pause::Pause, pubsub::PubSub};
+use super::stats::timing::Timing;
+
+/// Lets a command handler that needs a single component take that in place of a context.
+macro_rules! components {
+    ($($field:ident: $component:ty),*) => {$(
+        impl<'a> From<&'a mut DataPlane> for &'a mut $component {
+            fn from(plane: &'a mut DataPlane) -> Self {
+                &mut plane.$field
+            }
+        }
+    )*};
+}
+
+components! { access: Access, clients: Clients, pause: Pause, pubsub: PubSub, timing: Timing }
 
 /// Declares a context.
 ///
@@ -25,6 +42,7 @@ macro_rules! context {
     }) => {
         context!(@struct [$(#[$meta])* #[derive(Clone, Copy)]] $vis $name [] {} $shared);
         $(context!(@from $name [] $parent, {} $shared);)+
+        $(context!(@from $name [mut] $parent, {} $shared);)+
     };
     ($(#[$meta:meta])* $vis:vis struct $name:ident from $($parent:ty),+ {
         mut $exclusive:tt

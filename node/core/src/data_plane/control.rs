@@ -5,7 +5,7 @@ use std::sync::Arc;
 use shoal_slots::ClusterView;
 
 use super::DataPlane;
-use super::clients::pubsub::Topic;
+use super::clients::pubsub::{Publisher, Topic};
 use super::persistence::loading::slots_with_keys;
 use super::replication::slot_changes::SlotReplicator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
@@ -111,7 +111,7 @@ impl DataPlane {
                 shard,
             } => {
                 let topic = if shard { Topic::Shard } else { Topic::Channel };
-                self.deliver(topic, &channel, &message);
+                Publisher::of(self).deliver(topic, &channel, &message);
             }
         }
         self.poll_shutdown();

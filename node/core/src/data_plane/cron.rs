@@ -4,14 +4,13 @@
 //! fire when due. Everything else happens in turns, `hz` per second: idle clients, active expiry, rates,
 //! news for the control plane. A turn does a bounded amount of each.
 
-use core::time::Duration;
-
 use shoal_slots::Instant;
 
 use super::dataset::{MemoryUsers, expire::Portion, large_payloads::LargePayloads};
 use super::persistence::snapshots::{BacklogGauge, Scheduler};
 use super::persistence::{aof::Surroundings, loading::FullResync};
 use super::replication::{StatusReporter, slot_changes::SlotReplicator};
+use super::stats::hot_keys::Totals;
 use super::{DataPlane, PrimaryLink, Settings};
 use crate::messages::ToControl;
 
@@ -128,7 +127,7 @@ impl DataPlane {
         }
         self.stats.sample(now.instant, self.timing.turns());
         self.timing.calm_down(now.instant, &self.settings);
-        let totals = self.totals();
+        let totals = Totals::of(&self.timing, &self.stats, &self.process);
         self.hot_keys.pass_time(now.instant, totals);
         let turns = 1_000_000 / self.settings.cron_period.as_micros().max(1);
         let turns = usize::try_from(turns).unwrap_or(10).max(1);
@@ -157,10 +156,5 @@ impl DataPlane {
             StatusReporter::of(self).report_if_changed();
             self.outbox.tell_control(ToControl::Heartbeat);
         }
-    }
-
-    /// How long ago this plane was made.
-    pub(crate) fn uptime(&self) -> Duration {
-        self.outbox.now.instant.since(self.started.instant)
     }
 }

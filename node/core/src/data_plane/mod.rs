@@ -367,11 +367,7 @@ impl DataPlane {
     /// Where the ACL file is, if there is to be one.
     #[must_use]
     pub fn acl_path(&self) -> Option<String> {
-        let name = self.config.aclfile()?;
-        Some(match name.starts_with('/') {
-            true => name,
-            false => persistence::files::path_of(&self.config, &name),
-        })
+        acl::file_path(&self.config)
     }
 
     /// What `ACL GENPASS` makes passwords of: from the system's generator, so that they cannot be guessed.

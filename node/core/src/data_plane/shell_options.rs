@@ -8,9 +8,7 @@ use shoal_config::{SetError, Update};
 use shoal_resp::{ReplyWriter, Version};
 use shoal_slots::Now;
 
-use super::clients::blocked::Blocked;
-use super::execution::call::Flow;
-use super::{ClientId, DataEvent, DataPlane};
+use super::DataPlane;
 use crate::messages::Ticket;
 
 /// Changes that wait for the shell.
@@ -99,27 +97,14 @@ pub struct NotApplied {
     pub reason: String,
 }
 
-impl DataPlane {
-    /// Answers `CONFIG SET`, at once unless the shell has a say.
-    pub(crate) fn settle_options(&mut self, client: ClientId, changes: Vec<Update>) -> Flow {
-        let names: Vec<&'static str> = changes
-            .iter()
-            .filter(|change| Concern::of(change.id).is_some())
-            .map(|change| change.id.definition().name)
-            .collect();
-        if names.is_empty() {
-            self.clients.reply(client).ok();
-            return Flow::Next;
-        }
-        let ticket = self.outbox.draw_ticket();
-        self.clients.block(client, Blocked::Shell(ticket));
-        self.unsettled_options.insert(ticket, changes);
-        self.outbox
-            .push(DataEvent::OptionsChanged { ticket, names });
-        Flow::Stop
-    }
+/// Returns the names of the changed options that the driver has to apply.
+pub(crate) fn names(changes: &[Update]) -> Vec<&'static str> {
+    let changes = changes.iter().filter(|it| Concern::of(it.id).is_some());
+    changes.map(|it| it.id.definition().name).collect()
+}
 
-    /// The shell follows [`DataEvent::OptionsChanged`], or could not and left everything as it was before.
+impl DataPlane {
+    /// The shell follows [`DataEvent::OptionsChanged`](super::DataEvent::OptionsChanged), or could not and left everything as it was before.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
         self.turn(now, |plane| {
             let changes = plane.unsettled_options.remove(&ticket).unwrap_or_default();

@@ -33,7 +33,6 @@ use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{ReplyWriter, RequestError, RequestParser, Version};
 use shoal_slots::{Instant, Now};
 
-use super::DataPlane;
 use super::event::{DataEvent, LogLevel, PeerInfo};
 use super::execution::call::{Call, Flow, printable};
 use super::outbox::Outbox;
@@ -113,12 +112,6 @@ pub(crate) struct Closes {
     pub(crate) by_query_limit: u64,
 }
 
-impl<'a> From<&'a mut DataPlane> for &'a mut Clients {
-    fn from(plane: &'a mut DataPlane) -> Self {
-        &mut plane.clients
-    }
-}
-
 impl Clients {
     /// The options have changed.
     pub(crate) const fn follow(&mut self, settings: &Settings) {
@@ -193,6 +186,13 @@ impl Clients {
     pub(crate) fn flags_of(&self, client: ClientId) -> Flags {
         self.get(client)
             .map_or(Flags::CLOSING, |session| session.flags)
+    }
+
+    /// Sets or clears a flag of a client.
+    pub(crate) fn set_flag(&mut self, client: ClientId, flag: Flags, on: bool) {
+        if let Some(session) = self.get_mut(client) {
+            session.flags.set(flag, on);
+        }
     }
 
     /// The database that a client has selected.

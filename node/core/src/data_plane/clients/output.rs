@@ -4,10 +4,8 @@
 use shoal_keyspace::KeyEvent;
 use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::Args;
-use shoal_slots::Slot;
 
 use super::monitor::Actor;
-use super::pubsub::Topic;
 use super::tracking::{limit_remembered_keys, remember_keys};
 use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::{ClientId, DataPlane};
@@ -52,19 +50,6 @@ impl DataPlane {
             self.watched_keys
                 .touch(&name, &mut self.clients, &mut self.keyspace, now);
         }
-    }
-
-    /// Gives a message to all clients here that want it, and returns how many those were.
-    pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
-        let (clients, outbox) = (&mut self.clients, &mut self.outbox);
-        let delivered = self
-            .pubsub
-            .deliver(topic, channel, message, clients, outbox);
-        if topic == Topic::Shard && self.settings.slot_stats {
-            self.slot_stats
-                .count_sent(Some(Slot::of_key(channel)), delivered.bytes);
-        }
-        delivered.receivers
     }
 
     /// Publishes what happened to keys.

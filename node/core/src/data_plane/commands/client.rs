@@ -1,186 +1,150 @@
 //! `CLIENT …`: names, identity, and what a connection wants of its replies.
 
-use super::connection::is_plain_text;
+use shoal_keyspace::command::CommandSpec;
+
 use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::line::client_line;
-use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word};
 use crate::data_plane::execution::owned_request::encoded_len;
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::settings::Settings;
 
 /// `CLIENT ID`.
-pub(crate) fn id(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let number = plane
-        .clients
-        .get(call.client)
-        .map_or(0, |session| session.number);
-    plane
-        .clients
-        .reply(call.client)
-        .integer(i64::try_from(number).unwrap_or(i64::MAX));
-    Flow::Next
+pub(crate) fn id(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let session = clients.get(call.client);
+    Ok(Reply::count(session.map_or(0, |session| session.number)))
 }
 
 /// `CLIENT INFO`.
-pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let line = plane
-        .clients
-        .get(call.client)
-        .map(|session| client_line(session, call.now.instant, encoded_len(call.args)));
-    let text = format!("{}\n", line.unwrap_or_default());
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", text.as_bytes());
-    Flow::Next
+pub(crate) fn info(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
+    Ok(Reply::Text(line + "\n"))
+}
+
+context! {
+    /// The state that `CLIENT LIST` reads.
+    pub(crate) struct ListContext from DataPlane {
+        ref {
+            clients: Clients,
+            access: Access,
+            settings: Settings,
+            upstream: Option<Box<PrimaryLink>>,
+            last_applied: Option<&'static CommandSpec>,
+        }
+    }
 }
 
 /// `CLIENT LIST [filter value]...`.
-pub(crate) fn list(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let databases = plane.settings.databases;
-    let filter = match ClientFilter::parse(call, plane.access.users(), databases) {
-        Ok(filter) => filter,
-        Err(text) => return plane.clients.error(call.client, &text),
-    };
-    let now = call.now.instant;
-    let skipped = |session: &Session| session.id == call.client && filter.skips_me(false);
-    let mut text = String::new();
-    for session in primary(plane)
-        .iter()
-        .chain(plane.clients.iter())
-        .filter(|session| filter.includes(session, now) && !skipped(session))
-    {
-        let running = match session.id == call.client {
-            true => encoded_len(call.args),
-            false => 0,
-        };
-        text.push_str(&client_line(session, now, running));
-        text.push('\n');
+pub(crate) fn list(cx: ListContext<'_>, call: &Call<'_>) -> Outcome {
+    let filter = ClientFilter::parse(call, cx.access.users(), cx.settings.databases)?;
+    // The primary is listed as a client while its link is up.
+    let link = cx.upstream.as_deref().filter(|link| link.is_up());
+    let mut primary = link.and_then(PrimaryLink::session);
+    if let Some(session) = &mut primary {
+        session.last_command = *cx.last_applied;
     }
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", text.as_bytes());
-    Flow::Next
-}
-
-/// Our primary, while its stream flows.
-fn primary(plane: &DataPlane) -> Option<Session> {
-    let upstream = plane.upstream.as_ref().filter(|primary| primary.is_up())?;
-    let mut session = upstream.session()?;
-    session.last_command = plane.last_applied;
-    Some(session)
+    let mut text = String::new();
+    for session in primary.iter().chain(cx.clients.iter()) {
+        let is_caller = session.id == call.client;
+        if filter.includes(session, call.now.instant) && !(is_caller && filter.skips_me(false)) {
+            let running = if is_caller { encoded_len(call.args) } else { 0 };
+            text.push_str(&client_line(session, call.now.instant, running));
+            text.push('\n');
+        }
+    }
+    Ok(Reply::Text(text))
 }
 
 /// `CLIENT SETNAME name`.
-pub(crate) fn setname(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let name = call.arg(2).unwrap_or_default();
-    if !is_plain_text(name) {
-        let text = "ERR Client names cannot contain spaces, newlines or special characters.";
-        return plane.clients.error(call.client, text);
-    }
-    if let Some(session) = plane.clients.get_mut(call.client) {
+pub(crate) fn setname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    set_name(clients, call, call.arg(2).unwrap_or_default())
+}
+
+/// Validates and sets the name of the calling client.
+pub(super) fn set_name(clients: &mut Clients, call: &Call<'_>, name: &[u8]) -> Outcome {
+    check_label("Client names", name)?;
+    if let Some(session) = clients.get_mut(call.client) {
         session.about.name = name.to_vec();
     }
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
+}
+
+/// Rejects text that would break the format of `CLIENT LIST`.
+fn check_label(subject: &str, text: &[u8]) -> Result<(), String> {
+    if text.iter().all(u8::is_ascii_graphic) {
+        return Ok(());
+    }
+    Err(format!(
+        "ERR {subject} cannot contain spaces, newlines or special characters."
+    ))
 }
 
 /// `CLIENT GETNAME`.
-pub(crate) fn getname(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let name = plane
-        .clients
-        .get(call.client)
-        .map(|session| session.about.name.clone());
-    match name.filter(|name| !name.is_empty()) {
-        Some(name) => plane.clients.reply(call.client).bulk(&name),
-        None => plane.clients.reply(call.client).null(),
-    }
-    Flow::Next
+pub(crate) fn getname(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let name = clients.get(call.client).map(|it| it.about.name.clone());
+    let name = name.filter(|name| !name.is_empty());
+    Ok(name.map_or(Reply::Null, Reply::Bulk))
 }
 
 /// `CLIENT SETINFO LIB-NAME|LIB-VER text`.
-pub(crate) fn setinfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let (option, value) = (
-        call.arg(2).unwrap_or_default(),
-        call.arg(3).unwrap_or_default(),
-    );
-    let is_name = is_word(option, "LIB-NAME");
-    if !is_name && !is_word(option, "LIB-VER") {
-        let text = format!(
-            "ERR Unrecognized option '{}'",
-            String::from_utf8_lossy(option)
-        );
-        return plane.clients.error(call.client, &text);
+pub(crate) fn setinfo(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let is_name = call.arg_is(2, "LIB-NAME");
+    if !is_name && !call.arg_is(2, "LIB-VER") {
+        return Err(format!("ERR Unrecognized option '{}'", call.arg_lossy(2)));
     }
-    if !is_plain_text(value) {
-        let option = if is_name { "lib-name" } else { "lib-ver" };
-        let text = format!("ERR {option} cannot contain spaces, newlines or special characters.");
-        return plane.clients.error(call.client, &text);
+    let value = call.arg(3).unwrap_or_default();
+    check_label(if is_name { "lib-name" } else { "lib-ver" }, value)?;
+    match clients.get_mut(call.client) {
+        Some(session) if is_name => session.about.lib_name = value.to_vec(),
+        Some(session) => session.about.lib_version = value.to_vec(),
+        None => {}
     }
-    if let Some(session) = plane.clients.get_mut(call.client) {
-        let place = if is_name {
-            &mut session.about.lib_name
-        } else {
-            &mut session.about.lib_version
-        };
-        *place = value.to_vec();
-    }
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
-/// `CLIENT CAPA capability [capability ...]`: those that no server knows are passed over.
-pub(crate) fn capa(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let follows = call
-        .args
-        .iter()
-        .skip(2)
-        .any(|word| is_word(word, "REDIRECT"));
-    if let Some(session) = plane.clients.get_mut(call.client)
-        && follows
-    {
-        session.flags.insert(Flags::FOLLOWS);
+/// `CLIENT CAPA capability [capability ...]`. Unknown capabilities are ignored.
+pub(crate) fn capa(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    if call.args.iter().skip(2).any(|arg| is_word(arg, "REDIRECT")) {
+        clients.set_flag(call.client, Flags::FOLLOWS, true);
     }
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
 /// `CLIENT NO-EVICT ON|OFF`.
-pub(crate) fn no_evict(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    on_off(plane, call, Flags::NO_EVICT)
+pub(crate) fn no_evict(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    on_off(clients, call, Flags::NO_EVICT)
 }
 
 /// `CLIENT NO-TOUCH ON|OFF`.
-pub(crate) fn no_touch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    on_off(plane, call, Flags::NO_TOUCH)
+pub(crate) fn no_touch(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    on_off(clients, call, Flags::NO_TOUCH)
 }
 
-fn on_off(plane: &mut DataPlane, call: &Call<'_>, flag: Flags) -> Flow {
-    let on = call.arg_is(2, "ON");
-    if !on && !call.arg_is(2, "OFF") {
-        return plane.clients.error(call.client, "ERR syntax error");
-    }
-    if let Some(session) = plane.clients.get_mut(call.client) {
-        session.flags.set(flag, on);
-    }
-    plane.clients.ok(call.client)
+fn on_off(clients: &mut Clients, call: &Call<'_>, flag: Flags) -> Outcome {
+    let on = call.arg_choice(2, &[("ON", true), ("OFF", false)]);
+    clients.set_flag(call.client, flag, on.ok_or(SYNTAX)?);
+    Ok(Reply::Ok)
 }
 
 /// `CLIENT REPLY ON|OFF|SKIP`: only `ON` is answered.
-pub(crate) fn reply(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(session) = plane.clients.get_mut(call.client) else {
+pub(crate) fn reply(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    let Some(flags) = clients.get_mut(call.client).map(|it| &mut it.flags) else {
         return Flow::Next;
     };
-    let off = session.flags.contains(Flags::REPLY_OFF);
     if call.arg_is(2, "ON") {
-        session
-            .flags
-            .remove(Flags::REPLY_OFF | Flags::REPLY_SKIP | Flags::REPLY_SKIP_NEXT);
-        plane.clients.reply(call.client).ok();
+        flags.remove(Flags::REPLY_OFF | Flags::REPLY_SKIP | Flags::REPLY_SKIP_NEXT);
+        return clients.ok(call.client);
     } else if call.arg_is(2, "OFF") {
-        session.flags.insert(Flags::REPLY_OFF);
+        flags.insert(Flags::REPLY_OFF);
     } else if call.arg_is(2, "SKIP") {
-        session.flags.set(Flags::REPLY_SKIP_NEXT, !off);
+        flags.set(Flags::REPLY_SKIP_NEXT, !flags.contains(Flags::REPLY_OFF));
     } else {
-        return plane.clients.error(call.client, "ERR syntax error");
+        return clients.error(call.client, SYNTAX);
     }
     Flow::Next
 }

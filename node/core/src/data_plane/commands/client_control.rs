@@ -6,21 +6,18 @@ use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::filter::ClientFilter;
-use crate::data_plane::clients::pause::PauseKind;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::clients::pause::{Pause, PauseKind};
+use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
+use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::replication::primary_link::PrimaryLink;
 
 /// `CLIENT KILL addr` and `CLIENT KILL filter value ...`.
-pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let (old_form, now) = (call.args.len() == 3, call.now.instant);
     let filter = if old_form {
-        Ok(ClientFilter::of_address(call.arg(2).unwrap_or_default()))
+        ClientFilter::of_address(call.arg(2).unwrap_or_default())
     } else {
-        ClientFilter::parse(call, plane.access.users(), plane.settings.databases)
-    };
-    let filter = match filter {
-        Ok(filter) => filter,
-        Err(text) => return plane.clients.error(call.client, &text),
+        ClientFilter::parse(call, plane.access.users(), plane.settings.databases)?
     };
     let spare_me = filter.skips_me(!old_form);
     let doomed: Vec<_> = plane
@@ -30,7 +27,6 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         .map(|session| session.id)
         .filter(|id| !(spare_me && *id == call.client))
         .collect();
-    let myself = doomed.contains(&call.client);
     for id in doomed.iter().filter(|id| **id != call.client) {
         plane.clients.close_now(*id, &mut plane.outbox);
     }
@@ -39,20 +35,15 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if primary {
         plane.close_primary_link();
     }
-    let count = doomed.len() + usize::from(primary);
-    match (old_form, count) {
-        (true, 0) => return plane.clients.error(call.client, "ERR No such client"),
-        (true, _) => plane.clients.reply(call.client).ok(),
-        (false, count) => plane
-            .clients
-            .reply(call.client)
-            .integer(i64::try_from(count).unwrap_or(i64::MAX)),
+    let reply = match doomed.len() + usize::from(primary) {
+        0 if old_form => return Err("ERR No such client".into()),
+        _ if old_form => Reply::Ok,
+        count => Reply::count(count),
+    };
+    if doomed.contains(&call.client) {
+        return plane.clients.respond_and_close(call.client, reply).into();
     }
-    if myself {
-        plane.clients.close_after_reply(call.client);
-        return Flow::Stop;
-    }
-    Flow::Next
+    Ok(reply)
 }
 
 /// Our primary is a client as others are. Besides, it may be named as it was in `REPLICAOF`.
@@ -68,77 +59,43 @@ fn includes_primary(filter: &ClientFilter, primary: &PrimaryLink, now: Instant) 
 }
 
 /// `CLIENT PAUSE timeout [WRITE|ALL]`.
-pub(crate) fn pause(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if call.args.len() > 4 {
-        let word = String::from_utf8_lossy(call.arg(1).unwrap_or_default());
-        let text = format!(
-            "ERR unknown subcommand or wrong number of arguments for '{word}'. Try CLIENT HELP."
-        );
-        return plane.clients.error(call.client, &text);
-    }
-    let kind = match call.arg(3) {
-        None => PauseKind::All,
-        Some(word) if is_word(word, "WRITE") => PauseKind::Writes,
-        Some(word) if is_word(word, "ALL") => PauseKind::All,
-        Some(_) => {
-            let text = "ERR CLIENT PAUSE mode must be WRITE or ALL";
-            return plane.clients.error(call.client, text);
-        }
+pub(crate) fn pause(pause: &mut Pause, call: &Call<'_>) -> Outcome {
+    let kind = match call.args.len() {
+        ..=3 => PauseKind::All,
+        4 if call.arg_is(3, "ALL") => PauseKind::All,
+        4 if call.arg_is(3, "WRITE") => PauseKind::Writes,
+        4 => return Err("ERR CLIENT PAUSE mode must be WRITE or ALL".into()),
+        _ => return Err(call.usage_error()),
     };
-    let millis = match call.arg_i64(2) {
-        None => {
-            return plane
-                .clients
-                .error(call.client, "ERR timeout is not an integer or out of range");
-        }
-        Some(millis) => match u64::try_from(millis) {
-            Ok(millis) => millis,
-            Err(_) => return plane.clients.error(call.client, "ERR timeout is negative"),
-        },
-    };
-    plane
-        .pause
-        .by_client(call.now.instant + Duration::from_millis(millis), kind);
-    plane.clients.ok(call.client)
+    let millis = call.arg_i64(2);
+    let millis = millis.ok_or("ERR timeout is not an integer or out of range")?;
+    let millis = u64::try_from(millis).map_err(|_| "ERR timeout is negative")?;
+    pause.by_client(call.now.instant + Duration::from_millis(millis), kind);
+    Ok(Reply::Ok)
 }
 
 /// `CLIENT UNPAUSE`.
-pub(crate) fn unpause(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn unpause(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.pause.end_by_client();
     plane.pause_changed();
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
 /// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
-pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let with_error = match call.arg(3) {
-        None => false,
-        Some(word) if is_word(word, "TIMEOUT") => false,
-        Some(word) if is_word(word, "ERROR") => true,
-        Some(_) => {
-            let text = "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR";
-            return plane.clients.error(call.client, text);
-        }
-    };
-    let Some(number) = call.arg_i64(2) else {
-        return plane
-            .clients
-            .error(call.client, "ERR value is not an integer or out of range");
-    };
+pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let with_error = call.arg_is(3, "ERROR");
+    if call.args.len() > 3 && !with_error && !call.arg_is(3, "TIMEOUT") {
+        return Err("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR".into());
+    }
+    let number = call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
     let target = plane.clients.iter().find(|session| {
         i64::try_from(session.number) == Ok(number)
-            && session
-                .blocked
-                .is_some_and(|blocked| blocked.is_blocking_command())
+            && session.blocked.is_some_and(|it| it.is_blocking_command())
     });
     let target = target.map(|session| session.id);
     if let Some(id) = target {
         let error = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
         plane.end_wait(id, with_error.then_some(error));
     }
-    plane
-        .clients
-        .reply(call.client)
-        .integer(i64::from(target.is_some()));
-    Flow::Next
+    Ok(Reply::Integer(target.is_some().into()))
 }

@@ -4,70 +4,64 @@
 //! waits meanwhile, and because the two queues keep their order, it is answered only after the view that its
 //! command made is in force.
 
+use std::sync::Arc;
+
+use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Handler, lookup};
 use shoal_resp::Args;
-use shoal_slots::Slot;
+use shoal_slots::{ClusterView, Slot};
 
 use crate::cluster_request::{self, ClusterCall, ClusterRequest, Parsed};
 use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX};
 use crate::data_plane::execution::owned_request::OwnedRequest;
-use crate::data_plane::replication::slot_changes::SlotReplicator;
-use crate::data_plane::replication::slot_changes::keys_in_named_slot;
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::replication::migration::Migrations;
+use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named_slot};
+use crate::data_plane::settings::Settings;
 use crate::messages::ToControl;
 
 /// `CLUSTER FLUSHSLOT` deletes so many keys at once.
 const KEYS_PER_COMMAND: usize = 1000;
 
-pub(super) const INVALID_SLOT: &str = "ERR Invalid or out of range slot";
-const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+context! {
+    /// The state for commands that read the keys of a slot or set a client's routing flags.
+    pub(crate) struct SlotContext from DataPlane {
+        mut { clients: Clients }
+        ref { keyspace: Keyspace, view: Arc<ClusterView>, settings: Settings }
+    }
+}
 
 /// `CLUSTER KEYSLOT key`.
-pub(crate) fn keyslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn keyslot(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let slot = Slot::of_key(call.arg(2).unwrap_or_default());
-    plane
-        .clients
-        .reply(call.client)
-        .integer(i64::from(slot.get()));
+    clients.reply(call.client).integer(slot.get().into());
     Flow::Next
 }
 
 /// `CLUSTER COUNTKEYSINSLOT slot`.
-pub(crate) fn countkeysinslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(number) = call.arg_i64(2) else {
-        return plane.clients.error(call.client, NOT_AN_INTEGER);
-    };
-    let Some(slot) = slot(number) else {
-        return plane.clients.error(call.client, "ERR Invalid slot");
-    };
-    let count = plane.keyspace.count_keys_of(selected_db(plane, call), slot);
-    plane
-        .clients
-        .reply(call.client)
-        .integer(i64::try_from(count).unwrap_or(i64::MAX));
-    Flow::Next
+pub(crate) fn countkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
+    let slot = call.arg_slot(2).ok_or("ERR Invalid slot")?;
+    let db = cx.clients.db_of(call.client);
+    Ok(Reply::count(cx.keyspace.count_keys_of(db, slot)))
 }
 
-/// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes its keys in all databases. Replicas are told key by key: not all of them know this command.
-pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+/// `CLUSTER FLUSHSLOT slot [ASYNC|SYNC]`: deletes the slot's keys in all databases. The deletions
+/// are propagated as `DEL` or `UNLINK`, because not every replica knows this command.
+pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if call.args.len() > 4 {
-        let word = String::from_utf8_lossy(call.arg(1).unwrap_or_default());
-        let text = format!(
-            "ERR unknown subcommand or wrong number of arguments for '{word}'. Try CLUSTER HELP."
-        );
-        return plane.clients.error(call.client, &text);
+        return Err(call.usage_error());
     }
-    let Some(slot) = call.arg_i64(2).and_then(slot) else {
-        return plane.clients.error(call.client, INVALID_SLOT);
-    };
-    let name: &[u8] = match call.arg(3) {
-        None => b"unlink",
-        Some(word) if is_word(word, "ASYNC") => b"unlink",
-        Some(word) if is_word(word, "SYNC") => b"del",
-        Some(_) => return plane.clients.error(call.client, "ERR syntax error"),
-    };
+    let slot = call.arg_slot(2).ok_or(INVALID_SLOT)?;
+    let sync = call.arg_is(3, "SYNC");
+    if call.args.len() == 4 && !sync && !call.arg_is(3, "ASYNC") {
+        return Err(SYNTAX.into());
+    }
+    let name: &[u8] = if sync { b"del" } else { b"unlink" };
     let imports = &mut plane.migrations.imports;
     imports.abort_slot(slot, "Data was flushed", &mut plane.outbox);
     let spec = lookup(name).expect("a command");
@@ -83,56 +77,31 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             plane.run_unanswered(call.client, db, spec, run, request.request());
         }
     }
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
 /// `CLUSTER GETKEYSINSLOT slot count`.
-pub(crate) fn getkeysinslot(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let (Some(number), Some(count)) = (call.arg_i64(2), call.arg_i64(3)) else {
-        return plane.clients.error(call.client, NOT_AN_INTEGER);
+pub(crate) fn getkeysinslot(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    let count = call.arg_i64(2).and(call.arg_i64(3)).ok_or(NOT_AN_INTEGER)?;
+    let (Some(slot), Ok(count)) = (call.arg_slot(2), usize::try_from(count)) else {
+        return Err("ERR Invalid slot or number of keys".into());
     };
-    let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
-        return plane
-            .clients
-            .error(call.client, "ERR Invalid slot or number of keys");
-    };
-    if would_leave_keys(plane, call, slot) {
-        return plane.clients.error(call.client, OTHER_DATABASES);
+    let db = cx.clients.db_of(call.client);
+    let flags = cx.clients.flags_of(call.client);
+    // Redis' tools migrate a single database. They then assign the slot to the target, which would
+    // delete the keys that remain in other databases.
+    if cx.settings.has_cluster_databases()
+        && cx.view.migrating(slot).is_some()
+        && !flags.contains(Flags::KNOWS_DATABASES)
+        && cx.keyspace.count_keys_in_slot(slot) > cx.keyspace.count_keys_of(db, slot)
+    {
+        return Err(OTHER_DATABASES.into());
     }
-    let keys = plane
-        .keyspace
-        .keys_of(selected_db(plane, call), slot, count);
-    let mut reply = plane.clients.reply(call.client);
-    reply.array(keys.len());
-    for key in keys {
-        reply.bulk(&key);
-    }
-    Flow::Next
+    Ok(Reply::Bulks(cx.keyspace.keys_of(db, slot, count)))
 }
 
 const OTHER_DATABASES: &str = "ERR This slot is on the move, and has keys in other databases than this one, too. Move it with \
      CLUSTER MIGRATESLOTS, or SELECT each database";
-
-/// Whether a client that moves a slot knows nothing of its keys in other databases. The tools of Redis do not: they give the
-/// slot to its target first, and what is left here would be deleted.
-fn would_leave_keys(plane: &DataPlane, call: &Call<'_>, slot: Slot) -> bool {
-    let (db, keyspace) = (selected_db(plane, call), &plane.keyspace);
-    plane.settings.has_cluster_databases()
-        && plane.view.migrating(slot).is_some()
-        && !plane
-            .clients
-            .flags_of(call.client)
-            .contains(Flags::KNOWS_DATABASES)
-        && keyspace.count_keys_in_slot(slot) > keyspace.count_keys_of(db, slot)
-}
-
-fn selected_db(plane: &DataPlane, call: &Call<'_>) -> usize {
-    plane.clients.db_of(call.client)
-}
-
-pub(super) fn slot(number: i64) -> Option<Slot> {
-    u16::try_from(number).ok().and_then(Slot::new)
-}
 
 /// `CLUSTER GETSLOTMIGRATIONS`.
 pub(crate) fn getslotmigrations(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -145,14 +114,10 @@ pub(crate) fn forward(
     plane: &mut DataPlane,
     call: &Call<'_>,
     parse: fn(Args<'_>) -> Parsed,
-) -> Flow {
-    let mut request = match parse(call.args.slice(2..)) {
-        Ok(request) => request,
-        Err(text) => return plane.clients.error(call.client, &text),
-    };
-    if let Err(text) = check_migrations(plane, call, &request) {
-        return plane.clients.error(call.client, &text);
-    }
+) -> Outcome {
+    let mut request = parse(call.args.slice(2..))?;
+    let (migrations, keyspace) = (&mut plane.migrations, &mut plane.keyspace);
+    check_migrations(&request, call, migrations, &plane.view, keyspace)?;
     if let ClusterRequest::SetSlot {
         args,
         keys_here,
@@ -162,27 +127,25 @@ pub(crate) fn forward(
         *keys_here = keys_in_named_slot(&plane.keyspace, args);
         *replicas_know = !SlotReplicator::of(plane).replicas_want_slots();
     }
-    ask_control(plane, call, request)
+    ask_control(plane, call, request).into()
 }
 
 /// Refuses a request that conflicts with an atomic slot migration, and registers a new import.
 fn check_migrations(
-    plane: &mut DataPlane,
-    call: &Call<'_>,
     request: &ClusterRequest,
+    call: &Call<'_>,
+    migrations: &mut Migrations,
+    view: &ClusterView,
+    keyspace: &mut Keyspace,
 ) -> Result<(), String> {
-    let is_exporting = |slot| {
-        plane
-            .migrations
-            .is_giving(&core::iter::once(slot).collect())
-    };
+    let is_exporting = |slot| migrations.is_giving(&core::iter::once(slot).collect());
     if slot_to_set(request).is_some_and(is_exporting) {
         return Err("ERR Slot export in progress.".into());
     }
-    let imports = &mut plane.migrations.imports;
+    let imports = &mut migrations.imports;
     match request {
         ClusterRequest::BeginImport { name, slots, .. } => {
-            imports.begin(call.client, name, slots, &plane.view, &mut plane.keyspace)
+            imports.begin(call.client, name, slots, view, keyspace)
         }
         ClusterRequest::KeepImport(name) | ClusterRequest::CommitImport(name)
             if imports.of(call.client).is_none_or(|(own, _)| own != name) =>
@@ -231,31 +194,29 @@ pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: Clust
 }
 
 /// `ASKING`: the next command may use a slot that is being imported.
-pub(crate) fn asking(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    set_flag(plane, call, Flags::ASKING, true)
+pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    set_flag(cx, call, Flags::ASKING, true)
 }
 
 /// `READONLY`: reads of this client may be answered by a replica.
-pub(crate) fn readonly(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    set_flag(plane, call, Flags::READONLY, true)
+pub(crate) fn readonly(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    set_flag(cx, call, Flags::READONLY, true)
 }
 
 /// `READWRITE`: no longer.
-pub(crate) fn readwrite(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    set_flag(plane, call, Flags::READONLY, false)
+pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    set_flag(cx, call, Flags::READONLY, false)
 }
 
 /// What every cluster command answers outside of a cluster.
 pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
-fn set_flag(plane: &mut DataPlane, call: &Call<'_>, flag: Flags, on: bool) -> Flow {
+fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
     // Outside of a cluster it keeps a client with a replica that would send it to the primary.
-    let follows = plane.clients.flags_of(call.client).contains(Flags::FOLLOWS);
-    if !plane.settings.cluster_enabled && !follows {
-        return plane.clients.error(call.client, NO_CLUSTER);
+    let follows = cx.clients.flags_of(call.client).contains(Flags::FOLLOWS);
+    if !cx.settings.cluster_enabled && !follows {
+        return Err(NO_CLUSTER.into());
     }
-    if let Some(session) = plane.clients.get_mut(call.client) {
-        session.flags.set(flag, on);
-    }
-    plane.clients.ok(call.client)
+    cx.clients.set_flag(call.client, flag, on);
+    Ok(Reply::Ok)
 }

@@ -3,12 +3,14 @@
 //! A cursor is `order-{tag}-position`. The tag belongs to the slot that comes next, so that clients find its node as they do for a
 //! key. The order says whose position it is: another node has its keys in another order, and begins the slot anew.
 
-use shoal_keyspace::glob_matches;
+use shoal_keyspace::{Keyspace, glob_matches};
 use shoal_slots::Slot;
 
-use super::cluster::{INVALID_SLOT, NO_CLUSTER, slot};
-use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use super::cluster::{NO_CLUSTER, SlotContext};
+use crate::data_plane::execution::call::{
+    Call, Flow, INVALID_SLOT, NOT_AN_INTEGER, SYNTAX, is_word,
+};
+use crate::data_plane::execution::reply::{Outcome, ReplyWriterExt};
 
 /// How many keys are looked at unless the client says otherwise.
 const COUNT: usize = 10;
@@ -33,14 +35,13 @@ impl<'a> Options<'a> {
         };
         let mut next = 2;
         while let Some(word) = call.arg(next) {
-            let value = call.arg(next + 1).ok_or("ERR syntax error")?;
-            let number = call.arg_i64(next + 1);
+            let value = call.arg(next + 1).ok_or(SYNTAX)?;
             if is_word(word, "MATCH") {
                 options.pattern = Some(value);
             } else if is_word(word, "COUNT") {
-                let count = number.ok_or("ERR value is not an integer or out of range")?;
+                let count = call.arg_i64(next + 1).ok_or(NOT_AN_INTEGER)?;
                 let count = usize::try_from(count).ok().filter(|count| *count > 0);
-                options.count = count.ok_or("ERR syntax error")?;
+                options.count = count.ok_or(SYNTAX)?;
             } else if is_word(word, "TYPE") {
                 if !KINDS.iter().any(|kind| is_word(value, kind)) {
                     let name = String::from_utf8_lossy(value);
@@ -51,9 +52,9 @@ impl<'a> Options<'a> {
                 if options.slot.is_some() {
                     return Err("ERR SLOT option can only be specified once".to_owned());
                 }
-                options.slot = Some(number.and_then(slot).ok_or(INVALID_SLOT)?);
+                options.slot = Some(call.arg_slot(next + 1).ok_or(INVALID_SLOT)?);
             } else {
-                return Err("ERR syntax error".to_owned());
+                return Err(SYNTAX.to_owned());
             }
             next += 2;
         }
@@ -69,15 +70,12 @@ impl<'a> Options<'a> {
 }
 
 /// `CLUSTERSCAN cursor [MATCH pattern] [COUNT count] [TYPE type] [SLOT slot]`.
-pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if !plane.settings.cluster_enabled {
-        return plane.clients.error(call.client, NO_CLUSTER);
+pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
+    if !cx.settings.cluster_enabled {
+        return Err(NO_CLUSTER.into());
     }
-    let options = match Options::parse(call) {
-        Ok(options) => options,
-        Err(text) => return plane.clients.error(call.client, &text),
-    };
-    let order = order(plane);
+    let options = Options::parse(call)?;
+    let order = order(cx.keyspace);
     let cursor = call.arg(1).unwrap_or_default();
     let of_pattern = options.pattern.and_then(Slot::of_pattern);
     let only = options.slot.or(of_pattern);
@@ -89,10 +87,9 @@ pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         (first.map(|slot| (slot, 0)), Vec::new())
     } else {
         match parse_cursor(cursor, order) {
-            None => return plane.clients.error(call.client, "ERR Invalid cursor"),
+            None => return Err("ERR Invalid cursor".into()),
             Some((slot, _)) if options.slot.is_some_and(|wanted| wanted != slot) => {
-                let text = "ERR Cursor slot mismatch with SLOT argument";
-                return plane.clients.error(call.client, text);
+                return Err("ERR Cursor slot mismatch with SLOT argument".into());
             }
             Some(_) if nothing_fits => (None, Vec::new()),
             // The pattern is about one slot, which comes later or has been.
@@ -100,7 +97,7 @@ pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 let next = only.filter(|only| *only > slot);
                 (next.map(|slot| (slot, 0)), Vec::new())
             }
-            Some((slot, position)) => scan(plane, call, &options, only, slot, position),
+            Some((slot, position)) => scan(&cx, call, &options, only, slot, position),
         }
     };
     let next = next.map_or_else(
@@ -110,45 +107,39 @@ pub(crate) fn clusterscan(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             format!("{order}-{{{}}}-{position}", tag_of(slot))
         },
     );
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = cx.clients.reply(call.client);
     reply.array(2);
     reply.bulk(next.as_bytes());
-    reply.array(found.len());
-    for key in found {
-        reply.bulk(&key);
-    }
-    Flow::Next
+    reply.bulks(&found);
+    Flow::Next.into()
 }
 
 /// Looks at about as many keys as were asked for, from a position in a slot on, as long as slots follow each other here. Returns where
 /// to go on.
 fn scan(
-    plane: &DataPlane,
+    cx: &SlotContext<'_>,
     call: &Call<'_>,
     options: &Options<'_>,
     only: Option<Slot>,
     mut slot: Slot,
     mut position: u64,
 ) -> (Option<(Slot, u64)>, Vec<Vec<u8>>) {
-    let db = plane.clients.get(call.client).map_or(0, |it| it.db);
-    let owner = |slot| plane.view.owner(slot).map(|node| node.id);
+    let (db, now) = (cx.clients.db_of(call.client), call.now.unix());
+    let owner = |slot| cx.view.owner(slot).map(|node| node.id);
     let (mut examined, mut found) = (0, Vec::new());
     loop {
         if examined >= options.count {
             return (Some((slot, position)), found);
         }
-        if plane.keyspace.count_keys_of(db, slot) > 0 {
+        if cx.keyspace.count_keys_of(db, slot) > 0 {
             examined += 1;
-            let next =
-                plane
-                    .keyspace
-                    .scan_slot(db, slot, position, call.now.unix(), &mut |key, kind| {
-                        examined += 1;
-                        if options.want(key, kind) {
-                            found.push(key.to_vec());
-                        }
-                    });
-            if let Some(next) = next {
+            let mut visit = |key: &[u8], kind: &str| {
+                examined += 1;
+                if options.want(key, kind) {
+                    found.push(key.to_vec());
+                }
+            };
+            if let Some(next) = cx.keyspace.scan_slot(db, slot, position, now, &mut visit) {
                 position = next;
                 continue;
             }
@@ -164,8 +155,8 @@ fn scan(
 }
 
 /// Tells in which order this node has its keys. Never 0.
-fn order(plane: &DataPlane) -> u16 {
-    plane.keyspace.know(b"").hash() as u16 | 1
+fn order(keyspace: &Keyspace) -> u16 {
+    keyspace.know(b"").hash() as u16 | 1
 }
 
 /// The slot that a cursor is about, and the position in it.
@@ -175,11 +166,8 @@ fn parse_cursor(cursor: &[u8], order: u16) -> Option<(Slot, u64)> {
     let (tag, position) = rest.rsplit_once('-')?;
     tag.strip_prefix('{')?.strip_suffix('}')?;
     let position: u64 = position.parse().ok()?;
-    let position = match whose.parse::<u64>().ok()? == u64::from(order) {
-        true => position,
-        false => 0,
-    };
-    Some((Slot::of_key(cursor), position))
+    let is_ours = whose.parse::<u64>().ok()? == u64::from(order);
+    Some((Slot::of_key(cursor), if is_ours { position } else { 0 }))
 }
 
 /// Four letters whose slot this is. The hash is linear: each bit of a slot is changed by changing certain bits of the letters.

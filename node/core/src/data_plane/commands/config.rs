@@ -1,28 +1,40 @@
 //! `CONFIG GET`, `SET`, `REWRITE`, `RESETSTAT`: the table is `shoal-config`'s, its effects are here.
 
 use shoal_config::options::Id;
-use shoal_config::{Allowed, SetContext, SetError, Update, Value};
+use shoal_config::{Allowed, Config, SetContext, SetError, Update, Value};
+use shoal_resp::{ReplyWriter, Version};
 
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::aof::Surroundings;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{DataEvent, DataPlane};
+use crate::data_plane::{DataEvent, DataPlane, PeerInfo, ProcessFacts, shell_options};
 use crate::messages::{Ticket, ToControl};
 
-/// `CONFIG GET pattern ...`.
-pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let patterns: Vec<&[u8]> = call.args.slice(2..).iter().collect();
-    let found = plane.config.get(&patterns);
-    let told = found.iter().any(|(name, _)| name == b"cluster-databases");
-    if let Some(session) = plane.clients.get_mut(call.client).filter(|_| told) {
-        session.flags.insert(Flags::KNOWS_DATABASES);
+context! {
+    /// The state for reading the configuration and for asking the driver to save it.
+    pub(crate) struct ConfigContext from DataPlane {
+        mut { clients: Clients, outbox: Outbox }
+        ref { config: Config, process: ProcessFacts }
     }
-    let mut reply = plane.clients.reply(call.client);
+}
+
+/// `CONFIG GET pattern ...`.
+pub(crate) fn get(cx: ConfigContext<'_>, call: &Call<'_>) -> Flow {
+    let patterns: Vec<&[u8]> = call.args.slice(2..).iter().collect();
+    let found = cx.config.get(&patterns);
+    if found.iter().any(|(name, _)| name == b"cluster-databases") {
+        cx.clients
+            .set_flag(call.client, Flags::KNOWS_DATABASES, true);
+    }
+    let mut reply = cx.clients.reply(call.client);
     reply.map(found.len());
     for (name, value) in found {
         reply.bulk(&name);
@@ -31,33 +43,37 @@ pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `CONFIG SET name value ...`: all or none.
-pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let words: Vec<&[u8]> = call.args.slice(2..).iter().collect();
-    if !words.len().is_multiple_of(2) {
-        return plane
-            .clients
-            .error(call.client, &SetError::Syntax.to_string());
-    }
-    let pairs: Vec<(&[u8], &[u8])> = words
-        .chunks_exact(2)
-        .filter_map(|pair| Some((*pair.first()?, *pair.get(1)?)))
-        .collect();
+/// `CONFIG SET name value ...`: sets all options or none.
+pub(crate) fn set(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let args: Vec<&[u8]> = call.args.slice(2..).iter().collect();
+    let (pairs, []) = args.as_chunks() else {
+        return Err(SetError::Syntax.to_string());
+    };
+    let pairs: Vec<_> = pairs.iter().map(|&[name, value]| (name, value)).collect();
+    let protected = plane.config.enable_protected_configs();
     let context = SetContext {
-        protected_allowed: plane.is_allowed(plane.config.enable_protected_configs(), call.client),
+        protected_allowed: is_allowed(protected, &plane.clients, call),
         loading: plane.is_loading() || LoadState::of(plane).is_async_loading(),
     };
-    match plane.config.update(&pairs, context) {
-        Ok(changes) => {
-            plane.options_changed(&changes);
-            plane.settle_options(call.client, changes)
-        }
-        Err(error) => plane.clients.error(call.client, &error.to_string()),
+    let changes = plane.config.update(&pairs, context);
+    let changes = changes.map_err(|error| error.to_string())?;
+    plane.options_changed(&changes);
+    let names = shell_options::names(&changes);
+    if names.is_empty() {
+        return Ok(Reply::Ok);
     }
+    // The driver applies these options. `DataPlane::options_applied` answers the client.
+    let ticket = plane.outbox.draw_ticket();
+    plane.clients.block(call.client, Blocked::Shell(ticket));
+    plane.unsettled_options.insert(ticket, changes);
+    plane
+        .outbox
+        .push(DataEvent::OptionsChanged { ticket, names });
+    Flow::Stop.into()
 }
 
 /// `CONFIG RESETSTAT`.
-pub(crate) fn resetstat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn resetstat(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     plane.stats.reset();
     plane.hot_keys.count_anew();
     plane.clients.reset_stats();
@@ -66,21 +82,28 @@ pub(crate) fn resetstat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.keyspace.reset_stats();
     plane.expiry.reset();
     plane.slot_stats.reset();
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
-/// `CONFIG REWRITE`: the shell has the file, so the client waits for it.
-pub(crate) fn rewrite(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.process.config_file.is_empty() {
-        return plane.clients.error(
-            call.client,
-            "ERR The server is running without a config file",
-        );
+/// `CONFIG REWRITE`: blocks the client until the driver has written the file.
+pub(crate) fn rewrite(cx: ConfigContext<'_>, call: &Call<'_>) -> Outcome {
+    if cx.process.config_file.is_empty() {
+        return Err("ERR The server is running without a config file".into());
     }
-    let ticket = plane.outbox.draw_ticket();
-    plane.clients.block(call.client, Blocked::Shell(ticket));
-    plane.outbox.push(DataEvent::RewriteConfig { ticket });
-    Flow::Stop
+    let ticket = cx.outbox.draw_ticket();
+    cx.clients.block(call.client, Blocked::Shell(ticket));
+    cx.outbox.push(DataEvent::RewriteConfig { ticket });
+    Flow::Stop.into()
+}
+
+/// Returns whether an option with the values `no`, `yes` and `local` admits the calling client.
+pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -> bool {
+    let peer = clients.get(call.client).map(|session| &session.about.peer);
+    match allowed {
+        Allowed::No => false,
+        Allowed::Yes => true,
+        Allowed::Local => peer.is_some_and(PeerInfo::is_local),
+    }
 }
 
 impl DataPlane {
@@ -103,50 +126,25 @@ impl DataPlane {
         result: Result<(), String>,
     ) {
         self.turn(now, |plane| {
+            let (level, line) = match &result {
+                Ok(()) => (
+                    LogLevel::Notice,
+                    "CONFIG REWRITE executed with success.".into(),
+                ),
+                Err(reason) => (
+                    LogLevel::Warning,
+                    format!("CONFIG REWRITE failed: {reason}"),
+                ),
+            };
+            plane.outbox.log(level, line);
             let mut reply = Vec::new();
-            let mut writer = shoal_resp::ReplyWriter::new(&mut reply, shoal_resp::Version::Resp2);
+            let mut writer = ReplyWriter::new(&mut reply, Version::Resp2);
             match result {
-                Ok(()) => {
-                    writer.ok();
-                    plane
-                        .outbox
-                        .log(LogLevel::Notice, "CONFIG REWRITE executed with success.");
-                }
-                Err(reason) => {
-                    writer.error(&format!("ERR Rewriting config file: {reason}"));
-                    plane.outbox.log(
-                        LogLevel::Warning,
-                        format!("CONFIG REWRITE failed: {reason}"),
-                    );
-                }
+                Ok(()) => writer.ok(),
+                Err(reason) => writer.error(&format!("ERR Rewriting config file: {reason}")),
             }
             plane.outbox.answer(ticket, reply);
         });
-    }
-
-    /// Whether an option of the kind `no`, `yes`, `local` opens something to this client.
-    pub(crate) fn is_allowed(&self, allowed: Allowed, client: crate::ClientId) -> bool {
-        match allowed {
-            Allowed::No => false,
-            Allowed::Yes => true,
-            Allowed::Local => self
-                .clients
-                .get(client)
-                .is_some_and(|session| session.about.peer.is_local()),
-        }
-    }
-
-    /// A relative `dir` counts from the one before.
-    fn resolve_dir(&mut self, changes: &[Update]) {
-        let before = changes.iter().find(|change| change.id == Id::DIR);
-        let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {
-            return;
-        };
-        let dir = self.config.dir();
-        if !dir.starts_with('/') {
-            let whole = [before.as_slice(), b"/", dir.as_bytes()].concat();
-            self.config.set_working_dir(&whole);
-        }
     }
 
     /// Makes changed options felt.
@@ -154,7 +152,7 @@ impl DataPlane {
         if changes.is_empty() {
             return;
         }
-        self.resolve_dir(changes);
+        resolve_dir(&mut self.config, changes);
         self.settings = Settings::of(&self.config);
         self.timing.follow(&self.settings);
         self.hot_keys
@@ -200,6 +198,19 @@ impl DataPlane {
                 });
             }
         }
+    }
+}
+
+/// Resolves a new relative `dir` against the previous one.
+fn resolve_dir(config: &mut Config, changes: &[Update]) {
+    let before = changes.iter().find(|change| change.id == Id::DIR);
+    let Some(Value::Text(Some(before))) = before.map(|change| &change.old) else {
+        return;
+    };
+    let dir = config.dir();
+    if !dir.starts_with('/') {
+        let whole = [before.as_slice(), b"/", dir.as_bytes()].concat();
+        config.set_working_dir(&whole);
     }
 }
 

@@ -3,80 +3,73 @@
 use shoal_acl::UserFlags;
 use shoal_resp::Version;
 
+use super::client::set_name;
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::acl::Access;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, is_word, parse_database, parse_i64};
+use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_database, parse_i64};
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::replication::primary_link::PrimaryLink;
+use crate::data_plane::settings::Settings;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
-/// `PING [message]`.
-pub(crate) fn ping(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane
-        .clients
-        .get(call.client)
-        .is_some_and(|it| it.is_in_subscriber_mode())
-    {
-        return pong(plane, call);
+context! {
+    /// The state for setting up a connection: its user, protocol and database.
+    pub(crate) struct ConnectionContext from DataPlane {
+        mut { clients: Clients, access: Access }
+        ref { settings: Settings, upstream: Option<Box<PrimaryLink>> }
     }
-    match (call.args.len(), call.arg(1)) {
-        (1, _) => plane.clients.reply(call.client).simple("PONG"),
-        (2, Some(message)) => plane.clients.reply(call.client).bulk(message),
-        _ => return plane.clients.wrong_arity(call),
-    }
-    Flow::Next
 }
 
-/// The answer to a subscriber in RESP2, which expects messages only.
-fn pong(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+/// `PING [message]`.
+pub(crate) fn ping(clients: &mut Clients, call: &Call<'_>) -> Flow {
     if call.args.len() > 2 {
-        return plane.clients.wrong_arity(call);
+        return clients.wrong_arity(call);
     }
-    let mut reply = plane.clients.reply(call.client);
-    reply.array(2);
-    reply.bulk(b"pong");
-    reply.bulk(call.arg(1).unwrap_or_default());
+    let session = clients.get(call.client);
+    let is_subscriber = session.is_some_and(|it| it.is_in_subscriber_mode());
+    let mut reply = clients.reply(call.client);
+    match call.arg(1) {
+        // A RESP2 subscriber expects every reply to have the form of a message.
+        message if is_subscriber => reply.bulks(&[b"pong", message.unwrap_or_default()]),
+        Some(message) => reply.bulk(message),
+        None => reply.simple("PONG"),
+    }
     Flow::Next
 }
 
 /// `ECHO message`.
-pub(crate) fn echo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane
-        .clients
-        .reply(call.client)
-        .bulk(call.arg(1).unwrap_or_default());
+pub(crate) fn echo(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    let message = call.arg(1).unwrap_or_default();
+    clients.reply(call.client).bulk(message);
     Flow::Next
 }
 
-/// `QUIT`: answered, then closed.
-pub(crate) fn quit(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.clients.reply(call.client).ok();
-    plane.clients.close_after_reply(call.client);
-    Flow::Stop
+/// `QUIT`.
+pub(crate) fn quit(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    clients.respond_and_close(call.client, Reply::Ok)
 }
 
-/// `RESET`: the connection is as if it were new, except that a password must be given again.
-pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.clients.deregister(call.client);
-    if let Some(session) = plane.clients.get_mut(call.client) {
+/// `RESET`: returns the connection to its initial state, which includes authentication.
+pub(crate) fn reset(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
+    cx.clients.deregister(call.client);
+    if let Some(session) = cx.clients.get_mut(call.client) {
         session.reset();
-        plane.access.make_default(session);
+        cx.access.make_default(session);
     }
-    plane.clients.reply(call.client).simple("RESET");
-    Flow::Next
+    Ok(Reply::Simple("RESET".into()))
 }
 
 /// `SELECT index`.
-pub(crate) fn select(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let index = match parse_database(&plane.settings, call.args) {
-        Ok(index) => index,
-        Err(text) => return plane.clients.error(call.client, text),
-    };
-    if let Some(session) = plane.clients.get_mut(call.client) {
+pub(crate) fn select(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
+    let index = parse_database(cx.settings, call.args)?;
+    if let Some(session) = cx.clients.get_mut(call.client) {
         session.db = index;
         session.flags.insert(Flags::KNOWS_DATABASES);
     }
-    plane.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NO_PASSWORD_SET: &str = "ERR AUTH <password> called without any password configured for the default user. \
      Are you sure your configuration is correct?";
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO \
@@ -84,27 +77,16 @@ const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client alre
      the same time";
 
 /// `AUTH [user] password`.
-pub(crate) fn auth(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn auth(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
+    let default_flags = cx.access.users().default_user().flags();
     let (user, password) = match (call.args.len(), call.arg(1), call.arg(2)) {
-        (2, Some(password), _) => {
-            if plane
-                .access
-                .users()
-                .default_user()
-                .flags()
-                .contains(UserFlags::NOPASS)
-            {
-                return plane.clients.error(call.client, NO_PASSWORD_SET);
-            }
-            (&b"default"[..], password)
-        }
+        (2, ..) if default_flags.contains(UserFlags::NOPASS) => return Err(NO_PASSWORD_SET.into()),
+        (2, Some(password), _) => (&b"default"[..], password),
         (3, Some(user), Some(password)) => (user, password),
-        _ => return plane.clients.error(call.client, "ERR syntax error"),
+        _ => return Err(SYNTAX.into()),
     };
-    if !plane.authenticate(call.client, user, password, call.args) {
-        return plane.clients.error(call.client, WRONG_PASSWORD);
-    }
-    plane.clients.ok(call.client)
+    cx.access.authenticate(cx.clients, call, user, password)?;
+    Ok(Reply::Ok)
 }
 
 /// What `HELLO` asks for beyond the protocol version.
@@ -115,53 +97,43 @@ struct HelloOptions<'a> {
 }
 
 /// `HELLO [protover [AUTH user password] [SETNAME name]]`.
-pub(crate) fn hello(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn hello(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     let version = match call.arg(1).map(parse_i64) {
         None => None,
         Some(Some(2)) => Some(Version::Resp2),
         Some(Some(3)) => Some(Version::Resp3),
-        Some(Some(_)) => {
-            return plane
-                .clients
-                .error(call.client, "NOPROTO unsupported protocol version");
-        }
-        Some(None) => {
-            return plane.clients.error(
-                call.client,
-                "ERR Protocol version is not an integer or out of range",
-            );
-        }
+        Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
+        Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let options = match hello_options(call) {
-        Ok(options) => options,
-        Err(text) => return plane.clients.error(call.client, &text),
+    let options = hello_options(call)?;
+    if let Some((user, password)) = options.auth {
+        cx.access.authenticate(cx.clients, call, user, password)?;
+    }
+    let flags = cx.clients.flags_of(call.client);
+    if flags.contains(Flags::UNAUTHENTICATED) {
+        return Err(HELLO_NEEDS_AUTH.into());
+    }
+    if let Some(name) = options.name {
+        set_name(cx.clients, call, name)?;
+    }
+    let Some(session) = cx.clients.get_mut(call.client) else {
+        return Flow::Next.into();
     };
-    if let Some((user, password)) = options.auth
-        && !plane.authenticate(call.client, user, password, call.args)
-    {
-        return plane.clients.error(call.client, WRONG_PASSWORD);
-    }
-    if plane
-        .clients
-        .flags_of(call.client)
-        .contains(Flags::UNAUTHENTICATED)
-    {
-        return plane.clients.error(call.client, HELLO_NEEDS_AUTH);
-    }
-    if let Some(name) = options.name
-        && !is_plain_text(name)
-    {
-        let text = "ERR Client names cannot contain spaces, newlines or special characters.";
-        return plane.clients.error(call.client, text);
-    }
-    if let Some(session) = plane.clients.get_mut(call.client) {
-        session.version = version.unwrap_or(session.version);
-        if let Some(name) = options.name {
-            session.about.name = name.to_vec();
-        }
-    }
-    hello_reply(plane, call);
-    Flow::Next
+    session.version = version.unwrap_or(session.version);
+    let (id, resp3) = (session.number, session.version == Version::Resp3);
+    let (in_cluster, is_replica) = (cx.settings.cluster_enabled, cx.upstream.is_some());
+    let mode = if in_cluster { "cluster" } else { "standalone" };
+    let role = if is_replica { "replica" } else { "master" };
+    let mut reply = cx.clients.reply(call.client);
+    reply.map(7);
+    reply.field("server").bulk(b"redis");
+    reply.field("version").bulk(REDIS_VERSION.as_bytes());
+    reply.field("proto").integer(if resp3 { 3 } else { 2 });
+    reply.field("id").count(id);
+    reply.field("mode").bulk(mode.as_bytes());
+    reply.field("role").bulk(role.as_bytes());
+    reply.field("modules").array(0);
+    Flow::Next.into()
 }
 
 fn hello_options<'a>(call: &Call<'a>) -> Result<HelloOptions<'a>, String> {
@@ -184,46 +156,4 @@ fn hello_options<'a>(call: &Call<'a>) -> Result<HelloOptions<'a>, String> {
         }
     }
     Ok(options)
-}
-
-fn hello_reply(plane: &mut DataPlane, call: &Call<'_>) {
-    let mode = if plane.settings.cluster_enabled {
-        "cluster"
-    } else {
-        "standalone"
-    };
-    let role = if plane.is_replica() {
-        "replica"
-    } else {
-        "master"
-    };
-    let Some(number) = plane.clients.get(call.client).map(|session| session.number) else {
-        return;
-    };
-    let mut reply = plane.clients.reply(call.client);
-    let proto = if reply.version() == Version::Resp3 {
-        3
-    } else {
-        2
-    };
-    reply.map(7);
-    for (key, value) in [("server", "redis"), ("version", REDIS_VERSION)] {
-        reply.bulk(key.as_bytes());
-        reply.bulk(value.as_bytes());
-    }
-    reply.bulk(b"proto");
-    reply.integer(proto);
-    reply.bulk(b"id");
-    reply.integer(i64::try_from(number).unwrap_or(i64::MAX));
-    for (key, value) in [("mode", mode), ("role", role)] {
-        reply.bulk(key.as_bytes());
-        reply.bulk(value.as_bytes());
-    }
-    reply.bulk(b"modules");
-    reply.array(0);
-}
-
-/// Whether a name can stand in `CLIENT LIST` without breaking its lines: `!` to `~` only.
-pub(crate) fn is_plain_text(name: &[u8]) -> bool {
-    name.iter().all(|byte| (b'!'..=b'~').contains(byte))
 }

@@ -56,7 +56,10 @@ macro_rules! handler {
     (fn) => { None };
     (container) => { None };
     ($kind:ident $handler:path $(, $argument:expr)?) => {
-        Some(|plane, call| $handler(plane.into(), call $(, $argument)?))
+        Some(|plane, call| {
+            let outcome = $handler(plane.into(), call $(, $argument)?);
+            plane.clients.respond(call.client, outcome)
+        })
     };
 }
 

@@ -1,9 +1,14 @@
 //! `MODULE …`: there are no modules here, and none can be loaded.
 
+use shoal_config::Config;
+
+use super::config::is_allowed;
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::Clients;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::Outcome;
+use crate::data_plane::outbox::Outbox;
 
 const CLOSED: &str = "ERR MODULE command not allowed. If the enable-module-command option is set to \"local\", you \
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
@@ -15,22 +20,28 @@ pub(super) fn list(clients: &mut Clients, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
+context! {
+    /// The state for refusing to load or unload a module.
+    pub(super) struct ModuleContext from DataPlane {
+        mut { outbox: Outbox }
+        ref { clients: Clients, config: Config }
+    }
+}
+
 /// `MODULE LOAD`, `MODULE LOADEX`.
-pub(super) fn load(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if !plane.is_allowed(plane.config.enable_module_command(), call.client) {
-        return plane.clients.error(call.client, CLOSED);
+pub(super) fn load(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
+    if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
+        return Err(CLOSED.into());
     }
     let text = "Modules cannot be loaded: their interface is that of redis-server's own memory.";
-    plane.outbox.log(LogLevel::Warning, text);
-    let text = "ERR Error loading the extension. Please check the server logs.";
-    plane.clients.error(call.client, text)
+    cx.outbox.log(LogLevel::Warning, text);
+    Err("ERR Error loading the extension. Please check the server logs.".into())
 }
 
 /// `MODULE UNLOAD`.
-pub(super) fn unload(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if !plane.is_allowed(plane.config.enable_module_command(), call.client) {
-        return plane.clients.error(call.client, CLOSED);
+pub(super) fn unload(cx: ModuleContext<'_>, call: &Call<'_>) -> Outcome {
+    if !is_allowed(cx.config.enable_module_command(), cx.clients, call) {
+        return Err(CLOSED.into());
     }
-    let text = "ERR Error unloading module: no such module with that name";
-    plane.clients.error(call.client, text)
+    Err("ERR Error unloading module: no such module with that name".into())
 }

@@ -1,13 +1,19 @@
 //! One command on its way through the data plane, and small helpers to read its arguments.
 
+use std::borrow::Cow;
+
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::Args;
-use shoal_slots::Now;
+use shoal_slots::{Now, Slot};
 
 use crate::data_plane::ClientId;
 use crate::data_plane::settings::Settings;
 
 pub(crate) use shoal_resp::canonical_integer as parse_i64;
+
+pub(crate) const SYNTAX: &str = "ERR syntax error";
+pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+pub(crate) const INVALID_SLOT: &str = "ERR Invalid or out of range slot";
 
 /// A command that passed every check, for the handlers of this crate.
 #[derive(Clone, Copy)]
@@ -30,9 +36,41 @@ impl<'a> Call<'a> {
         self.arg(index).is_some_and(|arg| is_word(arg, word))
     }
 
+    /// Returns the value of the keyword that argument `index` matches, ignoring case.
+    pub(crate) fn arg_choice<T: Copy>(&self, index: usize, choices: &[(&str, T)]) -> Option<T> {
+        let found = choices.iter().find(|(word, _)| self.arg_is(index, word));
+        found.map(|(_, value)| *value)
+    }
+
+    /// Returns argument `index` as text for an error reply.
+    pub(crate) fn arg_lossy(&self, index: usize) -> Cow<'a, str> {
+        String::from_utf8_lossy(self.arg(index).unwrap_or_default())
+    }
+
     /// Argument `index` as a number.
     pub(crate) fn arg_i64(&self, index: usize) -> Option<i64> {
         self.arg(index).and_then(parse_i64)
+    }
+
+    /// Parses argument `index` as an integer. Returns `None` if the argument is missing.
+    pub(crate) fn optional_i64(&self, index: usize) -> Result<Option<i64>, &'static str> {
+        let parse = |arg| parse_i64(arg).ok_or(NOT_AN_INTEGER);
+        self.arg(index).map(parse).transpose()
+    }
+
+    /// Parses argument `index` as a hash slot.
+    pub(crate) fn arg_slot(&self, index: usize) -> Option<Slot> {
+        Slot::new(u16::try_from(self.arg_i64(index)?).ok()?)
+    }
+
+    /// Returns the error reply for a subcommand whose arguments match none of its forms.
+    pub(crate) fn usage_error(&self) -> String {
+        let container = self.spec.name.split('|').next().unwrap_or_default();
+        format!(
+            "ERR unknown subcommand or wrong number of arguments for '{}'. Try {} HELP.",
+            self.arg_lossy(1),
+            container.to_ascii_uppercase()
+        )
     }
 }
 
@@ -58,7 +96,7 @@ pub(crate) fn is_word(arg: &[u8], word: &str) -> bool {
 /// Returns the error reply if the index is not a number or there is no such database.
 pub(crate) fn parse_database(settings: &Settings, args: Args<'_>) -> Result<usize, &'static str> {
     let index = args.get(1).and_then(parse_i64);
-    let index = index.ok_or("ERR value is not an integer or out of range")?;
+    let index = index.ok_or(NOT_AN_INTEGER)?;
     if i32::try_from(index).is_err() {
         return Err("ERR value is out of range, value must between -2147483648 and 2147483647");
     }

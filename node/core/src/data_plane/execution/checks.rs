@@ -14,6 +14,7 @@ use super::refusals::Refusals;
 use super::routing::Router;
 use super::slow_path::SlowPath;
 use super::{KnownKeys, MAY_WRITE, Request};
+use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::monitor::Actor;
@@ -117,7 +118,7 @@ impl DataPlane {
             let text = "ERR Command not allowed inside a transaction";
             return self.reject(client, spec, text);
         }
-        if let Some(text) = self.permission_refusal(client, spec, args) {
+        if let Some(text) = Permissions::of(self).refusal(client, spec, args) {
             return self.reject(client, spec, &text);
         }
         if self.slow_path.contains(SlowPath::SCRIPT) {

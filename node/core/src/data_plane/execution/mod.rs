@@ -15,6 +15,7 @@ pub(crate) mod owned_request;
 pub(crate) mod prefetch;
 pub(crate) mod recorder;
 pub(crate) mod refusals;
+pub(crate) mod reply;
 pub(crate) mod routing;
 pub(crate) mod run;
 pub(crate) mod slow_path;
@@ -27,6 +28,7 @@ use shoal_keyspace::{KeyAhead, Keyspace, KnownKey};
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, Slot, plain_slot};
 
+use super::clients::acl::Permissions;
 use super::clients::session::Flags;
 use super::dataset::large_payloads::LARGE;
 use super::{ClientId, DataPlane, Visit};
@@ -176,6 +178,7 @@ impl DataPlane {
         let args = request.args;
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
+            let db = session.db;
             // A client that tracks keys and writes may have to hear of it behind the reply; and CLIENT CACHING holds for one
             // command.
             let tracks =
@@ -184,7 +187,7 @@ impl DataPlane {
                 || tracks
                 || Refusals::of(self).may_redirect(caller)
                 || (caller.contains(Flags::LIMITED)
-                    && !self.permits(client, self.clients.db_of(client), spec, args))
+                    && !Permissions::of(self).permits(client, db, spec, args))
             {
                 return None;
             }

@@ -8,7 +8,7 @@ use shoal_resp::{Args, ReplyWriter};
 use super::unapplied::Unapplied;
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::monitor::Actor;
-use crate::data_plane::clients::pubsub::Topic;
+use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
 use crate::data_plane::execution::call::{is_word, printable};
 use crate::data_plane::execution::routing::is_shard_pubsub;
@@ -44,7 +44,7 @@ impl DataPlane {
                 Topic::Channel
             };
             let arg = |index| args.get(index).unwrap_or_default();
-            self.deliver(topic, arg(1), arg(2));
+            Publisher::of(self).deliver(topic, arg(1), arg(2));
             return Ok(());
         }
         if attributes.contains(Attributes::STARTS_FAILOVER) {

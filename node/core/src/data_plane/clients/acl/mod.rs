@@ -5,26 +5,26 @@
 
 pub(crate) mod commands;
 mod file;
+mod permissions;
 mod reply;
 
 use std::sync::Arc;
 
-use shoal_acl::{
-    Changed, Context, Databases, Denied, Entry, Log, Policy, Reason, Tokens, User, Users,
-};
+use shoal_acl::{Changed, Context, Entry, Log, Policy, Reason, Tokens, User, Users};
 use shoal_config::{Config, options, read_text};
-use shoal_keyspace::command::CommandSpec;
-use shoal_resp::Args;
 
 use super::Clients;
 use super::pubsub::Topic;
 use super::session::{Flags, Session};
+use crate::data_plane::ClientId;
 use crate::data_plane::event::LogLevel;
+use crate::data_plane::execution::call::Call;
 use crate::data_plane::execution::owned_request::encoded_len;
 use crate::data_plane::outbox::Outbox;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::persistence::files::path_of;
 
 pub(crate) use file::{AclFile, AclStep};
+pub(crate) use permissions::Permissions;
 
 const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at the same setting an ACL file path is \
      invalid. This setup is very likely to lead to configuration errors and security holes, please define either an \
@@ -199,9 +199,31 @@ impl Access {
         session.flags.set(Flags::UNAUTHENTICATED, !user.is_open());
     }
 
-    /// Notes that something was denied.
-    fn note_denied(&mut self, reason: Reason, entry: Entry) {
-        match reason {
+    /// Authenticates the calling client as the user `name`. A failure is added to the ACL log.
+    pub(crate) fn authenticate(
+        &mut self,
+        clients: &mut Clients,
+        call: &Call<'_>,
+        name: &[u8],
+        password: &[u8],
+    ) -> Result<(), &'static str> {
+        let user = self.users.authenticate(name, password);
+        if let (Some(user), Some(session)) = (user, clients.get_mut(call.client)) {
+            session.become_user(user);
+            session.flags.remove(Flags::UNAUTHENTICATED);
+            return Ok(());
+        }
+        let context = context_of(clients.flags_of(call.client));
+        let object = call.arg(0).unwrap_or_default();
+        let line = clients.line_of(call.client, call.now.instant, encoded_len(call.args));
+        let entry = Entry::new(Reason::Auth, context, object, name, line, call.now.unix());
+        self.note_denied(entry);
+        Err("WRONGPASS invalid username-password pair or user is disabled.")
+    }
+
+    /// Counts a denial and adds it to the ACL log.
+    fn note_denied(&mut self, entry: Entry) {
+        match entry.reason {
             Reason::Auth => self.denials.auth += 1,
             Reason::Command => self.denials.commands += 1,
             Reason::Key => self.denials.keys += 1,
@@ -278,115 +300,20 @@ fn loses(session: &Session, before: &User, after: &User) -> bool {
         })
 }
 
-/// Where a client sent a request that is denied.
+/// Returns the ACL log context of a request that a client sent directly.
 const fn context_of(flags: Flags) -> Context {
-    match flags.contains(Flags::MULTI) {
-        true => Context::Multi,
-        false => Context::Toplevel,
+    if flags.contains(Flags::MULTI) {
+        Context::Multi
+    } else {
+        Context::Toplevel
     }
 }
 
-impl DataPlane {
-    /// The user whose rights a client has. A script goes on when its caller has left, with the rights that it began
-    /// with. None for our primary and for logs, which are obeyed.
-    pub(crate) fn user_of(&self, client: ClientId) -> Option<&Arc<User>> {
-        if client.is_nobody() {
-            return None;
-        }
-        let session = self.clients.get(client).map(|session| &session.user);
-        session.or_else(|| self.scripts.user())
+/// Returns the path of the ACL file, if one is configured.
+pub(crate) fn file_path(config: &Config) -> Option<String> {
+    let name = config.aclfile()?;
+    if name.starts_with('/') {
+        return Some(name);
     }
-
-    /// The databases, of which this one is selected.
-    pub(crate) const fn databases_from(&self, selected: usize) -> Databases {
-        Databases {
-            selected,
-            count: self.settings.databases,
-        }
-    }
-
-    /// Whether the user of this client may make this request in a database; asked for those that may not do everything.
-    #[cold]
-    pub(crate) fn permits(
-        &self,
-        client: ClientId,
-        db: usize,
-        spec: &CommandSpec,
-        args: Args<'_>,
-    ) -> bool {
-        let (user, databases) = (self.user_of(client), self.databases_from(db));
-        user.is_none_or(|user| user.check_in(databases, spec, args).is_ok())
-    }
-
-    /// Why a request is denied to its client.
-    pub(crate) fn permission_refusal(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        args: Args<'_>,
-    ) -> Option<String> {
-        let session = self.clients.get(client)?;
-        if !session.flags.contains(Flags::LIMITED) {
-            return None;
-        }
-        let (db, context) = (session.next_db(), context_of(session.flags));
-        let (user, denied) = self.denied(client, db, spec, args, context)?;
-        Some(denied.reply(&user, spec, self.access.users.policy()))
-    }
-
-    /// Looks whether a request is denied, and notes it if it is.
-    pub(crate) fn denied(
-        &mut self,
-        client: ClientId,
-        db: usize,
-        spec: &'static CommandSpec,
-        args: Args<'_>,
-        context: Context,
-    ) -> Option<(Arc<User>, Denied)> {
-        let user = self.user_of(client)?;
-        let denied = user.check_in(self.databases_from(db), spec, args).err()?;
-        let user = Arc::clone(user);
-        let object = match denied.reason {
-            Reason::Command | Reason::Auth => spec.name.as_bytes(),
-            Reason::Database if denied.index == 0 => spec.name.as_bytes(),
-            Reason::Database | Reason::Key | Reason::Channel => {
-                args.get(denied.index).unwrap_or_default()
-            }
-        };
-        let now = self.outbox.now;
-        let line = self.clients.line_of(client, now.instant, encoded_len(args));
-        let entry = Entry::new(
-            denied.reason,
-            context,
-            object,
-            user.name(),
-            line,
-            now.unix(),
-        );
-        self.access.note_denied(denied.reason, entry);
-        Some((user, denied))
-    }
-
-    /// `AUTH` and `HELLO … AUTH`: whether the client is this user from now on.
-    pub(crate) fn authenticate(
-        &mut self,
-        client: ClientId,
-        name: &[u8],
-        password: &[u8],
-        args: Args<'_>,
-    ) -> bool {
-        let user = self.access.users.authenticate(name, password);
-        if let (Some(user), Some(session)) = (user, self.clients.get_mut(client)) {
-            session.become_user(user);
-            session.flags.remove(Flags::UNAUTHENTICATED);
-            return true;
-        }
-        let (reason, now) = (Reason::Auth, self.outbox.now);
-        let context = context_of(self.clients.flags_of(client));
-        let object = args.first().unwrap_or_default();
-        let line = self.clients.line_of(client, now.instant, encoded_len(args));
-        let entry = Entry::new(reason, context, object, name, line, now.unix());
-        self.access.note_denied(reason, entry);
-        false
-    }
+    Some(path_of(config, &name))
 }

@@ -2,92 +2,105 @@
 
 use bytes::Bytes;
 use shoal_keyspace::glob_matches;
+use shoal_replication::Primary;
+use shoal_slots::Slot;
 
-use super::{Topic, write_confirmation};
+use super::{PubSub, Topic, write_confirmation};
+use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::replication::stream::Stream;
+use crate::data_plane::settings::Settings;
+use crate::data_plane::stats::slot_stats::SlotStats;
 use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::ToControl;
 
-/// `SUBSCRIBE channel [channel …]`.
-pub(crate) fn subscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    subscribe_to(plane, call, Topic::Channel)
+context! {
+    /// The state for delivering a message to local subscribers and to other nodes.
+    pub(crate) struct Publisher from DataPlane {
+        mut {
+            pubsub: PubSub,
+            clients: Clients,
+            outbox: Outbox,
+            slot_stats: SlotStats,
+            stream: Stream,
+            primary: Primary,
+        }
+        ref { settings: Settings }
+    }
 }
 
-/// `PSUBSCRIBE pattern [pattern …]`.
-pub(crate) fn psubscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    subscribe_to(plane, call, Topic::Pattern)
+impl Publisher<'_> {
+    /// Delivers a message to the subscribers on this node, and returns their number.
+    pub(crate) fn deliver(&mut self, topic: Topic, channel: &[u8], message: &[u8]) -> i64 {
+        let delivered = self
+            .pubsub
+            .deliver(topic, channel, message, self.clients, self.outbox);
+        if topic == Topic::Shard && self.settings.slot_stats {
+            let slot = Slot::of_key(channel);
+            self.slot_stats.count_sent(Some(slot), delivered.bytes);
+        }
+        delivered.receivers
+    }
 }
 
-/// `SSUBSCRIBE shardchannel [shardchannel …]`. Routing has made sure that they belong here.
-pub(crate) fn ssubscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    subscribe_to(plane, call, Topic::Shard)
-}
-
-/// `UNSUBSCRIBE [channel …]`.
-pub(crate) fn unsubscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    unsubscribe_from(plane, call, Topic::Channel)
-}
-
-/// `PUNSUBSCRIBE [pattern …]`.
-pub(crate) fn punsubscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    unsubscribe_from(plane, call, Topic::Pattern)
-}
-
-/// `SUNSUBSCRIBE [shardchannel …]`.
-pub(crate) fn sunsubscribe(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    unsubscribe_from(plane, call, Topic::Shard)
-}
-
-/// `PUBLISH channel message`.
-pub(crate) fn publish(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    send(plane, call, Topic::Channel)
-}
-
-/// `SPUBLISH shardchannel message`.
-pub(crate) fn spublish(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    send(plane, call, Topic::Shard)
-}
-
-fn send(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
-    let (channel, message) = (
-        call.arg(1).unwrap_or_default(),
-        call.arg(2).unwrap_or_default(),
-    );
-    let receivers = plane.deliver(topic, channel, message);
-    if plane.settings.cluster_enabled {
-        plane.outbox.tell_control(ToControl::Publish {
+/// `PUBLISH channel message`, `SPUBLISH shardchannel message`.
+pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> Outcome {
+    let channel = call.arg(1).unwrap_or_default();
+    let message = call.arg(2).unwrap_or_default();
+    let receivers = cx.deliver(topic, channel, message);
+    let shard = topic == Topic::Shard;
+    if cx.settings.cluster_enabled {
+        // The cluster bus also reaches the replicas.
+        cx.outbox.tell_control(ToControl::Publish {
             channel: Bytes::copy_from_slice(channel),
             message: Bytes::copy_from_slice(message),
-            shard: topic == Topic::Shard,
+            shard,
         });
     } else {
-        // The bus does this in a cluster.
-        let name: &[u8] = if topic == Topic::Shard {
-            b"SPUBLISH"
-        } else {
-            b"PUBLISH"
-        };
-        plane
-            .stream
-            .feed_replicas(0, &[name, channel, message], &mut plane.primary);
+        let name: &[u8] = if shard { b"SPUBLISH" } else { b"PUBLISH" };
+        cx.stream
+            .feed_replicas(0, &[name, channel, message], cx.primary);
     }
-    plane.clients.reply(call.client).integer(receivers);
-    Flow::Next
+    Ok(Reply::Integer(receivers))
 }
 
-fn subscribe_to(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
+context! {
+    /// The state for changing and listing subscriptions.
+    pub(crate) struct SubscriptionContext from DataPlane {
+        mut { pubsub: PubSub, clients: Clients, outbox: Outbox }
+    }
+}
+
+impl SubscriptionContext<'_> {
+    /// Confirms a change. The confirmation is a push too, so `CLIENT REPLY OFF` does not mute it.
+    fn confirm(&mut self, client: ClientId, kind: &[u8], name: Option<&[u8]>, count: usize) {
+        if self.clients.flags_of(client).is_mute() {
+            self.clients.push(client, self.outbox, |it| {
+                write_confirmation(it, kind, name, count);
+            });
+        } else {
+            write_confirmation(&mut self.clients.reply(client), kind, name, count);
+        }
+    }
+}
+
+/// `SUBSCRIBE`, `PSUBSCRIBE`, `SSUBSCRIBE`. Routing has checked the slot of shard channels.
+pub(crate) fn subscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     for name in call.args.iter().skip(1) {
-        let Some(session) = plane.clients.get_mut(call.client) else {
+        let Some(session) = cx.clients.get_mut(call.client) else {
             return Flow::Stop;
         };
-        let count = plane.pubsub.subscribe(session, topic, name);
-        confirm(plane, call.client, topic.subscribed(), Some(name), count);
+        let count = cx.pubsub.subscribe(session, topic, name);
+        cx.confirm(call.client, topic.subscribed(), Some(name), count);
     }
     Flow::Next
 }
 
-fn unsubscribe_from(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
-    let session = plane.clients.get(call.client);
+/// `UNSUBSCRIBE`, `PUNSUBSCRIBE`, `SUNSUBSCRIBE`.
+pub(crate) fn unsubscribe(mut cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
+    let session = cx.clients.get(call.client);
     let subscriptions = session.and_then(|session| session.subscriptions.as_deref());
     let names: Vec<Vec<u8>> = match (call.args.len(), subscriptions) {
         (2.., _) => call.args.iter().skip(1).map(<[u8]>::to_vec).collect(),
@@ -96,67 +109,42 @@ fn unsubscribe_from(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flo
     };
     if names.is_empty() {
         let count = subscriptions.map_or(0, |all| all.count_for(topic));
-        confirm(plane, call.client, topic.unsubscribed(), None, count);
+        cx.confirm(call.client, topic.unsubscribed(), None, count);
     }
     for name in names {
-        let Some(session) = plane.clients.get_mut(call.client) else {
+        let Some(session) = cx.clients.get_mut(call.client) else {
             return Flow::Stop;
         };
-        let count = plane.pubsub.unsubscribe(session, topic, &name);
-        confirm(plane, call.client, topic.unsubscribed(), Some(&name), count);
+        let count = cx.pubsub.unsubscribe(session, topic, &name);
+        cx.confirm(call.client, topic.unsubscribed(), Some(&name), count);
     }
     Flow::Next
 }
 
-/// Confirms a command. That is its reply, and a push too: it comes even to clients that want no replies.
-fn confirm(
-    plane: &mut DataPlane,
-    client: ClientId,
-    what: &[u8],
-    name: Option<&[u8]>,
-    count: usize,
-) {
-    if plane.clients.flags_of(client).is_mute() {
-        plane.clients.push(client, &mut plane.outbox, |it| {
-            write_confirmation(it, what, name, count);
-        });
-    } else {
-        write_confirmation(&mut plane.clients.reply(client), what, name, count);
-    }
-}
-
-/// `PUBSUB CHANNELS [pattern]`.
-pub(crate) fn channels(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
+/// `PUBSUB CHANNELS [pattern]`, `PUBSUB SHARDCHANNELS [pattern]`.
+pub(crate) fn channels(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
     if call.args.len() > 3 {
-        return plane.clients.wrong_arity(call);
+        return cx.clients.wrong_arity(call);
     }
-    let pattern = call.arg(2);
-    let names = plane.pubsub.listeners(topic).keys();
-    let fitting = names.filter(|name| pattern.is_none_or(|pattern| glob_matches(pattern, name)));
-    let names: Vec<&Vec<u8>> = fitting.collect();
-    let mut reply = plane.clients.reply(call.client);
-    reply.array(names.len());
-    for name in names {
-        reply.bulk(name);
-    }
+    let matches = |name: &&Vec<u8>| call.arg(2).is_none_or(|it| glob_matches(it, name));
+    let names: Vec<_> = cx.pubsub.listeners(topic).keys().filter(matches).collect();
+    cx.clients.reply(call.client).bulks(&names);
     Flow::Next
 }
 
-/// `PUBSUB NUMSUB [channel …]`.
-pub(crate) fn numsub(plane: &mut DataPlane, call: &Call<'_>, topic: Topic) -> Flow {
-    let listeners = plane.pubsub.listeners(topic);
-    let mut reply = plane.clients.reply(call.client);
+/// `PUBSUB NUMSUB [channel …]`, `PUBSUB SHARDNUMSUB [shardchannel …]`.
+pub(crate) fn numsub(cx: SubscriptionContext<'_>, call: &Call<'_>, topic: Topic) -> Flow {
+    let listeners = cx.pubsub.listeners(topic);
+    let mut reply = cx.clients.reply(call.client);
     reply.array((call.args.len() - 2) * 2);
     for name in call.args.iter().skip(2) {
         reply.bulk(name);
-        reply.integer(listeners.get(name).map_or(0, |all| all.len() as i64));
+        reply.count(listeners.get(name).map_or(0, |all| all.len()));
     }
     Flow::Next
 }
 
 /// `PUBSUB NUMPAT`.
-pub(crate) fn numpat(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let count = plane.pubsub.listeners(Topic::Pattern).len() as i64;
-    plane.clients.reply(call.client).integer(count);
-    Flow::Next
+pub(crate) fn numpat(pubsub: &mut PubSub, _: &Call<'_>) -> Outcome {
+    Ok(Reply::count(pubsub.listeners(Topic::Pattern).len()))
 }

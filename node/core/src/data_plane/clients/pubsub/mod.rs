@@ -18,6 +18,7 @@ use super::session::{Flags, Session};
 use crate::data_plane::ClientId;
 use crate::data_plane::outbox::Outbox;
 
+pub(crate) use commands::Publisher;
 pub(crate) use message::Message;
 pub(crate) use notifications::Notifications;
 

@@ -1,10 +1,21 @@
 //! `CLIENT TRACKING` and its relatives.
 
+use shoal_keyspace::Keyspace;
+
 use super::prefixes::{Prefixes, overlap};
-use super::{ClientTracking, Mode};
-use crate::data_plane::clients::session::Flags;
-use crate::data_plane::execution::call::{Call, Flow, is_word, parse_i64};
+use super::{ClientTracking, Mode, Tracking};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::execution::call::{Call, Flow, NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 use crate::data_plane::{ClientId, DataPlane};
+
+context! {
+    /// The state that `CLIENT TRACKING` changes.
+    pub(crate) struct TrackingContext from DataPlane {
+        mut { clients: Clients, tracking: Tracking, keyspace: Keyspace }
+    }
+}
 
 /// The options of `CLIENT TRACKING`.
 #[derive(Default)]
@@ -17,21 +28,27 @@ struct Options {
     no_loop: bool,
 }
 
-type Refusal = String;
-
-const SYNTAX: &str = "ERR syntax error";
-
 /// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
-pub(crate) fn tracking(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let outcome = parse(plane, call).and_then(|options| switch(plane, call, options));
-    match outcome {
-        Ok(()) => plane.clients.reply(call.client).ok(),
-        Err(text) => return plane.clients.error(call.client, &text),
+pub(crate) fn tracking(cx: TrackingContext<'_>, call: &Call<'_>) -> Outcome {
+    let options = parse(cx.clients, call)?;
+    let on = call.arg_choice(2, &[("ON", true), ("OFF", false)]);
+    let session = cx.clients.get_mut(call.client);
+    if on.ok_or(SYNTAX)? {
+        let old = session.as_ref().and_then(|it| it.tracking.as_deref());
+        check(&options, old)?;
+        if let Some(session) = session {
+            start(session, options, cx.tracking, cx.keyspace);
+        }
+    } else if let Some(session) = session
+        && let Some(old) = session.tracking.take()
+    {
+        session.flags.remove(Flags::TRACKING | Flags::REMEMBERED);
+        cx.tracking.forget(call.client, &old, cx.keyspace);
     }
-    Flow::Next
+    Ok(Reply::Ok)
 }
 
-fn parse(plane: &DataPlane, call: &Call<'_>) -> Result<Options, Refusal> {
+fn parse(clients: &Clients, call: &Call<'_>) -> Result<Options, String> {
     let mut options = Options::default();
     let mut words = call.args.iter().skip(3);
     while let Some(word) = words.next() {
@@ -45,7 +62,14 @@ fn parse(plane: &DataPlane, call: &Call<'_>) -> Result<Options, Refusal> {
             options.no_loop = true;
         } else if is_word(word, "REDIRECT") {
             let number = words.next().ok_or(SYNTAX)?;
-            options.redirect = redirect(plane, options.redirect, number)?;
+            if options.redirect.is_some() {
+                return Err("ERR A client can only redirect to a single other client".into());
+            }
+            let number = parse_i64(number).ok_or(NOT_AN_INTEGER)?;
+            let number = u64::try_from(number).unwrap_or_default();
+            let target = clients.iter().find(|it| it.number == number);
+            let target = target.ok_or("ERR The client ID you want redirect to does not exist")?;
+            options.redirect = Some((number, target.id));
         } else if is_word(word, "PREFIX") {
             options.prefixes.push(words.next().ok_or(SYNTAX)?.to_vec());
         } else {
@@ -55,40 +79,8 @@ fn parse(plane: &DataPlane, call: &Call<'_>) -> Result<Options, Refusal> {
     Ok(options)
 }
 
-fn redirect(
-    plane: &DataPlane,
-    before: Option<(u64, ClientId)>,
-    number: &[u8],
-) -> Result<Option<(u64, ClientId)>, Refusal> {
-    if before.is_some() {
-        return Err("ERR A client can only redirect to a single other client".into());
-    }
-    let number = parse_i64(number).ok_or("ERR value is not an integer or out of range")?;
-    let number = u64::try_from(number).unwrap_or_default();
-    let session = plane.clients.iter().find(|it| it.number == number);
-    match session {
-        Some(session) => Ok(Some((number, session.id))),
-        None => Err("ERR The client ID you want redirect to does not exist".into()),
-    }
-}
-
-fn switch(plane: &mut DataPlane, call: &Call<'_>, options: Options) -> Result<(), Refusal> {
-    if call.arg_is(2, "OFF") {
-        stop(plane, call.client);
-        return Ok(());
-    }
-    if !call.arg_is(2, "ON") {
-        return Err(SYNTAX.into());
-    }
-    let session = plane.clients.get(call.client);
-    let old = session.and_then(|session| session.tracking.as_deref());
-    check(&options, old)?;
-    start(plane, call.client, options);
-    Ok(())
-}
-
 /// Whether the options go together, and with what the client has asked for before.
-fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), Refusal> {
+fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), String> {
     if !options.broadcast && !options.prefixes.is_empty() {
         return Err("ERR PREFIX option requires BCAST mode to be enabled".into());
     }
@@ -121,7 +113,7 @@ fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), Refusal>
 }
 
 /// No key may begin with two prefixes of one client: it would be told twice.
-fn check_prefixes(prefixes: &[Vec<u8>], old: Option<&ClientTracking>) -> Result<(), Refusal> {
+fn check_prefixes(prefixes: &[Vec<u8>], old: Option<&ClientTracking>) -> Result<(), String> {
     let refuse = |prefix: &[u8], other: &[u8], whose: &str| {
         let (prefix, other) = (
             String::from_utf8_lossy(prefix),
@@ -148,10 +140,12 @@ fn check_prefixes(prefixes: &[Vec<u8>], old: Option<&ClientTracking>) -> Result<
     Ok(())
 }
 
-fn start(plane: &mut DataPlane, client: ClientId, options: Options) {
-    let Some(session) = plane.clients.get_mut(client) else {
-        return;
-    };
+fn start(
+    session: &mut Session,
+    options: Options,
+    tracking: &mut Tracking,
+    keyspace: &mut Keyspace,
+) {
     let mut prefixes = options.prefixes;
     if options.broadcast && prefixes.is_empty() {
         prefixes.push(Vec::new());
@@ -176,108 +170,73 @@ fn start(plane: &mut DataPlane, client: ClientId, options: Options) {
         caching: false,
         broken: false,
     };
-    plane
-        .tracking
-        .start(session, wanted, prefixes, &mut plane.keyspace);
-}
-
-fn stop(plane: &mut DataPlane, client: ClientId) {
-    if let Some(session) = plane.clients.get_mut(client)
-        && let Some(tracking) = session.tracking.take()
-    {
-        session.flags.remove(Flags::TRACKING | Flags::REMEMBERED);
-        plane
-            .tracking
-            .forget(client, &tracking, &mut plane.keyspace);
-    }
+    tracking.start(session, wanted, prefixes, keyspace);
 }
 
 /// `CLIENT CACHING YES|NO`.
-pub(crate) fn caching(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let session = plane.clients.get_mut(call.client);
-    let Some(tracking) = session.and_then(|session| session.tracking.as_deref_mut()) else {
-        let text = "ERR CLIENT CACHING can be called only when the client is in tracking mode with \
-                    OPTIN or OPTOUT mode enabled";
-        return plane.clients.error(call.client, text);
+pub(crate) fn caching(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let session = clients.get_mut(call.client);
+    let tracking = session.and_then(|it| it.tracking.as_deref_mut()).ok_or(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or \
+         OPTOUT mode enabled",
+    )?;
+    let yes = call.arg_choice(2, &[("YES", true), ("NO", false)]);
+    let (answer, mode) = match (yes.ok_or(SYNTAX)?, &tracking.mode) {
+        (true, Mode::OptIn) | (false, Mode::OptOut) => {
+            tracking.caching = true;
+            return Ok(Reply::Ok);
+        }
+        (true, _) => ("YES", "OPTIN"),
+        (false, _) => ("NO", "OPTOUT"),
     };
-    let refusal = if call.arg_is(2, "YES") {
-        (!matches!(tracking.mode, Mode::OptIn)).then_some(
-            "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
-        )
-    } else if call.arg_is(2, "NO") {
-        (!matches!(tracking.mode, Mode::OptOut)).then_some(
-            "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.",
-        )
-    } else {
-        Some(SYNTAX)
-    };
-    if let Some(text) = refusal {
-        return plane.clients.error(call.client, text);
-    }
-    tracking.caching = true;
-    plane.clients.ok(call.client)
+    Err(format!(
+        "ERR CLIENT CACHING {answer} is only valid when tracking is enabled in {mode} mode."
+    ))
 }
 
 /// `CLIENT GETREDIR`.
-pub(crate) fn getredir(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let session = plane.clients.get(call.client);
+pub(crate) fn getredir(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let session = clients.get(call.client);
     let tracking = session.and_then(|session| session.tracking.as_deref());
-    let number = tracking.map_or(-1, ClientTracking::redirect_number);
-    plane.clients.reply(call.client).integer(number);
-    Flow::Next
+    let redirect = tracking.map_or(-1, ClientTracking::redirect_number);
+    Ok(Reply::Integer(redirect))
 }
 
 /// `CLIENT TRACKINGINFO`.
-pub(crate) fn trackinginfo(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let session = plane.clients.get(call.client);
+pub(crate) fn trackinginfo(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    let session = clients.get(call.client);
     let tracking = session.and_then(|session| session.tracking.as_deref());
-    let (words, number) = (
-        words(tracking),
-        tracking.map_or(-1, ClientTracking::redirect_number),
-    );
+    let flags = tracking.map_or(vec!["off"], flags);
+    let redirect = tracking.map_or(-1, ClientTracking::redirect_number);
     let prefixes: Vec<Vec<u8>> = match tracking.map(|tracking| &tracking.mode) {
         Some(Mode::Broadcast(prefixes)) => prefixes.iter().map(<[u8]>::to_vec).collect(),
         _ => Vec::new(),
     };
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = clients.reply(call.client);
     reply.map(3);
-    reply.bulk(b"flags");
-    reply.set(words.len());
-    for word in words {
-        reply.bulk(word.as_bytes());
+    reply.field("flags").set(flags.len());
+    for flag in flags {
+        reply.bulk(flag.as_bytes());
     }
-    reply.bulk(b"redirect");
-    reply.integer(number);
-    reply.bulk(b"prefixes");
-    reply.array(prefixes.len());
-    for prefix in prefixes {
-        reply.bulk(&prefix);
-    }
+    reply.field("redirect").integer(redirect);
+    reply.field("prefixes").bulks(&prefixes);
     Flow::Next
 }
 
-/// The state in the words of `CLIENT TRACKINGINFO`.
-fn words(tracking: Option<&ClientTracking>) -> Vec<&'static str> {
-    let Some(tracking) = tracking else {
-        return vec!["off"];
-    };
-    let caching = tracking.caching;
-    let words = [
+/// Returns the `flags` field of `CLIENT TRACKINGINFO`.
+fn flags(tracking: &ClientTracking) -> Vec<&'static str> {
+    let opt_in = matches!(tracking.mode, Mode::OptIn);
+    let opt_out = matches!(tracking.mode, Mode::OptOut);
+    let flags = [
         (true, "on"),
         (tracking.broadcasts(), "bcast"),
-        (matches!(tracking.mode, Mode::OptIn), "optin"),
-        (
-            matches!(tracking.mode, Mode::OptIn) && caching,
-            "caching-yes",
-        ),
-        (matches!(tracking.mode, Mode::OptOut), "optout"),
-        (
-            matches!(tracking.mode, Mode::OptOut) && caching,
-            "caching-no",
-        ),
+        (opt_in, "optin"),
+        (opt_in && tracking.caching, "caching-yes"),
+        (opt_out, "optout"),
+        (opt_out && tracking.caching, "caching-no"),
         (tracking.no_loop, "noloop"),
         (tracking.broken, "broken_redirect"),
     ];
-    let set = words.into_iter().filter(|(set, _)| *set);
-    set.map(|(_, word)| word).collect()
+    let set = flags.into_iter().filter(|(set, _)| *set);
+    set.map(|(_, flag)| flag).collect()
 }

@@ -9,6 +9,7 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Handler, at
 use shoal_slots::ReplOffset;
 
 use super::{Queued, Transaction};
+use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::session::{Flags, Session};
@@ -180,7 +181,8 @@ impl DataPlane {
         };
         let (start, db) = (session.output.len(), session.db);
         let (spec, args) = (request.spec, request.args());
-        if let Some((_, denied)) = self.denied(client, db, spec, args, Context::Multi) {
+        let denied = Permissions::of(self).denied(client, db, spec, args, Context::Multi);
+        if let Some((_, denied)) = denied {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }

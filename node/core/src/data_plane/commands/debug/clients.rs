@@ -1,7 +1,8 @@
 //! `DEBUG CLIENT-EVICTION`: how many clients hold how much.
 
-use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::settings::Settings;
 
 /// Clients with less than this are counted together; each further class begins at twice as much.
 const SMALLEST_LOG: u32 = 15;
@@ -10,14 +11,12 @@ const LARGEST_LOG: u32 = 33;
 const CLASSES: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 
 /// `DEBUG CLIENT-EVICTION`.
-pub(super) fn client_eviction(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.settings.clients_memory_max.is_none() {
-        return plane
-            .clients
-            .error(call.client, "ERR maxmemory-clients is disabled.");
+pub(super) fn client_eviction(clients: &Clients, settings: &Settings) -> Outcome {
+    if settings.clients_memory_max.is_none() {
+        return Err("ERR maxmemory-clients is disabled.".into());
     }
     let mut classes = [(0_usize, 0_usize); CLASSES];
-    for session in plane.clients.iter() {
+    for session in clients.iter() {
         let memory = session.memory();
         if let Some((bytes, clients)) = classes.get_mut(class_of(memory)) {
             *bytes += memory;
@@ -25,14 +24,8 @@ pub(super) fn client_eviction(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         }
     }
     let lines = classes.iter().enumerate();
-    let text: String = lines
-        .map(|(class, &(bytes, clients))| line(class, bytes, clients))
-        .collect();
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", text.as_bytes());
-    Flow::Next
+    let lines = lines.map(|(class, &(bytes, clients))| line(class, bytes, clients));
+    Ok(Reply::Text(lines.collect()))
 }
 
 fn class_of(memory: usize) -> usize {

@@ -1,25 +1,24 @@
 //! `DEBUG` on single keys and their tables: `OBJECT`, `LISTPACK`, `QUICKLIST`, `HTSTATS`, `STRUCTSIZE`.
 
-use shoal_keyspace::KeyFacts;
+use shoal_keyspace::{KeyFacts, Keyspace};
 
-use crate::data_plane::DataPlane;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::outbox::Outbox;
 
 const NO_SUCH_KEY: &str = "ERR no such key";
 
 /// `DEBUG OBJECT key`.
-pub(super) fn object(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(facts) = facts(plane, call) else {
-        return plane.clients.error(call.client, NO_SUCH_KEY);
-    };
+pub(super) fn object(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
+    let facts = facts(keyspace, db, call)?;
     let mut text = format!(
         "Value at:{:#x} refcount:1 encoding:{} serializedlength:{} lru:{} lru_seconds_idle:{}",
         facts.address, facts.encoding, facts.serialized_len, facts.clock, facts.idle_secs
     );
     if let Some(nodes) = facts.nodes {
         let average = nodes.elements as f64 / nodes.count.max(1) as f64;
-        let options = plane.keyspace.options();
+        let options = keyspace.options();
         text.push_str(&format!(
             " ql_nodes:{} ql_avg_node:{average:.2} ql_listpack_max:{} ql_compressed:{} ql_uncompressed_size:{}",
             nodes.count,
@@ -28,118 +27,61 @@ pub(super) fn object(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
             nodes.bytes
         ));
     }
-    plane.clients.reply(call.client).simple(&text);
-    Flow::Next
+    Ok(Reply::Simple(text))
 }
 
-fn facts(plane: &DataPlane, call: &Call<'_>) -> Option<KeyFacts> {
-    let db = plane.clients.get(call.client)?.db;
-    plane
-        .keyspace
-        .key_facts(db, call.arg(2)?, plane.outbox.now.unix())
+fn facts(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Result<KeyFacts, &'static str> {
+    let facts = keyspace.key_facts(db, call.arg(2).unwrap_or_default(), call.now.unix());
+    facts.ok_or(NO_SUCH_KEY)
 }
 
-/// `DEBUG SDSLEN key`: key and value lie side by side without room to grow, so what they take is told of the value.
-pub(super) fn sdslen(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let db = plane
-        .clients
-        .get(call.client)
-        .map_or(0, |session| session.db);
-    let key = call.arg(2).unwrap_or_default();
-    let facts = match plane.keyspace.string_facts(db, key) {
-        None => return plane.clients.error(call.client, NO_SUCH_KEY),
-        Some(None) => {
-            return plane
-                .clients
-                .error(call.client, "ERR Not an sds encoded string.");
-        }
-        Some(Some(facts)) => facts,
-    };
-    let text = format!(
+/// `DEBUG SDSLEN key`. Key and value share one allocation, whose overhead counts for the value.
+pub(super) fn sdslen(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
+    let facts = keyspace.string_facts(db, call.arg(2).unwrap_or_default());
+    let facts = facts.ok_or(NO_SUCH_KEY)?;
+    let facts = facts.ok_or("ERR Not an sds encoded string.")?;
+    Ok(Reply::Simple(format!(
         "key_sds_len:{}, key_sds_avail:0, key_zmalloc: {0}, val_sds_len:{}, val_sds_avail:0, val_zmalloc: {}",
         facts.key_len,
         facts.value_len,
         facts.memory.saturating_sub(facts.key_len)
-    );
-    plane.clients.reply(call.client).simple(&text);
-    Flow::Next
+    )))
 }
 
-/// `DEBUG LISTPACK key`.
-pub(super) fn listpack(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    describe(plane, call, "listpack", "Listpack")
-}
-
-/// `DEBUG QUICKLIST key [0|1]`.
-pub(super) fn quicklist(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    describe(plane, call, "quicklist", "Quicklist")
-}
-
-/// The reference server prints the structure; the log gets what there is to say.
-fn describe(plane: &mut DataPlane, call: &Call<'_>, encoding: &str, name: &str) -> Flow {
-    let Some(facts) = facts(plane, call) else {
-        return plane.clients.error(call.client, NO_SUCH_KEY);
-    };
+/// `DEBUG LISTPACK key` and `DEBUG QUICKLIST key [0|1]`. Redis prints the whole structure; this
+/// logs a summary.
+pub(super) fn describe(
+    name: &str,
+    keyspace: &Keyspace,
+    outbox: &mut Outbox,
+    db: usize,
+    call: &Call<'_>,
+) -> Outcome {
+    let (facts, encoding) = (facts(keyspace, db, call)?, name.to_ascii_lowercase());
     if facts.encoding != encoding {
-        let text = format!("ERR Not a {encoding} encoded object.");
-        return plane.clients.error(call.client, &text);
+        return Err(format!("ERR Not a {encoding} encoded object."));
     }
-    plane
-        .outbox
-        .log(LogLevel::Notice, format!("{name}: {facts:?}"));
-    let text = format!("{name} structure printed on stdout");
-    plane.clients.reply(call.client).simple(&text);
-    Flow::Next
+    outbox.log(LogLevel::Notice, format!("{name}: {facts:?}"));
+    Ok(Reply::Simple(format!("{name} structure printed on stdout")))
 }
 
 /// `DEBUG HTSTATS db [full]`.
-pub(super) fn htstats(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(db) = call.arg_i64(2) else {
-        return plane
-            .clients
-            .error(call.client, "ERR value is not an integer or out of range");
-    };
-    let db = usize::try_from(db).unwrap_or(usize::MAX);
-    match plane.keyspace.inspect_database(db) {
-        Some(text) => {
-            plane
-                .clients
-                .reply(call.client)
-                .verbatim(b"txt", text.as_bytes());
-            Flow::Next
-        }
-        None => plane
-            .clients
-            .error(call.client, "ERR Out of range database"),
-    }
+pub(super) fn htstats(keyspace: &Keyspace, call: &Call<'_>) -> Outcome {
+    let db = call.arg_i64(2).ok_or(NOT_AN_INTEGER)?;
+    let text = keyspace.inspect_database(usize::try_from(db).unwrap_or(usize::MAX));
+    Ok(Reply::Text(text.ok_or("ERR Out of range database")?))
 }
 
 /// `DEBUG HTSTATS-KEY key [full]`.
-pub(super) fn htstats_key(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let db = plane
-        .clients
-        .get(call.client)
-        .map_or(0, |session| session.db);
-    let key = call.arg(2).unwrap_or_default();
-    match plane.keyspace.inspect_table(db, key) {
-        Some(Some(text)) => {
-            plane
-                .clients
-                .reply(call.client)
-                .verbatim(b"txt", text.as_bytes());
-            Flow::Next
-        }
-        Some(None) => plane.clients.error(
-            call.client,
-            "ERR The value stored at the specified key is not represented using an hash table",
-        ),
-        None => plane.clients.error(call.client, NO_SUCH_KEY),
-    }
+pub(super) fn htstats_key(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Outcome {
+    const NO_TABLE: &str =
+        "ERR The value stored at the specified key is not represented using an hash table";
+    let text = keyspace.inspect_table(db, call.arg(2).unwrap_or_default());
+    Ok(Reply::Text(text.ok_or(NO_SUCH_KEY)?.ok_or(NO_TABLE)?))
 }
 
 /// `DEBUG STRUCTSIZE`: a key costs a pointer in its table and one allocation with a header of eight bytes.
-pub(super) fn structsize(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(super) fn structsize() -> Outcome {
     let text = format!("bits:{} robj:8 dictentry:8 ", usize::BITS);
-    plane.clients.reply(call.client).bulk(text.as_bytes());
-    Flow::Next
+    Ok(Reply::Bulk(text.into()))
 }

@@ -9,131 +9,87 @@ mod process;
 mod protocol;
 mod switches;
 
+use super::config::{is_allowed, rewrite};
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply};
 
 const CLOSED: &str = "ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you \
      can run it from a local connection, otherwise you need to set this option in the configuration file, and then \
      restart the server.";
 
-/// A subcommand: its name, how many arguments it takes at least and at most (all counted, `DEBUG` too), and what it does.
-struct Subcommand {
-    name: &'static str,
-    least: usize,
-    most: usize,
-    run: fn(&mut DataPlane, &Call<'_>) -> Flow,
-}
-
-const fn sub(
-    name: &'static str,
-    least: usize,
-    most: usize,
-    run: fn(&mut DataPlane, &Call<'_>) -> Flow,
-) -> Subcommand {
-    Subcommand {
-        name,
-        least,
-        most,
-        run,
-    }
-}
-
-const ANY: usize = usize::MAX;
-
-static SUBCOMMANDS: &[Subcommand] = &[
-    sub("AOF-FLUSH-SLEEP", 3, 3, switches::flush_sleep),
-    sub("ASSERT", 2, ANY, process::crash),
-    sub("CHANGE-REPL-ID", 2, 2, data::change_repl_id),
-    sub("CLIENT-EVICTION", 2, 2, clients::client_eviction),
-    sub("CLUSTERLINK", 5, 5, bus::cut_links),
-    sub("CONFIG-REWRITE-FORCE-ALL", 2, 2, super::config::rewrite),
-    sub("CRASH-AND-RECOVER", 2, ANY, process::crash_and_recover),
-    sub("DIGEST", 2, 2, data::digest),
-    sub("DIGEST-VALUE", 2, ANY, data::digest_value),
-    sub("DROP-CLUSTER-PACKET-FILTER", 3, 3, bus::packet_filter),
-    sub("ERROR", 3, 3, protocol::error),
-    sub("HELP", 2, 2, |plane, call| {
-        super::help::show(plane.into(), call, help::LINES)
-    }),
-    sub("HTSTATS", 3, ANY, keys::htstats),
-    sub("HTSTATS-KEY", 3, ANY, keys::htstats_key),
-    sub("LEAK", 3, 3, process::leak),
-    sub("LISTPACK", 3, 3, keys::listpack),
-    sub("LOADAOF", 2, ANY, data::loadaof),
-    sub("LOG", 3, 3, process::log),
-    sub("MALLCTL", 3, ANY, process::mallctl),
-    sub("MALLCTL-STR", 3, ANY, process::mallctl_str),
-    sub("OBJECT", 3, 3, keys::object),
-    sub("OOM", 2, ANY, process::crash),
-    sub("PANIC", 2, ANY, process::crash),
-    sub("PAUSE-CRON", 3, 3, switches::pause_cron),
-    sub("POPULATE", 3, 5, data::populate),
-    sub("PROTOCOL", 3, 3, protocol::protocol),
-    sub("QUICKLIST", 3, 4, keys::quicklist),
-    sub(
-        "QUICKLIST-PACKED-THRESHOLD",
-        3,
-        3,
-        switches::packed_threshold,
-    ),
-    sub("RELOAD", 2, ANY, data::reload),
-    sub("REPLICATE", 3, ANY, data::replicate),
-    sub("REPLYBUFFER", 4, 4, switches::reply_buffer),
-    sub("RESTART", 2, ANY, process::restart),
-    sub("SDSLEN", 3, 3, keys::sdslen),
-    sub("SEGFAULT", 2, ANY, process::crash),
-    sub("SET-ACTIVE-EXPIRE", 3, 3, switches::active_expire),
-    sub("SET-DISABLE-DENY-SCRIPTS", 3, 3, switches::deny_scripts),
-    sub(
-        "SET-SKIP-CHECKSUM-VALIDATION",
-        3,
-        3,
-        switches::skip_checksums,
-    ),
-    sub("SLEEP", 3, 3, process::sleep),
-    sub("STRINGMATCH-TEST", 2, 2, switches::stringmatch_test),
-    sub("STRUCTSIZE", 2, 2, keys::structsize),
-];
-
 /// `DEBUG subcommand …`.
-pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if !plane.is_allowed(plane.settings.debug_command, call.client) {
-        return plane.clients.error(call.client, CLOSED);
+pub(crate) fn debug(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    if !is_allowed(plane.settings.debug_command, &plane.clients, call) {
+        return Err(CLOSED.into());
     }
-    let name = call.arg(1).unwrap_or_default();
-    let found = SUBCOMMANDS.iter().find(|sub| is_word(name, sub.name));
-    match found.filter(|sub| (sub.least..=sub.most).contains(&call.args.len())) {
-        Some(sub) => (sub.run)(plane, call),
-        None => unknown(plane, call),
+    let name = call.arg(1).unwrap_or_default().to_ascii_uppercase();
+    let db = plane.clients.db_of(call.client);
+    let (keyspace, outbox) = (&mut plane.keyspace, &mut plane.outbox);
+    // The patterns match the subcommand and the number of arguments that follow it.
+    match (name.as_slice(), call.args.len().saturating_sub(2)) {
+        (b"AOF-FLUSH-SLEEP", 1) => switches::flush_sleep(&mut plane.aof, call),
+        (b"ASSERT" | b"OOM" | b"PANIC" | b"SEGFAULT", _) => process::crash(outbox, &name),
+        (b"CHANGE-REPL-ID", 0) => data::change_repl_id(&mut plane.primary, outbox),
+        (b"CLIENT-EVICTION", 0) => clients::client_eviction(&plane.clients, &plane.settings),
+        (b"CLUSTERLINK", 3) if call.arg_is(2, "KILL") => bus::cut_links(plane, call),
+        (b"CONFIG-REWRITE-FORCE-ALL", 0) => rewrite(plane.into(), call),
+        (b"CRASH-AND-RECOVER", _) => process::crash_and_recover(outbox, call),
+        (b"DIGEST", 0) => data::digest(keyspace),
+        (b"DIGEST-VALUE", _) => data::digest_value(keyspace, &mut plane.clients, call),
+        (b"DROP-CLUSTER-PACKET-FILTER", 1) => bus::packet_filter(plane, call),
+        (b"ERROR", 1) => protocol::error(&mut plane.clients, call),
+        (b"HELP", 0) => super::help::show(plane.into(), call, help::LINES).into(),
+        (b"HTSTATS", 1..) => keys::htstats(keyspace, call),
+        (b"HTSTATS-KEY", 1..) => keys::htstats_key(keyspace, db, call),
+        (b"LEAK", 1) => process::leak(call),
+        (b"LISTPACK", 1) => keys::describe("Listpack", keyspace, outbox, db, call),
+        (b"LOADAOF", _) => data::loadaof(plane, call),
+        (b"LOG", 1) => process::log(outbox, call),
+        (b"MALLCTL", 1..) => process::mallctl(plane.into(), call),
+        (b"MALLCTL-STR", 1..) => process::mallctl_str(plane.into(), call),
+        (b"OBJECT", 1) => keys::object(keyspace, db, call),
+        (b"PAUSE-CRON", 1) => switch(call, |on| plane.cron_paused = on),
+        (b"POPULATE", 1..=3) => data::populate(plane, db, call),
+        (b"PROTOCOL", 1) => protocol::protocol(&mut plane.clients, call),
+        (b"QUICKLIST", 1..=2) => keys::describe("Quicklist", keyspace, outbox, db, call),
+        (b"QUICKLIST-PACKED-THRESHOLD", 1) => switches::packed_threshold(keyspace, call),
+        (b"RELOAD", _) => data::reload(plane, call),
+        (b"REPLICATE", 1..) => data::replicate(&mut plane.stream, &mut plane.primary, db, call),
+        // Idle clients own no reply buffer, so there is nothing to resize.
+        (b"REPLYBUFFER", 2) if call.arg_is(2, "RESIZING") => Ok(Reply::Ok),
+        (b"REPLYBUFFER", 2) if call.arg_is(2, "PEAK-RESET-TIME") => switches::peak_reset_time(call),
+        (b"RESTART", _) => process::restart(plane, call),
+        (b"SDSLEN", 1) => keys::sdslen(keyspace, db, call),
+        (b"SET-ACTIVE-EXPIRE", 1) => switch(call, |on| plane.expiry.enable(on)),
+        (b"SET-DISABLE-DENY-SCRIPTS", 1) => switch(call, |on| plane.scripts.deny_nothing(on)),
+        (b"SET-SKIP-CHECKSUM-VALIDATION", 1) => {
+            switch(call, |on| keyspace.options_mut().skip_checksums = on)
+        }
+        (b"SLEEP", 1) => process::sleep(&mut plane.timing, outbox, call),
+        (b"STRINGMATCH-TEST", 0) => switches::stringmatch_test(&mut plane.rng),
+        (b"STRUCTSIZE", 0) => keys::structsize(),
+        _ => unknown(&mut plane.clients, call),
     }
 }
 
-fn unknown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    /// As much of a name as an error repeats.
+fn unknown(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    /// The number of bytes of the name that the error quotes.
     const SHOWN: usize = 128;
     let name = call.arg(1).unwrap_or_default();
     let name = name.get(..SHOWN).unwrap_or(name);
-    let text = [
-        b"ERR unknown subcommand or wrong number of arguments for '",
-        name,
-        b"'. Try DEBUG HELP.",
-    ]
-    .concat();
-    plane.clients.reply(call.client).error_bytes(&text);
-    Flow::Next
+    let start = b"ERR unknown subcommand or wrong number of arguments for '";
+    let text = [start, name, b"'. Try DEBUG HELP."].concat();
+    clients.reply(call.client).error_bytes(&text);
+    Flow::Next.into()
 }
 
-/// Answers with `OK`.
-fn ok(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    plane.clients.ok(call.client)
-}
-
-/// Whether an argument is a number other than zero, read as C does: whatever does not begin with one is zero.
-fn is_on(call: &Call<'_>, at: usize) -> bool {
-    let text = call.arg(at).unwrap_or_default().trim_ascii_start();
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    digits
-        .iter()
-        .take_while(|byte| byte.is_ascii_digit())
-        .any(|digit| *digit != b'0')
+/// Calls `set` with whether the argument is nonzero. As with `atoi`, any other text is zero.
+fn switch(call: &Call<'_>, set: impl FnOnce(bool)) -> Outcome {
+    let text = call.arg(2).unwrap_or_default().trim_ascii_start();
+    let text = text.strip_prefix(b"-").unwrap_or(text);
+    let mut digits = text.iter().take_while(|byte| byte.is_ascii_digit());
+    set(digits.any(|digit| *digit != b'0'));
+    Ok(Reply::Ok)
 }

@@ -2,103 +2,80 @@
 
 use core::time::Duration;
 
-use super::ok;
-use crate::data_plane::commands::memory::ask_allocator;
+use crate::data_plane::commands::memory::{AllocatorContext, ask_allocator};
 use crate::data_plane::commands::server::shut_down;
 use crate::data_plane::event::{AllocatorRequest, LogLevel, ShutdownRequest};
 use crate::data_plane::execution::call::{Call, Flow, printable};
+use crate::data_plane::execution::reply::{Outcome, Reply};
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{DataEvent, DataPlane};
 
-const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
-
 /// `DEBUG SLEEP seconds`.
-pub(super) fn sleep(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let seconds = call
-        .arg(2)
-        .and_then(|text| core::str::from_utf8(text).ok()?.parse::<f64>().ok());
-    let pause = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    plane.sleep(pause.unwrap_or_default());
-    ok(plane, call)
-}
-
-impl DataPlane {
-    /// Nothing happens for a while.
-    fn sleep(&mut self, pause: Duration) {
-        self.timing.sleep(pause);
-        self.outbox.push(DataEvent::Stall(pause));
-    }
+pub(super) fn sleep(timing: &mut Timing, outbox: &mut Outbox, call: &Call<'_>) -> Outcome {
+    let parse = |text| Duration::try_from_secs_f64(str::from_utf8(text).ok()?.parse().ok()?).ok();
+    let pause = call.arg(2).and_then(parse).unwrap_or_default();
+    timing.sleep(pause);
+    outbox.push(DataEvent::Stall(pause));
+    Ok(Reply::Ok)
 }
 
 /// `DEBUG LOG message`.
-pub(super) fn log(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(super) fn log(outbox: &mut Outbox, call: &Call<'_>) -> Outcome {
     let text = format!("DEBUG LOG: {}", printable(call.arg(2).unwrap_or_default()));
-    plane.outbox.log(LogLevel::Warning, text);
-    ok(plane, call)
+    outbox.log(LogLevel::Warning, text);
+    Ok(Reply::Ok)
 }
 
-/// `DEBUG SEGFAULT`, `PANIC`, `ASSERT`, `OOM`: the process ends, whatever the reason is called.
-pub(super) fn crash(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let name = call.arg(1).unwrap_or_default().to_ascii_uppercase();
-    let reason = format!("DEBUG {} was asked for", printable(&name));
-    plane.outbox.push(DataEvent::Crash { reason });
-    Flow::Stop
+/// `DEBUG SEGFAULT`, `PANIC`, `ASSERT` and `OOM`, which all crash the process in the same way.
+pub(super) fn crash(outbox: &mut Outbox, subcommand: &[u8]) -> Outcome {
+    let reason = format!("DEBUG {} was asked for", printable(subcommand));
+    outbox.push(DataEvent::Crash { reason });
+    Flow::Stop.into()
 }
 
-/// `DEBUG RESTART [ms]`: the configuration is written, the process ends as by `SHUTDOWN NOW`, and the binary starts again
-/// in its place.
-pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Ok(restart) = pause_before_start(call) else {
-        return plane.clients.error(call.client, NOT_AN_INTEGER);
+/// `DEBUG RESTART [ms]`: rewrites the configuration, shuts down like `SHUTDOWN NOW`, and executes
+/// the binary again.
+pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let request = ShutdownRequest {
+        now: true,
+        restart: Some(pause_before_start(call)?),
+        ..ShutdownRequest::default()
     };
     // Without a configuration file there is nothing to be written.
     let ticket = plane.outbox.draw_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
-    let request = ShutdownRequest {
-        now: true,
-        restart: Some(restart),
-        ..ShutdownRequest::default()
-    };
-    shut_down(plane, call.client, request)
+    shut_down(plane, call.client, request).into()
 }
 
-/// `DEBUG CRASH-AND-RECOVER [ms]`: the binary starts again without another word.
-pub(super) fn crash_and_recover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Ok(pause) = pause_before_start(call) else {
-        return plane.clients.error(call.client, NOT_AN_INTEGER);
-    };
-    plane.outbox.push(DataEvent::StartAgain { pause });
-    Flow::Stop
+/// `DEBUG CRASH-AND-RECOVER [ms]`: executes the binary again without shutting down.
+pub(super) fn crash_and_recover(outbox: &mut Outbox, call: &Call<'_>) -> Outcome {
+    let pause = pause_before_start(call)?;
+    outbox.push(DataEvent::StartAgain { pause });
+    Flow::Stop.into()
 }
 
-fn pause_before_start(call: &Call<'_>) -> Result<Duration, ()> {
-    if call.arg(2).is_none() {
-        return Ok(Duration::ZERO);
-    }
-    let millis = call.arg_i64(2).ok_or(())?;
-    Ok(Duration::from_millis(
-        u64::try_from(millis).unwrap_or_default(),
-    ))
+fn pause_before_start(call: &Call<'_>) -> Result<Duration, &'static str> {
+    let millis = call.optional_i64(2)?.unwrap_or(0);
+    Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0)))
 }
 
-/// `DEBUG LEAK text`: so much memory is never given back.
-pub(super) fn leak(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+/// `DEBUG LEAK text`: leaks a copy of the text.
+pub(super) fn leak(call: &Call<'_>) -> Outcome {
     core::mem::forget(call.arg(2).unwrap_or_default().to_vec());
-    ok(plane, call)
+    Ok(Reply::Ok)
 }
 
 /// `DEBUG MALLCTL-STR name [value]`.
-pub(super) fn mallctl_str(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(super) fn mallctl_str(cx: AllocatorContext<'_>, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default().to_vec();
     let value = call.arg(3).map(<[u8]>::to_vec);
-    ask_allocator(plane, call, AllocatorRequest::Text { name, value })
+    ask_allocator(cx, call, AllocatorRequest::Text { name, value }).into()
 }
 
 /// `DEBUG MALLCTL name [value]`.
-pub(super) fn mallctl(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let value = call.arg_i64(3);
-    if call.arg(3).is_some() && value.is_none() {
-        return plane.clients.error(call.client, NOT_AN_INTEGER);
-    }
+pub(super) fn mallctl(cx: AllocatorContext<'_>, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default().to_vec();
-    ask_allocator(plane, call, AllocatorRequest::Control { name, value })
+    let value = call.optional_i64(3)?;
+    ask_allocator(cx, call, AllocatorRequest::Control { name, value }).into()
 }

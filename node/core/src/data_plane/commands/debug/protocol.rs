@@ -2,17 +2,18 @@
 
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::Outcome;
 
 const UNKNOWN: &str = "ERR Wrong protocol type name. Please use one of the following: \
      string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false";
 
 /// `DEBUG PROTOCOL type`.
 #[expect(clippy::approx_constant, reason = "this very number is expected")]
-pub(super) fn protocol(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(super) fn protocol(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let name = call.arg(2).unwrap_or_default().to_ascii_lowercase();
-    let mut reply = plane.clients.reply(call.client);
+    let mut reply = clients.reply(call.client);
     match name.as_slice() {
         b"string" => reply.bulk(b"Hello World"),
         b"integer" => reply.integer(12345),
@@ -35,7 +36,7 @@ pub(super) fn protocol(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         b"verbatim" => reply.verbatim(b"txt", b"This is a verbatim\nstring"),
         _ => reply.error(UNKNOWN),
     }
-    Flow::Next
+    Flow::Next.into()
 }
 
 fn count_to_three(reply: &mut ReplyWriter<'_>) {
@@ -75,8 +76,8 @@ fn push(reply: &mut ReplyWriter<'_>) {
 }
 
 /// `DEBUG ERROR text`: an error as given, code and all.
-pub(super) fn error(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let text: Vec<u8> = call.arg(2).unwrap_or_default().to_vec();
-    plane.clients.reply(call.client).error_bytes(&text);
-    Flow::Next
+pub(super) fn error(clients: &mut Clients, call: &Call<'_>) -> Outcome {
+    let text = call.arg(2).unwrap_or_default();
+    clients.reply(call.client).error_bytes(text);
+    Flow::Next.into()
 }

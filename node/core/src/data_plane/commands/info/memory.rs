@@ -1,29 +1,26 @@
 //! `INFO memory`.
 
-use super::{Lines, human, lines, put};
+use super::{Lines, human, lines};
 use crate::data_plane::DataPlane;
 use crate::data_plane::commands::memory::{Overhead, ratio};
 use crate::data_plane::dataset::MemoryUsers;
 
-pub(super) fn memory(plane: &DataPlane, text: &mut String) {
-    let overhead = Overhead::of(plane);
-    put(text, used(plane, &overhead));
-    put(text, limits(plane));
-    put(text, fragmentation(plane, &overhead));
-    put(text, parts(plane, &overhead));
-}
-
-fn used(plane: &DataPlane, overhead: &Overhead) -> Lines {
-    let rss = plane.memory.facts().rss;
+pub(super) fn memory(plane: &DataPlane) -> Lines {
+    let (overhead, facts) = (Overhead::of(plane), plane.memory.facts());
     let system = plane.process.system_memory_bytes;
     let scripts = plane.scripts.facts();
     let (eval, fcall) = (scripts.eval_memory as u64, scripts.fcall_memory as u64);
     let cached = (scripts.scripts_memory + scripts.functions_memory) as u64;
+    let max = plane.settings.maxmemory;
+
+    let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
+    let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
+    let graveyard = plane.keyspace.graveyard();
     lines! {
         "used_memory": overhead.used,
         "used_memory_human": human(overhead.used),
-        "used_memory_rss": rss,
-        "used_memory_rss_human": human(rss),
+        "used_memory_rss": facts.rss,
+        "used_memory_rss_human": human(facts.rss),
         "used_memory_peak": overhead.peak,
         "used_memory_peak_human": human(overhead.peak),
         "used_memory_peak_perc": format!("{:.2}%", overhead.peak_percent()),
@@ -31,9 +28,9 @@ fn used(plane: &DataPlane, overhead: &Overhead) -> Lines {
         "used_memory_startup": overhead.startup,
         "used_memory_dataset": overhead.dataset(),
         "used_memory_dataset_perc": format!("{:.2}%", overhead.dataset_percent()),
-        "allocator_allocated": plane.memory.facts().allocated,
-        "allocator_active": plane.memory.facts().active,
-        "allocator_resident": plane.memory.facts().resident,
+        "allocator_allocated": facts.allocated,
+        "allocator_active": facts.active,
+        "allocator_resident": facts.resident,
         "total_system_memory": system,
         "total_system_memory_human": human(system),
         "used_memory_lua": eval,
@@ -49,23 +46,9 @@ fn used(plane: &DataPlane, overhead: &Overhead) -> Lines {
         "used_memory_functions": scripts.functions_memory,
         "used_memory_scripts": cached,
         "used_memory_scripts_human": human(cached),
-    }
-}
-
-fn limits(plane: &DataPlane) -> Lines {
-    let max = plane.settings.maxmemory;
-    lines! {
         "maxmemory": max,
         "maxmemory_human": human(max),
         "maxmemory_policy": plane.config.read(shoal_config::options::MAXMEMORY_POLICY),
-    }
-}
-
-fn fragmentation(plane: &DataPlane, overhead: &Overhead) -> Lines {
-    let facts = plane.memory.facts();
-    let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
-    let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
-    lines! {
         "allocator_frag_ratio": share(facts.active, facts.allocated),
         "allocator_frag_bytes": more(facts.active, facts.allocated),
         "allocator_rss_ratio": share(facts.resident, facts.active),
@@ -74,12 +57,6 @@ fn fragmentation(plane: &DataPlane, overhead: &Overhead) -> Lines {
         "rss_overhead_bytes": more(facts.rss, facts.resident),
         "mem_fragmentation_ratio": share(facts.rss, overhead.used),
         "mem_fragmentation_bytes": more(facts.rss, overhead.used),
-    }
-}
-
-fn parts(plane: &DataPlane, overhead: &Overhead) -> Lines {
-    let graveyard = plane.keyspace.graveyard();
-    lines! {
         "mem_not_counted_for_evict": MemoryUsers::of(plane).books().not_limited(),
         "mem_replication_backlog": overhead.backlog,
         "mem_total_replication_buffers": overhead.backlog + overhead.replicas,

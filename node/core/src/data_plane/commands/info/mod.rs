@@ -9,167 +9,93 @@ mod replication;
 mod server;
 mod stats;
 
+use core::time::Duration;
+use std::borrow::Cow;
+
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::execution::call::{Call, is_word};
+use crate::data_plane::execution::reply::{Outcome, Reply};
 
-/// Lines of one section.
-pub(crate) type Lines = Vec<(&'static str, String)>;
+/// The `name:value` lines of a section.
+pub(crate) type Lines = Vec<(Cow<'static, str>, String)>;
 
-struct Section {
-    name: &'static str,
-    title: &'static str,
-    /// Shown without being asked for.
-    default: bool,
-    write: fn(&DataPlane, &mut String),
+/// Builds [`Lines`] from values that implement `Display`.
+macro_rules! lines {
+    ($($name:literal: $value:expr),* $(,)?) => {
+        vec![$((std::borrow::Cow::Borrowed($name), $value.to_string())),*]
+    };
+}
+pub(crate) use lines;
+
+/// The arguments of `INFO` that select a section, besides its name.
+#[derive(Clone, Copy, Eq, PartialEq)]
+enum Group {
+    /// No arguments, `default`, `all` and `everything`.
+    Default,
+    /// `all` and `everything`.
+    All,
+    None,
 }
 
+/// The name of a section, its group, and the function that produces its lines.
+type Section = (&'static str, Group, fn(&DataPlane) -> Lines);
+
+#[rustfmt::skip]
 static SECTIONS: &[Section] = &[
-    Section {
-        name: "server",
-        title: "Server",
-        default: true,
-        write: server::server,
-    },
-    Section {
-        name: "clients",
-        title: "Clients",
-        default: true,
-        write: server::clients,
-    },
-    Section {
-        name: "memory",
-        title: "Memory",
-        default: true,
-        write: memory::memory,
-    },
-    Section {
-        name: "persistence",
-        title: "Persistence",
-        default: true,
-        write: persistence::persistence,
-    },
-    Section {
-        name: "stats",
-        title: "Stats",
-        default: true,
-        write: stats::stats,
-    },
-    Section {
-        name: "replication",
-        title: "Replication",
-        default: true,
-        write: replication::replication,
-    },
-    Section {
-        name: "cpu",
-        title: "CPU",
-        default: true,
-        write: server::cpu,
-    },
-    Section {
-        name: "modules",
-        title: "Modules",
-        default: true,
-        write: |_, _| {},
-    },
-    Section {
-        name: "commandstats",
-        title: "Commandstats",
-        default: false,
-        write: stats::commandstats,
-    },
-    Section {
-        name: "errorstats",
-        title: "Errorstats",
-        default: true,
-        write: stats::errorstats,
-    },
-    Section {
-        name: "latencystats",
-        title: "Latencystats",
-        default: false,
-        write: stats::latencystats,
-    },
-    Section {
-        name: "cluster",
-        title: "Cluster",
-        default: true,
-        write: server::cluster,
-    },
-    Section {
-        name: "keyspace",
-        title: "Keyspace",
-        default: true,
-        write: server::keyspace,
-    },
-    Section {
-        name: "debug",
-        title: "Debug",
-        default: false,
-        write: stats::debug,
-    },
+    ("Server", Group::Default, server::server),
+    ("Clients", Group::Default, server::clients),
+    ("Memory", Group::Default, memory::memory),
+    ("Persistence", Group::Default, persistence::persistence),
+    ("Stats", Group::Default, stats::stats),
+    ("Replication", Group::Default, replication::replication),
+    ("CPU", Group::Default, |plane| server::cpu(&plane.process)),
+    ("Modules", Group::Default, |_| Lines::new()),
+    ("Commandstats", Group::All, |plane| stats::commandstats(&plane.timing)),
+    ("Errorstats", Group::Default, |plane| stats::errorstats(&plane.clients)),
+    ("Latencystats", Group::All, |plane| stats::latencystats(&plane.timing, &plane.settings)),
+    ("Cluster", Group::Default, |plane| server::cluster(&plane.settings)),
+    ("Keyspace", Group::Default, |plane| server::keyspace(&plane.keyspace, &plane.settings)),
+    ("Debug", Group::None, |plane| stats::debug(&plane.timing)),
 ];
 
 /// `INFO [section ...]`.
-pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let asked: Vec<&[u8]> = call.args.slice(1..).iter().collect();
+pub(crate) fn info(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
+    let has = |word: &str| call.args.iter().skip(1).any(|arg| is_word(arg, word));
+    let all = has("all") || has("everything");
+    let default = call.args.len() == 1 || has("default");
     let mut text = String::with_capacity(4096);
-    for section in SECTIONS
-        .iter()
-        .filter(|section| section.is_asked_for(&asked))
-    {
-        if !text.is_empty() {
-            text.push_str("\r\n");
+    for &(name, group, lines) in SECTIONS {
+        if has(name) || (all && group != Group::None) || (default && group == Group::Default) {
+            push_section(&mut text, name, lines(plane));
         }
-        text.push_str("# ");
-        text.push_str(section.title);
-        text.push_str("\r\n");
-        (section.write)(plane, &mut text);
     }
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", text.as_bytes());
-    Flow::Next
+    Ok(Reply::Text(text))
 }
 
-impl Section {
-    fn is_asked_for(&self, asked: &[&[u8]]) -> bool {
-        if asked.is_empty() {
-            return self.default;
+fn push_section(text: &mut String, name: &str, lines: Lines) {
+    let separator = if text.is_empty() { "" } else { "\r\n" };
+    text.extend([separator, "# ", name, "\r\n"]);
+    for (name, mut value) in lines {
+        // A value must not be able to add fields.
+        if value.contains(['\r', '\n']) {
+            value = value.replace(['\r', '\n'], "_");
         }
-        asked.iter().any(|word| {
-            is_word(word, self.name)
-                || (self.name != "debug" && (is_word(word, "all") || is_word(word, "everything")))
-                || (self.default && is_word(word, "default"))
-        })
+        text.extend([&*name, ":", &value, "\r\n"]);
     }
 }
 
-/// Writes `name:value` lines.
-pub(crate) fn put(text: &mut String, lines: Lines) {
-    for (name, value) in lines {
-        text.push_str(name);
-        text.push(':');
-        push_value(text, &value);
-        text.push_str("\r\n");
+/// Formats `part` as a percentage of `total`, which may be 0.
+fn percent(part: u64, total: u64) -> String {
+    match total {
+        0 => "0.00".to_owned(),
+        _ => format!("{:.2}", part as f64 * 100.0 / total as f64),
     }
 }
 
-/// Appends a value, with line breaks replaced so that it cannot add fields.
-fn push_value(text: &mut String, value: &str) {
-    if value.contains(['\r', '\n']) {
-        text.push_str(&value.replace(['\r', '\n'], "_"));
-    } else {
-        text.push_str(value);
-    }
+/// Returns a duration in whole seconds, or -1 if there is none.
+fn seconds(duration: Option<Duration>) -> i128 {
+    duration.map_or(-1, |duration| duration.as_secs().into())
 }
-
-/// A number, a word, anything that can be shown, as a line's value.
-macro_rules! lines {
-    ($($name:literal: $value:expr),* $(,)?) => { vec![$(($name, $value.to_string())),*] };
-}
-pub(crate) use lines;
 
 /// Bytes with a unit, as `used_memory_human` shows them: `1.50M`.
 pub(crate) fn human(bytes: u64) -> String {

@@ -1,114 +1,87 @@
 //! `INFO replication`.
 
-use std::fmt::Write as _;
+use shoal_config::Config;
+use shoal_replication::{Backlog, ReplicaStage};
+use shoal_slots::Now;
 
-use shoal_replication::ReplicaStage;
-
-use super::{lines, put};
+use super::{Lines, lines, percent, seconds};
 use crate::data_plane::DataPlane;
-use crate::data_plane::replication::offset;
 use crate::data_plane::replication::primary_link::PrimaryLink;
-use crate::data_plane::replication::replica_address;
+use crate::data_plane::replication::{offset, replica_address};
+use crate::data_plane::settings::Settings;
 
-pub(super) fn replication(plane: &DataPlane, text: &mut String) {
-    match &plane.upstream {
-        None => put(text, lines! { "role": "master" }),
-        Some(upstream) => {
-            put(text, lines! { "role": "slave" });
-            put(text, link(plane, upstream));
-        }
-    }
-    put(
-        text,
-        lines! { "connected_slaves": plane.primary.replicas().count() },
-    );
+pub(super) fn replication(plane: &DataPlane) -> Lines {
+    let (primary, now) = (&plane.primary, plane.outbox.now);
+    let mut lines = match &plane.upstream {
+        None => lines! { "role": "master" },
+        Some(upstream) => replica(upstream, &plane.config, &plane.settings, now),
+    };
+    lines.extend(lines! { "connected_slaves": primary.replicas().count() });
     if plane.settings.wants_replicas() {
-        put(
-            text,
-            lines! { "min_slaves_good_slaves": plane.primary.count_good(plane.outbox.now, plane.settings.min_replicas_lag) },
-        );
+        let good = primary.count_good(now, plane.settings.min_replicas_lag);
+        lines.extend(lines! { "min_slaves_good_slaves": good });
     }
-    for (n, info) in plane.primary.replicas().enumerate() {
+    for (n, info) in primary.replicas().enumerate() {
         // The replica chooses this text, so it must not be able to add fields.
-        let client = replica_address(&plane.clients, &info);
-        let client = client.replace(['\r', '\n', ',', '='], "_");
+        let ip = replica_address(&plane.clients, &info);
+        let ip = ip.replace(['\r', '\n', ',', '='], "_");
         let lag = match info.stage {
-            ReplicaStage::Online => plane.outbox.now.instant.since(info.heard).as_secs(),
+            ReplicaStage::Online => now.instant.since(info.heard).as_secs(),
             _ => 0,
         };
-        let _ = write!(
-            text,
-            "slave{n}:ip={},port={},state={},offset={},lag={lag}\r\n",
-            client, info.port, info.state, info.acked,
-        );
+        let (port, state, offset) = (info.port, info.state, info.acked);
+        let value = format!("ip={ip},port={port},state={state},offset={offset},lag={lag}");
+        lines.push((format!("slave{n}").into(), value));
     }
-    put(text, history(plane));
-}
-
-fn link(plane: &DataPlane, upstream: &PrimaryLink) -> super::Lines {
-    let up = upstream.is_up();
-    let last_io = if up {
-        i64::try_from(upstream.silence(plane.outbox.now).as_secs()).unwrap_or(-1)
-    } else {
-        -1
-    };
-    let mut rows = lines! {
-        "master_host": upstream.host,
-        "master_port": upstream.port,
-        "master_link_status": if up { "up" } else { "down" },
-        "master_last_io_seconds_ago": last_io,
-        "master_sync_in_progress": u8::from(upstream.is_syncing()),
-        "slave_read_repl_offset": upstream.received_offset(),
-        "slave_repl_offset": offset(&plane.primary, plane.upstream.as_deref()),
-    };
-    if upstream.is_syncing() {
-        let (total, read) = upstream.sync_progress();
-        let left = total.saturating_sub(read);
-        let percent = if total == 0 {
-            0.0
-        } else {
-            read as f64 * 100.0 / total as f64
-        };
-        rows.extend(lines! {
-            "master_sync_total_bytes": total,
-            "master_sync_read_bytes": read,
-            "master_sync_left_bytes": left,
-            "master_sync_perc": format!("{percent:.2}"),
-            "master_sync_last_io_seconds_ago": upstream.silence(plane.outbox.now).as_secs(),
-        });
-    }
-    if !up {
-        let down = upstream
-            .down_for(plane.outbox.now)
-            .map_or(-1, |time| i64::try_from(time.as_secs()).unwrap_or(-1));
-        rows.extend(lines! { "master_link_down_since_seconds": down });
-        if let Some(why) = &upstream.failure {
-            rows.extend(lines! { "master_link_down_reason": why });
-        }
-    }
-    rows.extend(lines! {
-        "slave_priority": plane.config.replica_priority(),
-        "slave_read_only": u8::from(plane.settings.replica_read_only),
-        "replica_announced": u8::from(plane.config.replica_announced()),
-    });
-    rows
-}
-
-fn history(plane: &DataPlane) -> super::Lines {
-    let primary = &plane.primary;
-    let second = primary
-        .second_offset()
-        .map_or_else(|| "-1".to_owned(), |offset| offset.to_string());
+    let second = primary.second_offset().map(|offset| offset.to_string());
     let backlog = primary.backlog();
-    lines! {
+    lines.extend(lines! {
         "master_failover_state": plane.handover.as_str(),
         "master_replid": primary.replid(),
         "master_replid2": primary.replid2(),
-        "master_repl_offset": offset(&plane.primary, plane.upstream.as_deref()),
-        "second_repl_offset": second,
+        "master_repl_offset": offset(primary, plane.upstream.as_deref()),
+        "second_repl_offset": second.as_deref().unwrap_or("-1"),
         "repl_backlog_active": u8::from(backlog.is_some()),
         "repl_backlog_size": primary.config().backlog_size,
         "repl_backlog_first_byte_offset": backlog.map_or(0, |backlog| backlog.start().0 + 1),
-        "repl_backlog_histlen": backlog.map_or(0, shoal_replication::Backlog::len),
+        "repl_backlog_histlen": backlog.map_or(0, Backlog::len),
+    });
+    lines
+}
+
+fn replica(upstream: &PrimaryLink, config: &Config, settings: &Settings, now: Now) -> Lines {
+    let up = upstream.is_up();
+    let silence = upstream.silence(now);
+    let mut lines = lines! {
+        "role": "slave",
+        "master_host": upstream.host,
+        "master_port": upstream.port,
+        "master_link_status": if up { "up" } else { "down" },
+        "master_last_io_seconds_ago": seconds(up.then_some(silence)),
+        "master_sync_in_progress": u8::from(upstream.is_syncing()),
+        "slave_read_repl_offset": upstream.received_offset(),
+        "slave_repl_offset": upstream.offset(),
+    };
+    if upstream.is_syncing() {
+        let (total, read) = upstream.sync_progress();
+        lines.extend(lines! {
+            "master_sync_total_bytes": total,
+            "master_sync_read_bytes": read,
+            "master_sync_left_bytes": total.saturating_sub(read),
+            "master_sync_perc": percent(read, total),
+            "master_sync_last_io_seconds_ago": silence.as_secs(),
+        });
     }
+    if !up {
+        lines.extend(lines! { "master_link_down_since_seconds": seconds(upstream.down_for(now)) });
+        if let Some(reason) = &upstream.failure {
+            lines.extend(lines! { "master_link_down_reason": reason });
+        }
+    }
+    lines.extend(lines! {
+        "slave_priority": config.replica_priority(),
+        "slave_read_only": u8::from(settings.replica_read_only),
+        "replica_announced": u8::from(config.replica_announced()),
+    });
+    lines
 }

@@ -1,71 +1,68 @@
 //! `INFO server`, `clients`, `cpu`, `cluster` and `keyspace`.
 
-use std::fmt::Write as _;
+use shoal_keyspace::Keyspace;
 
-use super::{lines, push_value, put};
-use crate::data_plane::{DataPlane, REDIS_VERSION, SHOAL_VERSION};
+use super::{Lines, lines};
+use crate::data_plane::clients::session::Session;
+use crate::data_plane::settings::Settings;
+use crate::data_plane::{DataPlane, ProcessFacts, REDIS_VERSION, SHOAL_VERSION};
 
-pub(super) fn server(plane: &DataPlane, text: &mut String) {
-    let uptime = plane.uptime().as_secs();
+pub(super) fn server(plane: &DataPlane) -> Lines {
+    let uptime = plane
+        .outbox
+        .now
+        .instant
+        .since(plane.started.instant)
+        .as_secs();
     let hz = 1_000_000 / plane.settings.cron_period.as_micros().max(1);
     let facts = &plane.process;
-    put(
-        text,
-        lines! {
-            "redis_version": REDIS_VERSION,
-            "server_name": "shoal",
-            "shoal_version": SHOAL_VERSION,
-            "redis_git_sha1": "00000000",
-            "redis_git_dirty": 0,
-            "redis_build_id": "0",
-            "redis_mode": if plane.settings.cluster_enabled { "cluster" } else { "standalone" },
-            "os": facts.os,
-            "arch_bits": usize::BITS,
-            "monotonic_clock": "POSIX clock_gettime",
-            "multiplexing_api": "epoll",
-            "atomicvar_api": "none",
-            // What a redis-server says that no GCC has compiled.
-            "gcc_version": "0.0.0",
-            "process_id": facts.pid,
-            "process_supervised": facts.supervised,
-            "run_id": plane.run_id,
-            "tcp_port": plane.config.port(),
-            "server_time_usec": plane.outbox.now.unix_micros,
-            "uptime_in_seconds": uptime,
-            "uptime_in_days": uptime / 86_400,
-            "hz": hz,
-            "configured_hz": plane.config.hz(),
-            "lru_clock": (plane.outbox.now.unix_micros / 1_000_000) & 0x00ff_ffff,
-            "executable": facts.executable,
-            "config_file": facts.config_file,
-            "io_threads_active": u8::from(plane.config.io_threads().unwrap_or(plane.io_threads) > 1),
-        },
-    );
+    let mut lines = lines! {
+        "redis_version": REDIS_VERSION,
+        "server_name": "shoal",
+        "shoal_version": SHOAL_VERSION,
+        "redis_git_sha1": "00000000",
+        "redis_git_dirty": 0,
+        "redis_build_id": "0",
+        "redis_mode": if plane.settings.cluster_enabled { "cluster" } else { "standalone" },
+        "os": facts.os,
+        "arch_bits": usize::BITS,
+        "monotonic_clock": "POSIX clock_gettime",
+        "multiplexing_api": "epoll",
+        "atomicvar_api": "none",
+        // What a redis-server says that no GCC has compiled.
+        "gcc_version": "0.0.0",
+        "process_id": facts.pid,
+        "process_supervised": facts.supervised,
+        "run_id": plane.run_id,
+        "tcp_port": plane.config.port(),
+        "server_time_usec": plane.outbox.now.unix_micros,
+        "uptime_in_seconds": uptime,
+        "uptime_in_days": uptime / 86_400,
+        "hz": hz,
+        "configured_hz": plane.config.hz(),
+        "lru_clock": (plane.outbox.now.unix_micros / 1_000_000) & 0x00ff_ffff,
+        "executable": facts.executable,
+        "config_file": facts.config_file,
+        "io_threads_active": u8::from(plane.config.io_threads().unwrap_or(plane.io_threads) > 1),
+    };
     if let Some(due) = plane.shutdown.due() {
         let left = due.since(plane.outbox.now.instant).as_millis();
-        let _ = write!(text, "shutdown_in_milliseconds:{left}\r\n");
+        lines.extend(lines! { "shutdown_in_milliseconds": left });
     }
     for (n, listener) in facts.listeners.iter().enumerate() {
-        let _ = write!(text, "listener{n}:");
-        push_value(text, listener);
-        text.push_str("\r\n");
+        lines.push((format!("listener{n}").into(), listener.clone()));
     }
+    lines
 }
 
-pub(super) fn clients(plane: &DataPlane, text: &mut String) {
-    let blocked = |session: &&crate::data_plane::clients::session::Session| {
-        session.blocked.is_some_and(|blocked| blocked.is_shown())
-    };
-    let largest_output = plane
-        .clients
-        .iter()
-        .map(|session| session.untaken())
-        .max()
-        .unwrap_or(0) as u64;
+pub(super) fn clients(plane: &DataPlane) -> Lines {
+    let blocked = |session: &&Session| session.blocked.is_some_and(|blocked| blocked.is_shown());
+    let outputs = plane.clients.iter().map(Session::untaken);
+    let largest_output = outputs.max().unwrap_or(0) as u64;
     let upstream = plane.upstream.as_ref();
     let primary = usize::from(upstream.is_some_and(|primary| primary.is_up()));
     let replicas = plane.primary.replicas().count();
-    let rows = lines! {
+    lines! {
         "connected_clients": (plane.clients.len() + primary).saturating_sub(replicas),
         // Two links per known peer, as long as all of them are up.
         "cluster_connections": 2 * plane.view.nodes().len().saturating_sub(1),
@@ -77,48 +74,35 @@ pub(super) fn clients(plane: &DataPlane, text: &mut String) {
         "clients_in_timeout_table": plane.clients.waiting().deadlines(),
         "total_blocking_keys": plane.blocked_clients.keys(),
         "total_blocking_keys_on_nokey": plane.blocked_clients.keys_even_if_deleted(),
-    };
-    put(text, rows);
-}
-
-pub(super) fn cpu(plane: &DataPlane, text: &mut String) {
-    let facts = &plane.process;
-    put(
-        text,
-        lines! {
-            "used_cpu_sys": format!("{:.6}", facts.cpu_sys.as_secs_f64()),
-            "used_cpu_user": format!("{:.6}", facts.cpu_user.as_secs_f64()),
-            "used_cpu_sys_children": "0.000000",
-            "used_cpu_user_children": "0.000000",
-            "used_cpu_sys_main_thread": format!("{:.6}", facts.cpu_sys_main_thread.as_secs_f64()),
-            "used_cpu_user_main_thread": format!("{:.6}", facts.cpu_user_main_thread.as_secs_f64()),
-        },
-    );
-}
-
-pub(super) fn cluster(plane: &DataPlane, text: &mut String) {
-    put(
-        text,
-        lines! { "cluster_enabled": u8::from(plane.settings.cluster_enabled) },
-    );
-}
-
-pub(super) fn keyspace(plane: &DataPlane, text: &mut String) {
-    for db in 0..plane.settings.databases {
-        let (keys, expires) = (plane.keyspace.db_size(db), plane.keyspace.expiring(db));
-        if keys > 0 {
-            let ttl = plane.keyspace.average_ttl(db);
-            let _ = write!(text, "db{db}:keys={keys},expires={expires},avg_ttl={ttl}");
-            match plane.keyspace.timed_hashes(db) {
-                0 => text.push_str("\r\n"),
-                // In the words of Redis and of Valkey.
-                timed => {
-                    let _ = write!(
-                        text,
-                        ",subexpiry={timed},keys_with_volatile_items={timed}\r\n"
-                    );
-                }
-            }
-        }
     }
+}
+
+pub(super) fn cpu(facts: &ProcessFacts) -> Lines {
+    lines! {
+    "used_cpu_sys": format!("{:.6}", facts.cpu_sys.as_secs_f64()),
+    "used_cpu_user": format!("{:.6}", facts.cpu_user.as_secs_f64()),
+    "used_cpu_sys_children": "0.000000",
+    "used_cpu_user_children": "0.000000",
+    "used_cpu_sys_main_thread": format!("{:.6}", facts.cpu_sys_main_thread.as_secs_f64()),
+    "used_cpu_user_main_thread": format!("{:.6}", facts.cpu_user_main_thread.as_secs_f64()),
+    }
+}
+
+pub(super) fn cluster(settings: &Settings) -> Lines {
+    lines! { "cluster_enabled": u8::from(settings.cluster_enabled) }
+}
+
+pub(super) fn keyspace(keyspace: &Keyspace, settings: &Settings) -> Lines {
+    let mut lines = Lines::new();
+    for db in (0..settings.databases).filter(|db| keyspace.db_size(*db) > 0) {
+        let (keys, expires) = (keyspace.db_size(db), keyspace.expiring(db));
+        let (ttl, timed) = (keyspace.average_ttl(db), keyspace.timed_hashes(db));
+        let mut value = format!("keys={keys},expires={expires},avg_ttl={ttl}");
+        if timed > 0 {
+            // Redis and Valkey use different names for this count.
+            value += &format!(",subexpiry={timed},keys_with_volatile_items={timed}");
+        }
+        lines.push((format!("db{db}").into(), value));
+    }
+    lines
 }

@@ -1,67 +1,53 @@
 //! `INFO stats`, `commandstats` and `errorstats`.
 
-use std::fmt::Write as _;
-
-use super::{lines, put};
+use super::{Lines, lines};
 use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::pubsub::Topic;
-use crate::data_plane::stats::timing::percentiles;
+use crate::data_plane::settings::Settings;
+use crate::data_plane::stats::timing::{Timing, percentiles};
 
-pub(super) fn stats(plane: &DataPlane, text: &mut String) {
+pub(super) fn stats(plane: &DataPlane) -> Lines {
     let stats = &plane.stats;
     let rates = &stats.rates;
     let keys = plane.keyspace.stats();
-    put(
-        text,
-        lines! {
-            "total_connections_received": stats.connections_received,
-            "total_commands_processed": stats.commands,
-            "instantaneous_ops_per_sec": rates.commands.per_second(),
-            "total_net_input_bytes": stats.net_input + stats.repl_input,
-            "total_net_output_bytes": stats.net_output + stats.repl_output,
-            "total_net_repl_input_bytes": stats.repl_input,
-            "total_net_repl_output_bytes": stats.repl_output,
-            "instantaneous_input_kbps": format!("{:.2}", rates.input.kilobytes()),
-            "instantaneous_output_kbps": format!("{:.2}", rates.output.kilobytes()),
-            "instantaneous_input_repl_kbps": format!("{:.2}", rates.repl_input.kilobytes()),
-            "instantaneous_output_repl_kbps": format!("{:.2}", rates.repl_output.kilobytes()),
-            "rejected_connections": stats.connections_rejected,
-            "sync_full": stats.sync_full,
-            "sync_partial_ok": stats.sync_partial_ok,
-            "sync_partial_err": stats.sync_partial_err,
-            "expired_keys": keys.expired,
-            // In the words of Redis and of Valkey.
-            "expired_subkeys": keys.expired_fields,
-            "expired_fields": keys.expired_fields,
-            "expired_stale_perc": format!("{:.2}", plane.expiry.stale() * 100.0),
-            "expired_time_cap_reached_count": plane.expiry.capped(),
-            "expire_cycle_cpu_milliseconds": plane.expiry.spent().as_millis(),
-            "evicted_keys": keys.evicted,
-            "evicted_clients": plane.clients.memory.evicted,
-            "evicted_scripts": stats.evicted_scripts,
-            "total_eviction_exceeded_time": plane.evictor.over_in_all(plane.outbox.now.instant).as_millis(),
-            "current_eviction_exceeded_time": plane.evictor.over(plane.outbox.now.instant).as_millis(),
-            "keyspace_hits": keys.hits,
-            "keyspace_misses": keys.misses,
-            "pubsub_channels": plane.pubsub.listeners(Topic::Channel).len(),
-            "pubsub_patterns": plane.pubsub.listeners(Topic::Pattern).len(),
-            "pubsubshard_channels": plane.pubsub.listeners(Topic::Shard).len(),
-            "latest_fork_usec": 0,
-            "total_forks": 0,
-            "migrate_cached_sockets": plane.migrations.links(),
-            "slave_expires_tracked_keys": plane.own_keys.len(),
-        },
-    );
-    put(text, rest(plane));
-    if plane.settings.has_cluster_databases() {
-        let denied = plane.access.denials().databases;
-        put(text, lines! { "acl_access_denied_db": denied });
-    }
-}
-
-fn rest(plane: &DataPlane) -> super::Lines {
-    let stats = &plane.stats;
-    lines! {
+    let mut lines = lines! {
+        "total_connections_received": stats.connections_received,
+        "total_commands_processed": stats.commands,
+        "instantaneous_ops_per_sec": rates.commands.per_second(),
+        "total_net_input_bytes": stats.net_input + stats.repl_input,
+        "total_net_output_bytes": stats.net_output + stats.repl_output,
+        "total_net_repl_input_bytes": stats.repl_input,
+        "total_net_repl_output_bytes": stats.repl_output,
+        "instantaneous_input_kbps": format!("{:.2}", rates.input.kilobytes()),
+        "instantaneous_output_kbps": format!("{:.2}", rates.output.kilobytes()),
+        "instantaneous_input_repl_kbps": format!("{:.2}", rates.repl_input.kilobytes()),
+        "instantaneous_output_repl_kbps": format!("{:.2}", rates.repl_output.kilobytes()),
+        "rejected_connections": stats.connections_rejected,
+        "sync_full": stats.sync_full,
+        "sync_partial_ok": stats.sync_partial_ok,
+        "sync_partial_err": stats.sync_partial_err,
+        "expired_keys": keys.expired,
+        // In the words of Redis and of Valkey.
+        "expired_subkeys": keys.expired_fields,
+        "expired_fields": keys.expired_fields,
+        "expired_stale_perc": format!("{:.2}", plane.expiry.stale() * 100.0),
+        "expired_time_cap_reached_count": plane.expiry.capped(),
+        "expire_cycle_cpu_milliseconds": plane.expiry.spent().as_millis(),
+        "evicted_keys": keys.evicted,
+        "evicted_clients": plane.clients.memory.evicted,
+        "evicted_scripts": stats.evicted_scripts,
+        "total_eviction_exceeded_time": plane.evictor.over_in_all(plane.outbox.now.instant).as_millis(),
+        "current_eviction_exceeded_time": plane.evictor.over(plane.outbox.now.instant).as_millis(),
+        "keyspace_hits": keys.hits,
+        "keyspace_misses": keys.misses,
+        "pubsub_channels": plane.pubsub.listeners(Topic::Channel).len(),
+        "pubsub_patterns": plane.pubsub.listeners(Topic::Pattern).len(),
+        "pubsubshard_channels": plane.pubsub.listeners(Topic::Shard).len(),
+        "latest_fork_usec": 0,
+        "total_forks": 0,
+        "migrate_cached_sockets": plane.migrations.links(),
+        "slave_expires_tracked_keys": plane.own_keys.len(),
         "active_defrag_hits": 0,
         "active_defrag_misses": 0,
         "active_defrag_key_hits": 0,
@@ -91,51 +77,52 @@ fn rest(plane: &DataPlane) -> super::Lines {
         "acl_access_denied_cmd": plane.access.denials().commands,
         "acl_access_denied_key": plane.access.denials().keys,
         "acl_access_denied_channel": plane.access.denials().channels,
+    };
+    if plane.settings.has_cluster_databases() {
+        lines.extend(lines! { "acl_access_denied_db": plane.access.denials().databases });
+    }
+    lines
+}
+
+pub(super) fn debug(timing: &Timing) -> Lines {
+    let turns = timing.turns();
+    lines! {
+        "eventloop_duration_aof_sum": 0,
+        "eventloop_duration_cron_sum": turns.cron_nanos / 1000,
+        "eventloop_duration_max": turns.nanos_max / 1000,
+        "eventloop_cmd_per_cycle_max": turns.commands_max,
     }
 }
 
-/// `INFO debug`: shown only when asked for by name.
-pub(super) fn debug(plane: &DataPlane, text: &mut String) {
-    let turns = plane.timing.turns();
-    put(
-        text,
-        lines! {
-            "eventloop_duration_aof_sum": 0,
-            "eventloop_duration_cron_sum": turns.cron_nanos / 1000,
-            "eventloop_duration_max": turns.nanos_max / 1000,
-            "eventloop_cmd_per_cycle_max": turns.commands_max,
-        },
-    );
-}
-
-/// Calls per command.
-pub(super) fn commandstats(plane: &DataPlane, text: &mut String) {
-    for (name, stat) in plane.timing.commands().by_name() {
+pub(super) fn commandstats(timing: &Timing) -> Lines {
+    let mut lines = Lines::new();
+    for (name, stat) in timing.commands().by_name() {
         let micros = stat.nanos / 1000;
         let per_call = stat.nanos as f64 / 1000.0 / stat.calls.max(1) as f64;
-        let _ = write!(
-            text,
-            "cmdstat_{name}:calls={},usec={micros},usec_per_call={per_call:.2},rejected_calls={},failed_calls={}\r\n",
+        let value = format!(
+            "calls={},usec={micros},usec_per_call={per_call:.2},rejected_calls={},failed_calls={}",
             stat.calls, stat.rejected, stat.failed
         );
+        lines.push((format!("cmdstat_{name}").into(), value));
     }
+    lines
 }
 
-/// How long commands take, as percentiles.
-pub(super) fn latencystats(plane: &DataPlane, text: &mut String) {
-    if !plane.settings.thresholds.distributions {
-        return;
+pub(super) fn latencystats(timing: &Timing, settings: &Settings) -> Lines {
+    let mut lines = Lines::new();
+    if !settings.thresholds.distributions {
+        return lines;
     }
-    for (name, stat) in plane.timing.commands().by_name() {
+    for (name, stat) in timing.commands().by_name() {
         if let Some(durations) = &stat.durations {
-            let shown = percentiles(durations, &plane.settings.percentiles);
-            let _ = write!(text, "latency_percentiles_usec_{name}:{shown}\r\n");
+            let value = percentiles(durations, &settings.percentiles);
+            lines.push((format!("latency_percentiles_usec_{name}").into(), value));
         }
     }
+    lines
 }
 
-pub(super) fn errorstats(plane: &DataPlane, text: &mut String) {
-    for (code, count) in plane.clients.errors.by_code() {
-        let _ = write!(text, "errorstat_{code}:count={count}\r\n");
-    }
+pub(super) fn errorstats(clients: &Clients) -> Lines {
+    let line = |(code, count)| (format!("errorstat_{code}").into(), format!("count={count}"));
+    clients.errors.by_code().map(line).collect()
 }

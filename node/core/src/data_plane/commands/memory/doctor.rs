@@ -2,7 +2,8 @@
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::call::Call;
+use crate::data_plane::execution::reply::{Outcome, Reply};
 
 /// With less than this nothing can be said.
 const LITTLE: u64 = 5 << 20;
@@ -29,39 +30,18 @@ const CLIENTS: &str = " * Clients: on average they take more than 200 kB each. S
      too much at once: CLIENT LIST shows which.\n";
 
 /// `MEMORY DOCTOR`.
-pub(crate) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let report = diagnose(plane);
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", report.as_bytes());
-    Flow::Next
-}
-
-fn diagnose(plane: &DataPlane) -> String {
+pub(crate) fn doctor(plane: &mut DataPlane, _: &Call<'_>) -> Outcome {
     let overhead = Overhead::of(plane);
     if overhead.used < LITTLE {
-        return EMPTY.to_owned();
+        return Ok(Reply::Text(EMPTY.into()));
     }
-    let findings: String = findings(plane, &overhead)
-        .into_iter()
-        .filter_map(|(found, text)| found.then_some(text))
-        .collect();
-    if findings.is_empty() {
-        HEALTHY.to_owned()
-    } else {
-        format!("The memory of this node shows:\n\n{findings}")
-    }
-}
-
-fn findings(plane: &DataPlane, overhead: &Overhead) -> [(bool, &'static str); 7] {
     let facts = plane.memory.facts();
     let above = |a: u64, b: u64, limit: f64| {
         b > 0 && ratio(a, b) > limit && a.saturating_sub(b) > NEGLIGIBLE
     };
     let replicas = plane.primary.replicas().count() as u64;
     let clients = (plane.clients.len() as u64).saturating_sub(replicas);
-    [
+    let checks = [
         (ratio(overhead.peak, overhead.used) > 1.5, PEAK),
         (above(facts.rss, overhead.used, 1.4), TOTAL),
         (above(facts.active, facts.allocated, 1.1), ALLOCATOR),
@@ -75,5 +55,11 @@ fn findings(plane: &DataPlane, overhead: &Overhead) -> [(bool, &'static str); 7]
             clients > 0 && overhead.clients / clients > CLIENT_BUFFER,
             CLIENTS,
         ),
-    ]
+    ];
+    let findings = checks.into_iter().filter(|(found, _)| *found);
+    let findings: String = findings.map(|(_, text)| text).collect();
+    Ok(Reply::Text(match findings.as_str() {
+        "" => HEALTHY.into(),
+        _ => format!("The memory of this node shows:\n\n{findings}"),
+    }))
 }

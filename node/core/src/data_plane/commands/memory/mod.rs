@@ -4,25 +4,36 @@ mod doctor;
 mod overhead;
 mod stats;
 
+use shoal_resp::{ReplyWriter, Version};
+
 pub(super) use doctor::doctor;
 pub(crate) use overhead::{Overhead, ratio};
 pub(super) use stats::stats;
 
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::event::{AllocatorAnswer, AllocatorRequest};
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{DataEvent, DataPlane};
 use crate::messages::Ticket;
 
-/// The shell has the allocator, so the client waits for it.
+context! {
+    /// The state for sending a request to the allocator.
+    pub(crate) struct AllocatorContext from DataPlane {
+        mut { clients: Clients, outbox: Outbox }
+    }
+}
+
+/// Sends a request to the driver, which owns the allocator, and blocks the client.
 pub(crate) fn ask_allocator(
-    plane: &mut DataPlane,
+    cx: AllocatorContext<'_>,
     call: &Call<'_>,
     request: AllocatorRequest,
 ) -> Flow {
-    let ticket = plane.outbox.draw_ticket();
-    plane.clients.block(call.client, Blocked::Shell(ticket));
-    plane.outbox.push(DataEvent::Allocator { ticket, request });
+    let ticket = cx.outbox.draw_ticket();
+    cx.clients.block(call.client, Blocked::Shell(ticket));
+    cx.outbox.push(DataEvent::Allocator { ticket, request });
     Flow::Stop
 }
 
@@ -35,8 +46,12 @@ impl DataPlane {
         answer: Result<AllocatorAnswer, String>,
     ) {
         self.turn(now, |plane| {
+            let client = plane.clients.waiting().holder(ticket);
+            let session = client.and_then(|client| plane.clients.get(client));
+            let version = session.map(|session| session.version);
+            let version = version.or_else(|| plane.scripts.awaits(ticket));
             let mut reply = Vec::new();
-            let mut writer = shoal_resp::ReplyWriter::new(&mut reply, plane.version_of(ticket));
+            let mut writer = ReplyWriter::new(&mut reply, version.unwrap_or(Version::Resp2));
             match answer {
                 Ok(AllocatorAnswer::Done) => writer.ok(),
                 Ok(AllocatorAnswer::Number(number)) => writer.integer(number),
@@ -46,13 +61,5 @@ impl DataPlane {
             }
             plane.outbox.answer(ticket, reply);
         });
-    }
-
-    fn version_of(&self, ticket: Ticket) -> shoal_resp::Version {
-        let client = self.clients.waiting().holder(ticket);
-        let session = client.and_then(|client| self.clients.get(client));
-        let version = session.map(|session| session.version);
-        let version = version.or_else(|| self.scripts.awaits(ticket));
-        version.unwrap_or(shoal_resp::Version::Resp2)
     }
 }

@@ -10,6 +10,7 @@ use super::busy::Suspended;
 use super::host::{Rights, State};
 use super::{Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
+use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::dataset::evict::Room;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
@@ -152,7 +153,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         },
     );
     if plane.scripts.is_suspended() {
-        let user = plane.user_of(call.client).cloned();
+        let user = Permissions::of(plane).user_of(call.client).cloned();
         if let Some(running) = &mut plane.scripts.running {
             running.describe(call, name, user);
         }

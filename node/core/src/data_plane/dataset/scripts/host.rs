@@ -16,6 +16,7 @@ use shoal_resp::{Args, ReplyWriter, Version};
 use shoal_script::{HostCall, LogLevel, Refused, ScriptFlags, ScriptHost, Tick};
 use shoal_slots::{RouteRequest, Slot, plain_slot};
 
+use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::replies::reply_limit::REPLY_TOO_LARGE;
@@ -122,7 +123,8 @@ impl<'a> Host<'a> {
             return Ok(None);
         }
         let (client, lua) = (self.state.client, Context::Lua);
-        if let Some((user, denied)) = self.plane.denied(client, self.state.db, spec, args, lua) {
+        let denied = Permissions::of(self.plane).denied(client, self.state.db, spec, args, lua);
+        if let Some((user, denied)) = denied {
             let policy = self.plane.access.users().policy();
             return Err(denied.text_in_script(&user, spec, policy).into());
         }
@@ -240,9 +242,10 @@ impl<'a> Host<'a> {
         let began = guess
             .is_none()
             .then(|| plane.timing.begin_alone(plane.outbox.now.instant));
-        let caller = plane.clients.get(self.state.client);
-        let user = plane.user_of(self.state.client);
-        let databases = plane.databases_from(self.state.db);
+        let permissions = Permissions::of(plane);
+        let caller = permissions.clients.get(self.state.client);
+        let user = permissions.user_of(self.state.client);
+        let databases = permissions.databases_from(self.state.db);
         let all_keys = user.is_none_or(|user| reads_all_keys(user, databases, spec, call.args));
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
@@ -386,10 +389,8 @@ impl ScriptHost for Host<'_> {
 
     fn is_allowed(&mut self, args: Args<'_>) -> Option<bool> {
         let spec = shoal_keyspace::command::find(args)?;
-        Some(
-            self.plane
-                .permits(self.state.client, self.state.db, spec, args),
-        )
+        let permissions = Permissions::of(self.plane);
+        Some(permissions.permits(self.state.client, self.state.db, spec, args))
     }
 
     fn clock(&mut self) -> Duration {

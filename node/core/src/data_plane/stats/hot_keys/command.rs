@@ -1,70 +1,93 @@
 //! `HOTKEYS`, as in Redis 8.6 and in Valkey 9.2.
 
+use core::ops::Range;
 use core::time::Duration;
+use std::sync::Arc;
 
 use shoal_resp::ReplyWriter;
-use shoal_slots::{Now, Slot, SlotSet};
+use shoal_slots::{ClusterView, SlotSet};
 
 use super::top::Top;
 use super::{COUNTERS_PER_KEY, HotKeySession, HotKeys, Sampler, Totals};
-use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::execution::call::{Call, Flow, INVALID_SLOT, SYNTAX, is_word};
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
+use crate::data_plane::settings::Settings;
+use crate::data_plane::stats::Stats;
+use crate::data_plane::stats::timing::Timing;
+use crate::data_plane::{DataPlane, ProcessFacts};
 
 /// How many keys `HOTKEYS START` wants to know of if it does not say so, and how many at most.
 const COUNT: usize = 10;
 const COUNT_MAX: i64 = 64;
 
+context! {
+    /// The state that `HOTKEYS` controls and reports.
+    pub(crate) struct HotKeysContext from DataPlane {
+        mut { hot_keys: HotKeys, clients: Clients }
+        ref {
+            timing: Timing,
+            stats: Stats,
+            process: ProcessFacts,
+            settings: Settings,
+            view: Arc<ClusterView>,
+        }
+    }
+}
+
+impl HotKeysContext<'_> {
+    /// Ends the window or session whose time is up, and returns the current totals.
+    fn catch_up(&mut self, call: &Call<'_>) -> Totals {
+        let totals = Totals::of(self.timing, self.stats, self.process);
+        self.hot_keys.pass_time(call.now.instant, totals);
+        totals
+    }
+
+    fn active_session(&mut self) -> Option<&mut HotKeySession> {
+        let session = self.hot_keys.session.as_deref_mut();
+        session.filter(|session| session.end.is_none())
+    }
+}
+
 /// `HOTKEYS START`.
-pub(crate) fn start(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let totals = plane.totals();
-    if plane.hot_keys.active_session(call.now, totals).is_some() {
-        let text = "ERR hotkey tracking session already in progress";
-        return plane.clients.error(call.client, text);
+pub(crate) fn start(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
+    let totals = cx.catch_up(call);
+    if cx.active_session().is_some() {
+        return Err("ERR hotkey tracking session already in progress".into());
     }
-    match session(plane, call, totals) {
-        Ok(session) => plane.hot_keys.session = Some(Box::new(session)),
-        Err(text) => return plane.clients.error(call.client, &text),
-    }
-    plane.hot_keys.draw_next();
-    plane.clients.ok(call.client)
+    cx.hot_keys.session = Some(Box::new(session(&cx, call, totals)?));
+    cx.hot_keys.draw_next();
+    Ok(Reply::Ok)
 }
 
 /// `HOTKEYS STOP`.
-pub(crate) fn stop(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let totals = plane.totals();
-    let Some(session) = plane.hot_keys.active_session(call.now, totals) else {
-        let text = "ERR no hotkey tracking session in progress";
-        return plane.clients.error(call.client, text);
-    };
+pub(crate) fn stop(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
+    let totals = cx.catch_up(call);
+    let session = cx.active_session();
+    let session = session.ok_or("ERR no hotkey tracking session in progress")?;
     session.end = Some((call.now.instant, totals));
-    plane.hot_keys.draw_next();
-    plane.clients.ok(call.client)
+    cx.hot_keys.draw_next();
+    Ok(Reply::Ok)
 }
 
 /// `HOTKEYS RESET`.
-pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let totals = plane.totals();
-    let hot_keys = &mut plane.hot_keys;
-    if hot_keys.active_session(call.now, totals).is_some() {
-        let text = "ERR hotkey tracking session in progress, stop tracking first";
-        return plane.clients.error(call.client, text);
+pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
+    cx.catch_up(call);
+    if cx.active_session().is_some() {
+        return Err("ERR hotkey tracking session in progress, stop tracking first".into());
     }
-    hot_keys.session = None;
-    hot_keys.window = None;
-    hot_keys.follow(plane.settings.hot_keys, call.now.instant);
-    plane.clients.ok(call.client)
-}
-
-impl HotKeys {
-    /// Returns the session if it has not ended by `now`.
-    fn active_session(&mut self, now: Now, totals: Totals) -> Option<&mut HotKeySession> {
-        self.pass_time(now.instant, totals);
-        self.session.as_deref_mut().filter(|it| it.end.is_none())
-    }
+    cx.hot_keys.session = None;
+    cx.hot_keys.window = None;
+    cx.hot_keys.follow(cx.settings.hot_keys, call.now.instant);
+    Ok(Reply::Ok)
 }
 
 /// Reads `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.
-fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeySession, String> {
+fn session(
+    cx: &HotKeysContext<'_>,
+    call: &Call<'_>,
+    before: Totals,
+) -> Result<HotKeySession, String> {
     if !call.arg_is(2, "METRICS") {
         return Err("ERR METRICS parameter is required".to_owned());
     }
@@ -94,7 +117,7 @@ fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeyS
         let positive = positive.filter(|value| *value > 0);
         next += 2;
         if next > call.args.len() {
-            return Err("ERR syntax error".to_owned());
+            return Err(SYNTAX.to_owned());
         } else if is_word(word, "COUNT") {
             let allowed = value.filter(|value| (1..=COUNT_MAX).contains(value));
             let allowed = allowed.and_then(|value| usize::try_from(value).ok());
@@ -106,7 +129,7 @@ fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeyS
             let ratio = positive.ok_or("ERR SAMPLE ratio must be positive")?;
             every = ratio.min(u64::from(u32::MAX));
         } else if is_word(word, "SLOTS") {
-            if !plane.settings.cluster_enabled {
+            if !cx.settings.cluster_enabled {
                 return Err("ERR SLOTS parameter cannot be used in non-cluster mode".to_owned());
             }
             if slots.is_some() {
@@ -117,10 +140,10 @@ fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeyS
             if end > call.args.len() {
                 return Err("ERR not enough slot numbers provided".to_owned());
             }
-            slots = Some(selected(plane, call, next, end)?);
+            slots = Some(selected(cx.view, call, next..end)?);
             next = end;
         } else {
-            return Err("ERR syntax error".to_owned());
+            return Err(SYNTAX.to_owned());
         }
     }
     let top = |wanted: usize| (wanted > 0).then(|| Top::new(count * COUNTERS_PER_KEY));
@@ -139,18 +162,11 @@ fn session(plane: &DataPlane, call: &Call<'_>, before: Totals) -> Result<HotKeyS
 }
 
 /// The slots that these arguments name.
-fn selected(
-    plane: &DataPlane,
-    call: &Call<'_>,
-    first: usize,
-    end: usize,
-) -> Result<SlotSet, String> {
+fn selected(view: &ClusterView, call: &Call<'_>, args: Range<usize>) -> Result<SlotSet, String> {
     let mut slots = SlotSet::new();
-    for at in first..end {
-        let slot = call.arg_i64(at).and_then(|slot| u16::try_from(slot).ok());
-        let slot = slot.and_then(Slot::new);
-        let slot = slot.ok_or("ERR Invalid or out of range slot")?;
-        if !plane.view.is_mine(slot) && !plane.view.is_my_primarys(slot) {
+    for at in args {
+        let slot = call.arg_slot(at).ok_or(INVALID_SLOT)?;
+        if !view.is_mine(slot) && !view.is_my_primarys(slot) {
             return Err(format!("ERR slot {slot} not handled by this node"));
         }
         if slots.contains(slot) {
@@ -162,27 +178,24 @@ fn selected(
 }
 
 /// `HOTKEYS GET`: what a session found, or else the last window.
-pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let totals = plane.totals();
-    plane.hot_keys.pass_time(call.now.instant, totals);
-    let all_slots = match plane.settings.cluster_enabled {
-        true => plane.view.my_slots(),
-        false => SlotSet::full(),
+pub(crate) fn get(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Flow {
+    let totals = cx.catch_up(call);
+    let all_slots = if cx.settings.cluster_enabled {
+        cx.view.my_slots()
+    } else {
+        SlotSet::full()
     };
-    // Not by `plane.reply`, which would keep all of it borrowed.
-    let mut reply = plane.clients.reply(call.client);
-    if let Some(session) = &plane.hot_keys.session {
+    let mut reply = cx.clients.reply(call.client);
+    if let Some(session) = &cx.hot_keys.session {
         let (end, after) = session.end.unwrap_or((call.now.instant, totals));
         let duration = end.since(session.began.instant);
         write_session(&mut reply, session, duration, after, &all_slots);
-    } else if let Some(window) = &plane.hot_keys.window {
+    } else if let Some(window) = &cx.hot_keys.window {
         reply.array(window.last.len());
         for hot in &window.last {
             reply.map(3);
-            reply.bulk(b"key");
-            reply.bulk(&hot.key);
-            integer(&mut reply, "db", hot.db as u64);
-            integer(&mut reply, "qps", hot.per_second);
+            reply.field("key").bulk(&hot.key);
+            reply.counts(&[("db", hot.db as u64), ("qps", hot.per_second)]);
         }
     } else {
         reply.null();
@@ -246,22 +259,19 @@ fn write_session(
         .filter_map(|(name, top, unit)| Some((name, top.as_ref()?, unit)));
     reply.array(1);
     reply.map(first.len() + 1 + fields.clone().count() + lists.clone().count());
-    for (name, value) in first {
-        integer(reply, name, value);
-    }
+    reply.counts(&first);
     reply.bulk(b"selected-slots");
     write_slots(reply, session.slots.as_ref().unwrap_or(all_slots));
     for (_, name, value) in fields {
-        integer(reply, name, *value);
+        reply.field(name).count(*value);
     }
     for (name, top, unit) in lists {
         let weights = top.iter().map(|hot| (hot, hot.weight() * every / unit));
         let hot: Vec<_> = weights.take(session.count).collect();
-        reply.bulk(name.as_bytes());
-        reply.array(2 * hot.len());
+        reply.field(name).array(2 * hot.len());
         for (counter, weight) in hot {
             reply.bulk(&counter.key);
-            reply.integer(i64::try_from(weight).unwrap_or(i64::MAX));
+            reply.count(weight);
         }
     }
 }
@@ -277,9 +287,4 @@ fn write_slots(reply: &mut ReplyWriter<'_>, slots: &SlotSet) {
             reply.integer(i64::from(last.get()));
         }
     }
-}
-
-fn integer(reply: &mut ReplyWriter<'_>, name: &str, value: u64) {
-    reply.bulk(name.as_bytes());
-    reply.integer(i64::try_from(value).unwrap_or(i64::MAX));
 }

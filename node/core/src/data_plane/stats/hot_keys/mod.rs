@@ -17,7 +17,9 @@ use shoal_config::{Config, options};
 use shoal_keyspace::Keyspace;
 use shoal_slots::{Instant, Now, Slot, SlotSet};
 
-use crate::data_plane::DataPlane;
+use super::Stats;
+use super::timing::Timing;
+use crate::data_plane::ProcessFacts;
 use top::Top;
 
 /// How many counters there are for each key that is to be shown: the more, the better those at the end are known.
@@ -62,6 +64,17 @@ pub(crate) struct Totals {
     pub(crate) net_bytes: u64,
     pub(crate) cpu_user: Duration,
     pub(crate) cpu_sys: Duration,
+}
+
+impl Totals {
+    pub(crate) const fn of(timing: &Timing, stats: &Stats, process: &ProcessFacts) -> Self {
+        Self {
+            command_nanos: timing.turns().command_nanos,
+            net_bytes: stats.net_input + stats.net_output,
+            cpu_user: process.cpu_user,
+            cpu_sys: process.cpu_sys,
+        }
+    }
 }
 
 /// Which commands are looked at. The gaps are random, or it could always be the same one of a program that repeats itself.
@@ -289,16 +302,4 @@ impl HotKeys {
 /// Tells a key in a database from all others.
 fn hash(keyspace: &Keyspace, db: usize, key: &[u8]) -> u64 {
     keyspace.know(key).hash() ^ db as u64
-}
-
-impl DataPlane {
-    /// What all commands have cost.
-    pub(crate) fn totals(&self) -> Totals {
-        Totals {
-            command_nanos: self.timing.turns().command_nanos,
-            net_bytes: self.stats.net_input + self.stats.net_output,
-            cpu_user: self.process.cpu_user,
-            cpu_sys: self.process.cpu_sys,
-        }
-    }
 }

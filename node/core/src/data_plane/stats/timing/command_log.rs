@@ -2,17 +2,16 @@
 
 use std::collections::VecDeque;
 
-use shoal_resp::ReplyWriter;
-
-use crate::data_plane::DataPlane;
-use crate::data_plane::execution::call::{Call, Flow, is_word};
+use super::{Timing, TimingContext};
+use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 
 /// So many arguments of a command are kept.
 const ARGS_MAX: usize = 32;
 /// So much of an argument is kept.
 const ARG_LEN_MAX: usize = 128;
 /// What `SLOWLOG GET` shows if the client does not say how much.
-const SHOWN: usize = 10;
+const SHOWN: i64 = 10;
 
 /// Why a command stood out. Each kind has a log of its own.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -26,14 +25,18 @@ pub(crate) enum LogKind {
 }
 
 impl LogKind {
-    fn parse(word: &[u8]) -> Option<Self> {
+    /// Parses argument `index` of `COMMANDLOG`. `SLOWLOG` has no such argument.
+    fn parse(call: &Call<'_>, index: usize) -> Result<Self, &'static str> {
+        if call.args.len() <= index {
+            return Ok(Self::Slow);
+        }
         let kinds = [
             ("slow", Self::Slow),
             ("large-request", Self::LargeRequest),
             ("large-reply", Self::LargeReply),
         ];
-        let found = kinds.iter().find(|(name, _)| is_word(word, name));
-        found.map(|(_, kind)| *kind)
+        call.arg_choice(index, &kinds)
+            .ok_or("ERR type should be one of the following: slow, large-request, large-reply")
     }
 }
 
@@ -94,74 +97,42 @@ fn shorten(arg: &[u8]) -> Vec<u8> {
     }
 }
 
-const UNKNOWN_LOG: &str =
-    "ERR type should be one of the following: slow, large-request, large-reply";
-
 /// `SLOWLOG LEN`, `COMMANDLOG LEN type`.
-pub(crate) fn len(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(kind) = named_log(call) else {
-        return plane.clients.error(call.client, UNKNOWN_LOG);
-    };
-    let len = plane.timing.log(kind).entries.len();
-    let len = i64::try_from(len).unwrap_or(i64::MAX);
-    plane.clients.reply(call.client).integer(len);
-    Flow::Next
+pub(crate) fn len(timing: &mut Timing, call: &Call<'_>) -> Outcome {
+    let log = timing.log(LogKind::parse(call, 2)?);
+    Ok(Reply::count(log.entries.len()))
 }
 
 /// `SLOWLOG RESET`, `COMMANDLOG RESET type`.
-pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(kind) = named_log(call) else {
-        return plane.clients.error(call.client, UNKNOWN_LOG);
-    };
-    plane.timing.log(kind).entries.clear();
-    plane.clients.ok(call.client)
-}
-
-/// Returns the log that `LEN` or `RESET` names. Those of `SLOWLOG` have no argument.
-fn named_log(call: &Call<'_>) -> Option<LogKind> {
-    call.arg(2).map_or(Some(LogKind::Slow), LogKind::parse)
+pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
+    timing.log(LogKind::parse(call, 2)?).entries.clear();
+    Ok(Reply::Ok)
 }
 
 /// `SLOWLOG GET [count]`, `COMMANDLOG GET count type`. A count of -1 returns all entries.
-pub(crate) fn get(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let kind = match call.arg(3) {
-        None => Some(LogKind::Slow),
-        // SLOWLOG takes no type; its arity only sets a minimum.
-        Some(_) if call.spec.arity < 0 => return plane.clients.wrong_arity(call),
-        Some(name) => LogKind::parse(name),
+pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
+    // SLOWLOG takes no type; its arity only sets a minimum.
+    if call.args.len() > 3 && call.spec.arity < 0 {
+        return cx.clients.wrong_arity(call).into();
+    }
+    let log = cx.timing.log(LogKind::parse(call, 3)?);
+    let count = match call.optional_i64(2).map(|count| count.unwrap_or(SHOWN)) {
+        Ok(count @ -1..) => usize::try_from(count).unwrap_or(usize::MAX),
+        _ => return Err("ERR count should be greater than or equal to -1".into()),
     };
-    let Some(kind) = kind else {
-        return plane.clients.error(call.client, UNKNOWN_LOG);
-    };
-    let count = match call.arg_i64(2) {
-        None if call.args.len() == 2 => Some(SHOWN),
-        Some(-1) => Some(usize::MAX),
-        count => count.and_then(|count| usize::try_from(count).ok()),
-    };
-    let Some(count) = count else {
-        let text = "ERR count should be greater than or equal to -1";
-        return plane.clients.error(call.client, text);
-    };
-    let entries = plane.timing.log(kind).entries.iter().take(count);
-    let mut reply = plane.clients.reply(call.client);
+    let entries = log.entries.iter().take(count);
+    let mut reply = cx.clients.reply(call.client);
     reply.array(entries.len());
     for (id, entry) in entries {
-        write(&mut reply, *id, entry);
+        reply.array(6);
+        reply.integer(*id);
+        reply.integer(entry.unix_seconds);
+        reply.count(entry.amount);
+        reply.bulks(&entry.args);
+        reply.bulk(entry.address.as_bytes());
+        reply.bulk(&entry.client_name);
     }
-    Flow::Next
-}
-
-fn write(reply: &mut ReplyWriter<'_>, id: i64, entry: &Entry) {
-    reply.array(6);
-    reply.integer(id);
-    reply.integer(entry.unix_seconds);
-    reply.integer(i64::try_from(entry.amount).unwrap_or(i64::MAX));
-    reply.array(entry.args.len());
-    for arg in &entry.args {
-        reply.bulk(arg);
-    }
-    reply.bulk(entry.address.as_bytes());
-    reply.bulk(&entry.client_name);
+    Flow::Next.into()
 }
 
 #[cfg(test)]

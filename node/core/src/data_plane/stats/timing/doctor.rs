@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::events::Series;
-use crate::data_plane::DataPlane;
+use super::{Thresholds, Timing};
 
 const DISABLED: &str = "Latency monitoring is disabled on this node, so there is nothing to report. \
      CONFIG SET latency-monitor-threshold <milliseconds> enables it.\n";
@@ -18,23 +18,23 @@ const SCHEDULING: &str = "- Commands that take constant time were slow, so the p
 const EXPIRY: &str =
     "- Many keys expire at the same time: spread their times, or lower active-expire-effort.\n";
 
-pub(super) fn report(plane: &DataPlane) -> String {
-    let events = &plane.timing.events;
+/// Returns the report at Unix time `now`, in seconds.
+pub(super) fn report(timing: &Timing, thresholds: &Thresholds, now: i64) -> String {
+    let events = &timing.events;
     if events.iter().len() == 0 {
-        return match plane.settings.thresholds.spike {
+        return match thresholds.spike {
             None => DISABLED,
             Some(_) => HEALTHY,
         }
         .to_owned();
     }
-    let now = plane.outbox.now.unix().0.div_euclid(1000);
     let mut text = "I have observed latency spikes on this node.\n\n".to_owned();
     for (index, (kind, series)) in events.iter().enumerate() {
         describe(&mut text, index + 1, kind, series, now);
     }
     text.push_str("\nWhat you may do about them:\n\n");
     for (kind, _) in events.iter() {
-        advise(&mut text, plane, kind);
+        advise(&mut text, thresholds, kind);
     }
     text
 }
@@ -54,8 +54,7 @@ fn describe(text: &mut String, number: usize, kind: &str, series: &Series, now: 
     );
 }
 
-fn advise(text: &mut String, plane: &DataPlane, kind: &str) {
-    let thresholds = &plane.settings.thresholds;
+fn advise(text: &mut String, thresholds: &Thresholds, kind: &str) {
     match kind {
         "command" => {
             let wanted = thresholds.spike.unwrap_or(0).saturating_mul(1_000_000);

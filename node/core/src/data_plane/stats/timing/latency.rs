@@ -1,128 +1,92 @@
 //! `LATENCY` and its subcommands.
 
 use shoal_keyspace::command::find_by_full_name;
-use shoal_resp::ReplyWriter;
 
-use super::events::{Sample, Series};
 use super::histogram::Durations;
-use super::{doctor, graph};
-use crate::data_plane::DataPlane;
+use super::{Timing, TimingContext, doctor, graph};
 use crate::data_plane::execution::call::{Call, Flow};
-
-const fn number(value: u64) -> i64 {
-    // Milliseconds and counts stay far below.
-    value.cast_signed()
-}
+use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 
 /// `LATENCY DOCTOR`.
-pub(crate) fn doctor(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let report = doctor::report(plane);
-    let mut reply = plane.clients.reply(call.client);
-    reply.verbatim(b"txt", report.as_bytes());
-    Flow::Next
+pub(crate) fn doctor(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
+    let now = call.now.unix().0.div_euclid(1000);
+    let report = doctor::report(cx.timing, &cx.settings.thresholds, now);
+    Ok(Reply::Text(report))
 }
 
 /// `LATENCY GRAPH event`
-pub(crate) fn graph(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let kind = call.arg(2).unwrap_or_default();
-    let now = call.now.unix().0.div_euclid(1000);
-    let Some((kind, series)) = plane.timing.events.get(kind) else {
-        let kind = String::from_utf8_lossy(kind).into_owned();
-        let text = format!("ERR No samples available for event '{kind}'");
-        return plane.clients.error(call.client, &text);
+pub(crate) fn graph(timing: &mut Timing, call: &Call<'_>) -> Outcome {
+    let Some((kind, series)) = timing.events.get(call.arg(2).unwrap_or_default()) else {
+        let kind = call.arg_lossy(2);
+        return Err(format!("ERR No samples available for event '{kind}'"));
     };
-    let text = graph::graph(kind, series, now);
-    plane
-        .clients
-        .reply(call.client)
-        .verbatim(b"txt", text.as_bytes());
-    Flow::Next
+    let now = call.now.unix().0.div_euclid(1000);
+    Ok(Reply::Text(graph::graph(kind, series, now)))
 }
 
 /// `LATENCY HISTORY event`
-pub(crate) fn history(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let series = plane.timing.events.get(call.arg(2).unwrap_or_default());
-    let samples: Vec<Sample> = series.map_or_else(Vec::new, |(_, series)| {
-        series.samples.iter().copied().collect()
-    });
-    let mut reply = plane.clients.reply(call.client);
+pub(crate) fn history(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
+    let found = cx.timing.events.get(call.arg(2).unwrap_or_default());
+    let samples: Vec<_> = found.iter().flat_map(|(_, it)| &it.samples).collect();
+    let mut reply = cx.clients.reply(call.client);
     reply.array(samples.len());
     for sample in samples {
         reply.array(2);
         reply.integer(sample.unix_seconds);
-        reply.integer(number(sample.millis));
+        reply.count(sample.millis);
     }
     Flow::Next
 }
 
 /// `LATENCY LATEST`
-pub(crate) fn latest(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let last = |(kind, series): (&'static str, &Series)| {
-        let sample = series.samples.back().copied();
-        sample.map(|sample| (kind, sample, series.worst))
-    };
-    let all: Vec<_> = plane.timing.events.iter().filter_map(last).collect();
-    let mut reply = plane.clients.reply(call.client);
-    reply.array(all.len());
-    for (kind, sample, worst) in all {
+pub(crate) fn latest(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
+    let events = cx.timing.events.iter();
+    let latest = events.filter_map(|(kind, it)| Some((kind, it.samples.back()?, it.worst)));
+    let latest: Vec<_> = latest.collect();
+    let mut reply = cx.clients.reply(call.client);
+    reply.array(latest.len());
+    for (kind, sample, worst) in latest {
         reply.array(4);
         reply.bulk(kind.as_bytes());
         reply.integer(sample.unix_seconds);
-        reply.integer(number(sample.millis));
-        reply.integer(number(worst));
+        reply.count(sample.millis);
+        reply.count(worst);
     }
     Flow::Next
 }
 
 /// `LATENCY RESET [event …]`
-pub(crate) fn reset(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn reset(timing: &mut Timing, call: &Call<'_>) -> Outcome {
     let kinds = call.args.slice(2..);
-    let count = plane.timing.events.reset(kinds.iter(), kinds.is_empty());
-    plane
-        .clients
-        .reply(call.client)
-        .integer(number(count as u64));
-    Flow::Next
+    let count = timing.events.reset(kinds.iter(), kinds.is_empty());
+    Ok(Reply::count(count))
 }
 
 /// `LATENCY HISTOGRAM [command …]`
-pub(crate) fn histogram(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let named = call.args.slice(2..);
-    let all = plane.timing.commands().by_name();
-    let wanted: Vec<&str> = match named.is_empty() {
-        true => all.keys().copied().collect(),
-        false => named
-            .iter()
-            .filter_map(find_by_full_name)
-            .flat_map(|spec| core::iter::once(spec).chain(spec.subcommands))
-            .map(|spec| spec.name)
-            .collect(),
+pub(crate) fn histogram(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
+    let (named, all) = (call.args.slice(2..), cx.timing.commands().by_name());
+    let names: Vec<&str> = if named.is_empty() {
+        all.keys().copied().collect()
+    } else {
+        let specs = named.iter().filter_map(find_by_full_name);
+        let specs = specs.flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
+        specs.map(|spec| spec.name).collect()
     };
-    let known = |name: &str| {
-        let (name, stat) = all.get_key_value(name)?;
-        let durations = stat.durations.as_deref()?;
-        Some((*name, durations.calls(), durations.cumulative()))
-    };
-    let rows: Vec<_> = wanted.into_iter().filter_map(known).collect();
-    let mut reply = plane.clients.reply(call.client);
+    let row = |name| Some((name, all.get(name)?.durations.as_deref()?));
+    let rows: Vec<_> = names.into_iter().filter_map(row).collect();
+    let mut reply = cx.clients.reply(call.client);
     reply.map(rows.len());
-    for (name, calls, bounds) in rows {
-        reply.bulk(name.as_bytes());
-        show(&mut reply, calls, &bounds);
+    for (name, durations) in rows {
+        let bounds = durations.cumulative();
+        reply.field(name).map(2);
+        reply.field("calls").count(durations.calls());
+        reply.field("histogram_usec").map(bounds.len());
+        for (micros, count) in bounds {
+            reply.count(micros);
+            reply.count(count);
+        }
     }
     Flow::Next
-}
-
-fn show(reply: &mut ReplyWriter<'_>, calls: u64, bounds: &[(u64, u64)]) {
-    reply.map(2);
-    reply.bulk(b"calls");
-    reply.integer(number(calls));
-    reply.bulk(b"histogram_usec");
-    reply.map(bounds.len());
-    for (micros, count) in bounds {
-        reply.integer(number(*micros));
-        reply.integer(number(*count));
-    }
 }
 
 /// The percentiles that the configuration names, as `INFO latencystats` shows them: `p50=1.003,p99=2.007`.

@@ -20,6 +20,8 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_resp::Args;
 use shoal_slots::{Instant, Now};
 
+use crate::data_plane::DataPlane;
+use crate::data_plane::clients::Clients;
 use crate::data_plane::clients::session::Session;
 use crate::data_plane::settings::Settings;
 use command_log::CommandLog;
@@ -28,6 +30,14 @@ use commands::CommandStats;
 pub(crate) use command_log::LogKind;
 pub(crate) use latency::percentiles;
 pub(crate) use redact::redacted;
+
+context! {
+    /// The state that `LATENCY`, `SLOWLOG` and `COMMANDLOG` report.
+    pub(crate) struct TimingContext from DataPlane {
+        mut { timing: Timing, clients: Clients }
+        ref { settings: Settings }
+    }
+}
 
 /// Nanoseconds since some moment: what the shell lends.
 pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;

@@ -1,0 +1,95 @@
+//! Checks commands against the permissions of the client's user.
+
+use std::sync::Arc;
+
+use shoal_acl::{Context, Databases, Denied, Entry, Reason, User};
+use shoal_keyspace::command::CommandSpec;
+use shoal_resp::Args;
+
+use super::{Access, context_of};
+use crate::data_plane::clients::Clients;
+use crate::data_plane::clients::session::Flags;
+use crate::data_plane::dataset::scripts::Scripting;
+use crate::data_plane::execution::owned_request::encoded_len;
+use crate::data_plane::outbox::Outbox;
+use crate::data_plane::settings::Settings;
+use crate::data_plane::{ClientId, DataPlane};
+
+context! {
+    /// The state for checking a command and recording its denial.
+    pub(crate) struct Permissions from DataPlane {
+        mut { access: Access }
+        ref { clients: Clients, scripts: Scripting, settings: Settings, outbox: Outbox }
+    }
+}
+
+impl<'a> Permissions<'a> {
+    /// Returns the user of a client. A script that outlives its caller keeps the user that it
+    /// started with. Commands from the primary or the AOF have no user and are not checked.
+    pub(crate) fn user_of(&self, client: ClientId) -> Option<&'a Arc<User>> {
+        if client.is_nobody() {
+            return None;
+        }
+        let user = self.clients.get(client).map(|session| &session.user);
+        user.or_else(|| self.scripts.user())
+    }
+
+    pub(crate) const fn databases_from(&self, selected: usize) -> Databases {
+        let count = self.settings.databases;
+        Databases { selected, count }
+    }
+
+    /// Returns whether a client may execute a command in database `db`. Records nothing.
+    #[cold]
+    pub(crate) fn permits(
+        &self,
+        client: ClientId,
+        db: usize,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) -> bool {
+        let (user, databases) = (self.user_of(client), self.databases_from(db));
+        user.is_none_or(|user| user.check_in(databases, spec, args).is_ok())
+    }
+
+    /// Checks a command that a client sent directly. Returns the error reply if it is denied.
+    pub(crate) fn refusal(
+        &mut self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+    ) -> Option<String> {
+        let session = self.clients.get(client)?;
+        if !session.flags.contains(Flags::LIMITED) {
+            return None;
+        }
+        let (db, context) = (session.next_db(), context_of(session.flags));
+        let (user, denied) = self.denied(client, db, spec, args, context)?;
+        Some(denied.reply(&user, spec, self.access.users.policy()))
+    }
+
+    /// Checks a command. If it is denied, adds it to the ACL log and returns the user and the reason.
+    pub(crate) fn denied(
+        &mut self,
+        client: ClientId,
+        db: usize,
+        spec: &'static CommandSpec,
+        args: Args<'_>,
+        context: Context,
+    ) -> Option<(Arc<User>, Denied)> {
+        let user = self.user_of(client)?;
+        let denied = user.check_in(self.databases_from(db), spec, args).err()?;
+        let object = match denied.reason {
+            Reason::Command | Reason::Auth => spec.name.as_bytes(),
+            Reason::Database if denied.index == 0 => spec.name.as_bytes(),
+            Reason::Database | Reason::Key | Reason::Channel => {
+                args.get(denied.index).unwrap_or_default()
+            }
+        };
+        let (reason, now) = (denied.reason, self.outbox.now);
+        let line = self.clients.line_of(client, now.instant, encoded_len(args));
+        let entry = Entry::new(reason, context, object, user.name(), line, now.unix());
+        self.access.note_denied(entry);
+        Some((Arc::clone(user), denied))
+    }
+}
