@@ -1,16 +1,37 @@
-//! What the allocator says of itself, and what it can be told. Without jemalloc it says nothing.
+//! Statistics and control of jemalloc. They cover the whole process, so a node uses them only under
+//! [`ProcessControl::ALLOCATOR`](crate::ProcessControl::ALLOCATOR).
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryFacts};
 
 const NOT_PERMITTED: &str = "Operation not permitted";
+const NOT_SUPPORTED: &str = "Stats not supported for the current allocator";
 
-/// Carries out what the plane asks of the allocator.
+/// Evaluates the first expression if the node controls jemalloc, and the second one otherwise.
+macro_rules! if_jemalloc {
+    ($jemalloc:expr, $other:expr) => {
+        'result: {
+            #[cfg(feature = "jemalloc")]
+            if crate::context::controls(crate::ProcessControl::ALLOCATOR) {
+                break 'result $jemalloc;
+            }
+            break 'result $other;
+        }
+    };
+}
+
+/// Carries out a request of the data plane.
+#[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, String> {
     match request {
-        AllocatorRequest::Purge => imp::purge().map(|()| AllocatorAnswer::Done),
-        AllocatorRequest::Stats => imp::report().map(AllocatorAnswer::Report),
+        AllocatorRequest::Purge => {
+            if_jemalloc!(jemalloc::purge(), Ok(())).map(|()| AllocatorAnswer::Done)
+        }
+        AllocatorRequest::Stats => {
+            if_jemalloc!(jemalloc::report(), Ok(NOT_SUPPORTED.into())).map(AllocatorAnswer::Report)
+        }
         AllocatorRequest::Control { name, value } => {
-            imp::control(name, value).map(AllocatorAnswer::Number)
+            if_jemalloc!(jemalloc::control(name, value), Err(NOT_SUPPORTED.into()))
+                .map(AllocatorAnswer::Number)
         }
         // The one name that tests use, and it is about doing something.
         AllocatorRequest::Text { name, value } if name == b"thread.tcache.flush" => {
@@ -20,42 +41,42 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
                 .ok_or_else(|| NOT_PERMITTED.to_owned())
         }
         AllocatorRequest::Text { value: Some(_), .. } => Err(NOT_PERMITTED.to_owned()),
-        AllocatorRequest::Text { name, value: None } => imp::text(name).map(AllocatorAnswer::Text),
+        AllocatorRequest::Text { name, value: None } => {
+            if_jemalloc!(jemalloc::text(name), Err(NOT_SUPPORTED.into())).map(AllocatorAnswer::Text)
+        }
     }
 }
 
 /// The allocator's name and version: `jemalloc-5.3.0`.
 pub(crate) fn name() -> String {
-    imp::name()
+    if_jemalloc!(jemalloc::name(), "libc".into())
 }
 
 /// Gives what this thread freed back to all: until then it counts as allocated.
 pub(crate) fn flush_thread_cache() {
-    imp::flush_thread_cache();
+    if_jemalloc!(jemalloc::flush_thread_cache(), ());
 }
 
 /// Lets the allocator give memory back to the system on threads of its own, or not.
+#[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn work_in_background(enabled: bool) {
-    imp::work_in_background(enabled);
+    if_jemalloc!(jemalloc::work_in_background(enabled), ());
 }
 
 /// Asks the allocator how much it has given out. Kept, so that the names are looked up once.
-pub(crate) struct Probe(imp::Probe);
+#[derive(Default)]
+pub(crate) struct Probe(#[cfg(feature = "jemalloc")] std::cell::OnceCell<jemalloc::Probe>);
 
 impl Probe {
-    pub(crate) fn new() -> Self {
-        Self(imp::Probe::new())
-    }
-
     /// Everything but the size of the process. What any thread has freed counts as free.
     pub(crate) fn read(&self) -> MemoryFacts {
         flush_thread_cache();
-        self.0.read().unwrap_or_default()
+        if_jemalloc!(self.0.get_or_init(jemalloc::Probe::new).read(), None).unwrap_or_default()
     }
 }
 
 #[cfg(feature = "jemalloc")]
-mod imp {
+mod jemalloc {
     use shoal_core::MemoryFacts;
     use tikv_jemalloc_ctl::{
         Access, AsName, arenas, background_thread, epoch, epoch_mib, stats, stats_print, version,
@@ -203,48 +224,5 @@ mod imp {
             Access::<bool>::write(name, value != 0).map_err(|error| error.to_string())?;
         }
         Ok(before.into())
-    }
-}
-
-#[cfg(not(feature = "jemalloc"))]
-mod imp {
-    use shoal_core::MemoryFacts;
-
-    const NOT_HERE: &str = "Stats not supported for the current allocator";
-
-    pub(super) struct Probe;
-
-    impl Probe {
-        pub(super) const fn new() -> Self {
-            Self
-        }
-
-        pub(super) const fn read(&self) -> Option<MemoryFacts> {
-            None
-        }
-    }
-
-    pub(super) fn name() -> String {
-        "libc".to_owned()
-    }
-
-    pub(super) const fn purge() -> Result<(), String> {
-        Ok(())
-    }
-
-    pub(super) const fn flush_thread_cache() {}
-
-    pub(super) const fn work_in_background(_enabled: bool) {}
-
-    pub(super) fn report() -> Result<String, String> {
-        Ok(NOT_HERE.to_owned())
-    }
-
-    pub(super) fn control(_name: Vec<u8>, _value: Option<i64>) -> Result<i64, String> {
-        Err(NOT_HERE.to_owned())
-    }
-
-    pub(super) fn text(_name: Vec<u8>) -> Result<Vec<u8>, String> {
-        Err(NOT_HERE.to_owned())
     }
 }

@@ -19,9 +19,10 @@ use shoal_platform::gate::{Gate, Permit, SHORT_GRACE, pool_size};
 use shoal_platform::system_text;
 use shoal_platform::tls::{Stream, is_hang_up};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinHandle, spawn_local};
+use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::connection::{Protocol, carry};
+use crate::context::spawn_local;
 use crate::control::Control;
 use crate::outbox::Outbox;
 use crate::tls::Purpose;

@@ -17,9 +17,9 @@ use shoal_platform::clock::Clock;
 use shoal_platform::system_text;
 use shoal_slots::{Instant, Now};
 use tokio::sync::mpsc;
-use tokio::task::spawn_local;
 
 use crate::bus::Bus;
+use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
 use crate::driver::{Driver, Plane, Shared};
 use crate::log;
@@ -67,7 +67,7 @@ impl ToControlThread {
             let now = self.clock.now().instant.as_micros();
             self.pulse.store(now, Ordering::Relaxed);
         } else {
-            // The control thread ends only with the process.
+            // The control thread ends only with the node.
             let _ = self.queue.send(message);
         }
     }
@@ -101,7 +101,7 @@ impl ControlQueues {
     }
 }
 
-/// Runs the control plane until the process ends. Called on its own thread, inside its own runtime.
+/// Runs the control plane until the node stops. Called on its own thread, inside its own runtime.
 pub(crate) async fn run(
     plane: ControlPlane,
     clock: Clock,
@@ -158,7 +158,7 @@ impl Plane for ControlPlane {
             control.shell.bus.send(transmit);
         }
         while let Some(message) = self.poll_to_data() {
-            // The data thread ends only with the process.
+            // The data thread ends only with the node.
             let _ = control.shell.to_data.send(message);
         }
     }
@@ -204,7 +204,7 @@ impl ControlEventHandler for Handler<'_> {
             }
             _ => {
                 shell.queued.set(shell.queued.get() + 1);
-                // The task ends only with the process.
+                // The task ends only with the node.
                 let _ = shell.saves.send(Save {
                     generation,
                     text,
@@ -219,8 +219,7 @@ impl ControlEventHandler for Handler<'_> {
     }
 
     fn fatal(&mut self, reason: String) {
-        log::warning(&reason);
-        std::process::exit(1);
+        context::fail(reason);
     }
 }
 
@@ -276,9 +275,9 @@ async fn save_in_order(control: Rc<Control>, mut to_save: mpsc::UnboundedReceive
             let result = file.save(&last.text, fsync).map(close_elsewhere);
             (file, result)
         });
-        let Ok((file, result)) = written.await else {
-            return;
-        };
+        let (file, result) = written
+            .await
+            .unwrap_or_else(|error| context::crash(error.to_string()));
         *control.shell.file.borrow_mut() = Some(file);
         let queued = &control.shell.queued;
         queued.set(queued.get().saturating_sub(generations.len()));

@@ -16,11 +16,10 @@ use shoal_platform::fs::replace;
 use shoal_platform::system_text;
 use shoal_slots::Instant;
 use tokio::sync::{Notify, mpsc};
-use tokio::task::spawn_local;
 
-use crate::again::Start;
 use crate::allocator::Probe;
 use crate::clients::{self, Batch, Close, Connections};
+use crate::context::{self, spawn_local};
 use crate::control::ToControlThread;
 use crate::disk::Lanes;
 use crate::driver::{Driver, Plane};
@@ -30,12 +29,11 @@ use crate::lazyfree::Lazyfree;
 use crate::links::{Links, Remote};
 use crate::metrics::Metrics;
 use crate::options::Changed;
-use crate::shutdown::Shutdown;
 use crate::timer::Timer;
 use crate::tls::Tls;
-use crate::{allocator, facts, log, metrics, process};
+use crate::{Exit, allocator, facts, log, metrics, process};
 
-/// How long the process waits at its end for clients to take their replies.
+/// How long the node waits at its exit for clients to take their replies.
 const LAST_WORDS_MAX: Duration = Duration::from_millis(100);
 /// How many messages of the control plane are handled before clients get a turn.
 const MESSAGES_PER_TURN: usize = 64;
@@ -58,25 +56,20 @@ pub(crate) struct DataShell {
     pub(crate) serve: Notify,
     lazyfree: Lazyfree,
     to_control: Option<ToControlThread>,
-    /// Rings when the process is to end.
-    shutdown: Rc<Shutdown>,
     pub(crate) config_file: Option<PathBuf>,
     lanes: Lanes,
     pub(crate) tls: Tls,
     /// Options that changed and concern the shell.
     changed_options: mpsc::UnboundedSender<Changed>,
-    start: Start,
 }
 
 /// What the data thread is given.
 pub(crate) struct DataParts {
     pub(crate) to_control: Option<ToControlThread>,
-    pub(crate) shutdown: Rc<Shutdown>,
     pub(crate) config_file: Option<PathBuf>,
     pub(crate) lanes: Lanes,
     pub(crate) tls: Tls,
     pub(crate) changed_options: mpsc::UnboundedSender<Changed>,
-    pub(crate) start: Start,
     pub(crate) visitor: Visitor,
 }
 
@@ -93,12 +86,10 @@ impl DataShell {
             serve: Notify::new(),
             lazyfree: Lazyfree::start(config.bio_cpulist()),
             to_control: parts.to_control,
-            shutdown: parts.shutdown,
             config_file: parts.config_file,
             lanes: parts.lanes,
             tls: parts.tls,
             changed_options: parts.changed_options,
-            start: parts.start,
         }
     }
 }
@@ -223,7 +214,7 @@ impl Data {
         self.plane.lock().set_process_facts(facts.clone());
         self.plane
             .lock()
-            .set_memory_facts(facts::memory(&Probe::new()));
+            .set_memory_facts(facts::memory(&Probe::default()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
         spawn_local(metrics::hear(self.clone()));
@@ -318,7 +309,8 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn shutdown(&mut self, request: ShutdownRequest) {
-        self.data.shell.shutdown.begin(request);
+        let exit = request.restart.map_or(Exit::Shutdown, Exit::Restart);
+        context::current().lifetime.stop(exit);
     }
 
     fn rewrite_config(&mut self, ticket: Ticket) {
@@ -332,18 +324,16 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>) {
-        // The task that follows them ends only with the process.
+        // The task that follows them ends only with the node.
         let _ = self.data.shell.changed_options.send((ticket, options));
     }
 
     fn crash(&mut self, reason: String) {
-        log::warning(&format!("{reason}. Aborting."));
-        process::abort();
+        context::crash(reason);
     }
 
     fn start_again(&mut self, pause: Duration) {
-        log::warning(&self.data.shell.start.again(pause));
-        process::abort();
+        context::halt(Exit::Restart(pause));
     }
 
     fn free(&mut self, garbage: Graveyard) {
@@ -363,8 +353,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn fatal(&mut self, reason: String) {
-        log::warning(&reason);
-        std::process::exit(1);
+        context::fail(reason);
     }
 
     fn log(&mut self, level: LogLevel, text: String) {
@@ -377,7 +366,7 @@ impl DataEventHandler for Handler<'_> {
 async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
     const BUSY: Duration = Duration::from_millis(100);
     const IDLE: Duration = Duration::from_secs(1);
-    let probe = Probe::new();
+    let probe = Probe::default();
     let mut refreshed = data.clock.now().instant;
     let timer = Timer::new(data.clock);
     let pass = |time| timer.wait(Some(data.clock.now().instant + time));

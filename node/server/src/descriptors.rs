@@ -7,7 +7,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use shoal_config::Config;
 use shoal_platform::gate::{self, POOL_MAX, descriptor_limit};
 
-use crate::log;
+use crate::{ProcessControl, context, log};
 
 /// Descriptors for listeners, runtimes and files. Redis reserves the same number.
 const BASE: u64 = 32;
@@ -21,14 +21,15 @@ pub(crate) struct Shortage {
     pub(crate) maxclients: u32,
 }
 
-/// Raises the limit on open files to what the configuration requires, as far as the system allows.
+/// Raises the limit on open files to what the configuration requires, as far as the system and
+/// [`ProcessControl::LIMITS`] allow.
 ///
 /// # Errors
 /// Returns the shortage if `maxclients` does not fit.
 pub(crate) fn raise_limit(config: &Config) -> Result<(), Shortage> {
     let clients = u64::from(config.maxclients());
     let wanted = clients + reserve(config, POOL_MAX as u64);
-    if descriptor_limit() < wanted {
+    if descriptor_limit() < wanted && context::controls(ProcessControl::LIMITS) {
         let maximum = getrlimit(Resource::Nofile).maximum;
         let current = Some(maximum.map_or(wanted, |maximum| maximum.min(wanted)));
         // A failure leaves the old limit, which is checked below.

@@ -5,13 +5,14 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use shoal_platform::clock::Clock;
 use shoal_slots::Instant;
 use tokio::sync::Notify;
 
+use crate::context;
 use crate::fairness::others_first;
 use crate::timer::Timer;
 
@@ -55,17 +56,13 @@ impl<P> Shared<P> {
 
     /// Waits until no other thread calls it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, P> {
-        // A panic ends the process: no thread sees what it left.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        // A panic or a fatal error may have left the plane inconsistent. The node is stopping.
+        self.0.lock().unwrap_or_else(|_| context::unwind())
     }
 
     /// The plane, if no other thread calls it at this moment.
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, P>> {
-        match self.0.try_lock() {
-            Ok(plane) => Some(plane),
-            Err(TryLockError::Poisoned(plane)) => Some(plane.into_inner()),
-            Err(TryLockError::WouldBlock) => None,
-        }
+        self.0.try_lock().ok()
     }
 }
 

@@ -4,6 +4,7 @@ use shoal_core::{MemoryFacts, ProcessFacts};
 
 use crate::allocator::{self, Probe};
 use crate::process::usage::{self, CpuTime};
+use crate::{ProcessControl, context};
 
 /// What does not change while the process runs.
 pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
@@ -38,6 +39,10 @@ pub(crate) fn refresh(facts: &mut ProcessFacts) {
 
 /// What is known of the memory at this moment. An allocator that says nothing is taken to have given out all of it.
 pub(crate) fn memory(probe: &Probe) -> MemoryFacts {
+    if !context::controls(ProcessControl::ALLOCATOR) {
+        // The process has other users of memory, so the plane relies on its own accounting.
+        return MemoryFacts::default();
+    }
     let mut facts = probe.read();
     facts.rss = usage::resident_memory().unwrap_or(0);
     if facts.allocated == 0 {

@@ -1,11 +1,10 @@
 //! The thread that frees what was deleted: large values and whole tables.
 
 use std::sync::mpsc::{Sender, channel};
-use std::thread;
 
 use shoal_keyspace::Graveyard;
 
-use crate::{allocator, process};
+use crate::{allocator, context};
 
 /// Where to send what is to be freed.
 pub(crate) struct Lazyfree {
@@ -16,12 +15,8 @@ impl Lazyfree {
     /// Starts the thread, on these processors. It ends with the sender.
     pub(crate) fn start(cpulist: Option<String>) -> Self {
         let (sender, receiver) = channel::<Graveyard>();
-        let started = thread::Builder::new()
-            .name("lazyfree".to_owned())
-            .spawn(move || {
-                process::pin(cpulist.as_deref());
-                receiver.into_iter().for_each(free);
-            });
+        let work = move || receiver.into_iter().for_each(free);
+        let started = context::spawn_thread("lazyfree", cpulist, work);
         Self {
             sender: started.is_ok().then_some(sender),
         }

@@ -1,20 +1,21 @@
 #![doc = include_str!("../README.md")]
 
-mod again;
 mod allocator;
+mod builder;
 mod bus;
+mod cli;
 mod clients;
 mod connection;
 mod container;
+mod context;
 mod control;
-mod daemon;
 mod data;
 mod descriptors;
 mod disk;
 mod driver;
+mod error;
 mod facts;
 mod fairness;
-mod host;
 mod io_threads;
 mod lazyfree;
 mod links;
@@ -24,6 +25,7 @@ mod logo;
 mod metrics;
 mod names;
 mod neighbours;
+mod node;
 mod options;
 mod outbox;
 mod process;
@@ -32,9 +34,15 @@ mod server_thread;
 mod shutdown;
 mod socket;
 mod startup;
-mod supervisor;
 mod syslog;
 mod timer;
 mod tls;
+mod working_dir;
 
-pub use startup::main;
+pub use shoal_config::{Config, FatalError};
+
+pub use builder::Builder;
+pub use cli::main;
+pub use error::{Exit, ShutdownError, StartError, StartErrorKind};
+pub use process::ProcessControl;
+pub use server::{Addresses, Server};

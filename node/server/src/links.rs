@@ -12,9 +12,10 @@ use bytes::Bytes;
 use shoal_core::{DataLinkId, LinkInput, PrimaryLinkInput};
 use shoal_platform::system_text;
 use tokio::net::TcpStream;
-use tokio::task::{AbortHandle, spawn_local};
+use tokio::task::AbortHandle;
 
 use crate::connection::{Protocol, carry};
+use crate::context::spawn_local;
 use crate::data::Data;
 use crate::outbox::Outbox;
 use crate::tls::Purpose;

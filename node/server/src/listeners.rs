@@ -1,19 +1,23 @@
 //! Where clients and peers come in: the sockets of `bind`, `port`, `tls-port` and `unixsocket`, and the tasks that accept on them.
 
+use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 use std::rc::Rc;
 
 use rustix::io::Errno;
 use shoal_config::Config;
 use shoal_platform::system_text;
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
-use tokio::net::{TcpListener, UnixListener};
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::net::UnixListener;
+use tokio::task::JoinHandle;
 
+use crate::context::spawn_local;
 use crate::data::Data;
-use crate::{clients, log};
+use crate::working_dir::{WorkingDir, resolve};
+use crate::{Addresses, StartError, StartErrorKind, clients, log};
 
 /// The two kinds of ports.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -40,10 +44,60 @@ impl Kind {
     }
 }
 
+/// Listeners on ephemeral ports, bound early so that the configuration can name their ports.
+#[derive(Default)]
+pub(crate) struct Ports(BTreeMap<u16, Vec<TcpListener>>);
+
+impl Ports {
+    /// Binds an ephemeral port for each enabled listener, and writes it into `config`.
+    pub(crate) fn ephemeral(config: &mut Config) -> Result<Self, StartError> {
+        /// The port that the first address is assigned may be in use on another address.
+        const ATTEMPTS: usize = 16;
+        let (mut ports, mut options) = (Self::default(), String::new());
+        for (option, enabled) in [
+            ("port", config.port() != 0),
+            ("tls-port", config.tls_port() != 0),
+            ("cluster-port", config.cluster_enabled()),
+            ("metrics-port", config.metrics_port() != 0),
+        ] {
+            if !enabled {
+                continue;
+            }
+            let first_success = |result: io::Result<_>, _| result.or_else(|_| tcp(config, 0));
+            let listeners = (1..ATTEMPTS).fold(tcp(config, 0), first_success);
+            let listeners = listeners.map_err(|error| cannot_listen(0, option, error))?;
+            if let Some(address) = addresses(&listeners).first() {
+                options.push_str(&format!("{option} {}\n", address.port()));
+                ports.0.insert(address.port(), listeners);
+            }
+        }
+        // `cluster-port` is immutable, so only loading can set it.
+        let loaded = config.load(None, options.as_bytes(), &mut WorkingDir::private());
+        loaded.map_err(|error| StartErrorKind::Config.error(error.to_string()))?;
+        Ok(ports)
+    }
+
+    /// Returns the listeners for `port`, and binds them unless they are bound already.
+    pub(crate) fn listen(&mut self, config: &Config, port: u16) -> io::Result<Vec<TcpListener>> {
+        self.0.remove(&port).map_or_else(|| tcp(config, port), Ok)
+    }
+}
+
+/// Returns the local addresses of `listeners`.
+pub(crate) fn addresses(listeners: &[TcpListener]) -> Vec<SocketAddr> {
+    listeners.iter().flat_map(TcpListener::local_addr).collect()
+}
+
+/// Returns the error for a port that cannot be bound.
+pub(crate) fn cannot_listen(port: u16, name: &str, error: io::Error) -> StartError {
+    let message = format!("Failed listening on port {port} ({name}), aborting.");
+    StartErrorKind::Listen.error(message).caused_by(error)
+}
+
 /// Sockets that listen, before a task accepts on them.
 pub(crate) struct Listeners {
-    plain: Vec<TcpListener>,
-    tls: Vec<TcpListener>,
+    plain: Vec<tokio::net::TcpListener>,
+    tls: Vec<tokio::net::TcpListener>,
     unix: Option<(UnixListener, String)>,
 }
 
@@ -52,15 +106,26 @@ impl Listeners {
     ///
     /// # Errors
     /// Why that cannot be, for the log.
-    pub(crate) fn open(config: &Config) -> Result<Self, String> {
+    pub(crate) fn open(config: &Config, ports: &mut Ports) -> Result<Self, StartError> {
         let listeners = Self {
-            plain: listen_on(Kind::Plain, config)?,
-            tls: listen_on(Kind::Tls, config)?,
+            plain: listen_on(Kind::Plain, config, ports)?,
+            tls: listen_on(Kind::Tls, config, ports)?,
             unix: listen_unix(config)?,
         };
-        match listeners.plain.is_empty() && listeners.tls.is_empty() && listeners.unix.is_none() {
-            true => Err("Configured to not listen anywhere, exiting.".into()),
-            false => Ok(listeners),
+        if listeners.addresses() == Addresses::default() {
+            return Err(StartErrorKind::Config.error("Configured to not listen anywhere, exiting."));
+        }
+        Ok(listeners)
+    }
+
+    /// Returns the addresses for clients.
+    pub(crate) fn addresses(&self) -> Addresses {
+        let local = tokio::net::TcpListener::local_addr;
+        Addresses {
+            client: self.plain.iter().flat_map(local).collect(),
+            tls: self.tls.iter().flat_map(local).collect(),
+            unix: self.unix.as_ref().map(|(_, path)| resolve(path)),
+            ..Addresses::default()
         }
     }
 }
@@ -93,7 +158,7 @@ impl Accepting {
         accepting
     }
 
-    fn accept(&mut self, kind: Kind, listeners: Vec<TcpListener>) {
+    fn accept(&mut self, kind: Kind, listeners: Vec<tokio::net::TcpListener>) {
         let data = &self.data;
         let tasks = listeners.into_iter().map(|listener| match kind {
             Kind::Plain => spawn_local(clients::accept_tcp(data.clone(), listener)),
@@ -120,30 +185,43 @@ impl Accepting {
             task.abort();
             let _ = task.await;
         }
-        let listeners = listen_on(kind, config).map_err(|reason| log::warning(&reason))?;
+        let listeners = listen_on(kind, config, &mut Ports::default());
+        let listeners = listeners.map_err(|error| log::warning(&error.to_string()))?;
         self.accept(kind, listeners);
         Ok(())
     }
 }
 
-fn listen_on(kind: Kind, config: &Config) -> Result<Vec<TcpListener>, String> {
+fn listen_on(
+    kind: Kind,
+    config: &Config,
+    ports: &mut Ports,
+) -> Result<Vec<tokio::net::TcpListener>, StartError> {
     let (port, name) = (kind.port(config), kind.name());
     if port == 0 {
         return Ok(Vec::new());
     }
-    tcp(config, port).map_err(|_| format!("Failed listening on port {port} ({name}), aborting."))
+    let register = |listeners: Vec<_>| {
+        listeners
+            .into_iter()
+            .map(tokio::net::TcpListener::from_std)
+            .collect()
+    };
+    let listeners = ports.listen(config, port).and_then(register);
+    listeners.map_err(|error| cannot_listen(port, name, error))
 }
 
-fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, String> {
+fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, StartError> {
     let Some(path) = config.unixsocket() else {
         return Ok(None);
     };
-    match unix(&path, config.unixsocketperm(), backlog(config)) {
+    match unix(&resolve(&path), config.unixsocketperm(), backlog(config)) {
         Ok(listener) => Ok(Some((listener, path))),
         Err(error) => {
             let text = system_text(&error);
             log::warning(&format!("Failed opening Unix socket: bind: {text}"));
-            Err("Failed listening on unix socket, aborting.".into())
+            let message = "Failed listening on unix socket, aborting.";
+            Err(StartErrorKind::Listen.error(message).caused_by(error))
         }
     }
 }
@@ -169,11 +247,12 @@ pub(crate) fn facts(config: &Config) -> Vec<String> {
 }
 
 /// Listens on every address of `bind`; on none, if there is none. An address whose protocol this system does not have is passed
-/// over, and so is one with a leading `-` that this machine does not have.
+/// over, and so is one with a leading `-` that this machine does not have. With port 0, all addresses
+/// use the port that the first one is assigned.
 ///
 /// # Errors
 /// The first address that must be there and is not, or the last one if all were passed over; it was logged.
-pub(crate) fn tcp(config: &Config, port: u16) -> io::Result<Vec<TcpListener>> {
+fn tcp(config: &Config, mut port: u16) -> io::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     let mut last_error = None;
     for written in &config.bind() {
@@ -183,6 +262,7 @@ pub(crate) fn tcp(config: &Config, port: u16) -> io::Result<Vec<TcpListener>> {
         };
         let error = match listen(address, port, config) {
             Ok(listener) => {
+                port = listener.local_addr()?.port();
                 listeners.push(listener);
                 continue;
             }
@@ -213,7 +293,7 @@ fn listen(address: &str, port: u16, config: &Config) -> io::Result<TcpListener> 
         "::*" => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         text => match text.parse() {
             Ok(address) => address,
-            Err(_) => resolve(text, port)?,
+            Err(_) => look_up(text, port)?,
         },
     };
     let socket = Socket::new(
@@ -231,11 +311,11 @@ fn listen(address: &str, port: u16, config: &Config) -> io::Result<TcpListener> 
     socket.bind(&SocketAddr::new(address, port).into())?;
     socket.listen(backlog(config))?;
     socket.set_nonblocking(true)?;
-    TcpListener::from_std(socket.into())
+    Ok(socket.into())
 }
 
 /// How many connections may wait to be accepted.
-pub(crate) fn backlog(config: &Config) -> i32 {
+fn backlog(config: &Config) -> i32 {
     i32::try_from(config.tcp_backlog()).unwrap_or(i32::MAX)
 }
 
@@ -252,7 +332,7 @@ fn set_mark(socket: &Socket, mark: u32) {
 #[cfg(not(target_os = "linux"))]
 fn set_mark(_: &Socket, _: u32) {}
 
-fn resolve(name: &str, port: u16) -> io::Result<IpAddr> {
+fn look_up(name: &str, port: u16) -> io::Result<IpAddr> {
     let mut found = (name, port).to_socket_addrs()?;
     found
         .next()
@@ -278,7 +358,7 @@ fn lacks_protocol(error: &io::Error) -> bool {
 ///
 /// # Errors
 /// What the system says.
-pub(crate) fn unix(path: &str, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener> {
+fn unix(path: &Path, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -290,7 +370,7 @@ pub(crate) fn unix(path: &str, mode: Option<u32>, backlog: i32) -> io::Result<Un
 }
 
 /// A Unix socket that has its mode and does not listen yet: a client that connects before the mode is set would stay connected.
-fn bind_unix(path: &str, mode: Option<u32>) -> io::Result<Socket> {
+fn bind_unix(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     socket.bind(&SockAddr::unix(path)?)?;
     if let Some(mode) = mode {
@@ -309,7 +389,7 @@ mod tests {
     fn a_unix_socket_has_its_mode_before_it_listens() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
-        let socket = bind_unix(path.to_str().unwrap(), Some(0o700)).unwrap();
+        let socket = bind_unix(&path, Some(0o700)).unwrap();
         let mode = std::fs::metadata(&path).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o700);
         let early = UnixStream::connect(&path).unwrap_err();

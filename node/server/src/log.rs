@@ -4,52 +4,74 @@
 //! so that rotating it needs no signal.
 
 use std::borrow::Cow;
-use std::fs::OpenOptions;
-use std::io::Write;
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Mutex, PoisonError};
 
-use shoal_config::Syslog;
+use shoal_config::{Config, Syslog};
 use shoal_core::LogLevel;
-use shoal_platform::clock;
 use shoal_platform::fs::FILE_MODE;
+use shoal_platform::{clock, system_text};
 
-use crate::syslog;
+use crate::working_dir::WorkingDir;
+use crate::{context, syslog};
 
-/// Where lines go; empty: standard output.
-static FILE: Mutex<String> = Mutex::new(String::new());
-/// The system's log, if lines go there too.
-static SYSLOG: Mutex<Option<Syslog>> = Mutex::new(None);
-/// The least level that is logged (`loglevel`). Its words have the order of [`LogLevel`], and one more: nothing.
-static LEVEL: AtomicU8 = AtomicU8::new(LogLevel::Notice as u8);
-/// Who we are: `C` while starting, `M` as a primary, `S` as a replica.
-static ROLE: AtomicU8 = AtomicU8::new(b'C');
-
-/// Sends lines to a file (`None`: standard output).
-pub(crate) fn set_file(path: Option<String>) {
-    *FILE.lock().unwrap_or_else(PoisonError::into_inner) = path.unwrap_or_default();
+/// The log settings of a node. The functions of this module use those of the current node.
+#[derive(Debug)]
+pub(crate) struct Log {
+    /// `None` means standard output.
+    file: Option<String>,
+    syslog: Option<Syslog>,
+    /// `loglevel`, whose values are those of [`LogLevel`] followed by `nothing`.
+    level: AtomicU8,
+    /// `C` while starting, `M` for a primary, `S` for a replica.
+    role: AtomicU8,
 }
 
-/// Sends lines to the system's log as well.
-pub(crate) fn set_syslog(log: Option<Syslog>) {
-    *SYSLOG.lock().unwrap_or_else(PoisonError::into_inner) = log;
+impl Default for Log {
+    fn default() -> Self {
+        Self {
+            file: None,
+            syslog: None,
+            level: AtomicU8::new(LogLevel::Notice as u8),
+            role: AtomicU8::new(b'C'),
+        }
+    }
 }
 
-/// Sets what is logged from now on.
-pub(crate) fn set_level(level: shoal_config::LogLevel) {
-    LEVEL.store(level as u8, Ordering::Relaxed);
-}
+impl Log {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            file: config.logfile(),
+            syslog: config.syslog(),
+            level: AtomicU8::new(config.loglevel() as u8),
+            ..Self::default()
+        }
+    }
 
-/// Sets the letter behind the process id.
-pub(crate) fn set_role(role: u8) {
-    ROLE.store(role, Ordering::Relaxed);
+    /// Checks that `logfile` can be opened, and creates it.
+    pub(crate) fn check_file(config: &Config, dir: &WorkingDir) -> Result<(), String> {
+        let file = config.logfile().map(|path| open(dir, &path)).transpose();
+        file.map(drop)
+            .map_err(|error| format!("Can't open the log file: {}", system_text(&error)))
+    }
+
+    pub(crate) fn set_level(&self, level: shoal_config::LogLevel) {
+        self.level.store(level as u8, Ordering::Relaxed);
+    }
+
+    /// Sets the letter after the process ID.
+    pub(crate) fn set_role(&self, role: u8) {
+        self.role.store(role, Ordering::Relaxed);
+    }
 }
 
 /// Logs a line if its level is on.
 pub(crate) fn log(level: LogLevel, text: &str) {
-    if (level as u8) < LEVEL.load(Ordering::Relaxed) {
+    let log = &context::current().log;
+    if (level as u8) < log.level.load(Ordering::Relaxed) {
         return;
     }
     let mark = match level {
@@ -58,7 +80,7 @@ pub(crate) fn log(level: LogLevel, text: &str) {
         LogLevel::Notice => '*',
         LogLevel::Warning => '#',
     };
-    let role = char::from(ROLE.load(Ordering::Relaxed));
+    let role = char::from(log.role.load(Ordering::Relaxed));
     let text = &one_line(text);
     let now = now();
     let time = now.strftime("%d %b %Y %H:%M:%S");
@@ -67,8 +89,7 @@ pub(crate) fn log(level: LogLevel, text: &str) {
         std::process::id(),
         now.millisecond()
     ));
-    let syslog = SYSLOG.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(syslog) = &*syslog {
+    if let Some(syslog) = &log.syslog {
         // There may be no daemon.
         let _ = syslog::send(syslog, Path::new(syslog::DOOR), (level, &now), text);
     }
@@ -108,18 +129,18 @@ pub(crate) fn notice(text: &str) {
 
 /// Appends text as it is.
 pub(crate) fn raw(text: &str) {
-    let path = FILE.lock().unwrap_or_else(PoisonError::into_inner);
-    // A log that cannot be written must not stop the node; there is nowhere left to complain.
-    let _ = if path.is_empty() {
-        std::io::stdout().write_all(text.as_bytes())
-    } else {
-        let file = OpenOptions::new()
-            .append(true)
-            .create(true)
-            .mode(FILE_MODE)
-            .open(path.as_str());
-        file.and_then(|mut file| file.write_all(text.as_bytes()))
+    let context = context::current();
+    // A log that cannot be written must not stop the node, and the error has nowhere to go.
+    let _ = match &context.log.file {
+        None => io::stdout().write_all(text.as_bytes()),
+        Some(path) => open(&context.dir, path).and_then(|mut file| file.write_all(text.as_bytes())),
     };
+}
+
+fn open(dir: &WorkingDir, path: &str) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.append(true).create(true).mode(FILE_MODE);
+    options.open(dir.base().join(path))
 }
 
 /// The local time.

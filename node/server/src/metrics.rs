@@ -25,8 +25,9 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::time::timeout;
 
 use crate::data::Data;
+use crate::listeners::{self, Ports};
 use crate::server_thread::ServerThread;
-use crate::{clients, descriptors, listeners, log};
+use crate::{StartError, StartErrorKind, clients, descriptors, log};
 
 /// How long the data thread may take to answer. A probe that waits longer has given up.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -63,20 +64,26 @@ impl Metrics {
     ///
     /// # Errors
     /// Why it cannot listen.
-    pub(crate) fn serve(&self, config: &Config) -> Result<(), String> {
+    pub(crate) fn serve(
+        &self,
+        config: &Config,
+        ports: &mut Ports,
+    ) -> Result<Vec<SocketAddr>, StartError> {
         if let Some(thread) = self.thread.take() {
             thread.end();
         }
         let port = config.metrics_port();
         if port == 0 {
-            return Ok(());
+            return Ok(Vec::new());
         }
         descriptors::make_room_for("metrics-port", config);
         let failed = |error| {
             let reason = system_text(&error);
-            format!("Unable to listen on metrics-port {port}: {reason}")
+            let message = format!("Unable to listen on metrics-port {port}: {reason}");
+            StartErrorKind::Listen.error(message).caused_by(error)
         };
-        let listeners = listeners::tcp(config, port).map_err(failed)?;
+        let listeners = ports.listen(config, port).map_err(failed)?;
+        let addresses = listeners::addresses(&listeners);
         let callers = self.callers.clone();
         let run = |listeners: Vec<_>| async move {
             let routes = Router::new()
@@ -89,7 +96,7 @@ impl Metrics {
         let thread = ServerThread::start("shoal-metrics", config.bio_cpulist(), listeners, run);
         self.thread.replace(Some(thread.map_err(failed)?));
         log::notice(&format!("Metrics are served on port {port}"));
-        Ok(())
+        Ok(addresses)
     }
 }
 

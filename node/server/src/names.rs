@@ -10,8 +10,8 @@ use shoal_core::Lookup;
 use shoal_platform::system_text;
 use tokio::net::lookup_host;
 use tokio::sync::Semaphore;
-use tokio::task::spawn_local;
 
+use crate::context::spawn_local;
 use crate::control::Control;
 
 /// How many names are looked up at a time. nodes.conf is written by threads of the same pool.

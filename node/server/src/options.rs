@@ -9,8 +9,8 @@ use shoal_slots::Role;
 use tokio::sync::mpsc;
 
 use crate::data::Data;
-use crate::listeners::{Accepting, Kind};
-use crate::{allocator, descriptors, log, process};
+use crate::listeners::{Accepting, Kind, Ports};
+use crate::{allocator, context, descriptors, log, process};
 
 /// Changed options, and the ticket under which to say that they are followed.
 pub(crate) type Changed = (Ticket, Vec<ShellOption>);
@@ -60,7 +60,7 @@ async fn apply(
     const NO_PORT: &str = "Unable to listen on this port. Check server logs.";
     const NO_ADDRESS: &str = "Failed to bind to specified addresses.";
     match concern {
-        Concern::LogLevel => log::set_level(config.loglevel()),
+        Concern::LogLevel => context::current().log.set_level(config.loglevel()),
         Concern::CrashLog => process::describe_crashes(config),
         Concern::Allocator => allocator::work_in_background(config.jemalloc_bg_thread()),
         Concern::OomScore => {
@@ -76,7 +76,8 @@ async fn apply(
             }
         }
         Concern::Directory => {
-            std::env::set_current_dir(config.dir()).map_err(|error| system_text(&error))?
+            let changed = context::current().dir.change(config.dir().as_ref());
+            changed.map_err(|error| system_text(&error))?;
         }
         Concern::Port => accepting
             .move_to(Kind::Plain, config)
@@ -99,7 +100,10 @@ async fn apply(
                 .map_err(|()| NO_PORT)?;
         }
         Concern::Tls => configure_tls(data, config)?,
-        Concern::MetricsPort => data.shell.metrics.serve(config)?,
+        Concern::MetricsPort => {
+            let served = data.shell.metrics.serve(config, &mut Ports::default());
+            served.map_err(|error| error.to_string())?;
+        }
         Concern::IoThreads => data.use_io_threads(config)?,
         // It is shown after every change.
         Concern::ProcessTitle => {}

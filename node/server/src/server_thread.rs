@@ -3,20 +3,18 @@
 use std::future::Future;
 use std::io;
 use std::sync::mpsc::{Receiver, channel};
-use std::thread;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::runtime::Builder;
 use tokio::sync::oneshot;
 use tokio::task::LocalSet;
 
-use crate::process;
+use crate::context;
 
 /// How long it may take to end. That takes no time, unless a disk hangs.
 const END_MAX: Duration = Duration::from_secs(1);
 
-/// The thread, for as long as it is wanted.
+/// The thread, which exits when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct ServerThread {
     stop: oneshot::Sender<()>,
@@ -29,20 +27,15 @@ impl ServerThread {
     pub(crate) fn start<F: Future<Output = ()>>(
         name: &str,
         cpulist: Option<String>,
-        listeners: Vec<TcpListener>,
+        listeners: Vec<std::net::TcpListener>,
         run: impl FnOnce(Vec<TcpListener>) -> F + Send + 'static,
     ) -> io::Result<Self> {
-        let listeners = listeners
-            .into_iter()
-            .map(TcpListener::into_std)
-            .collect::<io::Result<Vec<_>>>()?;
         let (stop, stopped) = oneshot::channel();
         let (alive, ended) = channel();
         let body = move || {
-            process::pin(cpulist.as_deref());
-            let Ok(runtime) = Builder::new_current_thread().enable_all().build() else {
-                return;
-            };
+            let runtime = context::runtime().unwrap_or_else(|error| {
+                context::fail(format!("Cannot create the runtime of a thread: {error}"))
+            });
             LocalSet::new().block_on(&runtime, async move {
                 let listeners = listeners
                     .into_iter()
@@ -52,11 +45,10 @@ impl ServerThread {
                     _ = stopped => {}
                 }
             });
-            // A name may be looked up for half a minute more: that ends with the process.
-            runtime.shutdown_background();
+            context::shut_down(runtime);
             drop(alive);
         };
-        thread::Builder::new().name(name.into()).spawn(body)?;
+        context::spawn_thread(name, cpulist, body)?;
         Ok(Self { stop, ended })
     }
 

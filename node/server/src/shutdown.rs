@@ -1,43 +1,39 @@
-//! Signals: SIGTERM and SIGINT ask for the same orderly end as SHUTDOWN.
+//! Shutdown requests from signals and from the [`Server`](crate::Server) handle.
 
-use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use shoal_config::{Config, ShutdownFlags};
 use shoal_core::ShutdownRequest;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::Notify;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::data::Data;
-use crate::log;
+use crate::{Exit, ShutdownError, context, log};
 
-/// The end, once the data plane is ready for it.
-#[derive(Debug, Default)]
-pub(crate) struct Shutdown {
-    request: Cell<Option<ShutdownRequest>>,
-    news: Notify,
-}
+/// Interval between checks for a failed shutdown, for which the plane has no event.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-impl Shutdown {
-    /// Nothing is left to be saved.
-    pub(crate) fn begin(&self, request: ShutdownRequest) {
-        self.request.set(Some(request));
-        self.news.notify_one();
-    }
-
-    /// Waits for that.
-    pub(crate) async fn requested(&self) -> ShutdownRequest {
-        loop {
-            if let Some(request) = self.request.get() {
-                return request;
-            }
-            self.news.notified().await;
+/// Carries out the handle's requests and reports those that fail.
+pub(crate) async fn serve_requests(
+    data: Rc<Data>,
+    mut requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
+) {
+    while let Some(report) = requests.recv().await {
+        let now = data.clock.now();
+        data.call(|plane| plane.request_shutdown(now, ShutdownRequest::default()));
+        while data.plane.lock().is_ending() {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
+        if context::current().lifetime.exit().is_some() {
+            return;
+        }
+        let _ = report.send(ShutdownError);
     }
 }
 
 /// What `shutdown-on-sigterm` and `shutdown-on-sigint` make of a signal.
-pub(crate) fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
+fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
     let save = match (flags.save, flags.nosave) {
         (true, _) => Some(true),
         (_, true) => Some(false),
@@ -81,7 +77,7 @@ pub(crate) async fn hear_signals(data: Rc<Data>) {
             if let Some(path) = data.plane.lock().unfinished_snapshot() {
                 let _ = std::fs::remove_file(path);
             }
-            std::process::exit(1);
+            context::halt(Exit::Failed("SIGINT interrupted the shutdown".into()));
         }
         let flags = flags_of(name, data.plane.lock().config());
         log::warning(&format!("Received {name} scheduling shutdown..."));

@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::{log, socket};
+use crate::{context, log, socket};
 
 /// Which of our connections to other nodes a connection is.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -46,7 +46,7 @@ impl Tls {
     pub(crate) fn configure(&self, config: &Config) -> Result<(), String> {
         let (replication, cluster) = (config.tls_replication(), config.tls_cluster());
         let contexts = match replication || cluster || config.tls_port() != 0 {
-            true => Some(Contexts::load(config)?),
+            true => Some(Contexts::load(config, &context::current().dir.base())?),
             false => None,
         };
         let state = State {

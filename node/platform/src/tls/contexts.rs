@@ -1,6 +1,7 @@
 //! What connections are made from: certificates, keys, authorities and ciphers as the options name them.
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 
 use shoal_config::{Config, TlsAuthClients};
@@ -40,9 +41,10 @@ struct Identity {
 impl Identity {
     /// # Errors
     /// What is wrong with the files, for the log.
-    fn load(cert: &str, key: String, password: Option<&str>) -> Result<Self, String> {
+    fn load(dir: &Path, cert: &str, key: &str, password: Option<&str>) -> Result<Self, String> {
+        let key = resolve(dir, key);
         Ok(Self {
-            chain: files::chain(cert)?,
+            chain: files::chain(&resolve(dir, cert))?,
             key: keys::load(&key, password)?,
             path: key,
         })
@@ -80,18 +82,18 @@ impl fmt::Debug for Contexts {
 }
 
 impl Contexts {
-    /// Reads the files that the options name.
+    /// Reads the files that the options name. Relative paths are resolved against `dir`.
     ///
     /// # Errors
     /// What is wrong, for the log.
-    pub fn load(config: &Config) -> Result<Self, String> {
+    pub fn load(config: &Config, dir: &Path) -> Result<Self, String> {
         let cert = config
             .tls_cert_file()
             .ok_or("No tls-cert-file configured!")?;
         let key = config.tls_key_file().ok_or("No tls-key-file configured!")?;
         let password = config.tls_key_file_pass();
-        let identity = Identity::load(&cert, key, password.as_deref())?;
-        let common = Common::load(config)?;
+        let identity = Identity::load(dir, &cert, &key, password.as_deref())?;
+        let common = Common::load(config, dir)?;
         let clients = common.server(config, identity.clone(), config.tls_auth_clients())?;
         // A door of its own, with sessions of its own: else a client that showed no certificate could come back to its
         // session here.
@@ -99,7 +101,7 @@ impl Contexts {
             .tls_cluster()
             .then(|| common.server(config, identity.clone(), TlsAuthClients::Yes))
             .transpose()?;
-        let client = common.client(Some(client_identity(config)?.unwrap_or(identity)))?;
+        let client = common.client(Some(client_identity(config, dir)?.unwrap_or(identity)))?;
         Ok(Self {
             clients: Arc::new(clients).into(),
             peers: peers.map(|peers| Arc::new(peers).into()),
@@ -112,27 +114,33 @@ impl Contexts {
     /// # Errors
     /// As [`Self::load`].
     pub fn connector(config: &Config) -> Result<TlsConnector, String> {
-        let client = Common::load(config)?.client(client_identity(config)?)?;
+        let dir = Path::new("");
+        let client = Common::load(config, dir)?.client(client_identity(config, dir)?)?;
         Ok(Arc::new(client).into())
     }
 }
 
 /// The certificate that we show to those whom we dial, if it is not the one that we show to clients.
-fn client_identity(config: &Config) -> Result<Option<Identity>, String> {
+fn client_identity(config: &Config, dir: &Path) -> Result<Option<Identity>, String> {
     let files = config
         .tls_client_cert_file()
         .zip(config.tls_client_key_file());
     files
         .map(|(cert, key)| {
             let password = config.tls_client_key_file_pass();
-            Identity::load(&cert, key, password.as_deref())
+            Identity::load(dir, &cert, &key, password.as_deref())
         })
         .transpose()
 }
 
+fn resolve(dir: &Path, path: &str) -> String {
+    dir.join(path).to_string_lossy().into_owned()
+}
+
 impl Common {
-    fn load(config: &Config) -> Result<Self, String> {
-        let (file, directory) = (config.tls_ca_cert_file(), config.tls_ca_cert_dir());
+    fn load(config: &Config, dir: &Path) -> Result<Self, String> {
+        let file = config.tls_ca_cert_file().map(|path| resolve(dir, &path));
+        let directory = config.tls_ca_cert_dir().map(|path| resolve(dir, &path));
         let named = file.is_some() || directory.is_some();
         let needed = config.tls_auth_clients() != TlsAuthClients::No
             || config.tls_cluster()

@@ -11,9 +11,9 @@ use shoal_platform::system_text;
 use shoal_platform::tls::HANDSHAKE_MAX;
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
-use tokio::task::spawn_local;
 
 use super::ClientStream;
+use crate::context::spawn_local;
 use crate::data::Data;
 use crate::{log, neighbours, socket};
 

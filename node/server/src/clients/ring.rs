@@ -10,9 +10,10 @@ use std::os::fd::{AsRawFd, BorrowedFd};
 use io_uring::{IoUring, opcode, squeue, types};
 
 use super::batch::INPUTS_MAX;
+use crate::context;
 
-/// The ring of one thread.
-pub(super) struct Ring(IoUring);
+/// The ring of one thread, or `None` after it has failed.
+pub(super) struct Ring(Option<IoUring>);
 
 impl Ring {
     /// A ring for the calling thread.
@@ -26,7 +27,7 @@ impl Ring {
         let ring = builder.build(INPUTS_MAX as u32)?;
         // A filter of system calls may allow the one that makes a ring, and not the one that uses it.
         ring.submit()?;
-        Ok(Self(ring))
+        Ok(Self(Some(ring)))
     }
 
     /// Reads from each socket into its buffer. `lens` gets how much came from each.
@@ -40,7 +41,8 @@ impl Ring {
             let read = opcode::Recv::new(socket, buffer.as_mut_ptr(), len_of(buffer));
             read.flags(libc::MSG_DONTWAIT).build()
         });
-        // SAFETY: sockets and buffers are borrowed for all of this call.
+        // SAFETY: each entry refers to a socket and an exclusive buffer borrowed for `'a`, which
+        // outlives this call.
         unsafe { self.run(entries, lens) }
     }
 
@@ -55,7 +57,7 @@ impl Ring {
             let write = opcode::Send::new(socket, bytes.as_ptr(), len_of(bytes));
             write.flags(libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).build()
         });
-        // SAFETY: sockets and bytes are borrowed for all of this call.
+        // SAFETY: each entry refers to a socket and bytes borrowed for `'a`, which outlives this call.
         unsafe { self.run(entries, lens) }
     }
 
@@ -65,26 +67,31 @@ impl Ring {
     /// What the entries point to is valid until this returns.
     unsafe fn run(&mut self, entries: impl Iterator<Item = squeue::Entry>, lens: &mut Vec<usize>) {
         lens.clear();
-        let mut queue = self.0.submission();
+        let Some(ring) = &mut self.0 else {
+            return lens.extend(entries.map(|_| 0));
+        };
+        let mut queue = ring.submission();
         let mut open = 0;
         for entry in entries {
-            // SAFETY: the caller's promise; the loop below waits for the operation.
+            // SAFETY: the caller keeps the entry's socket and buffer valid during this call, and the
+            // loop below does not end before the operation is complete or discarded.
             let pushed = unsafe { queue.push(&entry.user_data(lens.len() as u64)) };
             open += usize::from(pushed.is_ok());
             lens.push(0);
         }
         drop(queue);
         while open > 0 {
-            if let Err(error) = self.0.submit_and_wait(open)
+            if let Err(error) = ring.submit_and_wait(open)
                 && !matches!(error.raw_os_error(), Some(libc::EINTR | libc::EAGAIN))
             {
-                // The entries are still queued, and point to buffers that a return would free.
-                crate::log::warning(&format!(
-                    "io_uring failed: {error}. Start with `io-uring no`. Aborting."
+                // The entries are still queued and point to buffers that unwinding frees. Closing
+                // the ring discards them.
+                self.0 = None;
+                context::crash(format!(
+                    "io_uring failed: {error}. Start with `io-uring no`"
                 ));
-                crate::process::abort();
             }
-            for done in self.0.completion() {
+            for done in ring.completion() {
                 lens[done.user_data() as usize] = usize::try_from(done.result()).unwrap_or(0);
                 open -= 1;
             }

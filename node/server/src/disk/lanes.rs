@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread;
 
 use shoal_config::Config;
 use shoal_core::{DiskAnswer, DiskRequest, Lane};
@@ -12,8 +11,8 @@ use shoal_platform::clock::Clock;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::open_files::OpenFiles;
+use crate::context::spawn_thread;
 use crate::fairness::work_in_background;
-use crate::process::pin;
 
 /// Where to send what the data plane asks for.
 #[derive(Debug)]
@@ -35,7 +34,7 @@ struct Job {
 }
 
 impl Lanes {
-    /// Starts the threads. They end with the process.
+    /// Starts the threads. They exit when this value is dropped.
     pub(crate) fn start(
         config: &Config,
         clock: Clock,
@@ -77,7 +76,7 @@ impl Lanes {
             Lane::Snapshot => &self.snapshot,
             Lane::Load => &self.load,
         };
-        // The threads end only with the process.
+        // A thread is gone only if the node is stopping.
         let _ = lane.send(job);
         None
     }
@@ -103,15 +102,12 @@ fn start(
     answers: UnboundedSender<DiskAnswer>,
 ) -> io::Result<Sender<Job>> {
     let (sender, jobs) = channel();
-    thread::Builder::new()
-        .name(name.to_owned())
-        .spawn(move || {
-            pin(cpulist.as_deref());
-            if in_background {
-                work_in_background();
-            }
-            work(jobs, &files, &answers);
-        })?;
+    spawn_thread(name, cpulist, move || {
+        if in_background {
+            work_in_background();
+        }
+        work(jobs, &files, &answers);
+    })?;
     Ok(sender)
 }
 

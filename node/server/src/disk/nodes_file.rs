@@ -6,12 +6,14 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use rustix::io::Errno;
 use shoal_config::read_text;
 use shoal_platform::fs::{FILE_MODE, lock, replace};
+
+use crate::working_dir::resolve;
 
 /// How long to leave the lock of another process alone before it is tried again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -19,6 +21,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 /// nodes.conf, locked for as long as this lives.
 #[derive(Debug)]
 pub(crate) struct NodesFile {
+    /// Resolved at each save, because `CONFIG SET dir` moves the file, as in Redis.
     path: PathBuf,
     /// Holds the lock.
     locked: File,
@@ -55,7 +58,7 @@ impl NodesFile {
         path: &str,
         patience: Duration,
     ) -> Result<(Self, Option<String>), NodesFileError> {
-        let existed = Path::new(path).exists();
+        let existed = resolve(path).exists();
         let mut locked = open_locked(path)?;
         let mut waited = Duration::ZERO;
         while locked.is_none() && waited < patience {
@@ -93,7 +96,7 @@ impl NodesFile {
     /// Replaces the content. Returns the old file if it is still open. The caller should close it
     /// on another thread, because freeing its blocks takes longer than a save without `sync`.
     pub(crate) fn save(&mut self, text: &str, sync: bool) -> io::Result<Option<File>> {
-        let old = match replace(&self.path, text.as_bytes(), sync, true) {
+        let old = match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
             Err(error) if is_out_of_descriptors(&error) => {
                 self.save_from_reserve(text, sync)?;
                 None
@@ -108,7 +111,7 @@ impl NodesFile {
 
     fn save_from_reserve(&mut self, text: &str, sync: bool) -> io::Result<()> {
         self.reserve = None;
-        match replace(&self.path, text.as_bytes(), sync, true) {
+        match replace(&resolve(&self.path), text.as_bytes(), sync, true) {
             // Another thread took the released descriptors.
             Err(error) if is_out_of_descriptors(&error) => self.overwrite(text, sync),
             // Closes the old file now, because its descriptor is needed to refill the reserve.
@@ -146,7 +149,7 @@ fn open_locked(path: &str) -> Result<Option<File>, NodesFileError> {
         .create(true)
         .truncate(false)
         .mode(FILE_MODE)
-        .open(path);
+        .open(resolve(path));
     let file = opened.map_err(|error| NodesFileError::Open(path.into(), error))?;
     match lock(&file) {
         // The other process may have put a new file here in between, and has locked that one.
@@ -159,7 +162,7 @@ fn open_locked(path: &str) -> Result<Option<File>, NodesFileError> {
 /// Whether another file has taken the name of this one. Folders that are shared with another system may give a file a new number
 /// whenever they are asked, or count no names: both must say so.
 fn is_replaced(file: &File, path: &str) -> bool {
-    let (Ok(ours), Ok(named)) = (file.metadata(), std::fs::metadata(path)) else {
+    let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;
     };
     ours.nlink() == 0 && (ours.dev(), ours.ino()) != (named.dev(), named.ino())

@@ -12,6 +12,7 @@ use shoal_core::{ClientId, DataPlane, PeerInfo};
 use shoal_platform::gate::Permit;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::oneshot;
 
 use super::backlog::{Backlog, Progress};
 use super::crew::{Crew, home_of};
@@ -59,6 +60,8 @@ pub(crate) struct IoThreads {
 struct Thread {
     orders: UnboundedSender<Order>,
     runtime: Handle,
+    /// Dropping it stops the worker.
+    _stop: oneshot::Sender<()>,
     /// What its clients get with the next answer.
     parts: Vec<(ClientId, Part)>,
     /// How many answers with parts it has not taken yet.
@@ -138,10 +141,12 @@ impl IoThreads {
                 reports: self.reporter.clone(),
                 unanswered: unanswered.clone(),
             };
-            let runtime = worker::start(queues, self.tls.clone(), self.visitor.clone())?;
+            let (_stop, stopped) = oneshot::channel();
+            let runtime = worker::start(queues, self.tls.clone(), self.visitor.clone(), stopped)?;
             self.threads.push(Thread {
                 orders,
                 runtime,
+                _stop,
                 parts: Vec::new(),
                 unanswered,
             });

@@ -8,14 +8,16 @@ use std::task::{Context, Poll};
 
 use shoal_core::ClientId;
 use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Handle};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
+use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::backlog::{Backlog, Backlogs};
 use super::crew::{LoadMeter, home_of};
 use super::{Order, Part, Report, Traveller, Visitor};
 use crate::clients::{Batch, ClientStream, Connections, Outputs};
+use crate::context::{self, supervise};
 use crate::fairness::continue_after_others;
 use crate::tls::Tls;
 
@@ -33,13 +35,18 @@ pub(super) struct Queues {
     pub(super) unanswered: Arc<AtomicUsize>,
 }
 
-/// Starts a worker, which runs until the process ends, and returns its runtime.
+/// Starts a worker, which runs until `stopped` is closed, and returns its runtime.
 ///
 /// # Errors
 /// What the system says.
-pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<Handle> {
+pub(super) fn start(
+    queues: Queues,
+    tls: Tls,
+    visitor: Visitor,
+    stopped: oneshot::Receiver<()>,
+) -> io::Result<Handle> {
     let name = format!("shoal-io-{}", queues.number + 1);
-    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let runtime = context::runtime()?;
     let handle = runtime.handle().clone();
     let run = move || {
         let mut worker = Worker {
@@ -56,11 +63,10 @@ pub(super) fn start(queues: Queues, tls: Tls, visitor: Visitor) -> io::Result<Ha
             closed: Vec::new(),
         };
         // The runtime's budget is meant for one connection, not for all.
-        let task = runtime.spawn(unconstrained(poll_fn(move |cx| worker.poll(cx))));
-        // A panic has ended the process before this could tell of it.
-        let _ = runtime.block_on(task);
+        runtime.spawn(supervise(unconstrained(poll_fn(move |cx| worker.poll(cx)))));
+        let _ = runtime.block_on(stopped);
     };
-    std::thread::Builder::new().name(name).spawn(run)?;
+    context::spawn_thread(&name, None, run)?;
     Ok(handle)
 }
 
@@ -147,14 +153,14 @@ impl Worker {
             Order::Handshake(stream, peer, permit) => {
                 let (tls, reports) = (self.tls.clone(), self.queues.reports.clone());
                 let number = self.queues.number;
-                tokio::spawn(async move {
+                tokio::spawn(supervise(async move {
                     // Why it failed was logged, and the client was told by TLS itself.
                     if let Ok(stream) = TcpStream::from_std(stream)
                         && let Some(Ok(stream)) = permit.run(tls.accept(stream)).await
                     {
                         let _ = reports.send((number, Report::Secured(Box::new(stream), peer)));
                     }
-                });
+                }));
             }
             Order::Adopt(client, Traveller { stream, backlog }) => {
                 self.serve(client, stream, backlog);
@@ -230,7 +236,7 @@ impl Worker {
     }
 
     fn report(&self, report: Report) {
-        // The data thread ends with the process only.
+        // The data thread is gone only if the node is stopping.
         let _ = self.queues.reports.send((self.queues.number, report));
     }
 }

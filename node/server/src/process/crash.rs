@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use shoal_config::Config;
 
-use crate::log;
+use crate::{Exit, ProcessControl, context, log};
 
 static WITH_CORE: AtomicBool = AtomicBool::new(true);
 
@@ -13,9 +13,15 @@ static WITH_CORE: AtomicBool = AtomicBool::new(true);
 /// A panic is a bug in us. What the planes hold may be half changed, so the process must not go on: the
 /// cluster knows how to do without a dead node, not with a confused one.
 pub(crate) fn describe_crashes(config: &Config) {
+    if !context::controls(ProcessControl::EXIT) {
+        return;
+    }
+    let node = context::current();
     let at_length = config.crash_log_enabled();
     WITH_CORE.store(!config.use_exit_on_panic(), Ordering::Relaxed);
     std::panic::set_hook(Box::new(move |panic| {
+        // The panic may be on a thread that does not belong to the node.
+        context::enter(node.clone());
         if at_length {
             let trace = std::backtrace::Backtrace::force_capture();
             log::warning_lines(&format!(
@@ -29,8 +35,18 @@ pub(crate) fn describe_crashes(config: &Config) {
     }));
 }
 
+/// Ends or replaces the process without any cleanup.
+pub(crate) fn exit(exit: &Exit) -> ! {
+    match exit {
+        Exit::Restart(delay) => log::warning(&context::current().launch.exec(*delay)),
+        Exit::Crashed(_) => {}
+        _ => std::process::exit(1),
+    }
+    abort()
+}
+
 /// Ends the process at once, with a core file if the system keeps them.
-pub(crate) fn abort() -> ! {
+fn abort() -> ! {
     match WITH_CORE.load(Ordering::Relaxed) {
         true => std::process::abort(),
         false => std::process::exit(1),

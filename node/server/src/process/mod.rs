@@ -1,8 +1,11 @@
-//! What the system knows of this process, and is told: its title, its processors, how dear it is, how it crashes.
+//! Settings of the whole process, which a node changes only under [`ProcessControl`].
 
 mod affinity;
 mod crash;
+pub(crate) mod daemon;
 mod oom;
+mod restart;
+mod supervisor;
 mod title;
 pub(crate) mod usage;
 
@@ -12,15 +15,48 @@ use shoal_config::Config;
 use shoal_platform::system_text;
 
 pub(crate) use affinity::pin;
-pub(crate) use crash::{abort, describe_crashes};
+pub(crate) use crash::{describe_crashes, exit};
+pub(crate) use restart::Launch;
+pub(crate) use supervisor::Supervisor;
 pub(crate) use title::show_title;
 
+use crate::context::{self, controls};
 use crate::{allocator, log};
 
-/// Tells the system at the start, before there is any other thread.
+bitflags::bitflags! {
+    /// The aspects of the process that a node may control. Give each to one node at most.
+    ///
+    /// Without the flag, the options that it lists are accepted and have no effect.
+    #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+    pub struct ProcessControl: u32 {
+        /// Shut down on SIGTERM and SIGINT (`shutdown-on-sigterm`, `shutdown-on-sigint`), and ignore
+        /// SIGHUP. The handlers stay installed after the node exits.
+        const SIGNALS = 1;
+        /// Count all memory of the process for `used_memory` and `maxmemory`, and control the
+        /// allocator (`jemalloc-bg-thread`, `MEMORY PURGE`).
+        ///
+        /// With the `jemalloc` feature, jemalloc must be the global allocator. Without the feature
+        /// the node uses the resident set size.
+        const ALLOCATOR = 1 << 1;
+        /// Set the title that `ps` shows (`set-proc-title`). This works only on Linux, and only if
+        /// [`Builder::run`](crate::Builder::run) is called while the process has a single thread.
+        const TITLE = 1 << 2;
+        /// Raise the limit on open files for `maxclients`, and apply `oom-score-adj` and
+        /// `disable-thp`.
+        const LIMITS = 1 << 3;
+        /// Exit or abort the process on a fatal error or any panic (`crash-log-enabled`,
+        /// `use-exit-on-panic`), and replace it on `DEBUG RESTART`.
+        ///
+        /// After a shutdown the node leaves its memory and threads to the exit of the process,
+        /// which is faster than freeing each key.
+        const EXIT = 1 << 4;
+    }
+}
+
+/// Applies the options of the process. Called before the node starts any thread.
 pub(crate) fn begin(config: &Config, file: Option<&Path>) {
     describe_crashes(config);
-    if config.disable_thp() {
+    if config.disable_thp() && controls(ProcessControl::LIMITS) {
         disable_huge_pages();
     }
     title::make_room(config);
@@ -35,7 +71,12 @@ pub(crate) fn begin(config: &Config, file: Option<&Path>) {
 /// # Errors
 /// What the client is told who changed the configuration.
 pub(crate) fn change_role(config: &Config, is_replica: bool) -> Result<(), String> {
-    log::set_role(if is_replica { b'S' } else { b'M' });
+    context::current()
+        .log
+        .set_role(if is_replica { b'S' } else { b'M' });
+    if !controls(ProcessControl::LIMITS) {
+        return Ok(());
+    }
     oom::set_score(config.oom_scores(), is_replica).map_err(|error| {
         let reason = system_text(&error);
         log::warning(&format!("Unable to write oom_score_adj: {reason}"));

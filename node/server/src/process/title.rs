@@ -3,7 +3,6 @@
 //! Linux shows the memory between two addresses where it once put the arguments. They are made to point at memory of
 //! ours, so that titles can be longer than the arguments were and no code that reads those is disturbed.
 
-use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -12,6 +11,9 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use shoal_config::Config;
 use shoal_platform::system_text;
 
+use crate::ProcessControl;
+use crate::context::controls;
+
 /// The longest title, with two bytes for its end.
 const LEN: usize = 2048;
 
@@ -19,9 +21,9 @@ const LEN: usize = 2048;
 /// heap, because memory that belongs to a file, such as a static, is not shown.
 static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
 
-/// Lets the system show titles of ours, if there are to be any. There must be no other thread yet.
+/// Lets the system show titles of ours, if there are to be any.
 pub(super) fn make_room(config: &Config) {
-    let Some(title) = config.proc_title(&program(), None) else {
+    let Some(title) = title(config, None) else {
         return;
     };
     let room = TITLE.get_or_init(|| (0..LEN).map(|_| AtomicU8::new(0)).collect());
@@ -37,18 +39,18 @@ pub(super) fn make_room(config: &Config) {
 
 /// Shows the title that the configuration asks for.
 pub(crate) fn show_title(config: &Config, file: Option<&Path>) {
-    let file = file.map(|path| path.as_os_str().as_bytes());
-    if let Some(title) = config.proc_title(&program(), file) {
+    if let Some(title) = title(config, file) {
         write(&title);
     }
 }
 
-fn program() -> Vec<u8> {
-    let called = std::env::args_os().next();
-    called
-        .as_deref()
-        .map_or(&b"shoal"[..], OsStr::as_bytes)
-        .to_vec()
+fn title(config: &Config, file: Option<&Path>) -> Option<Vec<u8>> {
+    if !controls(ProcessControl::TITLE) {
+        return None;
+    }
+    let program = std::env::args_os().next().unwrap_or_else(|| "shoal".into());
+    let file = file.map(|path| path.as_os_str().as_bytes());
+    config.proc_title(program.as_bytes(), file)
 }
 
 fn write(title: &[u8]) {
@@ -79,6 +81,9 @@ mod system {
             let field = fields.get(number - 3).copied();
             field.filter(|address| *address != 0)
         };
+        if field(20) != Some(1) {
+            return Err(io::Error::other("the process has more than one thread"));
+        }
         let map = || {
             let start = memory.as_ptr() as u64;
             Some(PrctlMmMap {
@@ -99,11 +104,11 @@ mod system {
             })
         };
         let mut map = map().ok_or(io::ErrorKind::Unsupported)?;
-        // SAFETY: without an argument `sbrk` changes nothing and answers where the heap of C ends.
+        // SAFETY: `sbrk(0)` changes nothing and returns the program break.
         map.brk = unsafe { libc::sbrk(0) } as u64;
-        // SAFETY: everything stays as the system has it, but for the place of the arguments, which it only reads to show
-        // them, and which is a static: it stays valid. No other thread can have moved the end of the heap since it was
-        // asked for, because there is none.
+        // SAFETY: the map repeats the current layout except for the argument range, which the
+        // kernel only reads and which is `'static`. The program break cannot have moved since
+        // `sbrk`, because this is the only thread (field 20).
         unsafe { configure_virtual_memory_map(&map) }.map_err(io::Error::from)
     }
 }

@@ -12,15 +12,15 @@ use shoal_platform::system_text;
 const THIS_VERY_BINARY: &str = "/proc/self/exe";
 
 /// How this process was started.
-#[derive(Clone, Debug)]
-pub(crate) struct Start {
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Launch {
     /// The binary by its name, so that an upgrade takes effect. Once the file is replaced the system knows only the old one.
     program: PathBuf,
     /// Relative paths of the command line are meant from here.
     pub(crate) directory: PathBuf,
 }
 
-impl Start {
+impl Launch {
     /// Takes down how that was. To be asked before anything changes the working directory.
     pub(crate) fn note() -> Self {
         let directory = std::env::current_dir().unwrap_or_default();
@@ -38,7 +38,7 @@ impl Start {
     /// Starts the binary with the same command line. Sockets and files are closed by the system, locks included.
     ///
     /// Returns only if that fails, with the reason.
-    pub(crate) fn again(&self, pause: Duration) -> String {
+    pub(crate) fn exec(&self, pause: Duration) -> String {
         std::thread::sleep(pause);
         let exec = |program: &Path| {
             Command::new(program)

@@ -1,0 +1,161 @@
+//! The settings of a node that are not options of redis.conf.
+
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use shoal_config::{CommandLine, Config, FatalError};
+use shoal_platform::system_text;
+
+use crate::context::{Context, Lifetime};
+use crate::log::Log;
+use crate::process::{Launch, Supervisor};
+use crate::working_dir::WorkingDir;
+use crate::{Exit, ProcessControl, Server, StartError, StartErrorKind, node, server};
+
+/// Configures and starts a node.
+#[derive(Debug)]
+#[must_use]
+pub struct Builder {
+    pub(crate) config: Config,
+    pub(crate) config_file: Option<PathBuf>,
+    /// The warnings from reading the configuration, or `None` if the defaults are used.
+    pub(crate) warnings: Option<Vec<String>>,
+    pub(crate) ephemeral_ports: bool,
+    pub(crate) supervisor: Supervisor,
+    pub(crate) launch: Launch,
+    dir: WorkingDir,
+    control: ProcessControl,
+}
+
+impl Builder {
+    /// Creates a builder. A relative `dir` is resolved against the current directory at the start.
+    pub fn new(config: Config) -> Self {
+        Self {
+            config,
+            config_file: None,
+            warnings: Some(Vec::new()),
+            ephemeral_ports: false,
+            supervisor: Supervisor::None,
+            launch: Launch::note(),
+            dir: WorkingDir::private(),
+            control: ProcessControl::empty(),
+        }
+    }
+
+    /// Creates a builder from the text of a redis.conf.
+    ///
+    /// # Errors
+    /// Returns an error if a line is invalid or an included file cannot be read.
+    pub fn parse(text: impl AsRef<[u8]>) -> Result<Self, FatalError> {
+        Self::load(
+            &CommandLine::default(),
+            text.as_ref(),
+            WorkingDir::private(),
+        )
+    }
+
+    /// Creates a builder from a redis.conf, which `CONFIG REWRITE` will update.
+    ///
+    /// # Errors
+    /// Returns an error if a line is invalid or a file cannot be read.
+    pub fn from_file(path: impl AsRef<Path>) -> Result<Self, FatalError> {
+        let mut line = CommandLine::default();
+        line.file = Some(path.as_ref().as_os_str().as_bytes().to_vec());
+        Self::load(&line, &[], WorkingDir::private())
+    }
+
+    /// Lets the operating system choose the TCP ports. [`Server::addresses`] returns them.
+    ///
+    /// This applies to the cluster bus, and to `port`, `tls-port` and `metrics-port` unless they are
+    /// 0, which still disables a listener. The bus port is then unrelated to the client port, so
+    /// `CLUSTER MEET` needs both.
+    pub fn ephemeral_ports(mut self, enabled: bool) -> Self {
+        self.ephemeral_ports = enabled;
+        self
+    }
+
+    /// Lets the node control these aspects of the process. The default is none.
+    pub fn process_control(mut self, control: ProcessControl) -> Self {
+        self.control = control;
+        self
+    }
+
+    /// Starts the node on its own threads and blocks until it accepts clients.
+    ///
+    /// While a large dataset is still loading, clients receive `LOADING` errors.
+    ///
+    /// # Errors
+    /// Returns an error if the node cannot start. Its threads, ports and locks are released.
+    pub fn start(self) -> Result<Server, StartError> {
+        server::block_on(self.start_async())
+    }
+
+    /// Starts the node like [`Self::start`], without blocking. Dropping the future kills the node.
+    ///
+    /// # Errors
+    /// See [`Self::start`].
+    pub async fn start_async(mut self) -> Result<Server, StartError> {
+        let context = self.context()?;
+        Server::spawn(self, context).await
+    }
+
+    /// Runs the node until it exits, with the calling thread as its data thread.
+    ///
+    /// # Errors
+    /// See [`Self::start`].
+    ///
+    /// # Panics
+    /// Must not be called from a tokio runtime. The resulting panic is caught and returned as
+    /// [`Exit::Crashed`].
+    pub fn run(mut self) -> Result<Exit, StartError> {
+        let context = self.context()?;
+        node::run(self, context, None)
+    }
+
+    /// Reads the configuration that a command line describes. A `dir` directive changes `dir`.
+    pub(crate) fn load(
+        line: &CommandLine,
+        stdin: &[u8],
+        mut dir: WorkingDir,
+    ) -> Result<Self, FatalError> {
+        let mut builder = Self::new(Config::new());
+        let mut text = Vec::new();
+        if let Some(path) = &line.file {
+            let path = Path::new(std::ffi::OsStr::from_bytes(path));
+            text = std::fs::read(path).map_err(|error| FatalError::CannotOpen {
+                path: path.display().to_string(),
+                reason: system_text(&error),
+            })?;
+            builder.config_file = Some(builder.launch.directory.join(path));
+        }
+        let config = &mut builder.config;
+        config.set_working_dir(&dir.absolute());
+        let warnings = config.load(line.file.as_deref(), &line.compose(&text, stdin), &mut dir)?;
+        Log::check_file(config, &dir).map_err(|reason| FatalError::Whole { reason })?;
+        builder.warnings = Some(warnings);
+        builder.dir = dir;
+        Ok(builder)
+    }
+
+    fn context(&mut self) -> Result<Arc<Context>, StartError> {
+        let dir = std::mem::take(&mut self.dir);
+        // The directory of the process was changed while the configuration was read.
+        if matches!(dir, WorkingDir::Private(_)) {
+            let path = self.config.dir();
+            dir.change(Path::new(&path)).map_err(|error| {
+                let message = format!("Can't use the directory {path}: {}", system_text(&error));
+                StartErrorKind::Config.error(message).caused_by(error)
+            })?;
+            self.config.set_working_dir(&dir.absolute());
+        }
+        Log::check_file(&self.config, &dir).map_err(|text| StartErrorKind::Config.error(text))?;
+        Ok(Arc::new(Context {
+            log: Log::new(&self.config),
+            dir,
+            control: self.control,
+            launch: self.launch.clone(),
+            lifetime: Lifetime::default(),
+        }))
+    }
+}

@@ -1,0 +1,51 @@
+//! The entry point for a process that is a single node, with the command line of redis-server.
+
+use std::io::Read;
+use std::process::ExitCode;
+
+use shoal_config::{CommandLine, FatalError};
+
+use crate::process::{Supervisor, daemon};
+use crate::working_dir::WorkingDir;
+use crate::{Builder, Exit, ProcessControl, log};
+
+/// Runs a node as redis-server does, with the command-line arguments after the program name.
+///
+/// The node has [all](ProcessControl::all) control of the process. In addition, `dir` changes the
+/// working directory of the process, and `daemonize` and `supervised` take effect. Call this from
+/// `main` before starting any thread, and return its result.
+#[allow(clippy::print_stderr, reason = "an invalid configuration has no log")]
+pub fn main(args: &[Vec<u8>]) -> ExitCode {
+    let line = CommandLine::parse(args);
+    let mut stdin = Vec::new();
+    if line.stdin {
+        log::notice("Reading config from stdin");
+        // An unreadable standard input counts as empty.
+        let _ = std::io::stdin().read_to_end(&mut stdin);
+    }
+    let mut builder = match Builder::load(&line, &stdin, WorkingDir::Process) {
+        Ok(builder) => builder.process_control(ProcessControl::all()),
+        // Redis also logs this error and prints the others.
+        Err(error @ FatalError::CannotOpen { .. }) => {
+            log::warning(&error.to_string());
+            return ExitCode::FAILURE;
+        }
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    if args.is_empty() {
+        builder.warnings = None;
+    }
+    builder.supervisor = Supervisor::find(&builder.config);
+    let supervised = builder.supervisor != Supervisor::None;
+    if builder.config.daemonize() && !supervised && !daemon::is_background() {
+        return daemon::start(&builder.launch.directory, &stdin);
+    }
+    match builder.run() {
+        Ok(Exit::Shutdown) => ExitCode::SUCCESS,
+        // The node has logged the reason.
+        _ => ExitCode::FAILURE,
+    }
+}

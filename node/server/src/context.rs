@@ -1,0 +1,218 @@
+//! The state that all threads of one node share, and the spawning of those threads and their tasks.
+//!
+//! Each thread has a current [`Context`], as it has a current runtime in tokio. State that a server
+//! would otherwise keep in statics or in the process lives here, so that nodes can share a process.
+
+use std::any::Any;
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
+use std::thread::{self, JoinHandle};
+
+use tokio::runtime::{self, Runtime};
+use tokio::sync::Notify;
+
+use crate::log::{self, Log};
+use crate::process::{self, Launch};
+use crate::working_dir::WorkingDir;
+use crate::{Exit, ProcessControl};
+
+thread_local! {
+    static CURRENT: RefCell<Arc<Context>> = RefCell::default();
+}
+
+/// The shared state of a node. The default, which other threads have, logs to standard output.
+#[derive(Debug, Default)]
+pub(crate) struct Context {
+    pub(crate) log: Log,
+    pub(crate) dir: WorkingDir,
+    pub(crate) control: ProcessControl,
+    pub(crate) launch: Launch,
+    pub(crate) lifetime: Lifetime,
+}
+
+/// The threads of a node, and the reason for its exit once there is one.
+#[derive(Debug, Default)]
+pub(crate) struct Lifetime {
+    threads: Mutex<Vec<JoinHandle<()>>>,
+    exit: Mutex<Option<Exit>>,
+    stopping: Notify,
+}
+
+impl Lifetime {
+    /// Makes the node exit. The first reason is kept, unless a failure follows a clean exit.
+    pub(crate) fn stop(&self, exit: Exit) {
+        let mut current = lock(&self.exit);
+        if current
+            .as_ref()
+            .is_none_or(|current| exit.is_failure() && !current.is_failure())
+        {
+            *current = Some(exit);
+        }
+        self.stopping.notify_one();
+    }
+
+    pub(crate) fn exit(&self) -> Option<Exit> {
+        lock(&self.exit).clone()
+    }
+
+    /// Waits for [`Self::stop`]. Only the data thread may call this.
+    pub(crate) async fn stopping(&self) -> Exit {
+        loop {
+            if let Some(exit) = self.exit() {
+                return exit;
+            }
+            self.stopping.notified().await;
+        }
+    }
+
+    /// Waits for all threads of [`spawn_thread`]. Each exits when its channel is closed.
+    pub(crate) fn join_threads(&self) {
+        let threads = std::mem::take(&mut *lock(&self.threads));
+        for thread in threads {
+            // The threads catch their own panics.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Returns the context of the calling thread.
+pub(crate) fn current() -> Arc<Context> {
+    CURRENT.with_borrow(Arc::clone)
+}
+
+/// Sets the context of the calling thread and returns the previous one.
+pub(crate) fn enter(context: Arc<Context>) -> Arc<Context> {
+    CURRENT.replace(context)
+}
+
+/// Returns whether the current node may control this aspect of the process.
+pub(crate) fn controls(aspect: ProcessControl) -> bool {
+    CURRENT.with_borrow(|context| context.control.contains(aspect))
+}
+
+/// Stops the node without saving or sending another reply.
+///
+/// Without [`ProcessControl::EXIT`] this unwinds. If the caller holds the lock of a plane, the lock
+/// is poisoned, which keeps all other tasks and threads away from that plane.
+pub(crate) fn halt(exit: Exit) -> ! {
+    if controls(ProcessControl::EXIT) {
+        process::exit(&exit);
+    }
+    current().lifetime.stop(exit);
+    unwind()
+}
+
+/// Logs a fatal error and [halts](halt).
+pub(crate) fn fail(reason: String) -> ! {
+    log::warning(&reason);
+    halt(Exit::Failed(reason))
+}
+
+/// Logs the reason for a crash and [halts](halt).
+pub(crate) fn crash(reason: String) -> ! {
+    log::warning(&format!("{reason}. Aborting."));
+    halt(Exit::Crashed(reason))
+}
+
+/// Abandons the calling task because the node is stopping. The panic hook does not run.
+#[cold]
+pub(crate) fn unwind() -> ! {
+    resume_unwind(Box::new(Halted))
+}
+
+/// The payload of [`unwind`].
+struct Halted;
+
+/// Runs `work`. If it panics or halts, stops the node and returns `None`.
+pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Option<T> {
+    let report = |payload: Box<dyn Any + Send>| {
+        if !payload.is::<Halted>() {
+            let text = payload.downcast_ref::<String>().map(String::as_str);
+            let text = text.or(payload.downcast_ref::<&str>().copied());
+            let reason = format!("A thread panicked: {}", text.unwrap_or("no message"));
+            log::warning(&reason);
+            current().lifetime.stop(Exit::Crashed(reason));
+        }
+    };
+    catch_unwind(AssertUnwindSafe(work)).map_err(report).ok()
+}
+
+/// Applies [`catch`] to a task, because tokio would end only that task after a panic.
+pub(crate) fn supervise(task: impl Future<Output = ()>) -> impl Future<Output = ()> {
+    let mut task = Box::pin(task);
+    poll_fn(move |cx| catch(|| task.as_mut().poll(cx)).unwrap_or(Poll::Ready(())))
+}
+
+/// Spawns a [supervised](supervise) task on the calling thread.
+pub(crate) fn spawn_local(task: impl Future<Output = ()> + 'static) -> tokio::task::JoinHandle<()> {
+    tokio::task::spawn_local(supervise(task))
+}
+
+/// Spawns a thread of the current node on the CPUs of `cpulist`.
+pub(crate) fn spawn_thread(
+    name: &str,
+    cpulist: Option<String>,
+    work: impl FnOnce() + Send + 'static,
+) -> io::Result<()> {
+    let context = current();
+    let inherited = context.clone();
+    let thread = thread::Builder::new().name(name.into()).spawn(move || {
+        enter(inherited);
+        process::pin(cpulist.as_deref());
+        catch(work);
+    })?;
+    let mut threads = lock(&context.lifetime.threads);
+    threads.retain(|thread| !thread.is_finished());
+    threads.push(thread);
+    Ok(())
+}
+
+/// Creates a single-threaded runtime whose blocking pool has the current context.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    let context = current();
+    runtime::Builder::new_current_thread()
+        .enable_all()
+        .on_thread_start(move || drop(enter(context.clone())))
+        .build()
+}
+
+/// Shuts a runtime down. This waits for its blocking pool, where a DNS lookup can take 30 seconds,
+/// unless the process is about to exit.
+pub(crate) fn shut_down(runtime: Runtime) {
+    if controls(ProcessControl::EXIT) {
+        runtime.shutdown_background();
+    }
+}
+
+/// Locks a mutex whose content stays valid after a panic.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::task::LocalSet;
+
+    use super::*;
+
+    #[test]
+    fn panic_in_thread_stops_node() {
+        spawn_thread("test", None, || panic!("in a thread")).unwrap();
+        current().lifetime.join_threads();
+        let expected = Exit::Crashed("A thread panicked: in a thread".into());
+        assert_eq!(current().lifetime.exit(), Some(expected));
+    }
+
+    #[test]
+    fn panic_in_task_stops_node() {
+        let exit = LocalSet::new().block_on(&runtime().unwrap(), async {
+            spawn_local(async { panic!("in task {}", std::hint::black_box(1)) });
+            current().lifetime.stopping().await
+        });
+        assert_eq!(exit, Exit::Crashed("A thread panicked: in task 1".into()));
+    }
+}

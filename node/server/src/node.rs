@@ -1,0 +1,299 @@
+//! The life of a node on its data thread: start, serving, and the release of its resources.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use shoal_config::Config;
+use shoal_core::{ControlPlane, DataPlane, ToData};
+use shoal_platform::clock::Clock;
+use shoal_platform::system_text;
+use tokio::sync::mpsc;
+use tokio::task::LocalSet;
+
+use crate::allocator::Probe;
+use crate::context::{self, Context, controls, spawn_local};
+use crate::control::{self, ControlQueues, ToControlThread};
+use crate::data::{Data, DataParts, DataShell};
+use crate::disk::{Lanes, NodesFile};
+use crate::driver::Shared;
+use crate::io_threads::Visitor;
+use crate::listeners::{self, Accepting, Listeners, Ports};
+use crate::server::Owner;
+use crate::server_thread::ServerThread;
+use crate::tls::Tls;
+use crate::working_dir::resolve;
+use crate::{
+    Addresses, Builder, Exit, ProcessControl, StartError, StartErrorKind, container, facts, log,
+    logo, options, process, shutdown, startup,
+};
+
+/// What the bus adds to the client port.
+const BUS_PORT_OFFSET: u16 = 10_000;
+
+/// How long to wait for a process that has said goodbye and still has nodes.conf: the system takes back its memory first.
+const PREDECESSOR_MAX: Duration = Duration::from_secs(5);
+
+/// Runs a node on the calling thread until it exits. Logs the error of a failed start.
+pub(crate) fn run(
+    builder: Builder,
+    context: Arc<Context>,
+    owner: Option<Owner>,
+) -> Result<Exit, StartError> {
+    let outer = context::enter(context.clone());
+    let mut node = Node {
+        builder,
+        clock: Clock::start(),
+        addresses: Addresses::default(),
+        control: None,
+        plane: None,
+        wrote_pidfile: false,
+    };
+    let served = context::catch(|| node.run(owner));
+    if let Some(Err(error)) = &served {
+        log::warning_lines(&error.to_string());
+    }
+    context::catch(|| node.release(matches!(served, Some(Ok(true)))));
+    context::enter(outer);
+    served.transpose()?;
+    Ok(context.lifetime.exit().unwrap_or(Exit::Killed))
+}
+
+/// The settings of a node, and the resources that outlive its tasks.
+struct Node {
+    builder: Builder,
+    clock: Clock,
+    addresses: Addresses,
+    control: Option<ServerThread>,
+    /// Keeps an I/O thread from dropping the plane, whose Lua state belongs to the data thread.
+    plane: Option<Shared<DataPlane>>,
+    wrote_pidfile: bool,
+}
+
+impl Node {
+    /// Starts the node and serves until it stops. Returns whether it was shut down gracefully.
+    fn run(&mut self, owner: Option<Owner>) -> Result<bool, StartError> {
+        let Builder {
+            config,
+            config_file,
+            warnings,
+            ephemeral_ports,
+            ..
+        } = &mut self.builder;
+        startup::announce(warnings.as_deref());
+        let mut ports = Ports::default();
+        if *ephemeral_ports {
+            ports = Ports::ephemeral(config)?;
+        }
+        process::begin(config, config_file.as_deref());
+        startup::fit_descriptors(config);
+        logo::show(config);
+        let runtime =
+            context::runtime().map_err(|error| StartError::cannot_start("the runtime", error))?;
+        let tasks = LocalSet::new();
+        let served = tasks.block_on(&runtime, self.serve(ports, owner));
+        // This closes the listeners, and the channels that keep the other threads running.
+        drop(tasks);
+        context::shut_down(runtime);
+        served
+    }
+
+    async fn serve(&mut self, ports: Ports, owner: Option<Owner>) -> Result<bool, StartError> {
+        let (changed_options, changes) = mpsc::unbounded_channel();
+        let (data, listeners) = self.start(ports, changed_options)?;
+        let supervisor = self.builder.supervisor;
+        // Clients wait in the listen backlog until the data plane is ready for them.
+        let accept_clients = async {
+            data.shell.serve.notified().await;
+            let accepting = Accepting::start(&data, listeners);
+            // The first `INFO` must include all memory that the start has allocated.
+            data.look_at_memory(&Probe::default());
+            supervisor.ready(data.plane.lock().config().replicaof().is_some());
+            spawn_local(options::follow(data.clone(), accepting, changes));
+            if let Some(Owner { started, requests }) = owner {
+                spawn_local(shutdown::serve_requests(data.clone(), requests));
+                let _ = started.send((self.addresses.clone(), self.builder.config.clone()));
+            }
+        };
+        let lifetime = &context::current().lifetime;
+        let exit = tokio::select! {
+            () = accept_clients => lifetime.stopping().await,
+            exit = lifetime.stopping() => exit,
+        };
+        if !matches!(exit, Exit::Shutdown | Exit::Restart(_)) {
+            return Ok(false);
+        }
+        supervisor.stopping();
+        data.finish_output().await;
+        if controls(ProcessControl::EXIT) {
+            // The kernel frees all memory at once, which is much faster than freeing each key.
+            std::mem::forget(data);
+        }
+        Ok(true)
+    }
+
+    /// Binds the listeners and starts the planes with their threads.
+    fn start(
+        &mut self,
+        mut ports: Ports,
+        changed_options: mpsc::UnboundedSender<options::Changed>,
+    ) -> Result<(Rc<Data>, Listeners), StartError> {
+        let (config, clock) = (self.builder.config.clone(), self.clock);
+        container::check_databases(&config).map_err(|text| StartErrorKind::Config.error(text))?;
+        let file = config
+            .cluster_enabled()
+            .then(|| open_nodes_file(&config))
+            .transpose()?;
+        let tls = Tls::default();
+        tls.configure(&config).map_err(|reason| {
+            log::warning(&reason);
+            let message = "Failed to configure TLS. Check logs for more info.";
+            StartErrorKind::Tls
+                .error(message)
+                .caused_by(std::io::Error::other(reason))
+        })?;
+        let listeners = Listeners::open(&config, &mut ports)?;
+        self.addresses = listeners.addresses();
+        let control = file.map(|file| self.start_control(&mut ports, tls.clone(), file));
+        let (to_control, from_control) = control.transpose()?.unzip();
+        startup::write_pidfile(&config);
+        self.wrote_pidfile = true;
+        log::notice("Server initialized");
+        startup::look_at_directory(&config);
+        startup::look_at_backlog(&config);
+        container::compare_memory(&config);
+        let plane =
+            data_plane(&config, clock).map_err(|text| StartErrorKind::Config.error(text))?;
+        let plane = self.plane.insert(Shared::new(plane)).clone();
+        let config_file = self.builder.config_file.clone();
+        let mut fixed = facts::fixed(config_file.as_deref().and_then(|path| path.to_str()));
+        fixed.listeners = listeners::facts(&config);
+        fixed.supervised = self.builder.supervisor.name();
+        let (lanes, from_disk) = Lanes::start(&config, clock)
+            .map_err(|error| StartError::cannot_start("the disk threads", error))?;
+        let parts = DataParts {
+            to_control,
+            config_file,
+            lanes,
+            tls,
+            changed_options,
+            visitor: Visitor {
+                plane: plane.clone(),
+                clock,
+                host: Arc::default(),
+            },
+        };
+        let shell = DataShell::new(plane.lock().config(), parts);
+        let data = Data::new(plane, clock, shell);
+        // Threads inherit the affinity of their parent, so this one is pinned after starting them.
+        process::pin(config.server_cpulist().as_deref());
+        if controls(ProcessControl::SIGNALS) {
+            spawn_local(shutdown::hear_signals(data.clone()));
+        }
+        let options = data.plane.lock().config().clone();
+        data.use_io_threads(&options)
+            .map_err(|text| StartErrorKind::Resources.error(text))?;
+        self.addresses.metrics = data.shell.metrics.serve(&options, &mut ports)?;
+        data.start(from_control, from_disk, fixed);
+        Ok((data, listeners))
+    }
+
+    /// Starts the control thread. Its plane is created here, so that a corrupt nodes.conf fails
+    /// the start.
+    fn start_control(
+        &mut self,
+        ports: &mut Ports,
+        tls: Tls,
+        (file, text): (NodesFile, Option<String>),
+    ) -> Result<(ToControlThread, mpsc::UnboundedReceiver<ToData>), StartError> {
+        let (config, clock) = (&self.builder.config, self.clock);
+        let name = config.cluster_config_file();
+        let plane = ControlPlane::new(config.clone(), text.as_deref(), seed(), clock.now());
+        let plane = plane.map_err(|error| {
+            let text =
+                format!("Unrecoverable error: corrupted cluster config file {name}: {error}");
+            StartErrorKind::NodesFile.error(text)
+        })?;
+        let port = config.cluster_bus_port();
+        let listeners = ports
+            .listen(config, port)
+            .map_err(|error| listeners::cannot_listen(port, "cluster", error))?;
+        self.addresses.bus = listeners::addresses(&listeners);
+        let (queues, to_control, from_control) = ControlQueues::new(clock);
+        let run = move |listeners| control::run(plane, clock, tls, queues, file, listeners);
+        let thread = ServerThread::start("shoal-control", config.server_cpulist(), listeners, run);
+        self.control =
+            Some(thread.map_err(|error| StartError::cannot_start("the control thread", error))?);
+        Ok((to_control, from_control))
+    }
+
+    /// Releases everything that the exit of the process will not release.
+    ///
+    /// After a graceful shutdown, the last log line means that a new node can take over the ports
+    /// and files.
+    fn release(self, graceful: bool) {
+        let context = context::current();
+        let exits_process = controls(ProcessControl::EXIT);
+        if exits_process {
+            // The I/O threads are not joined, so one of them could otherwise drop the plane.
+            std::mem::forget(self.plane);
+            if !graceful {
+                return;
+            }
+        }
+        if let Some(control) = self.control {
+            control.end();
+        }
+        if !exits_process {
+            context.lifetime.join_threads();
+        }
+        let config = &self.builder.config;
+        // Remove only files that this node created. They may be gone already.
+        if let Some(path) = config
+            .unixsocket()
+            .filter(|_| self.addresses.unix.is_some())
+        {
+            let _ = std::fs::remove_file(resolve(path));
+        }
+        if let Some(path) = startup::pidfile(config).filter(|_| self.wrote_pidfile) {
+            log::notice("Removing the pid file.");
+            let _ = std::fs::remove_file(path);
+        }
+        if graceful {
+            log::warning("Redis is now ready to exit, bye bye...");
+        }
+        if exits_process && let Some(Exit::Restart(delay)) = context.lifetime.exit() {
+            context::fail(context.launch.exec(delay));
+        }
+    }
+}
+
+/// The data plane with the configured users.
+fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
+    let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
+    plane.lend_stopwatch(Box::new(move || clock.nanos()));
+    let mut secret = [0; 32];
+    if getrandom::fill(&mut secret).is_ok() {
+        plane.set_secret(secret);
+    }
+    let file = plane
+        .acl_path()
+        .map(|path| std::fs::read(path).map_err(|error| system_text(&error)));
+    plane.start_users(file)?;
+    Ok(plane)
+}
+
+fn open_nodes_file(config: &Config) -> Result<(NodesFile, Option<String>), StartError> {
+    if config.port() > u16::MAX - BUS_PORT_OFFSET && config.cluster_bus_port() == u16::MAX {
+        return Err(StartErrorKind::Config.error("Redis port number too high for cluster mode."));
+    }
+    NodesFile::open(&config.cluster_config_file(), PREDECESSOR_MAX)
+        .map_err(|error| StartErrorKind::NodesFile.error(error.to_string()))
+}
+
+fn seed() -> u64 {
+    // The seed only has to differ between processes, so the time is an adequate fallback.
+    getrandom::u64().unwrap_or_else(|_| {
+        shoal_platform::clock::unix_micros() ^ u64::from(std::process::id()).rotate_left(32)
+    })
+}

@@ -1,0 +1,109 @@
+//! The directory against which a node resolves relative paths (`dir`).
+
+use std::ffi::OsStr;
+use std::io;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+
+use rustix::io::Errno;
+use shoal_config::{Host, read_text};
+use shoal_platform::system_text;
+
+use crate::context::{self, lock};
+
+/// The working directory of a node.
+#[derive(Debug, Default)]
+pub(crate) enum WorkingDir {
+    /// The node uses and changes the working directory of the process.
+    #[default]
+    Process,
+    /// The node has its own. The path is empty until the first change, and absolute after it.
+    Private(Mutex<PathBuf>),
+}
+
+/// Resolves a path against the working directory of the current node.
+pub(crate) fn resolve(path: impl AsRef<Path>) -> PathBuf {
+    context::current().dir.base().join(path)
+}
+
+impl WorkingDir {
+    pub(crate) fn private() -> Self {
+        Self::Private(Mutex::default())
+    }
+
+    /// Returns the prefix for relative paths. It is empty if the kernel resolves them.
+    pub(crate) fn base(&self) -> PathBuf {
+        match self {
+            Self::Process => PathBuf::new(),
+            Self::Private(dir) => lock(dir).clone(),
+        }
+    }
+
+    /// Returns the absolute path, as `getcwd` does.
+    pub(crate) fn absolute(&self) -> Vec<u8> {
+        let mut path = self.base();
+        if path.is_relative() {
+            path = std::env::current_dir().unwrap_or_default();
+        }
+        path.into_os_string().into_vec()
+    }
+
+    /// Changes the directory, with the errors of `chdir`.
+    pub(crate) fn change(&self, path: &Path) -> io::Result<()> {
+        let Self::Private(dir) = self else {
+            return std::env::set_current_dir(path);
+        };
+        if path.as_os_str().is_empty() {
+            return Err(Errno::NOENT.into());
+        }
+        let new = self.base().join(path).canonicalize()?;
+        // Only a directory with search permission has this entry.
+        new.join(".").metadata()?;
+        *lock(dir) = new;
+        Ok(())
+    }
+}
+
+impl Host for WorkingDir {
+    fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        let read = |path: &Path| {
+            let bytes = std::fs::read(path).map_err(|error| system_text(&error))?;
+            // Each file that a pattern finds may be saved in its own way.
+            let text = read_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))?;
+            Ok::<_, String>(text.into_owned())
+        };
+        if !path.iter().any(|byte| matches!(byte, b'*' | b'?' | b'[')) {
+            return read(&self.base().join(OsStr::from_bytes(path)));
+        }
+        // No match is no error, so that an empty conf.d directory can be included.
+        let base = glob::Pattern::escape(&self.base().to_string_lossy());
+        let pattern = Path::new(&base).join(OsStr::from_bytes(path));
+        let mut text = Vec::new();
+        for path in glob::glob(&pattern.to_string_lossy())
+            .map_err(|error| error.to_string())?
+            .flatten()
+        {
+            text.extend(read(&path)?);
+            text.push(b'\n');
+        }
+        Ok(text)
+    }
+
+    fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
+        self.change(Path::new(OsStr::from_bytes(path)))
+            .map_err(|error| system_text(&error))?;
+        Ok(self.absolute())
+    }
+
+    fn knows_command(&self, name: &[u8]) -> bool {
+        shoal_keyspace::command::lookup(name).is_some()
+    }
+
+    fn check_user(&self, words: &[Vec<u8>]) -> Result<(), (usize, String)> {
+        // Behind `user` and the name.
+        let rules: Vec<&[u8]> = words.iter().skip(2).map(Vec::as_slice).collect();
+        shoal_acl::Users::check_rules(&rules)
+            .map_err(|(index, error)| (index + 2, error.to_string()))
+    }
+}

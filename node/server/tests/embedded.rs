@@ -1,0 +1,319 @@
+//! Nodes that run inside the test process.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::error::Error;
+use std::fs;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use shoal_server::{Builder, Exit, Server, StartErrorKind};
+use tempfile::TempDir;
+
+#[test]
+fn three_nodes_form_cluster_and_redirect() {
+    let test = Test::new();
+    let nodes = ["a", "b", "c"].map(|name| test.start(name, "cluster-enabled yes"));
+    let (first, bus) = (port(&nodes[0]), nodes[0].addresses().bus[0].port());
+    for (node, slots) in nodes.iter().zip(["0 5000", "5001 10000", "10001 16383"]) {
+        ok(node, &format!("CLUSTER ADDSLOTSRANGE {slots}"));
+    }
+    for node in &nodes[1..] {
+        ok(node, &format!("CLUSTER MEET 127.0.0.1 {first} {bus}"));
+    }
+    for node in &nodes {
+        wait_until(|| send(node, "CLUSTER INFO").contains("cluster_state:ok"));
+    }
+    let moved = format!("-MOVED 12182 127.0.0.1:{}", port(&nodes[2]));
+    assert_eq!(send(&nodes[0], "SET foo bar"), moved);
+    ok(&nodes[2], "SET foo bar");
+    assert_eq!(send(&nodes[2], "GET foo"), "bar");
+}
+
+#[test]
+fn nodes_in_one_process_have_separate_directories_and_logs() {
+    let test = Test::new();
+    let cwd = std::env::current_dir().unwrap();
+    fs::create_dir_all(test.path("a/next")).unwrap();
+    fs::write(test.path("a/users.acl"), "user alice on nopass").unwrap();
+    fs::write(test.path("a/1.conf"), "aclfile users.acl\npidfile pid").unwrap();
+    let a = test.start(
+        "a",
+        "include *.conf\nunixsocket socket\ncluster-enabled yes",
+    );
+    let b = test.start("b", "");
+    assert_eq!(a.addresses().unix, Some(test.path("a/socket")));
+    assert!(test.path("a/pid").exists() && test.path("a/nodes.conf").exists());
+    ok(&a, "AUTH alice any");
+
+    ok(&a, "CONFIG SET loglevel nothing");
+    ok(&a, "DEBUG LOG first");
+    ok(&b, "DEBUG LOG second");
+    assert!(!test.log("a").contains("DEBUG LOG"));
+    assert!(test.log("b").contains("DEBUG LOG: second"));
+
+    assert!(send(&a, "CONFIG SET dir users.acl").contains("Not a directory"));
+    for command in ["CONFIG SET dir next", "SAVE", "CLUSTER SAVECONFIG"] {
+        ok(&a, command);
+    }
+    assert!(test.path("a/next/dump.rdb").exists() && test.path("a/next/nodes.conf").exists());
+    ok(&b, "SAVE");
+    assert!(test.path("b/dump.rdb").exists());
+    assert_eq!(std::env::current_dir().unwrap(), cwd);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn default_node_leaves_process_unchanged() {
+    let test = Test::new();
+    let state = || {
+        let read = |file| fs::read_to_string(format!("/proc/self/{file}")).unwrap();
+        let status = read("status");
+        let is_setting = |line: &&str| line.starts_with("SigCgt") || line.starts_with("THP");
+        let settings: String = status.lines().filter(is_setting).collect();
+        (settings, ["cmdline", "limits", "oom_score_adj"].map(read))
+    };
+    let before = state();
+    let options = "maxclients 10000000\noom-score-adj yes\noom-score-adj-values 9 9 9";
+    let _node = test.start("a", options);
+    assert_eq!(state(), before);
+}
+
+#[test]
+fn config_rewrite_updates_file_of_builder() {
+    let test = Test::new();
+    let (dir, file) = (test.path(""), test.path("redis.conf"));
+    fs::write(&file, format!("dir {dir:?}\nbind 127.0.0.1\nlogfile log")).unwrap();
+    let builder = Builder::from_file(&file).unwrap();
+    let node = builder.ephemeral_ports(true).start().unwrap();
+    ok(&node, "CONFIG REWRITE");
+    let text = fs::read_to_string(file).unwrap();
+    assert!(text.contains(&format!("port {}", port(&node))), "{text}");
+}
+
+#[test]
+fn maxmemory_counts_only_own_node() {
+    let test = Test::new();
+    let (small, large) = (test.start("a", "maxmemory 4mb"), test.start("b", ""));
+    ok(&large, "DEBUG POPULATE 100 key 100000");
+    ok(&small, "SET key value");
+    ok(&small, "DEBUG POPULATE 100 key 100000");
+    assert!(send(&small, "SET key value").starts_with("-OOM"));
+}
+
+#[test]
+fn restart_reuses_ports_and_loads_saved_data() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    ok(&node, "SET key saved");
+    assert_eq!(node.shutdown().unwrap(), Exit::Shutdown);
+    let second = Server::start(node.config().clone()).unwrap();
+    assert_eq!(second.addresses(), node.addresses());
+    wait_until(|| send(&second, "SET key lost") == "+OK");
+    assert_eq!(second.kill(), Exit::Killed);
+    let third = Server::start(node.config().clone()).unwrap();
+    wait_until(|| send(&third, "GET key") == "saved");
+}
+
+#[test]
+fn failed_shutdown_leaves_node_running() {
+    let test = Test::new();
+    let node = test.start("a", "");
+    fs::remove_dir_all(test.path("a")).unwrap();
+    node.shutdown().unwrap_err();
+    assert_eq!(send(&node, "PING"), "+PONG");
+}
+
+#[tokio::test]
+async fn exit_reason_is_reported_inside_runtime() {
+    let test = Test::new();
+    for (command, exit) in [
+        ("SHUTDOWN", Exit::Shutdown),
+        ("DEBUG RESTART 5", Exit::Restart(Duration::from_millis(5))),
+        ("DEBUG CRASH-AND-RECOVER", Exit::Restart(Duration::ZERO)),
+        (
+            "DEBUG PANIC",
+            Exit::Crashed("DEBUG PANIC was asked for".into()),
+        ),
+    ] {
+        let node = test.builder("a", "").start_async().await.unwrap();
+        assert_eq!(send(&node, command), "");
+        assert_eq!(node.wait_async().await, exit);
+    }
+    assert_eq!(test.start("a", "").shutdown().unwrap(), Exit::Shutdown);
+}
+
+#[test]
+fn fatal_error_on_control_thread_stops_node() {
+    let test = Test::new();
+    let node = test.start("a", "cluster-enabled yes");
+    ok(&node, "CLUSTER SAVECONFIG");
+    fs::remove_dir_all(test.path("a")).unwrap();
+    send(&node, "CLUSTER ADDSLOTS 1");
+    assert!(matches!(node.wait(), Exit::Failed(_)));
+}
+
+#[test]
+fn failed_start_returns_typed_error() {
+    let test = Test::new();
+    let kind = |options| test.builder("a", options).start().unwrap_err().kind();
+    assert_eq!(kind("port 0"), StartErrorKind::Config);
+    let tls = test.builder("a", "tls-port 1\ntls-cert-file crt\ntls-key-file key");
+    let error = tls.start().unwrap_err();
+    assert_eq!(error.kind(), StartErrorKind::Tls);
+    let reason = error.source().unwrap().to_string();
+    assert!(
+        reason.contains(test.path("a/crt").to_str().unwrap()),
+        "{reason}"
+    );
+    fs::write(test.path("a/nodes.conf"), "corrupt").unwrap();
+    assert_eq!(kind("cluster-enabled yes"), StartErrorKind::NodesFile);
+    fs::write(test.path("a/dump.rdb"), "corrupt").unwrap();
+    assert_eq!(kind(""), StartErrorKind::Exited);
+}
+
+#[test]
+fn drop_and_failed_start_release_all_resources() {
+    let test = Test::new();
+    let options =
+        "cluster-enabled yes\nappendonly yes\nio-threads 3\nmetrics-port 1\nunixsocket socket";
+    let usage = || (node_threads(), fs::read_dir("/dev/fd").unwrap().count());
+    // tokio keeps a pipe for signals after its first runtime.
+    drop(test.start("b", ""));
+    let (descriptors, memory) = (usage().1, ALLOCATED.load(Ordering::Relaxed));
+
+    let node = test.start("a", options);
+    ok(&node, "CLUSTER ADDSLOTSRANGE 0 16383");
+    wait_until(|| send(&node, "SETRANGE key 4000000 x") == ":4000001");
+    assert_eq!(send(&node, "EVAL return(1) 0"), ":1");
+    let idle = TcpStream::connect(node.addresses().client[0]).unwrap();
+    assert!(node_threads() > 5 || !cfg!(target_os = "linux"));
+    let (config, metrics) = (node.config().clone(), node.addresses().metrics[0]);
+    drop((node, idle));
+
+    // The metrics port is bound last, when all other threads are running.
+    let occupant = TcpListener::bind(metrics).unwrap();
+    let error = Server::start(config.clone()).unwrap_err();
+    let source: &io::Error = error.source().unwrap().downcast_ref().unwrap();
+    assert_eq!(error.kind(), StartErrorKind::Listen);
+    assert_eq!(source.kind(), io::ErrorKind::AddrInUse);
+    drop(occupant);
+
+    assert_eq!(usage().1, descriptors);
+    // The kernel lists a joined thread for a moment longer.
+    wait_until(|| node_threads() == 0);
+    assert!(ALLOCATED.load(Ordering::Relaxed) < memory + 200_000);
+    assert!(!test.path("a/socket").exists());
+    Server::start(config).unwrap().shutdown().unwrap();
+}
+
+/// A temporary directory. Tests run one at a time, because one measures the whole process.
+struct Test {
+    root: TempDir,
+    _serial: MutexGuard<'static, ()>,
+}
+
+impl Test {
+    fn new() -> Self {
+        static SERIAL: Mutex<()> = Mutex::new(());
+        Self {
+            _serial: SERIAL.lock().unwrap_or_else(PoisonError::into_inner),
+            root: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.root.path().canonicalize().unwrap().join(path)
+    }
+
+    fn log(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name).join("node.log")).unwrap()
+    }
+
+    fn builder(&self, name: &str, options: &str) -> Builder {
+        let dir = self.path(name);
+        fs::create_dir_all(&dir).unwrap();
+        let text = format!(
+            "dir {dir:?}\nbind 127.0.0.1\nlogfile node.log\nenable-debug-command yes\n\
+             enable-protected-configs yes\n{options}"
+        );
+        Builder::parse(text).unwrap().ephemeral_ports(true)
+    }
+
+    fn start(&self, name: &str, options: &str) -> Server {
+        self.builder(name, options).start().unwrap()
+    }
+}
+
+fn port(node: &Server) -> u16 {
+    node.addresses().client[0].port()
+}
+
+/// Returns the first line of the reply, or the content of a bulk string, or "" after a disconnect.
+fn send(node: &Server, command: &str) -> String {
+    let mut stream = TcpStream::connect(node.addresses().client[0]).unwrap();
+    stream
+        .write_all(format!("{command}\r\n").as_bytes())
+        .unwrap();
+    let (mut stream, mut reply) = (BufReader::new(stream), String::new());
+    let _ = stream.read_line(&mut reply);
+    if let Some(Ok(len)) = reply.trim_end().strip_prefix('$').map(str::parse) {
+        reply.clear();
+        stream.take(len).read_to_string(&mut reply).unwrap();
+    }
+    reply.trim_end().into()
+}
+
+#[track_caller]
+fn ok(node: &Server, command: &str) {
+    assert_eq!(send(node, command), "+OK", "{command}");
+}
+
+#[track_caller]
+fn wait_until(condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+/// Counts the threads of all nodes. Only Linux lists them.
+fn node_threads() -> usize {
+    let tasks = fs::read_dir("/proc/self/task")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let names = tasks.flat_map(|task| fs::read_to_string(task.path().join("comm")));
+    let prefixes = ["shoal-", "lazyfree", "tokio-"];
+    names
+        .filter(|name| prefixes.iter().any(|prefix| name.starts_with(prefix)))
+        .count()
+}
+
+static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
+
+#[global_allocator]
+static ALLOCATOR: Counting = Counting;
+
+struct Counting;
+
+// SAFETY: both methods forward their arguments unchanged to `System`.
+unsafe impl GlobalAlloc for Counting {
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        ALLOCATED.fetch_add(layout.size(), Ordering::Relaxed);
+        // SAFETY: the caller upholds the contract of `alloc`.
+        unsafe { System.alloc(layout) }
+    }
+
+    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
+        ALLOCATED.fetch_sub(layout.size(), Ordering::Relaxed);
+        // SAFETY: `pointer` came from `System.alloc` with this layout.
+        unsafe { System.dealloc(pointer, layout) }
+    }
+}
