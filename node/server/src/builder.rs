@@ -67,9 +67,9 @@ impl Builder {
 
     /// Lets the operating system choose the TCP ports. [`Server::addresses`] returns them.
     ///
-    /// This applies to the cluster bus, and to `port`, `tls-port` and `metrics-port` unless they are
-    /// 0, which still disables a listener. The bus port is then unrelated to the client port, so
-    /// `CLUSTER MEET` needs both.
+    /// This applies to the cluster bus, and to `port`, `tls-port` and `metrics-port` unless they
+    /// are 0, which still disables a listener. The bus port is then unrelated to the client port,
+    /// so `CLUSTER MEET` needs both.
     pub fn ephemeral_ports(mut self, enabled: bool) -> Self {
         self.ephemeral_ports = enabled;
         self

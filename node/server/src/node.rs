@@ -31,7 +31,8 @@ use crate::{
 /// What the bus adds to the client port.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
-/// How long to wait for a process that has said goodbye and still has nodes.conf: the system takes back its memory first.
+/// How long to wait for a process that has said goodbye and still has nodes.conf: the system takes
+/// back its memory first.
 const PREDECESSOR_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a node on the calling thread until it exits. Logs the error of a failed start.

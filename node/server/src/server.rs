@@ -19,10 +19,11 @@ const STACK_SIZE: usize = 8 << 20;
 
 /// A running node.
 ///
-/// Dropping the handle [kills](Self::kill) the node. Call [`Self::shutdown`] first to save its data.
+/// Dropping the handle [kills](Self::kill) the node. Call [`Self::shutdown`] first to save its
+/// data.
 ///
-/// The `_async` methods work on any executor. The other methods block the calling thread. They never
-/// depend on the caller's runtime, so they cannot deadlock inside one.
+/// The `_async` methods work on any executor. The other methods block the calling thread. They
+/// never depend on the caller's runtime, so they cannot deadlock inside one.
 #[derive(Debug)]
 #[must_use = "dropping the handle kills the node"]
 pub struct Server {

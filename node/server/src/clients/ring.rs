@@ -57,7 +57,8 @@ impl Ring {
             let write = opcode::Send::new(socket, bytes.as_ptr(), len_of(bytes));
             write.flags(libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).build()
         });
-        // SAFETY: each entry refers to a socket and bytes borrowed for `'a`, which outlives this call.
+        // SAFETY: each entry refers to a socket and bytes borrowed for `'a`, which outlives this
+        // call.
         unsafe { self.run(entries, lens) }
     }
 
@@ -73,8 +74,8 @@ impl Ring {
         let mut queue = ring.submission();
         let mut open = 0;
         for entry in entries {
-            // SAFETY: the caller keeps the entry's socket and buffer valid during this call, and the
-            // loop below does not end before the operation is complete or discarded.
+            // SAFETY: the caller keeps the entry's socket and buffer valid during this call, and
+            // the loop below does not end before the operation is complete or discarded.
             let pushed = unsafe { queue.push(&entry.user_data(lens.len() as u64)) };
             open += usize::from(pushed.is_ok());
             lens.push(0);

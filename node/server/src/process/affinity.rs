@@ -1,11 +1,10 @@
 //! `server_cpulist` and its like: where threads run.
 
-use shoal_platform::system_text;
-
 /// From now on this thread, and those that it starts, run on these processors only; `None`: wherever they do now.
 #[cfg(target_os = "linux")]
 pub(crate) fn pin(list: Option<&str>) {
     use rustix::thread::{CpuSet, sched_setaffinity};
+    use shoal_platform::system_text;
 
     let Some(list) = list else {
         return;

@@ -29,8 +29,8 @@ bitflags::bitflags! {
     /// Without the flag, the options that it lists are accepted and have no effect.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct ProcessControl: u32 {
-        /// Shut down on SIGTERM and SIGINT (`shutdown-on-sigterm`, `shutdown-on-sigint`), and ignore
-        /// SIGHUP. The handlers stay installed after the node exits.
+        /// Shut down on SIGTERM and SIGINT (`shutdown-on-sigterm`, `shutdown-on-sigint`), and
+        /// ignore SIGHUP. The handlers stay installed after the node exits.
         const SIGNALS = 1;
         /// Count all memory of the process for `used_memory` and `maxmemory`, and control the
         /// allocator (`jemalloc-bg-thread`, `MEMORY PURGE`).
