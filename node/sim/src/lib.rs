@@ -10,6 +10,7 @@ mod node;
 mod packed;
 mod scenario;
 mod tales;
+mod trace;
 mod wires;
 mod world;
 
@@ -22,4 +23,5 @@ pub use scenario::{
 };
 pub use shoal_simnet::{Faults, HostId};
 pub use tales::{Prevention, Tale};
-pub use world::{Options, Sabotage, Stuck, World};
+pub use trace::{Trace, TraceEvent};
+pub use world::{Connection, Options, Sabotage, Stuck, World};

@@ -51,6 +51,8 @@ pub(crate) struct Disk {
     requests: BTreeMap<Lane, VecDeque<Asked>>,
     fault: Option<DiskFault>,
     sabotage: Sabotage,
+    /// No queued operation completes while this is set.
+    pub(crate) is_suspended: bool,
 }
 
 /// An operation that is under way.
@@ -114,7 +116,8 @@ impl Disk {
     pub(crate) fn next_done(&self) -> Option<Instant> {
         let write = self.writes.front().map(|write| write.done);
         let requests = self.requests.values().filter_map(VecDeque::front);
-        requests.map(|asked| asked.done).chain(write).min()
+        let next = requests.map(|asked| asked.done).chain(write).min();
+        next.filter(|_| !self.is_suspended)
     }
 
     /// When all is done that was asked for.
@@ -125,6 +128,9 @@ impl Disk {
 
     /// Something that is done by now.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Done> {
+        if self.is_suspended {
+            return None;
+        }
         if let Some(saved) = self.poll_write(now) {
             return Some(saved);
         }

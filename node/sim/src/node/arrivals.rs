@@ -1,14 +1,28 @@
 //! What the network brings to a machine.
 
+use bytes::Bytes;
 use shoal_core::{ClientId, ClientInput, LinkInput, PeerInfo, PrimaryLinkInput};
 use shoal_gossip::LinkChange;
-use shoal_simnet::{ConnId, HostId};
+use shoal_simnet::{Arrival, ConnId, HostId};
 
 use super::{BUS_PORT, Node, Surroundings};
 use crate::packed::unpack;
 use crate::wires::Wire;
 
 impl Node {
+    /// Returns the arrival for delivery, or defers it if it is for a suspended data plane.
+    pub(crate) fn admit(&mut self, arrival: Arrival<Bytes>) -> Option<Arrival<Bytes>> {
+        if let Some(process) = &mut self.process
+            && process.is_data_suspended
+            && !matches!(arrival, Arrival::Accepted { port: BUS_PORT, .. })
+            && !matches!(process.wires.get(arrival.conn()), Some(Wire::Bus(_)))
+        {
+            process.deferred.push(arrival);
+            return None;
+        }
+        Some(arrival)
+    }
+
     pub(crate) fn accepted(
         &mut self,
         world: &mut Surroundings<'_>,

@@ -2,20 +2,22 @@
 
 mod arrivals;
 pub(crate) mod config;
-mod operator;
+mod local;
 mod shell;
 
 use core::time::Duration;
 
 use bytes::Bytes;
 use shoal_core::{ControlPlane, DataPlane, ToData};
-use shoal_simnet::{HostId, Network};
+use shoal_simnet::{Arrival, HostId, Network};
 use shoal_slots::{Instant, Now};
 
 use crate::disk::{Disk, Done};
 use crate::log::{EventLog, Traffic};
+use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 use crate::world::Sabotage;
+use local::LocalClients;
 use shell::Shell;
 
 /// Every node's client port.
@@ -47,6 +49,10 @@ pub(crate) struct Process {
     pub(crate) wires: Wires,
     /// DEBUG SLEEP: the data plane does nothing until then.
     stalled_until: Instant,
+    /// The data plane gets no input and no timeouts while this is set.
+    is_data_suspended: bool,
+    /// Network input for the suspended data plane.
+    deferred: Vec<Arrival<Bytes>>,
     /// When the data plane wants to be woken, as it was when it was last asked to do something.
     data_due: Option<Instant>,
     /// Client input is executed inline where possible, as with `io-threads`.
@@ -64,12 +70,20 @@ pub(crate) struct Process {
 impl Process {
     /// Whether the data plane wants to be woken by now.
     pub(crate) fn is_data_due(&self, now: Instant) -> bool {
-        self.data_due.is_some_and(|at| at <= now) && self.stalled_until <= now
+        self.next_data_timeout().is_some_and(|at| at <= now)
     }
 
-    fn hear_disk(&mut self, now: Now, done: Done) {
+    fn next_data_timeout(&self) -> Option<Instant> {
+        let due = self.data_due.filter(|_| !self.is_data_suspended)?;
+        Some(due.max(self.stalled_until))
+    }
+
+    fn hear_disk(&mut self, now: Now, done: Done, trace: &mut Trace) {
         match done {
-            Done::Saved(generation) => self.control.saved(now, generation),
+            Done::Saved(generation) => {
+                trace.record(|| TraceEvent::Saved);
+                self.control.saved(now, generation);
+            }
             Done::NotSaved(generation) => {
                 self.control
                     .save_failed(now, generation, "Input/output error");
@@ -96,6 +110,8 @@ pub(crate) struct Node {
     pub(crate) wake_delay: Duration,
     /// How often the process was started.
     pub(crate) starts: u64,
+    pub(crate) trace: Trace,
+    local: LocalClients,
     seed: u64,
 }
 
@@ -111,6 +127,8 @@ impl Node {
             clock: 0,
             wake_delay: Duration::ZERO,
             starts: 0,
+            trace: Trace::default(),
+            local: LocalClients::default(),
             seed,
         }
     }
@@ -122,6 +140,8 @@ impl Node {
         node_timeout: Duration,
     ) -> Result<(), String> {
         self.starts += 1;
+        self.trace.events.clear();
+        self.trace.log.clear();
         self.changed = world.now.instant;
         let seed = self
             .seed
@@ -136,6 +156,8 @@ impl Node {
             control,
             wires: Wires::default(),
             stalled_until: Instant::ORIGIN,
+            is_data_suspended: false,
+            deferred: Vec::new(),
             data_due: None,
             has_io_threads: seed % 2 == 1,
             catch_up_at: None,
@@ -158,12 +180,41 @@ impl Node {
         Ok(())
     }
 
+    /// Ends the process. Returns `false` if none was running.
+    pub(crate) fn stop(&mut self) -> bool {
+        let Some(mut process) = self.process.take() else {
+            return false;
+        };
+        self.local.close(&mut process.data, |_| true);
+        true
+    }
+
+    /// Suspends or resumes the data plane. Resuming returns the deferred network input.
+    pub(crate) fn set_data_suspended(&mut self, suspended: bool) -> Vec<Arrival<Bytes>> {
+        let Some(process) = &mut self.process else {
+            return Vec::new();
+        };
+        process.is_data_suspended = suspended;
+        process.deferred.extract_if(.., |_| !suspended).collect()
+    }
+
+    /// Completes all pending disk operations at once.
+    pub(crate) fn flush_disk(&mut self, world: &mut Surroundings<'_>) {
+        while let Some(done) = self.disk.next_done() {
+            if let Some(done) = self.disk.poll(done)
+                && let Some(process) = &mut self.process
+            {
+                process.hear_disk(world.now, done, &mut self.trace);
+            }
+            self.settle(world);
+        }
+    }
+
     /// When this node wants to be woken.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         let process = self.process.as_ref()?;
-        let data = process.data_due.map(|at| at.max(process.stalled_until));
         [
-            data,
+            process.next_data_timeout(),
             process.catch_up_at,
             process.control.poll_timeout(),
             self.disk.next_done(),
@@ -182,7 +233,7 @@ impl Node {
         let mut disk_answered_data = false;
         while let Some(done) = self.disk.poll(now.instant) {
             disk_answered_data |= matches!(done, Done::Answer(_));
-            process.hear_disk(now, done);
+            process.hear_disk(now, done, &mut self.trace);
         }
         let control_due = process.control.poll_timeout();
         if control_due.is_some_and(|at| at <= now.instant) {
@@ -197,7 +248,7 @@ impl Node {
     }
 
     /// Drains every queue until nothing is left to do.
-    fn settle(&mut self, world: &mut Surroundings<'_>) {
+    pub(crate) fn settle(&mut self, world: &mut Surroundings<'_>) {
         self.drain(world);
         if let Some(process) = &mut self.process {
             process.data_due = process.data.poll_timeout();
@@ -225,6 +276,7 @@ impl Node {
         if shell.process.catch_up_at.take().is_some() {
             shell.process.data.catch_up(shell.world.now);
         }
+        let is_data_running = !shell.process.is_data_suspended;
         // Who has given up does nothing more.
         while shell.process.died.is_none() {
             let mut busy = false;
@@ -234,7 +286,8 @@ impl Node {
                 busy = true;
             }
             busy |= shell.serve_control();
-            while let Some(message) = shell.process.control.poll_to_data() {
+            while is_data_running && let Some(message) = shell.process.control.poll_to_data() {
+                shell.trace.record(|| TraceEvent::ToData(message.clone()));
                 *shell.world.views += u64::from(matches!(message, ToData::View(_)));
                 let now = shell.world.now;
                 shell.process.data.handle_control(now, message);
@@ -244,7 +297,8 @@ impl Node {
                 shell.transmit(transmit);
                 busy = true;
             }
-            while shell.process.died.is_none()
+            while is_data_running
+                && shell.process.died.is_none()
                 && let Some(event) = shell.process.data.poll_event()
             {
                 event.dispatch(&mut shell);
@@ -262,6 +316,8 @@ impl Node {
             host: self.host,
             process: self.process.as_mut()?,
             disk: &mut self.disk,
+            local: &mut self.local,
+            trace: &mut self.trace,
             world,
         })
     }

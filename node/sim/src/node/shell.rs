@@ -13,10 +13,11 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_simnet::{ConnId, HostId, Transport};
 
-use super::{Process, Surroundings};
+use super::{LocalClients, Process, Surroundings};
 use crate::disk::Disk;
 use crate::packed::pack;
 use crate::scenario::Happening;
+use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wire;
 use crate::world::Sabotage;
 
@@ -30,6 +31,8 @@ pub(super) struct Shell<'a, 'w> {
     pub(super) host: HostId,
     pub(super) process: &'a mut Process,
     pub(super) disk: &'a mut Disk,
+    pub(super) local: &'a mut LocalClients,
+    pub(super) trace: &'a mut Trace,
     pub(super) world: &'a mut Surroundings<'w>,
 }
 
@@ -54,11 +57,13 @@ impl Shell<'_, '_> {
         if self.world.sabotage == Sabotage::ForgetToWaitForTheDisk {
             self.process.control.saved(now, generation);
         }
+        self.trace.record(|| TraceEvent::SaveStarted { fsync });
         let done = now.instant + self.world.disk_delay;
         self.disk.write(done, generation, text, fsync);
     }
 
     pub(super) fn transmit(&mut self, Transmit { link, packet }: Transmit) {
+        self.trace.record(|| TraceEvent::Sent(packet.clone()));
         let Some(conn) = self.process.wires.link(link) else {
             return;
         };
@@ -88,7 +93,7 @@ impl Shell<'_, '_> {
 
     /// Writes what there is for a client.
     pub(super) fn write_output(&mut self, client: ClientId) {
-        // An operator's session has no connection; its reply is picked up where the command was given.
+        // A local client has no network connection and collects its own output.
         let Some(conn) = self.process.wires.client(client) else {
             return;
         };
@@ -124,6 +129,9 @@ impl Shell<'_, '_> {
     }
 
     fn write_log(&mut self, level: LogLevel, text: &str) {
+        if self.trace.is_enabled {
+            self.trace.log.push(text.to_owned());
+        }
         if level >= LogLevel::Notice {
             let now = self.world.now.instant;
             self.world.log.add(now, self.host, format_args!("{text}"));
@@ -145,6 +153,7 @@ impl DataEventHandler for Shell<'_, '_> {
 
     fn close(&mut self, client: ClientId) {
         self.write_output(client);
+        self.local.close(&mut self.process.data, |id| id == client);
         self.hang_up(self.process.wires.client(client));
         self.process.data.handle_closed(self.world.now, client);
     }
@@ -281,7 +290,10 @@ impl ControlEventHandler for Shell<'_, '_> {
     }
 
     // Machines have addresses only.
-    fn look_up(&mut self, _: Lookup) {}
+    fn look_up(&mut self, lookup: Lookup) {
+        let (now, control) = (self.world.now, &mut self.process.control);
+        control.looked_up(now, &lookup, Err("unknown host"));
+    }
 }
 
 /// The words before the offset that a replica confirms.

@@ -55,7 +55,7 @@ fn for_each_cluster(extra: &str, test: impl Fn(&mut World)) {
 fn replace(world: &mut World, host: HostId) -> NodeId {
     let old = world.id_of(host).unwrap();
     world.crash(host, Loss::Nothing);
-    world.erase_disk(host);
+    world.replace_disk(host, None);
     restart(world, host);
     old
 }

@@ -22,7 +22,7 @@ impl World {
     /// # Errors
     /// [`Stuck::CannotStart`].
     pub fn founded(seed: u64, options: Options, shards: u16) -> Result<Self, Stuck> {
-        let mut world = Self::unborn(seed, options);
+        let mut world = Self::stopped(seed, options);
         world.shards = shards.max(1);
         let lines = lines(&mut world, u32::from(shards.max(1)));
         let text_of =
@@ -80,14 +80,6 @@ impl World {
             must(self, *replica, &["CLUSTER", "REPLICATE", &primary])?;
         }
         self.run_until(PATIENCE, Self::is_well)
-    }
-
-    /// Deletes all files of a stopped machine, so that it restarts as a new node.
-    #[cfg(test)]
-    pub(crate) fn erase_disk(&mut self, host: HostId) {
-        if let Some(node) = self.node_mut(host) {
-            node.disk = crate::disk::Disk::default();
-        }
     }
 }
 

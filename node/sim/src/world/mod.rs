@@ -2,7 +2,9 @@
 
 mod ahead;
 mod cluster;
+mod connection;
 mod look;
+mod machine;
 mod options;
 mod schedule;
 mod session;
@@ -18,13 +20,14 @@ use shoal_resp::Frame;
 use shoal_simnet::{Arrival, HostId, Network};
 use shoal_slots::{Instant, Now};
 
+pub use connection::Connection;
 pub use options::{Options, Sabotage};
 pub(crate) use session::Session;
 pub use stuck::Stuck;
 
 use crate::check::Checker;
 use crate::clients::{Clients, FIRST_CLIENT, Manners, Reach, slot_of};
-use crate::disk::{Disk, DiskFault, Loss};
+use crate::disk::{Disk, Loss};
 use crate::log::{EventLog, Traffic};
 use crate::node::{Node, Surroundings};
 use crate::scenario::Jump;
@@ -68,7 +71,7 @@ impl World {
     /// All nodes started, none of them knowing another.
     #[must_use]
     pub fn new(seed: u64, options: Options) -> Self {
-        let mut world = Self::unborn(seed, options);
+        let mut world = Self::stopped(seed, options);
         for host in world.hosts() {
             // An empty disk is always good enough to start from.
             let _ = world.restart(host);
@@ -76,8 +79,9 @@ impl World {
         world
     }
 
-    /// Machines on which nothing runs.
-    fn unborn(seed: u64, options: Options) -> Self {
+    /// Creates the machines with empty disks and starts none. [`Self::restart`] starts a node.
+    #[must_use]
+    pub fn stopped(seed: u64, options: Options) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut network = Network::new(rng.next_u64(), options.faults);
         if options.nodes > MANY_NODES {
@@ -179,23 +183,14 @@ impl World {
         &mut self.network
     }
 
-    /// A command given at a machine. The reply as it stands on the wire; `None` if no process runs there.
-    pub fn command(&mut self, host: HostId, words: &[&str]) -> Option<Vec<u8>> {
-        self.with(host, |node, world| node.command(world, words))
-            .flatten()
-    }
-
     /// Commands given at a machine, whose replies are wanted as far as they come at once.
     pub(crate) fn tell(&mut self, host: HostId, commands: &[&[&str]]) -> Vec<Frame> {
-        let replies = self.with(host, |node, world| node.tell(world, commands));
-        replies.flatten().unwrap_or_default()
-    }
-
-    /// Adds lines to a node's redis.conf, for its next start.
-    pub(crate) fn append_conf(&mut self, host: HostId, lines: &str) {
-        if let Some(node) = self.node_mut(host) {
-            node.conf.push_str(lines);
-        }
+        let Some(mut session) = Session::open(self, host, commands) else {
+            return Vec::new();
+        };
+        let replies = core::iter::from_fn(|| session.hear(self)).collect();
+        session.hang_up(self);
+        replies
     }
 
     /// From now on disks do what [`Options::sabotage`] says.
@@ -215,25 +210,14 @@ impl World {
 
     /// When the disk of a machine has done all that the data plane has asked for.
     pub(crate) fn disk_busy_until(&self, host: HostId) -> Instant {
-        let node = self.nodes.get(host.0 as usize);
+        let node = self.node(host);
         let busy = node.and_then(|node| node.disk.busy_until());
         busy.unwrap_or(self.now)
     }
 
-    /// The disk of a machine fails from now on, or is repaired.
-    pub(crate) fn set_disk_fault(&mut self, host: HostId, fault: Option<DiskFault>) {
-        if fault.is_none() && !self.has_faulty_disk(host) {
-            return;
-        }
-        if let Some(node) = self.node_mut(host) {
-            node.disk.set_fault(fault);
-        }
-        self.note(host, format_args!("its disk has {fault:?}"));
-    }
-
     /// Whether the disk of a machine fails.
     pub(crate) fn has_faulty_disk(&self, host: HostId) -> bool {
-        let node = self.nodes.get(host.0 as usize);
+        let node = self.node(host);
         node.is_some_and(|node| node.disk.is_faulty())
     }
 
@@ -242,7 +226,7 @@ impl World {
         let Some(node) = self.nodes.get_mut(host.0 as usize) else {
             return;
         };
-        if node.process.take().is_some() {
+        if node.stop() {
             node.disk.crash(loss, &mut self.rng);
             self.views += 1;
             self.schedule.set(host, None);
@@ -434,6 +418,10 @@ impl World {
             self.client_hears(arrival.host(), arrival);
             return Ok(());
         }
+        let node = self.node_mut(arrival.host());
+        let Some(arrival) = node.and_then(|node| node.admit(arrival)) else {
+            return Ok(());
+        };
         match arrival {
             Arrival::Accepted {
                 host,
@@ -495,7 +483,7 @@ impl World {
 
     /// A node may give up when its disk fails, and for no other reason.
     fn bury(&mut self, host: HostId) -> Result<(), Stuck> {
-        let node = self.nodes.get(host.0 as usize);
+        let node = self.node(host);
         let process = node.and_then(|node| node.process.as_ref());
         let Some(reason) = process.and_then(|process| process.died.as_ref()) else {
             return Ok(());
@@ -527,6 +515,10 @@ impl World {
             nodes: self.options.nodes,
         };
         (&mut self.clients, reach)
+    }
+
+    fn node(&self, host: HostId) -> Option<&Node> {
+        self.nodes.get(host.0 as usize)
     }
 
     fn node_mut(&mut self, host: HostId) -> Option<&mut Node> {

@@ -1,16 +1,16 @@
 //! Commands of an operator whose answers are picked up while the world goes on, and things fail.
 
 use bytes::BytesMut;
-use shoal_core::ClientId;
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_simnet::HostId;
 
-use super::World;
+use super::connection::encode;
+use super::{Connection, World};
 
 /// Commands that were given at a machine, and what has been answered.
 pub(crate) struct Session {
     host: HostId,
-    client: ClientId,
+    connection: Connection,
     /// Which start of the process it belongs to: another process knows nothing of it.
     start: u64,
     input: BytesMut,
@@ -20,10 +20,12 @@ pub(crate) struct Session {
 impl Session {
     /// Gives commands at a machine; `None` if no process runs there.
     pub(crate) fn open(world: &mut World, host: HostId, commands: &[&[&str]]) -> Option<Self> {
-        let client = world.with(host, |node, world| node.begin(world, commands));
+        let connection = world.connect(host)?;
+        let pipeline = commands.iter().flat_map(|words| encode(words));
+        world.send(connection, &pipeline.collect::<Vec<u8>>());
         Some(Self {
             host,
-            client: client.flatten()?,
+            connection,
             start: starts_of(world, host)?,
             input: BytesMut::new(),
             decoder: Decoder::new(Limits::default()),
@@ -33,10 +35,7 @@ impl Session {
     /// The next answer, if it has come.
     pub(crate) fn hear(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
-            let client = self.client;
-            let answers = world.with(self.host, |node, _| node.answers(client));
-            self.input
-                .extend_from_slice(&answers.flatten().unwrap_or_default());
+            self.input.extend(world.receive(self.connection));
         }
         self.decoder.decode(&mut self.input).ok()?
     }
@@ -48,12 +47,10 @@ impl Session {
 
     /// No answer is waited for any more.
     pub(crate) fn hang_up(self, world: &mut World) {
-        if self.is_alive(world) {
-            world.with(self.host, |node, world| node.end(world, self.client));
-        }
+        world.disconnect(self.connection);
     }
 }
 
 fn starts_of(world: &World, host: HostId) -> Option<u64> {
-    Some(world.nodes.get(host.0 as usize)?.starts)
+    Some(world.node(host)?.starts)
 }

@@ -1,0 +1,106 @@
+//! Clients that run on a node's own machine and bypass the simulated network.
+
+use std::collections::BTreeMap;
+
+use shoal_core::{ClientId, DataPlane, PeerInfo};
+
+use super::{Node, Surroundings};
+
+/// The local clients of one machine, by connection number. They outlive the process.
+#[derive(Default)]
+pub(super) struct LocalClients {
+    clients: BTreeMap<u64, LocalClient>,
+    opened: u64,
+}
+
+#[derive(Default)]
+struct LocalClient {
+    /// `None` once the node has closed the connection or exited.
+    id: Option<ClientId>,
+    /// Input that a suspended data plane has not read yet.
+    input: Vec<u8>,
+    output: Vec<u8>,
+}
+
+impl LocalClient {
+    fn collect_output(&mut self, data: &mut DataPlane) {
+        let Some(id) = self.id else { return };
+        while let part @ [_, ..] = data.output(id) {
+            let len = part.len();
+            self.output.extend_from_slice(part);
+            data.output_written(id, len);
+        }
+    }
+}
+
+impl LocalClients {
+    /// Closes the node's end of the selected connections. Their output remains readable.
+    pub(super) fn close(&mut self, data: &mut DataPlane, selected: impl Fn(ClientId) -> bool) {
+        for client in self.clients.values_mut() {
+            if client.id.is_some_and(&selected) {
+                client.collect_output(data);
+                client.id = None;
+            }
+        }
+    }
+}
+
+impl Node {
+    /// Opens a connection and returns its number.
+    pub(crate) fn connect(&mut self, world: &Surroundings<'_>) -> Option<u64> {
+        let data = &mut self.process.as_mut()?.data;
+        let client = LocalClient {
+            id: Some(data.connect(world.now, PeerInfo::default()).ok()?),
+            ..LocalClient::default()
+        };
+        self.local.opened += 1;
+        self.local.clients.insert(self.local.opened, client);
+        Some(self.local.opened)
+    }
+
+    pub(crate) fn is_connected(&self, number: u64) -> bool {
+        let client = self.local.clients.get(&number);
+        client.is_some_and(|client| client.id.is_some())
+    }
+
+    pub(crate) fn send(&mut self, world: &mut Surroundings<'_>, number: u64, bytes: &[u8]) {
+        if let Some(client) = self.local.clients.get_mut(&number)
+            && client.id.is_some()
+        {
+            client.input.extend_from_slice(bytes);
+            self.read_local_input(world);
+        }
+    }
+
+    /// Passes all pending input to the data plane, unless it is suspended.
+    pub(crate) fn read_local_input(&mut self, world: &mut Surroundings<'_>) {
+        let Some(process) = self.process.as_mut().filter(|it| !it.is_data_suspended) else {
+            return;
+        };
+        for client in self.local.clients.values_mut() {
+            let input = core::mem::take(&mut client.input);
+            if let Some(id) = client.id.filter(|_| !input.is_empty()) {
+                process.data.handle_input(world.now, id, &input);
+            }
+        }
+        self.settle(world);
+    }
+
+    pub(crate) fn receive(&mut self, number: u64) -> Vec<u8> {
+        let Some(client) = self.local.clients.get_mut(&number) else {
+            return Vec::new();
+        };
+        if let Some(process) = &mut self.process {
+            client.collect_output(&mut process.data);
+        }
+        core::mem::take(&mut client.output)
+    }
+
+    pub(crate) fn disconnect(&mut self, world: &mut Surroundings<'_>, number: u64) {
+        let id = self.local.clients.remove(&number).and_then(|it| it.id);
+        if let (Some(id), Some(process)) = (id, &mut self.process) {
+            process.data.handle_closed(world.now, id);
+            self.settle(world);
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Client connections to the nodes of a world.
+
+use shoal_resp::write_command;
+use shoal_simnet::HostId;
+
+use super::World;
+
+/// A client connection to one node, opened by [`World::connect`].
+///
+/// The client runs on the node's machine: its bytes arrive at once, regardless of the state of the
+/// network. The handle is valid only in the world that returned it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct Connection {
+    host: HostId,
+    number: u64,
+}
+
+impl World {
+    /// Opens a client connection. Returns `None` if the node is down or rejects the client.
+    ///
+    /// ```
+    /// use shoal_sim::{Options, World};
+    ///
+    /// let mut world = World::new(7, Options::default());
+    /// world.form_cluster(3)?;
+    /// let host = world.owner_of(b"jobs").unwrap();
+    /// let (worker, producer) = (world.connect(host).unwrap(), world.connect(host).unwrap());
+    ///
+    /// assert_eq!(world.request(worker, &["BLPOP", "jobs", "0"]), b"");
+    /// assert_eq!(world.request(producer, &[&b"RPUSH"[..], b"jobs", b"\xff"]), b":1\r\n");
+    /// assert_eq!(world.receive(worker), b"*2\r\n$4\r\njobs\r\n$1\r\n\xff\r\n");
+    /// # Ok::<(), shoal_sim::Stuck>(())
+    /// ```
+    pub fn connect(&mut self, host: HostId) -> Option<Connection> {
+        let number = self.with(host, |node, world| node.connect(world))??;
+        Some(Connection { host, number })
+    }
+
+    /// Returns `false` once either side has closed the connection or the node has exited.
+    #[must_use]
+    pub fn is_connected(&self, connection: Connection) -> bool {
+        let node = self.node(connection.host);
+        node.is_some_and(|node| node.is_connected(connection.number))
+    }
+
+    /// Sends raw bytes, which need not end at a command boundary. A closed connection drops them.
+    pub fn send(&mut self, connection: Connection, bytes: &[u8]) {
+        let Connection { host, number } = connection;
+        self.with(host, |node, world| node.send(world, number, bytes));
+    }
+
+    /// Returns the bytes that have arrived since the last call, without advancing time.
+    ///
+    /// Output from before the node closed the connection or exited remains readable.
+    pub fn receive(&mut self, connection: Connection) -> Vec<u8> {
+        let output = self.with(connection.host, |node, _| node.receive(connection.number));
+        output.unwrap_or_default()
+    }
+
+    /// Closes the connection and discards its unread output.
+    pub fn disconnect(&mut self, connection: Connection) {
+        let Connection { host, number } = connection;
+        self.with(host, |node, world| node.disconnect(world, number));
+    }
+
+    /// Sends one command and returns the bytes that have arrived, without advancing time.
+    ///
+    /// The node's pending disk operations complete at once, unless its disk is suspended. A command
+    /// that blocks or waits for another node has no reply yet: run the world, then call
+    /// [`Self::receive`].
+    pub fn request(&mut self, connection: Connection, args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+        self.send(connection, &encode(args));
+        self.with(connection.host, |node, world| node.flush_disk(world));
+        self.receive(connection)
+    }
+
+    /// Makes one [`Self::request`] on a new connection and closes it, so a late reply is lost.
+    ///
+    /// Returns `None` if the node is down or rejects the client.
+    pub fn command(&mut self, host: HostId, words: &[&str]) -> Option<Vec<u8>> {
+        let connection = self.connect(host)?;
+        let reply = self.request(connection, words);
+        self.disconnect(connection);
+        Some(reply)
+    }
+}
+
+pub(super) fn encode(args: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    let mut bytes = Vec::new();
+    write_command(&mut bytes, &args);
+    bytes
+}

@@ -1,0 +1,115 @@
+//! Control of one machine: its configuration, its disk and the two planes of its process.
+
+use core::time::Duration;
+
+use shoal_core::{ControlPlane, DataPlane};
+use shoal_simnet::HostId;
+use shoal_slots::Now;
+
+use super::{Stuck, World};
+use crate::disk::{Disk, DiskFault};
+use crate::trace::Trace;
+
+impl World {
+    /// Appends lines to a node's redis.conf. They take effect when the node next starts.
+    pub fn append_conf(&mut self, host: HostId, lines: &str) {
+        if let Some(node) = self.node_mut(host) {
+            node.conf.push_str(lines);
+        }
+    }
+
+    /// Returns the contents of a node's nodes.conf, including writes that are not yet synced.
+    #[must_use]
+    pub fn nodes_conf(&self, host: HostId) -> Option<String> {
+        self.node(host)?.disk.read()
+    }
+
+    /// Gives a stopped machine a new disk, which is empty or holds only the given nodes.conf.
+    ///
+    /// Does nothing while the node is running.
+    pub fn replace_disk(&mut self, host: HostId, nodes_conf: Option<String>) {
+        if let Some(node) = self.node_mut(host).filter(|node| node.process.is_none()) {
+            node.disk = Disk::default();
+            if let Some(text) = nodes_conf {
+                node.disk.put(text);
+            }
+        }
+    }
+
+    /// Makes a disk fail, or repairs it. A node with a faulty disk may exit without a [`Stuck`].
+    pub fn set_disk_fault(&mut self, host: HostId, fault: Option<DiskFault>) {
+        if fault.is_none() && !self.has_faulty_disk(host) {
+            return;
+        }
+        if let Some(node) = self.node_mut(host) {
+            node.disk.set_fault(fault);
+        }
+        self.note(host, format_args!("its disk has {fault:?}"));
+    }
+
+    /// Delays saves of nodes.conf and background file operations until [`Self::resume_disk`].
+    pub fn suspend_disk(&mut self, host: HostId) {
+        self.with(host, |node, _| node.disk.is_suspended = true);
+    }
+
+    /// Resumes a suspended disk, and runs everything that is due.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_disk(&mut self, host: HostId) -> Result<(), Stuck> {
+        self.with(host, |node, _| node.disk.is_suspended = false);
+        self.run_for(Duration::ZERO)
+    }
+
+    /// Blocks a node's data plane, as an endless command would, until [`Self::resume_data_plane`].
+    ///
+    /// Its timers and its input wait. The control plane keeps running.
+    pub fn suspend_data_plane(&mut self, host: HostId) {
+        self.with(host, |node, _| node.set_data_suspended(true));
+    }
+
+    /// Resumes a suspended data plane, and delivers the input that has arrived meanwhile.
+    ///
+    /// # Errors
+    /// The same as [`Self::run_for`].
+    pub fn resume_data_plane(&mut self, host: HostId) -> Result<(), Stuck> {
+        let arrivals = self.with(host, |node, _| node.set_data_suspended(false));
+        self.turn(host, |node, world| node.read_local_input(world))?;
+        let mut arrivals = arrivals.into_iter().flatten();
+        arrivals.try_for_each(|arrival| self.deliver(arrival))
+    }
+
+    /// Calls `act` with both planes of a running node and its clock, then handles their output.
+    ///
+    /// Use this to inject input that a healthy cluster does not produce, such as a forged packet.
+    pub fn with_planes<T>(
+        &mut self,
+        host: HostId,
+        act: impl FnOnce(&mut ControlPlane, &mut DataPlane, Now) -> T,
+    ) -> Option<T> {
+        self.with(host, |node, world| {
+            let process = node.process.as_mut()?;
+            let result = act(&mut process.control, &mut process.data, world.now);
+            node.settle(world);
+            Some(result)
+        })?
+    }
+
+    /// Starts to record a [`Trace`] of each node.
+    pub fn enable_traces(&mut self) {
+        for node in &mut self.nodes {
+            node.trace.is_enabled = true;
+        }
+    }
+
+    /// Returns the trace of a node's current or last process.
+    #[must_use]
+    pub fn trace(&self, host: HostId) -> Option<&Trace> {
+        Some(&self.node(host)?.trace)
+    }
+
+    /// Returns the trace of a node mutably, for example to clear it.
+    pub fn trace_mut(&mut self, host: HostId) -> Option<&mut Trace> {
+        Some(&mut self.node_mut(host)?.trace)
+    }
+}
