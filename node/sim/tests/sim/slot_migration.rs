@@ -1,6 +1,7 @@
 //! Atomic slot migration between whole nodes: nothing is lost, nobody is sent elsewhere before it is true, and whatever
 //! fails leaves the slots whole where they were.
 
+#[path = "slot_migration/interference.rs"]
 mod interference;
 
 use crate::support;
