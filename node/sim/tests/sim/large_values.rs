@@ -1,18 +1,18 @@
 //! Large values between whole nodes: they go in pieces, arrive as they were, and are never seen before they are complete.
 
-use crate::support;
+use shoal_sim::{HostId, World};
 
-use support::town::{IDS, Town, town_with};
+use crate::support::*;
 
-/// `{la2}` is slot 0, of node 0; node 1 is to have it.
-const SOURCE: usize = 0;
-const TARGET: usize = 1;
+/// `{la2}` is slot 0, of node A; node B is to have it.
+const SOURCE: HostId = A;
+const TARGET: HostId = B;
 const KEYS: [&str; 5] = ["hash", "list", "set", "zset", "string"];
-const OPTIONS: &str = "enable-debug-command yes\ncluster-allow-replica-migration no\n";
+const OPTIONS: &str = "cluster-allow-replica-migration no\n";
 
 /// More than half a megabyte of each kind.
-fn fill(town: &mut Town) {
-    let client = town.client(SOURCE);
+fn fill(world: &mut World) {
+    let client = world.client(SOURCE);
     let long = "x".repeat(200);
     for from in (0..5000).step_by(500) {
         let each = |item: &dyn Fn(usize) -> String| {
@@ -29,139 +29,139 @@ fn fill(town: &mut Town) {
             ),
             format!("APPEND {{la2}}string {}", long.repeat(500)),
         ] {
-            let reply = town.ask(SOURCE, client, &command);
+            let reply = world.ask(client, &command);
             assert!(reply.starts_with(':'), "{reply}");
         }
     }
-    town.ask(SOURCE, client, "PEXPIRE {la2}set 100000000");
+    world.ask(client, "PEXPIRE {la2}set 100000000");
 }
 
-fn open_slot(town: &mut Town) {
+fn open_slot(world: &mut World) {
     for (n, command) in [
-        (TARGET, format!("IMPORTING {}", IDS[SOURCE])),
-        (SOURCE, format!("MIGRATING {}", IDS[TARGET])),
+        (TARGET, format!("IMPORTING {}", id(SOURCE))),
+        (SOURCE, format!("MIGRATING {}", id(TARGET))),
     ] {
-        let reply = town.command(n, &format!("CLUSTER SETSLOT 0 {command}"));
-        assert_eq!(reply, "+OK\r\n");
+        let reply = world.cmd(n, &format!("CLUSTER SETSLOT 0 {command}"));
+        assert_eq!(reply, OK);
     }
 }
 
-fn digests(town: &mut Town, n: usize) -> Vec<String> {
-    let digest = |key: &&str| town.command(n, &format!("DEBUG DIGEST-VALUE {{la2}}{key}"));
+fn digests(world: &mut World, n: HostId) -> Vec<String> {
+    let digest = |key: &&str| world.cmd(n, &format!("DEBUG DIGEST-VALUE {{la2}}{key}"));
     KEYS.iter().map(digest).collect()
 }
 
 /// Asks for a key that is not ours yet.
-fn asking(town: &mut Town, n: usize, command: &str) -> String {
-    let client = town.client(n);
-    town.ask(n, client, "ASKING");
-    town.ask(n, client, command)
+fn asking(world: &mut World, n: HostId, command: &str) -> String {
+    let client = world.client(n);
+    world.ask(client, "ASKING");
+    world.ask(client, command)
 }
 
 #[test]
 fn migrate_sends_them_in_pieces() {
-    let mut town = town_with(&[], OPTIONS);
-    fill(&mut town);
-    open_slot(&mut town);
-    let before = digests(&mut town, SOURCE);
+    let mut world = cluster_with(&[], OPTIONS);
+    fill(&mut world);
+    open_slot(&mut world);
+    let before = digests(&mut world, SOURCE);
     for key in KEYS {
-        let client = town.client(SOURCE);
-        let command = format!("MIGRATE 127.0.0.1 21201 {{la2}}{key} 0 5000");
-        let mut reply = town.ask(SOURCE, client, &command);
+        let client = world.client(SOURCE);
+        let command = format!("MIGRATE 10.0.0.2 7000 {{la2}}{key} 0 5000");
+        let mut reply = world.ask(client, &command);
         let mut incomplete = 0;
         while reply.is_empty() {
-            town.advance_ms(1);
+            world.advance_ms(1);
             // Should we end now, it ends, too.
-            let ttl = asking(&mut town, TARGET, &format!("PTTL {{la2}}{key}"));
+            let ttl = asking(&mut world, TARGET, &format!("PTTL {{la2}}{key}"));
             incomplete += usize::from(ttl.len() == ":60000\r\n".len());
-            reply = town.read(SOURCE, client);
+            reply = world.read(client);
         }
-        assert_eq!(reply, "+OK\r\n", "{key}");
+        assert_eq!(reply, OK, "{key}");
         assert!(incomplete > 2, "{key} came at once");
     }
-    assert_eq!(digests(&mut town, TARGET), before);
+    assert_eq!(digests(&mut world, TARGET), before);
     for key in KEYS {
-        let ttl = asking(&mut town, TARGET, &format!("PTTL {{la2}}{key}"));
+        let ttl = asking(&mut world, TARGET, &format!("PTTL {{la2}}{key}"));
         assert_eq!(ttl == ":-1\r\n", key != "set", "{key} {ttl}");
-        let left = town.command(SOURCE, &format!("EXISTS {{la2}}{key}"));
+        let left = world.cmd(SOURCE, &format!("EXISTS {{la2}}{key}"));
         assert!(left.starts_with("-ASK 0 "), "{left}");
     }
 }
 
 #[test]
 fn what_is_there_already_is_replaced_only_if_asked_for() {
-    let mut town = town_with(&[], OPTIONS);
-    fill(&mut town);
-    open_slot(&mut town);
-    let before = digests(&mut town, SOURCE);
-    asking(&mut town, TARGET, "SET {la2}hash other");
-    let client = town.client(SOURCE);
-    let command = "MIGRATE 127.0.0.1 21201  0 5000 KEYS {la2}hash {la2}list";
-    town.ask(SOURCE, client, command);
-    town.advance_ms(3000);
-    let reply = town.read(SOURCE, client);
+    let mut world = cluster_with(&[], OPTIONS);
+    fill(&mut world);
+    open_slot(&mut world);
+    let before = digests(&mut world, SOURCE);
+    asking(&mut world, TARGET, "SET {la2}hash other");
+    let client = world.client(SOURCE);
+    let command = "MIGRATE 10.0.0.2 7000  0 5000 KEYS {la2}hash {la2}list";
+    world.ask(client, command);
+    world.advance_ms(3000);
+    let reply = world.read(client);
     assert!(reply.contains("BUSYKEY"), "{reply}");
-    let there = asking(&mut town, TARGET, "GET {la2}hash");
+    let there = asking(&mut world, TARGET, "GET {la2}hash");
     assert_eq!(there, "$5\r\nother\r\n");
-    let command = "MIGRATE 127.0.0.1 21201 {la2}hash 0 5000 REPLACE";
-    town.ask(SOURCE, client, command);
-    town.advance_ms(3000);
-    assert_eq!(town.read(SOURCE, client), "+OK\r\n");
-    assert_eq!(digests(&mut town, TARGET)[..2], before[..2]);
+    let command = "MIGRATE 10.0.0.2 7000 {la2}hash 0 5000 REPLACE";
+    world.ask(client, command);
+    world.advance_ms(3000);
+    assert_eq!(world.read(client), OK);
+    assert_eq!(digests(&mut world, TARGET)[..2], before[..2]);
 }
 
 /// Servers before 7.0 know `PEXPIREAT` without options only, and some allow little but RESTORE.
 #[test]
 fn who_refuses_a_piece_gets_the_whole() {
-    let mut town = town_with(&[], &format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
-    fill(&mut town);
-    open_slot(&mut town);
-    let before = digests(&mut town, SOURCE);
+    let mut world = cluster_with(&[], &format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
+    fill(&mut world);
+    open_slot(&mut world);
+    let before = digests(&mut world, SOURCE);
     for key in KEYS {
-        let client = town.client(SOURCE);
-        let command = format!("MIGRATE 127.0.0.1 21201 {{la2}}{key} 0 5000");
-        town.ask(SOURCE, client, &command);
-        town.advance_ms(3000);
-        assert_eq!(town.read(SOURCE, client), "+OK\r\n", "{key}");
+        let client = world.client(SOURCE);
+        let command = format!("MIGRATE 10.0.0.2 7000 {{la2}}{key} 0 5000");
+        world.ask(client, &command);
+        world.advance_ms(3000);
+        assert_eq!(world.read(client), OK, "{key}");
     }
-    assert_eq!(digests(&mut town, TARGET), before);
-    let ttl = asking(&mut town, TARGET, "PTTL {la2}set");
+    assert_eq!(digests(&mut world, TARGET), before);
+    let ttl = asking(&mut world, TARGET, "PTTL {la2}set");
     assert!(ttl.len() > ":90000000\r".len(), "{ttl}");
 }
 
 /// Whatever is left of a key that expired in the middle must not pass for the whole.
 #[test]
 fn a_key_that_lost_its_limit_is_not_the_one_that_was_sent() {
-    let mut town = town_with(&[], OPTIONS);
-    fill(&mut town);
-    open_slot(&mut town);
-    let before = digests(&mut town, SOURCE);
+    let mut world = cluster_with(&[], OPTIONS);
+    fill(&mut world);
+    open_slot(&mut world);
+    let before = digests(&mut world, SOURCE);
     for key in ["set", "hash"] {
-        let client = town.client(SOURCE);
-        let command = format!("MIGRATE 127.0.0.1 21201 {{la2}}{key} 0 5000");
-        town.ask(SOURCE, client, &command);
-        while asking(&mut town, TARGET, &format!("PERSIST {{la2}}{key}")) != ":1\r\n" {
-            town.advance_ms(1);
+        let client = world.client(SOURCE);
+        let command = format!("MIGRATE 10.0.0.2 7000 {{la2}}{key} 0 5000");
+        world.ask(client, &command);
+        while asking(&mut world, TARGET, &format!("PERSIST {{la2}}{key}")) != ":1\r\n" {
+            world.advance_ms(1);
         }
-        town.advance_ms(3000);
-        let reply = town.read(SOURCE, client);
+        world.advance_ms(3000);
+        let reply = world.read(client);
         assert!(reply.contains("vanished"), "{reply}");
-        let there = asking(&mut town, TARGET, &format!("EXISTS {{la2}}{key}"));
+        let there = asking(&mut world, TARGET, &format!("EXISTS {{la2}}{key}"));
         assert_eq!(there, ":0\r\n");
     }
-    assert_eq!(digests(&mut town, SOURCE), before);
+    assert_eq!(digests(&mut world, SOURCE), before);
 }
 
 /// Nobody is held back, so what was sent may be outdated before it is complete.
 #[test]
 fn an_atomic_migration_sends_what_changed_again() {
-    let mut town = town_with(&[], OPTIONS);
-    fill(&mut town);
-    let client = town.client(SOURCE);
-    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", IDS[TARGET]);
-    town.ask(SOURCE, client, &command);
-    while town.read(SOURCE, client).is_empty() {
-        town.advance_ms(1);
+    let mut world = cluster_with(&[], OPTIONS);
+    fill(&mut world);
+    let client = world.client(SOURCE);
+    let command = format!("CLUSTER MIGRATESLOTS SLOTSRANGE 0 0 NODE {}", id(TARGET));
+    world.ask(client, &command);
+    while world.read(client).is_empty() {
+        world.advance_ms(1);
     }
     let mut written = 0;
     for n in 0..20_000 {
@@ -169,21 +169,21 @@ fn an_atomic_migration_sends_what_changed_again() {
         if n % 20 == 0 {
             let key = ["hash", "zset"][n / 20 % 2];
             let value = if key == "hash" { "HSET" } else { "ZADD" };
-            let reply = town.ask(SOURCE, client, &format!("{value} {{la2}}{key} 7 new{n}"));
+            let reply = world.ask(client, &format!("{value} {{la2}}{key} 7 new{n}"));
             if !reply.starts_with(':') {
                 break;
             }
             written += 1;
         }
-        town.advance_ms(1);
+        world.advance_ms(1);
     }
-    town.advance_ms(3000);
+    world.advance_ms(3000);
     assert!(written > 1, "{written}");
-    let there = town.command(TARGET, "HLEN {la2}hash");
+    let there = world.cmd(TARGET, "HLEN {la2}hash");
     assert_eq!(there, ":5000\r\n");
-    let added = town.command(TARGET, "ZCARD {la2}zset");
+    let added = world.cmd(TARGET, "ZCARD {la2}zset");
     let added: usize = added[1..].trim().parse().expect(&added);
     assert!(added >= 5000 + written / 2, "{added} {written}");
-    let ttl = town.command(TARGET, "PTTL {la2}hash");
+    let ttl = world.cmd(TARGET, "PTTL {la2}hash");
     assert_eq!(ttl, ":-1\r\n");
 }

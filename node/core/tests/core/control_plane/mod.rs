@@ -1,11 +1,35 @@
-//! One control plane.
+//! One control plane. Tests that need a cluster are in `shoal-sim`.
 
-#[path = "../../../../sim/tests/sim/control_plane/failover.rs"]
-mod failover;
 mod names;
-#[path = "../../../../sim/tests/sim/control_plane/open_slots.rs"]
-mod open_slots;
-#[path = "../../../../sim/tests/sim/control_plane/order.rs"]
-mod order;
-#[path = "../../../../sim/tests/sim/control_plane/replies.rs"]
-mod replies;
+mod nodes_conf;
+
+use shoal_core::{Ticket, ToControl};
+use shoal_slots::{ReplOffset, Role};
+
+/// Returns a `CLUSTER` command as the data plane of an empty primary forwards it.
+#[expect(deprecated, reason = "requests in words still work")]
+fn request(subcommand: &'static str, args: &[&str]) -> ToControl {
+    ToControl::Admin(shoal_core::AdminRequest {
+        ticket: Ticket(1),
+        subcommand,
+        args: args
+            .iter()
+            .map(|word| word.as_bytes().to_vec().into())
+            .collect(),
+        version: shoal_resp::Version::Resp2,
+        tls: false,
+        outside: false,
+        keys_total: 0,
+        slot_keys: None,
+        exports: Vec::new(),
+        replicas_know: true,
+        replication: shoal_core::ReplicationStatus {
+            offset: ReplOffset(0),
+            role: Role::Primary,
+            primary: None,
+            link: shoal_core::PrimaryLinkStatus::None,
+            loading: false,
+            replicas_online: 0,
+        },
+    })
+}

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use shoal_core::{ControlEvent, ControlPlane, Lookup, Ticket, ToControl, ToData};
-use shoal_slots::{ReplOffset, Role};
+use shoal_core::{ControlEvent, ControlPlane, Lookup, ToData};
 
+use super::request;
 use crate::support::{START, config};
 
 fn plane() -> ControlPlane {
@@ -12,34 +12,8 @@ fn plane() -> ControlPlane {
 }
 
 /// What is asked for, and the answer that came at once.
-#[expect(deprecated, reason = "requests in words still work")]
 fn meet(plane: &mut ControlPlane, words: &[&str]) -> (Option<Lookup>, Option<String>) {
-    plane.handle_data(
-        START,
-        ToControl::Admin(shoal_core::AdminRequest {
-            ticket: Ticket(1),
-            subcommand: "meet",
-            args: words
-                .iter()
-                .map(|word| word.as_bytes().to_vec().into())
-                .collect(),
-            version: shoal_resp::Version::Resp2,
-            tls: false,
-            outside: false,
-            keys_total: 0,
-            slot_keys: None,
-            exports: Vec::new(),
-            replicas_know: true,
-            replication: shoal_core::ReplicationStatus {
-                offset: ReplOffset(0),
-                role: Role::Primary,
-                primary: None,
-                link: shoal_core::PrimaryLinkStatus::None,
-                loading: false,
-                replicas_online: 0,
-            },
-        }),
-    );
+    plane.handle_data(START, request("meet", words));
     let events = std::iter::from_fn(|| plane.poll_event());
     let lookup = events.filter_map(|event| match event {
         ControlEvent::LookUp(lookup) => Some(lookup),

@@ -40,6 +40,7 @@ mod saving;
 mod script_snapshots;
 mod scripts;
 mod shell;
+mod shutdown;
 mod slow_replica;
 mod timing;
 mod tracking;

@@ -5,7 +5,6 @@
 pub mod files;
 pub mod net;
 pub mod pair;
-pub mod town;
 
 use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};

@@ -1,29 +1,16 @@
 //! Votes and changes of role among whole nodes.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{PrimaryLinkStatus, ReplicationStatus, ToControl};
+use shoal_gossip::wire::{Body, Packet};
+use shoal_sim::{HostId, Stuck, World};
 use shoal_slots::{Epoch, ReplOffset, Role};
-use support::town::{IDS, NODE_TIMEOUT, Town, files, town, town_with};
 
-fn role(town: &Town, n: usize) -> Role {
-    town.members[n].control.gossip().my_role()
-}
+use crate::support::*;
 
-fn is_primary(town: &Town, n: usize) -> bool {
-    role(town, n) == Role::Primary
-}
-
-fn owner_of_slot_0(town: &Town, n: usize) -> Option<String> {
-    let gossip = town.members[n].control.gossip();
-    let slot = shoal_slots::Slot::new(0).expect("a slot");
-    gossip.slot_owner(slot).map(|id| id.to_string())
-}
-
-fn state(town: &mut Town, n: usize) -> String {
-    let info = town.command(n, "CLUSTER INFO");
+fn state(world: &mut World, n: HostId) -> String {
+    let info = world.cmd(n, "CLUSTER INFO");
     let line = info
         .lines()
         .find_map(|line| line.strip_prefix("cluster_state:"));
@@ -31,9 +18,9 @@ fn state(town: &mut Town, n: usize) -> String {
 }
 
 /// In which epochs a node has voted, from the packets it sent.
-fn votes(town: &Town, n: usize) -> Vec<Epoch> {
-    let sent = town.members[n].sent.iter();
-    sent.filter(|packet| matches!(packet.body, shoal_gossip::wire::Body::AuthAck))
+fn votes(world: &World, n: HostId) -> Vec<Epoch> {
+    let sent = world.packets(n).into_iter();
+    sent.filter(|packet| matches!(packet.body, Body::AuthAck))
         .map(|packet| packet.header.current_epoch)
         .collect()
 }
@@ -41,207 +28,182 @@ fn votes(town: &Town, n: usize) -> Vec<Epoch> {
 /// Nobody knows what it has missed, and in the worst case it has nothing.
 #[test]
 fn a_replica_that_was_not_synchronised_since_its_start_does_not_stand() {
-    let mut town = town(&[0]);
-    town.command(0, "SET la2 1");
-    town.advance_ms(1000);
-    town.crash(0);
-    town.crash(3);
-    town.restart(3);
-    let took = town.until(15_000, |town| is_primary(town, 3));
-    assert_eq!(took, None);
-    assert!(town.members[3].logged("this replica never finished a synchronisation"));
+    let mut world = cluster(&[A]);
+    world.cmd(A, "SET la2 1");
+    world.advance_ms(1000);
+    world.kill(A);
+    world.kill(D);
+    world.restart_empty(D);
+    let promoted = world.run_until(Duration::from_secs(15), |world| world.is_primary(D));
+    assert_eq!(promoted, Err(Stuck::TimedOut));
+    assert!(world.logged(D, "this replica never finished a synchronisation"));
 }
 
 /// The data plane has not heard yet that the node has moved, and speaks of the primary that it had.
 #[test]
 fn old_words_about_replication_do_not_make_the_data_of_another_shard_ours() {
-    let mut town = town(&[0]);
-    town.command(0, "SET la2 1");
-    town.advance_ms(1000);
-    let now = town.now;
-    let status = ReplicationStatus {
-        offset: ReplOffset(1000),
-        role: Role::Replica,
-        primary: IDS[0].parse().ok(),
-        link: PrimaryLinkStatus::Up {
-            last_io: now.instant,
-        },
-        loading: false,
-        replicas_online: 0,
-    };
-    town.crash(1);
-    town.command(3, &format!("CLUSTER REPLICATE {}", IDS[1]));
-    let control = &mut town.members[3].control;
-    assert!(control.gossip().has_foreign_data());
-    control.handle_data(now, ToControl::Replication(status));
-    assert!(control.gossip().has_foreign_data());
-    let copied = ReplicationStatus {
-        primary: IDS[1].parse().ok(),
-        ..status
-    };
-    control.handle_data(now, ToControl::Replication(copied));
-    assert!(!control.gossip().has_foreign_data());
+    let mut world = cluster(&[A]);
+    world.cmd(A, "SET la2 1");
+    world.advance_ms(1000);
+    world.kill(B);
+    world.cmd(D, &format!("CLUSTER REPLICATE {}", id(B)));
+    let checked = world.with_planes(D, |control, _, now| {
+        let status = |primary| {
+            ToControl::Replication(ReplicationStatus {
+                offset: ReplOffset(1000),
+                role: Role::Replica,
+                primary: id(primary).parse().ok(),
+                link: PrimaryLinkStatus::Up {
+                    last_io: now.instant,
+                },
+                loading: false,
+                replicas_online: 0,
+            })
+        };
+        assert!(control.gossip().has_foreign_data());
+        control.handle_data(now, status(A));
+        assert!(control.gossip().has_foreign_data());
+        control.handle_data(now, status(B));
+        assert!(!control.gossip().has_foreign_data());
+    });
+    checked.expect("the node is running");
 }
 
 #[test]
 fn of_two_replicas_one_takes_over_and_the_other_follows() {
     // Primaries without a replica would draw the spare one to them.
-    let mut town = town_with(&[0, 0], "cluster-migration-barrier 2\n");
-    town.command(0, "SET la2 1");
-    town.advance_ms(1000);
-    town.crash(0);
-    let took = town.until(15_000, |town| is_primary(town, 3) || is_primary(town, 4));
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[3].log));
+    let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
+    world.cmd(A, "SET la2 1");
+    world.advance_ms(1000);
+    world.kill(A);
+    let took = world.wait_for(15_000, |world| world.is_primary(D) || world.is_primary(E));
     assert!(took < NODE_TIMEOUT * 3, "{took:?}");
-    town.advance_ms(3000);
-    let (winner, other) = if is_primary(&town, 3) { (3, 4) } else { (4, 3) };
-    assert!(!is_primary(&town, other));
-    let followed = town.members[other].control.gossip().my_primary();
-    assert_eq!(
-        followed.map(|node| node.id.to_string()).as_deref(),
-        Some(IDS[winner])
-    );
-    for n in 1..5 {
-        assert_eq!(
-            owner_of_slot_0(&town, n).as_deref(),
-            Some(IDS[winner]),
-            "node {n}"
-        );
-        assert_eq!(state(&mut town, n), "ok", "node {n}");
-        let denied = town.members[n].logged("Failover auth denied");
-        assert!(!denied, "node {n}: {:?}", town.members[n].log);
-        let epochs = votes(&town, n);
+    world.advance_ms(3000);
+    let (winner, other) = if world.is_primary(D) { (D, E) } else { (E, D) };
+    assert!(!world.is_primary(other));
+    assert!(world.follows(other, winner));
+    for n in [B, C, D, E] {
+        assert_eq!(owner_of_slot_0(&world, n), id(winner), "node {n}");
+        assert_eq!(state(&mut world, n), "ok", "node {n}");
+        let denied = world.logged(n, "Failover auth denied");
+        assert!(!denied, "node {n}: {}", world.log());
+        let epochs = votes(&world, n);
         assert!(
             epochs.windows(2).all(|pair| pair[0] < pair[1]),
             "node {n}: {epochs:?}"
         );
     }
-    assert_eq!(town.command(winner, "GET la2"), "$1\r\n1\r\n");
+    assert_eq!(world.cmd(winner, "GET la2"), "$1\r\n1\r\n");
     // The old one comes back and finds itself a replica.
-    town.restart(0);
-    let back = town.until(5000, |town| !is_primary(town, 0));
-    back.expect("demoted");
+    world.restart_empty(A);
+    world.wait_for(5000, |world| !world.is_primary(A));
 }
 
 #[test]
 fn a_refused_vote_leaves_no_trace() {
-    let mut town = town_with(&[0], "cluster-replica-no-failover yes\n");
+    let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
     // The primary lives, so a candidate that asks without force is refused by all.
-    town.advance_ms(2000);
-    let packet = auth_request(&town);
-    let now = town.now;
-    for n in 1..3 {
-        town.members[n].forget_steps();
-        let link = inbound_from(&town, n, IDS[3]);
-        let result = town.members[n].control.handle_packet(now, link, &packet);
-        result.expect("a sound packet");
-        town.settle(n);
-        assert_eq!(town.members[n].sent("auth ack"), 0);
-        assert!(
-            town.members[n].logged("Failover auth denied"),
-            "{:?}",
-            town.members[n].log
-        );
-        let gossip = town.members[n].control.gossip();
+    world.advance_ms(2000);
+    let packet = auth_request(&world);
+    for n in [B, C] {
+        world.clear_steps(n);
+        let sender = world.view(n).node(&id(D).parse().unwrap());
+        let link = sender.and_then(|node| node.inbound).expect("connected");
+        let result = world.with_planes(n, |control, _, now| {
+            control.handle_packet(now, link, &packet)
+        });
+        result.unwrap().expect("a sound packet");
+        // Completes the save of the new epoch, which a vote would wait for.
+        world.advance_ms(0);
+        assert_eq!(world.count_steps(n, "auth ack"), 0);
+        assert!(world.logged(n, "Failover auth denied"), "{}", world.log());
+        let gossip = world.view(n);
         assert_eq!(gossip.last_vote_epoch(), Epoch(0));
         // The epoch was news, the vote was not given.
         assert_eq!(gossip.current_epoch(), Epoch(9));
-        let disk = town.members[n].disk.trim_end();
-        assert!(disk.ends_with("lastVoteEpoch 0"), "{disk}");
+        let disk = world.nodes_conf(n).unwrap();
+        assert!(disk.trim_end().ends_with("lastVoteEpoch 0"), "{disk}");
     }
-    town.advance_ms(2000);
+    world.advance_ms(2000);
     // Nor does it count as the pause between two votes: a lawful request is granted.
-    assert_eq!(town.command(3, "CLUSTER FAILOVER FORCE"), "+OK\r\n");
-    let won = town.until(3000, |town| is_primary(town, 3));
-    won.unwrap_or_else(|| panic!("{:?}", town.members[1].log));
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER FORCE"), OK);
+    world.wait_for(3000, |world| world.is_primary(D));
 }
 
 /// A request for votes in the name of node D.
-fn auth_request(town: &Town) -> Vec<u8> {
-    let said = town.members[3].sent.last().expect("D has said something");
-    let mut header = said.header.clone();
+fn auth_request(world: &World) -> Vec<u8> {
+    let mut header = world.packets(D).pop().expect("D has sent a packet").header;
     header.current_epoch = Epoch(9);
-    let packet = shoal_gossip::wire::Packet {
+    let packet = Packet {
         header,
-        body: shoal_gossip::wire::Body::AuthRequest,
+        body: Body::AuthRequest,
     };
     packet.encode().to_vec()
 }
 
-/// The connection on which node `n` hears somebody.
-fn inbound_from(town: &Town, n: usize, id: &str) -> shoal_gossip::LinkId {
-    let gossip = town.members[n].control.gossip();
-    let peer = gossip.nodes().find(|node| node.id.to_string() == id);
-    peer.and_then(|peer| peer.inbound).expect("connected")
-}
-
 #[test]
 fn a_manual_failover_loses_no_write() {
-    let mut town = town(&[0]);
+    let mut world = cluster(&[A]);
     for n in 0..50 {
-        town.command(0, &format!("SET {{la2}}{n} {n}"));
+        world.cmd(A, &format!("SET {{la2}}{n} {n}"));
     }
-    assert_eq!(town.command(3, "CLUSTER FAILOVER"), "+OK\r\n");
-    let took = town.until(5000, |town| is_primary(town, 3) && !is_primary(town, 0));
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[3].log));
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
+    let took = world.wait_for(5000, |world| world.is_primary(D) && !world.is_primary(A));
     assert!(took < Duration::from_millis(1500), "{took:?}");
-    town.advance_ms(1500);
-    assert_eq!(town.command(3, "DBSIZE"), ":50\r\n");
-    assert_eq!(state(&mut town, 0), "ok");
-    assert_eq!(town.command(0, "GET la2"), "-MOVED 0 127.0.0.1:21203\r\n");
-    assert!(town.command(0, "ROLE").contains("connected"));
+    world.advance_ms(1500);
+    assert_eq!(world.cmd(D, "DBSIZE"), ":50\r\n");
+    assert_eq!(state(&mut world, A), "ok");
+    assert_eq!(world.cmd(A, "GET la2"), "-MOVED 0 10.0.0.4:7000\r\n");
+    assert!(world.cmd(A, "ROLE").contains("connected"));
     // And back.
-    assert_eq!(town.command(0, "CLUSTER FAILOVER"), "+OK\r\n");
-    town.until(5000, |town| is_primary(town, 0) && !is_primary(town, 3))
-        .unwrap_or_else(|| panic!("{:?}", town.members[0].log));
+    assert_eq!(world.cmd(A, "CLUSTER FAILOVER"), OK);
+    world.wait_for(5000, |world| world.is_primary(A) && !world.is_primary(D));
 }
 
 #[test]
 fn a_forced_failover_needs_no_primary_but_votes() {
-    let mut town = town(&[0]);
-    town.crash(0);
-    assert_eq!(town.command(3, "CLUSTER FAILOVER FORCE"), "+OK\r\n");
-    let took = town.until(5000, |town| is_primary(town, 3));
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[3].log));
+    let mut world = cluster(&[A]);
+    world.kill(A);
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER FORCE"), OK);
+    let took = world.wait_for(5000, |world| world.is_primary(D));
     assert!(took < Duration::from_millis(500), "{took:?}");
-    assert_eq!(votes(&town, 1).len() + votes(&town, 2).len(), 2);
+    assert_eq!(votes(&world, B).len() + votes(&world, C).len(), 2);
 }
 
 #[test]
 fn a_takeover_asks_nobody() {
-    let mut town = town(&[0]);
-    town.crash(0);
-    town.crash(1);
-    town.crash(2);
-    assert_eq!(town.command(3, "CLUSTER FAILOVER TAKEOVER"), "+OK\r\n");
-    assert!(is_primary(&town, 3), "before the answer");
-    assert_eq!(town.members[3].sent("auth request"), 0);
-    assert!(town.members[3].control.gossip().config_epoch() > Epoch(4));
+    let mut world = cluster(&[A]);
+    world.kill(A);
+    world.kill(B);
+    world.kill(C);
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER TAKEOVER"), OK);
+    assert!(world.is_primary(D), "before the answer");
+    assert_eq!(world.count_steps(D, "auth request"), 0);
+    assert!(world.view(D).config_epoch() > Epoch(4));
 }
 
 #[test]
 fn a_manual_failover_without_a_primary_is_refused_or_given_up() {
-    let mut town = town(&[0]);
-    let client = town.client(0);
+    let mut world = cluster(&[A]);
+    let client = world.client(A);
     // The replica asks, and is gone: the primary goes on by itself.
-    assert_eq!(town.command(3, "CLUSTER FAILOVER"), "+OK\r\n");
-    town.members[3].hold_disk = true;
-    town.advance_ms(100);
-    town.crash(3);
-    assert_eq!(town.ask(0, client, "SET la2 1"), "");
-    let answered = town.until(12_000, |town| town.members[0].told().contains(&"resume"));
-    answered.expect("given up");
-    assert_eq!(town.read(0, client), "+OK\r\n");
-    assert!(town.members[0].logged("Manual failover timed out"));
-    assert!(is_primary(&town, 0));
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
+    world.suspend_disk(D);
+    world.advance_ms(100);
+    world.kill(D);
+    assert_eq!(world.ask(client, "SET la2 1"), "");
+    world.wait_for(12_000, |world| world.steps(A).contains(&"resume"));
+    assert_eq!(world.read(client), OK);
+    assert!(world.logged(A, "Manual failover timed out"));
+    assert!(world.is_primary(A));
 }
 
 #[test]
 fn a_plain_failover_of_a_failed_primary_is_refused() {
-    let mut town = town_with(&[0], "cluster-replica-no-failover yes\n");
-    town.crash(0);
-    town.advance_ms(6000);
-    let reply = town.command(3, "CLUSTER FAILOVER");
+    let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
+    world.kill(A);
+    world.advance_ms(6000);
+    let reply = world.cmd(D, "CLUSTER FAILOVER");
     assert_eq!(
         reply,
         "-ERR Master is down or failed, please use CLUSTER FAILOVER FORCE\r\n"
@@ -250,137 +212,117 @@ fn a_plain_failover_of_a_failed_primary_is_refused() {
 
 #[test]
 fn a_node_that_loads_its_data_is_silent_until_it_is_there() {
-    let mut town = town(&[0]);
-    let now = town.now;
-    town.members[0]
-        .control
-        .handle_data(now, ToControl::Starting);
-    town.members[0].forget_steps();
-    town.advance_ms(1000);
-    assert_eq!(town.members[0].sent.len(), 0);
+    let mut world = cluster(&[A]);
+    world.with_planes(A, |control, _, now| {
+        control.handle_data(now, ToControl::Starting)
+    });
+    world.clear_steps(A);
+    world.advance_ms(1000);
+    assert_eq!(world.packets(A).len(), 0);
     let slots = Box::default();
-    let now = town.now;
-    town.members[0]
-        .control
-        .handle_data(now, ToControl::Loaded { slots });
-    town.advance_ms(1000);
-    assert!(!town.members[0].sent.is_empty());
+    world.with_planes(A, |control, _, now| {
+        control.handle_data(now, ToControl::Loaded { slots })
+    });
+    world.advance_ms(1000);
+    assert!(!world.packets(A).is_empty());
 }
 
 #[test]
 fn a_node_whose_data_plane_hangs_is_failed_over_and_recovers() {
-    let mut town = town(&[0]);
-    town.command(0, "SET la2 1");
-    town.advance_ms(500);
-    town.members[0].stuck = true;
-    let took = town.until(20_000, |town| is_primary(town, 3));
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[1].log));
+    let mut world = cluster(&[A]);
+    world.cmd(A, "SET la2 1");
+    world.advance_ms(500);
+    world.suspend_data_plane(A);
+    let took = world.wait_for(20_000, |world| world.is_primary(D));
     assert!(
         took > NODE_TIMEOUT,
         "a short command is no failure: {took:?}"
     );
-    town.members[0].forget_steps();
-    town.advance_ms(1000);
-    assert_eq!(town.members[0].sent.len(), 0, "silent");
-    town.members[0].stuck = false;
-    let back = town.until(10_000, |town| !is_primary(town, 0));
-    back.unwrap_or_else(|| panic!("{:?}", town.members[0].log));
-    town.advance_ms(5000);
-    for n in 0..4 {
-        assert_eq!(state(&mut town, n), "ok", "node {n}");
-        let nodes = town.command(n, "CLUSTER NODES");
-        assert!(
-            !nodes.contains("fail"),
-            "node {n}: {nodes} {:#?}",
-            town.members[n].log
-        );
+    world.clear_steps(A);
+    world.advance_ms(1000);
+    assert_eq!(world.packets(A).len(), 0, "silent");
+    world.resume_data_plane(A).unwrap();
+    world.wait_for(10_000, |world| !world.is_primary(A));
+    world.advance_ms(5000);
+    for n in [A, B, C, D] {
+        assert_eq!(state(&mut world, n), "ok", "node {n}");
+        let nodes = world.cmd(n, "CLUSTER NODES");
+        assert!(!nodes.contains("fail"), "node {n}: {nodes}{}", world.log());
     }
 }
 
 /// It cannot hold writes back, so it cannot hand over: it is failed over, and sooner than without the wish.
 #[test]
 fn a_primary_that_hangs_does_not_keep_the_operator_waiting() {
-    let mut town = town(&[0]);
-    town.members[0].stuck = true;
-    assert_eq!(town.command(3, "CLUSTER FAILOVER"), "+OK\r\n");
-    let took = town.until(20_000, |town| is_primary(town, 3));
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[3].log));
+    let mut world = cluster(&[A]);
+    world.suspend_data_plane(A);
+    assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
+    let took = world.wait_for(20_000, |world| world.is_primary(D));
     assert!(took < 2 * NODE_TIMEOUT, "{took:?}");
 }
 
 #[test]
 fn a_node_whose_data_plane_hangs_neither_votes_nor_stands() {
-    let mut town = town_with(&[0, 0], "cluster-migration-barrier 2\n");
-    town.members[1].stuck = true;
-    town.members[3].stuck = true;
-    town.advance(NODE_TIMEOUT + Duration::from_millis(200));
-    town.crash(0);
-    town.advance_ms(10_000);
-    assert!(!town.members[3].logged("Starting a failover election"));
-    assert_eq!(votes(&town, 1), []);
-    assert_eq!(town.members[1].control.gossip().last_vote_epoch(), Epoch(0));
+    let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
+    world.suspend_data_plane(B);
+    world.suspend_data_plane(D);
+    world.advance(NODE_TIMEOUT + Duration::from_millis(200));
+    world.kill(A);
+    world.advance_ms(10_000);
+    assert!(!world.logged(D, "Starting a failover election"));
+    assert_eq!(votes(&world, B), []);
+    assert_eq!(world.view(B).last_vote_epoch(), Epoch(0));
     // The last voter of three is no majority.
-    assert!(!is_primary(&town, 4));
-    town.members[1].stuck = false;
-    town.members[3].stuck = false;
-    let won = town.until(60_000, |town| is_primary(town, 3) || is_primary(town, 4));
-    won.unwrap_or_else(|| panic!("{:#?}", town.members[4].log));
+    assert!(!world.is_primary(E));
+    world.resume_data_plane(B).unwrap();
+    world.resume_data_plane(D).unwrap();
+    world.wait_for(60_000, |world| world.is_primary(D) || world.is_primary(E));
 }
 
 #[test]
 fn a_data_plane_that_hangs_for_less_than_the_timeout_is_not_missed() {
-    let mut town = town(&[0]);
+    let mut world = cluster(&[A]);
     for _ in 0..5 {
-        town.members[0].stuck = true;
-        town.advance_ms(1800);
-        town.members[0].stuck = false;
-        town.advance_ms(200);
+        world.suspend_data_plane(A);
+        world.advance_ms(1800);
+        world.resume_data_plane(A).unwrap();
+        world.advance_ms(200);
     }
-    for n in 0..4 {
-        assert!(
-            !town.members[n].logged("failing"),
-            "{:?}",
-            town.members[n].log
-        );
+    for n in [A, B, C, D] {
+        assert!(!world.logged(n, "failing"), "{}", world.log());
     }
-    assert!(is_primary(&town, 0));
+    assert!(world.is_primary(A));
 }
 
 #[test]
 fn a_slow_cron_is_no_hanging_data_plane() {
-    let mut town = town(&[0]);
-    assert_eq!(town.command(0, "CONFIG SET hz 1"), "+OK\r\n");
-    for n in 0..4 {
-        let client = town.client(n);
+    let mut world = cluster(&[A]);
+    assert_eq!(world.cmd(A, "CONFIG SET hz 1"), OK);
+    for n in [A, B, C, D] {
+        let client = world.client(n);
         let command = "CONFIG SET cluster-node-timeout 400";
-        assert_eq!(town.ask(n, client, command), "+OK\r\n");
+        assert_eq!(world.ask(client, command), OK);
     }
-    town.advance_ms(2000);
+    world.advance_ms(2000);
     for _ in 0..20 {
-        town.members[0].forget_steps();
-        town.advance_ms(400);
-        assert!(!town.members[0].sent.is_empty(), "not even a ping");
+        world.clear_steps(A);
+        world.advance_ms(400);
+        assert!(!world.packets(A).is_empty(), "not even a ping");
     }
 }
 
 #[test]
 fn a_new_node_timeout_counts_at_once() {
-    let mut slow = town(&[0]);
-    let mut fast = town(&[0]);
-    for n in 0..4 {
-        assert_eq!(
-            fast.command(n, "CONFIG SET cluster-node-timeout 500"),
-            "+OK\r\n"
-        );
-        assert_eq!(
-            slow.command(n, "CONFIG SET cluster-node-timeout 6000"),
-            "+OK\r\n"
-        );
+    let mut slow = cluster(&[A]);
+    let mut fast = cluster(&[A]);
+    for n in [A, B, C, D] {
+        assert_eq!(fast.cmd(n, "CONFIG SET cluster-node-timeout 500"), OK);
+        assert_eq!(slow.cmd(n, "CONFIG SET cluster-node-timeout 6000"), OK);
     }
-    let took = |town: &mut Town| {
-        town.crash(0);
-        let failed = |town: &Town| town.members[1].logged(&format!("{} is failing now", IDS[0]));
-        town.until(20_000, failed).expect("noticed")
+    let took = |world: &mut World| {
+        world.kill(A);
+        let failed = |world: &World| world.logged(B, &format!("{} is failing now", id(A)));
+        world.wait_for(20_000, failed)
     };
     let (fast, slow) = (took(&mut fast), took(&mut slow));
     assert!(fast < Duration::from_millis(1500), "{fast:?}");
@@ -390,39 +332,29 @@ fn a_new_node_timeout_counts_at_once() {
 #[test]
 fn a_spare_replica_moves_to_an_orphaned_primary_after_five_seconds() {
     // D and E copy A, F copies B, G copies C.
-    let mut town = town(&[0, 0, 1, 2]);
-    town.crash(5);
-    let failed = |town: &Town| town.members[0].logged(&format!("{} is failing now", IDS[5]));
-    town.until(10_000, failed).expect("noticed");
-    let moved = |town: &Town| {
-        (3..5).any(|n| {
-            let primary = town.members[n].control.gossip().my_primary();
-            primary.is_some_and(|primary| primary.id.to_string() == IDS[1])
-        })
-    };
-    let took = town.until(20_000, moved);
-    let took = took.unwrap_or_else(|| panic!("{:?}", town.members[3].log));
+    let mut world = cluster(&[A, A, B, C]);
+    world.kill(F);
+    let failed = |world: &World| world.logged(A, &format!("{} is failing now", id(F)));
+    world.wait_for(10_000, failed);
+    let moved = |world: &World| world.follows(D, B) || world.follows(E, B);
+    let took = world.wait_for(20_000, moved);
     assert!(
         took > Duration::from_millis(4500) && took < Duration::from_millis(7000),
         "{took:?}"
     );
     // The one with the smaller id.
-    assert!(town.members[3].logged("Migrating to orphaned master"));
-    town.advance_ms(5000);
-    assert!(town.command(3, "ROLE").contains("connected"));
+    assert!(world.logged(D, "Migrating to orphaned master"));
+    world.advance_ms(5000);
+    assert!(world.cmd(D, "ROLE").contains("connected"));
 }
 
 #[test]
 fn nobody_moves_if_migration_is_off() {
-    let mut town = town_with(&[0, 0, 1, 2], "cluster-allow-replica-migration no\n");
-    town.crash(5);
-    town.advance_ms(20_000);
-    for n in 3..5 {
-        assert!(
-            !town.members[n].logged("Migrating"),
-            "{:?}",
-            town.members[n].log
-        );
+    let mut world = cluster_with(&[A, A, B, C], "cluster-allow-replica-migration no\n");
+    world.kill(F);
+    world.advance_ms(20_000);
+    for n in [D, E] {
+        assert!(!world.logged(n, "Migrating"), "{}", world.log());
     }
 }
 
@@ -430,18 +362,16 @@ fn nobody_moves_if_migration_is_off() {
 fn a_candidate_that_missed_an_epoch_is_told_and_wins_in_its_second_try() {
     // Its primary took a new epoch, the others learnt it, the replica did not (nor does the primary remember), and the
     // primary died.
-    let mut texts = files(&[0]);
+    let mut texts = nodes_confs(&[A]);
     for text in texts.iter_mut().take(3).skip(1).flatten() {
         *text = text.replace(" 0 0 1 connected", " 0 0 7 connected");
         *text = text.replace("currentEpoch 4", "currentEpoch 7");
     }
-    let mut town = Town::new(&texts, "");
+    let mut world = start(texts, "");
     // The replica has its data.
-    town.advance_ms(500);
-    town.crash(0);
-    let won = town.until(40_000, |town| is_primary(town, 3));
-    let took =
-        won.unwrap_or_else(|| panic!("{:#?}\n{:#?}", town.members[3].log, town.members[1].log));
+    world.advance_ms(500);
+    world.kill(A);
+    let took = world.wait_for(40_000, |world| world.is_primary(D));
     assert!(took < Duration::from_secs(20), "{took:?}");
-    assert!(town.members[1].sent("update") + town.members[2].sent("update") > 0);
+    assert!(world.count_steps(B, "update") + world.count_steps(C, "update") > 0);
 }

@@ -1,15 +1,38 @@
 //! What operators and clients read: the replies and errors of CLUSTER subcommands, compared with captured ones.
 
-use crate::support;
-
 use serde_json::Value;
-use shoal_core::{ClientId, ToControl};
-use support::town::{Town, town, town_with};
+use shoal_core::ToControl;
+use shoal_sim::{Connection, HostId, World};
 
-fn captured(name: &str) -> Vec<Value> {
-    let path = format!("{}/tests/data/{name}", env!("CARGO_MANIFEST_DIR"));
-    let text = std::fs::read_to_string(path).expect("a capture");
-    serde_json::from_str(&text).expect("JSON")
+use crate::support::*;
+
+const REPLIES: &str = include_str!("../../data/cluster-7.2.6.json");
+const ERRORS: &str = include_str!("../../data/errors-7.2.6.json");
+
+fn captured(json: &str) -> Vec<Value> {
+    serde_json::from_str(&relocate(json)).expect("JSON")
+}
+
+/// Replaces the address of captured node `n`, 127.0.0.1:2120`n`, with that of the simulated one.
+fn relocate(json: &str) -> String {
+    let (loopback, bulk) = (r"$9\r\n127.0.0.1", |host| format!(r"$8\r\n{host}"));
+    let mut json = json.to_owned();
+    for host @ HostId(n) in [A, B, C, D] {
+        let port = format!(r"\r\n:2120{n}");
+        json = json
+            .replace(
+                &format!("127.0.0.1:2120{n}@3120{n}"),
+                &format!("{host}:7000@17000"),
+            )
+            .replace(&format!("{loopback}{port}"), &(bulk(host) + &port));
+    }
+    // Each remaining IP address follows the port of its node.
+    let mut parts = json.split(r"\r\n:2120");
+    let head = parts.next().unwrap_or_default().to_owned();
+    parts.fold(head, |json, part| {
+        let (n, rest) = part.split_at(1);
+        json + r"\r\n:7000" + &rest.replace(loopback, &bulk(HostId(n.parse().unwrap())))
+    })
 }
 
 fn words(entry: &Value) -> String {
@@ -23,10 +46,10 @@ fn text<'v>(entry: &'v Value, field: &str) -> &'v str {
 }
 
 /// A client that speaks RESP3, or not.
-fn client(town: &mut Town, n: usize, resp3: bool) -> ClientId {
-    let client = town.client(n);
+fn client(world: &mut World, n: HostId, resp3: bool) -> Connection {
+    let client = world.client(n);
     if resp3 {
-        town.ask(n, client, "HELLO 3");
+        world.ask(client, "HELLO 3");
     }
     client
 }
@@ -96,11 +119,11 @@ fn info_shape(reply: &str) -> Vec<String> {
     lines.filter(|line| !optional(line)).map(plain).collect()
 }
 
-fn same_reply(town: &mut Town, n: usize, entry: &Value, resp3: bool) {
+fn same_reply(world: &mut World, n: HostId, entry: &Value, resp3: bool) {
     let command = words(entry);
     let expected = text(entry, if resp3 { "resp3" } else { "resp2" });
-    let client = client(town, n, resp3);
-    let reply = town.ask(n, client, &command);
+    let client = client(world, n, resp3);
+    let reply = world.ask(client, &command);
     if command == "CLUSTER INFO" {
         assert_eq!(info_shape(&reply), info_shape(expected), "{entry}");
     } else if command == "CLUSTER NODES" {
@@ -126,7 +149,7 @@ fn same_reply(town: &mut Town, n: usize, entry: &Value, resp3: bool) {
 
 /// Which entries of the capture concern what; the rest of the file is another test's.
 fn entries(command: &str, note: &str) -> Vec<Value> {
-    let all = captured("cluster-7.2.6.json").into_iter();
+    let all = captured(REPLIES).into_iter();
     let wanted: Vec<Value> = all
         .filter(|entry| words(entry).starts_with(command) && text(entry, "note") == note)
         .collect();
@@ -142,10 +165,10 @@ fn sorted_blocks(reply: &str, separator: &str) -> Vec<String> {
     blocks
 }
 
-fn same_blocks(town: &mut Town, n: usize, entry: &Value, separators: [&str; 2]) {
+fn same_blocks(world: &mut World, n: HostId, entry: &Value, separators: [&str; 2]) {
     for (field, separator) in ["resp2", "resp3"].into_iter().zip(separators) {
-        let client = client(town, n, field == "resp3");
-        let reply = town.ask(n, client, &words(entry));
+        let client = client(world, n, field == "resp3");
+        let reply = world.ask(client, &words(entry));
         assert_eq!(
             sorted_blocks(&reply, separator),
             sorted_blocks(text(entry, field), separator),
@@ -158,17 +181,17 @@ const SHARD: [&str; 2] = ["*4\r\n$5\r\nslots", "%2\r\n$5\r\nslots"];
 const LINK: [&str; 2] = ["*12\r\n$9\r\ndirection", "%6\r\n$9\r\ndirection"];
 
 /// The captured cluster: a primary's stream has begun.
-fn in_use(more: &str) -> Town {
-    let mut town = town_with(&[0], more);
-    assert_eq!(town.command(0, "SET la2 1"), "+OK\r\n");
-    assert_eq!(town.command(0, "DEL la2"), ":1\r\n");
-    town.advance_ms(2000);
-    town
+fn in_use(more: &str) -> World {
+    let mut world = cluster_with(&[A], more);
+    assert_eq!(world.cmd(A, "SET la2 1"), OK);
+    assert_eq!(world.cmd(A, "DEL la2"), ":1\r\n");
+    world.advance_ms(2000);
+    world
 }
 
 #[test]
 fn lists_have_the_shape_of_captured_ones() {
-    let mut town = in_use("");
+    let mut world = in_use("");
     for command in [
         "CLUSTER INFO",
         "CLUSTER NODES",
@@ -184,47 +207,47 @@ fn lists_have_the_shape_of_captured_ones() {
         "CLUSTER SAVECONFIG",
     ] {
         for entry in entries(command, "") {
-            same_reply(&mut town, 0, &entry, false);
-            same_reply(&mut town, 0, &entry, true);
+            same_reply(&mut world, A, &entry, false);
+            same_reply(&mut world, A, &entry, true);
         }
     }
 }
 
 #[test]
 fn a_replica_shows_the_same_cluster() {
-    let mut town = in_use("");
+    let mut world = in_use("");
     for command in ["CLUSTER INFO", "CLUSTER NODES", "CLUSTER SLOTS"] {
         for entry in entries(command, "seen by the replica") {
-            same_reply(&mut town, 3, &entry, false);
-            same_reply(&mut town, 3, &entry, true);
+            same_reply(&mut world, D, &entry, false);
+            same_reply(&mut world, D, &entry, true);
         }
     }
     for entry in entries("CLUSTER SHARDS", "seen by the replica") {
-        same_blocks(&mut town, 3, &entry, SHARD);
+        same_blocks(&mut world, D, &entry, SHARD);
     }
 }
 
 #[test]
 fn shards_and_links_have_the_shape_of_captured_ones() {
-    let mut town = in_use("");
+    let mut world = in_use("");
     for entry in entries("CLUSTER SHARDS", "") {
-        same_blocks(&mut town, 0, &entry, SHARD);
+        same_blocks(&mut world, A, &entry, SHARD);
     }
     for entry in entries("CLUSTER LINKS", "") {
-        same_blocks(&mut town, 0, &entry, LINK);
+        same_blocks(&mut world, A, &entry, LINK);
     }
 }
 
 #[test]
 fn a_replica_without_data_is_left_out_or_loading() {
-    let mut town = town(&[0]);
-    for n in [0, 3] {
+    let mut world = cluster(&[A]);
+    for n in [A, D] {
         for entry in entries("CLUSTER SLOTS", SLOTS_NOTE) {
-            same_reply(&mut town, n, &entry, false);
-            same_reply(&mut town, n, &entry, true);
+            same_reply(&mut world, n, &entry, false);
+            same_reply(&mut world, n, &entry, true);
         }
         for entry in entries("CLUSTER SHARDS", SHARDS_NOTE) {
-            same_blocks(&mut town, n, &entry, SHARD);
+            same_blocks(&mut world, n, &entry, SHARD);
         }
     }
 }
@@ -236,23 +259,23 @@ const SHARDS_NOTE: &str = "replica attached, replication offset still 0: health 
 fn endpoints_are_shown_as_preferred() {
     for kind in ["hostname", "unknown-endpoint"] {
         let note = format!("cluster-preferred-endpoint-type {kind}");
-        let mut town = in_use(&format!("{note}\n"));
+        let mut world = in_use(&format!("{note}\n"));
         for entry in entries("CLUSTER SLOTS", &note) {
-            same_reply(&mut town, 0, &entry, false);
-            same_reply(&mut town, 0, &entry, true);
+            same_reply(&mut world, A, &entry, false);
+            same_reply(&mut world, A, &entry, true);
         }
         for entry in entries("CLUSTER SHARDS", &note) {
-            same_blocks(&mut town, 0, &entry, SHARD);
+            same_blocks(&mut world, A, &entry, SHARD);
         }
     }
 }
 
 #[test]
 fn bumping_the_epoch_is_answered_as_captured() {
-    let mut town = town(&[0]);
+    let mut world = cluster(&[A]);
     for entry in entries("CLUSTER BUMPEPOCH", "") {
-        assert_eq!(town.command(0, "CLUSTER BUMPEPOCH"), text(&entry, "resp2"));
-        assert_eq!(town.command(0, "CLUSTER BUMPEPOCH"), text(&entry, "resp3"));
+        assert_eq!(world.cmd(A, "CLUSTER BUMPEPOCH"), text(&entry, "resp2"));
+        assert_eq!(world.cmd(A, "CLUSTER BUMPEPOCH"), text(&entry, "resp3"));
     }
 }
 
@@ -268,10 +291,10 @@ fn help_topics(reply: &str) -> Vec<String> {
 
 #[test]
 fn help_explains_the_same_subcommands_in_the_same_order() {
-    let mut town = town(&[0]);
+    let mut world = cluster(&[A]);
     for entry in entries("CLUSTER HELP", "") {
         let expected = text(&entry, "resp2");
-        let reply = town.command(0, "CLUSTER HELP");
+        let reply = world.cmd(A, "CLUSTER HELP");
         assert_eq!(reply.lines().nth(1), expected.lines().nth(1));
         // Those of Valkey 8 and 9 were not there when this was captured.
         let mut topics = help_topics(&reply);
@@ -286,31 +309,31 @@ fn help_explains_the_same_subcommands_in_the_same_order() {
 }
 
 /// Puts node A into the state in which an error was captured; the node that is asked.
-fn prepare(town: &mut Town, note: &str) -> usize {
+fn prepare(world: &mut World, note: &str) -> HostId {
     match note {
         "node still holds a key of slot 0" | "node holds keys" | "master holding keys" => {
             // Slot 0.
-            assert_eq!(town.command(0, "SET la2 1"), "+OK\r\n");
-            0
+            assert_eq!(world.cmd(A, "SET la2 1"), OK);
+            A
         }
-        "on a replica" => 3,
-        _ => 0,
+        "on a replica" => D,
+        _ => A,
     }
 }
 
 #[test]
 fn errors_are_the_captured_ones() {
     let mut wrong = Vec::new();
-    for entry in captured("errors-7.2.6.json") {
+    for entry in captured(ERRORS) {
         let command = words(&entry);
         if !command.starts_with("CLUSTER") {
             continue;
         }
         for field in ["resp2", "resp3"] {
-            let mut town = town(&[0]);
-            let n = prepare(&mut town, text(&entry, "note"));
-            let client = client(&mut town, n, field == "resp3");
-            let reply = town.ask(n, client, &command);
+            let mut world = cluster(&[A]);
+            let n = prepare(&mut world, text(&entry, "note"));
+            let client = client(&mut world, n, field == "resp3");
+            let reply = world.ask(client, &command);
             if reply != text(&entry, field) {
                 wrong.push(format!("{command}: {reply:?}, captured {}", entry[field]));
             }
@@ -322,13 +345,13 @@ fn errors_are_the_captured_ones() {
 #[test]
 fn a_secret_that_can_be_guessed_is_warned_of() {
     let warned = |lines: &str, set: &str| {
-        let mut town = town_with(&[], lines);
+        let mut world = cluster_with(&[], lines);
         if !set.is_empty() {
-            town.members[0].log.clear();
-            assert_eq!(town.command(0, set), "+OK\r\n");
-            town.advance_ms(10);
+            world.trace_mut(A).unwrap().log.clear();
+            assert_eq!(world.cmd(A, set), OK);
+            world.advance_ms(10);
         }
-        town.members[0].logged("a secret of cluster-auth has less than 16 bytes")
+        world.logged(A, "a secret of cluster-auth has less than 16 bytes")
     };
     let asks = "cluster-auth prefer\ncluster-auth-secret ";
     let (long, short) = (format!("{asks}0123456789abcdef\n"), format!("{asks}x\n"));
@@ -342,33 +365,33 @@ fn a_secret_that_can_be_guessed_is_warned_of() {
 
 #[test]
 fn scripts_are_told_what_clients_are_told() {
-    let mut town = town(&[0]);
+    let mut world = cluster(&[A]);
     for command in ["SLOTS", "SHARDS", "NODES", "MYID", "REPLICAS", "LINKS"] {
-        let me = town.command(0, "CLUSTER MYID")[5..45].to_owned();
+        let me = world.cmd(A, "CLUSTER MYID")[5..45].to_owned();
         let (argument, words) = match command {
             "REPLICAS" => (format!("','{me}"), format!("{command} {me}")),
             _ => (String::new(), command.to_owned()),
         };
-        let direct = town.command(0, &format!("CLUSTER {words}"));
+        let direct = world.cmd(A, &format!("CLUSTER {words}"));
         let script = format!("EVAL return(redis.call('CLUSTER','{command}{argument}')) 0");
-        assert_eq!(shape(&town.command(0, &script)), shape(&direct));
+        assert_eq!(shape(&world.cmd(A, &script)), shape(&direct));
         assert!(!direct.starts_with('-'), "{direct}");
     }
 }
 
 #[test]
 fn slots_of_keys_that_were_found_are_named_in_the_log() {
-    let found = |town: &mut Town, n: usize| {
-        let (now, slots) = (town.now, Box::new("5-6".parse().expect("slots")));
+    let found = |world: &mut World, n: HostId| {
+        let slots = Box::new("5-6".parse().expect("slots"));
         let message = ToControl::Loaded { slots };
-        town.members[n].control.handle_data(now, message);
-        town.advance_ms(100);
-        let mut said = town.members[n].log.iter();
+        world.with_planes(n, |control, _, now| control.handle_data(now, message));
+        world.advance_ms(100);
+        let mut said = world.trace(n).unwrap().log.iter();
         let said = said.find(|line| line.starts_with("There are keys of the slots 5-6, which"));
         said.cloned().unwrap_or_default()
     };
-    let mut whole = town(&[0]);
-    assert_eq!(found(&mut whole, 0), "", "they are its own");
-    assert!(found(&mut whole, 1).contains("belong to other nodes"));
-    assert!(found(&mut Town::new(&[None], ""), 0).contains("belonged to no node"));
+    let mut whole = cluster(&[A]);
+    assert_eq!(found(&mut whole, A), "", "they are its own");
+    assert!(found(&mut whole, B).contains("belong to other nodes"));
+    assert!(found(&mut start(vec![None], ""), A).contains("belonged to no node"));
 }

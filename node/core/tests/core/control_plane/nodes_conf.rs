@@ -1,0 +1,103 @@
+//! Loading and saving nodes.conf.
+
+#![allow(clippy::panic, reason = "a test may fail")]
+
+use shoal_core::{ControlEvent, ControlPlane, StartError};
+
+use super::request;
+use crate::support::{START, config};
+
+const CONFIG: &str = "cluster-enabled yes\nport 21200\ncluster-announce-hostname node-a.example";
+const NODES_CONF: &str = "\
+    803e233873a5123f4288341de5c94e4d81d0fc29 127.0.0.1:21200@31200,node-a.example,tls-port=0,\
+    shard-id=0ba5cdaa0ea6bc5c6f9af116daf82b2e2e404718 myself,master - 0 0 1 connected 0-5460\n\
+    78e9c3e073440e1218a563fcb0520faaadc6446e 127.0.0.1:21201@31201,,tls-port=0,\
+    shard-id=0000000000000000000000000000000000000001 master - 0 0 2 connected 5461-10921\n\
+    b7c95ca79b47c99d28c746908bd840cf6f82a984 127.0.0.1:21202@31202,,tls-port=0,\
+    shard-id=0000000000000000000000000000000000000002 master - 0 0 3 connected 10922-16383\n\
+    ce44245be0d66b765a01860111e81cc5457cdb30 127.0.0.1:21203@31203,,tls-port=0,\
+    shard-id=0ba5cdaa0ea6bc5c6f9af116daf82b2e2e404718 \
+    slave 803e233873a5123f4288341de5c94e4d81d0fc29 0 0 1 connected\n\
+    vars currentEpoch 4 lastVoteEpoch 0\n";
+
+fn plane(text: &str) -> Result<ControlPlane, StartError> {
+    ControlPlane::new(config(CONFIG), Some(text), 3, START)
+}
+
+fn saved_text(plane: &mut ControlPlane) -> String {
+    let texts = std::iter::from_fn(|| plane.poll_event()).filter_map(|event| match event {
+        ControlEvent::Save { text, .. } => Some(text),
+        _ => None,
+    });
+    texts.last().expect("a save")
+}
+
+#[test]
+fn a_new_node_writes_down_who_it_is_and_stays_that() {
+    let mut plane = ControlPlane::new(config(CONFIG), None, 3, START).expect("starts");
+    let text = saved_text(&mut plane);
+    let again = self::plane(&text).expect("its own text");
+    assert_eq!(plane.my_id(), again.my_id());
+    assert_eq!(plane.gossip().my_shard(), again.gossip().my_shard());
+}
+
+#[test]
+fn a_saveconfig_that_shares_a_save_with_a_promise_is_no_private_matter() {
+    // The shell is slow: it has not even looked at the first wish when the second comes.
+    let mut plane = plane(NODES_CONF).expect("starts");
+    while plane.poll_event().is_some() {}
+    plane.handle_data(START, request("bumpepoch", &[]));
+    plane.handle_data(START, request("saveconfig", &[]));
+    let mut last = None;
+    while let Some(event) = plane.poll_event() {
+        if let ControlEvent::Save { generation, .. } = event {
+            last = Some(generation);
+        }
+    }
+    plane.save_failed(START, last.expect("a save"), "broken");
+    let fatal = std::iter::from_fn(|| plane.poll_event())
+        .any(|event| matches!(event, ControlEvent::Fatal(_)));
+    assert!(fatal, "an epoch was to be on this disk");
+}
+
+#[test]
+fn row_35_damaged_nodes_conf_is_an_error_and_never_a_new_identity() {
+    let sound = NODES_CONF;
+    let whole = plane(sound).expect("sound").my_id();
+    for end in 1..sound.len() {
+        match plane(&sound[..end]) {
+            Err(_) => {}
+            Ok(plane) => assert_eq!(plane.my_id(), whole, "cut at {end}"),
+        }
+    }
+    let line = sound.lines().next().expect("a line").to_owned() + "\n";
+    let damaged = [
+        format!("{line}{sound}"),
+        sound.replace("myself,", ""),
+        sound.replace("master - 0 0 2", "myself,master - 0 0 2"),
+        sound.replace("currentEpoch 4", "currentEpoch x"),
+        sound.replace("currentEpoch 4", "currentEpoch -4"),
+        sound.replace("5461-10921", "5460-10921"),
+        sound.replace("10922-16383", "10922-16384"),
+        sound.replace("0-5460", "0-5460 [5->-x]"),
+        sound.replace("0-5460", "5460-0"),
+        sound.replace("shard-id=", "shard-id=zz"),
+        "\0".repeat(512),
+        "\n".into(),
+        "  \n\n".into(),
+    ];
+    for text in damaged {
+        let error = plane(&text).err();
+        let error = error.unwrap_or_else(|| panic!("accepted: {text}"));
+        assert!(!error.to_string().is_empty());
+    }
+}
+
+#[test]
+fn an_empty_file_is_a_new_node_that_says_so() {
+    // redis-server leaves one behind when it is killed at its very first start.
+    let mut plane = plane("").expect("starts");
+    let warned = std::iter::from_fn(|| plane.poll_event())
+        .any(|event| matches!(event, ControlEvent::Log { text, .. } if text.contains("is empty")));
+    assert!(warned);
+}

@@ -1,0 +1,46 @@
+//! The client connections and the fault controls of the simulator itself.
+
+use crate::support::*;
+
+#[test]
+fn connection_keeps_transaction_state_and_binary_values() {
+    let mut world = cluster(&[]);
+    let client = world.client(A);
+    assert_eq!(world.ask(client, "MULTI"), OK);
+    world.send(client, b"*3\r\n$3\r\nSET\r\n$3\r\nla2\r\n$3\r\n\xff");
+    assert_eq!(world.read(client), "");
+    world.send(client, b"\0\n\r\nGET la2\r\nEXEC\r\n");
+    let replies = b"+QUEUED\r\n+QUEUED\r\n*2\r\n+OK\r\n$3\r\n\xff\0\n\r\n";
+    assert_eq!(world.receive(client), replies);
+}
+
+#[test]
+fn connection_closed_by_node_keeps_earlier_output() {
+    let mut world = cluster(&[]);
+    let (quitting, old) = (world.client(A), world.client(A));
+    assert_eq!(world.ask(quitting, "QUIT"), OK);
+    assert!(!world.is_connected(quitting) && world.is_connected(old));
+
+    world.send(old, b"PING\r\n");
+    world.kill(A);
+    assert_eq!(world.connect(A), None);
+    world.restart_empty(A);
+    let new = world.client(A);
+    assert!(!world.is_connected(old));
+    assert_eq!(world.ask(old, "ECHO lost"), "+PONG\r\n");
+    assert_eq!(world.read(new), "");
+}
+
+#[test]
+fn suspended_data_plane_gets_its_input_on_resume() {
+    let mut world = cluster(&[A]);
+    let client = world.client(D);
+    world.suspend_data_plane(D);
+    assert_eq!(world.ask(client, "PING"), "");
+    assert_eq!(world.cmd(A, "SET la2 1"), OK);
+    world.advance_ms(100);
+    assert_ne!(world.digest_of(D), world.digest_of(A));
+    world.resume_data_plane(D).unwrap();
+    assert_eq!(world.read(client), "+PONG\r\n");
+    assert_eq!(world.digest_of(D), world.digest_of(A));
+}
