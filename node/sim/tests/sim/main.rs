@@ -7,12 +7,22 @@
 )]
 #![allow(unreachable_pub, reason = "helpers are shared between modules")]
 
+mod seeds;
 mod support;
 
+mod bad_days;
 mod cluster_databases;
+mod confirmed;
 mod control_plane;
+mod disks;
+mod failover;
 mod large_values;
+mod named;
+mod operator;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;
+mod tales;
+mod topology;
+mod traffic;
 mod world;

@@ -1,7 +1,5 @@
 //! Faults of other clusters: each goes well here, and goes wrong when the rule that prevents it is broken.
 
-#![allow(clippy::panic, reason = "a test may fail, and says how")]
-
 use shoal_sim::{Prevention, Tale};
 
 /// How often each is told, with other chances.

@@ -1,15 +1,6 @@
 //! Which seeds a test tries.
 
-#![allow(
-    unreachable_pub,
-    dead_code,
-    reason = "a module shared by test files, none of which needs all of it"
-)]
-#![allow(
-    clippy::panic,
-    clippy::print_stdout,
-    reason = "a test may fail, and says how"
-)]
+#![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
 use shoal_sim::{Outcome, Scenario, Stuck};
 

@@ -1,9 +1,8 @@
 //! Slots move while clients write and things fail: nothing that was promised is lost, and everything has its place.
 
-mod seeds;
-
-use seeds::live;
 use shoal_sim::OperatorDay;
+
+use crate::seeds::live;
 
 /// How many days are tried without being asked for more.
 const DAYS: u64 = 40;

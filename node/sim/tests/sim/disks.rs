@@ -1,9 +1,8 @@
 //! Disks that lose what was not synced, and clients who remember what they were told.
 
-mod seeds;
-
-use seeds::{caught, live, live_through};
 use shoal_sim::{DiskDay, Fsync, Sabotage};
+
+use crate::seeds::{caught, live, live_through};
 
 /// How many days are tried without being asked for more.
 const DAYS: u64 = 100;

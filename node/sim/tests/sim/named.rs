@@ -1,7 +1,5 @@
 //! Scenarios with names: every trouble is survived, and the same scenario is the same run.
 
-#![allow(clippy::panic, reason = "a test may fail, and says how")]
-
 use core::time::Duration;
 
 use shoal_sim::{Happening, Moment, Options, Report, Scenario, Trouble};

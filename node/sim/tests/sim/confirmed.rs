@@ -1,9 +1,8 @@
 //! What a replica has confirmed survives the failover to it.
 
-mod seeds;
-
-use seeds::{caught, survive};
 use shoal_sim::{Sabotage, Scenario};
+
+use crate::seeds::{caught, survive};
 
 /// How many days are tried without being asked for more.
 const DAYS: u64 = 60;

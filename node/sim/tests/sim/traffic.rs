@@ -2,9 +2,7 @@
 //! it is a change of behaviour: look at it, then bless it.
 //!
 //! Large clusters take long, so only their beginning is compared unless somebody asks for more:
-//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test traffic` compares the rows of up to 300 nodes.
-
-#![allow(clippy::panic, reason = "a test may fail, and says how")]
+//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test sim traffic::` compares the rows of up to 300 nodes.
 
 use core::time::Duration;
 

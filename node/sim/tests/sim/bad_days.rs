@@ -1,9 +1,8 @@
 //! Two hundred bad days: every invariant holds on every step, and every cluster finds itself again.
 
-mod seeds;
-
-use seeds::survive;
 use shoal_sim::{Sabotage, Scenario, Stuck, Violation};
+
+use crate::seeds::survive;
 
 /// How many days are tried without being asked for more.
 const DAYS: u64 = 200;

@@ -1,7 +1,5 @@
 //! Every node describes the cluster to clients in the same way.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails panics")]
-
 use core::time::Duration;
 
 use shoal_sim::{HostId, Options, World};

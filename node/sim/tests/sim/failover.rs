@@ -1,7 +1,5 @@
 //! One primary fails: how long its slots are without one, over many seeds.
 
-#![allow(clippy::panic)]
-
 use core::time::Duration;
 
 use shoal_sim::{HostId, Loss, Options, World};
