@@ -6,8 +6,7 @@ use crate::support::Rig;
 
 #[test]
 fn errorstats_with_script_error_codes_match_redis() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let (longest, too_long) = ("L".repeat(30), "X".repeat(31));
     for code in ["a:b#c", "a#b:c", &longest, &too_long] {
         rig.ask(client, &format!("EVAL return{{err='{code}\\32text'}} 0"));
@@ -22,8 +21,7 @@ fn errorstats_with_script_error_codes_match_redis() {
 
 #[test]
 fn info_with_line_breaks_in_addresses_gains_no_fields() {
-    let mut rig = Rig::standalone("");
-    let (client, replica) = (rig.client(), rig.client());
+    let (mut rig, [client, replica]) = Rig::standalone("").with_clients();
     let reply = rig.ask(replica, "REPLCONF ip-address a,port=1\r\nforged:1");
     assert_eq!(reply, "+OK\r\n");
     rig.ask(replica, "PSYNC ? -1");

@@ -1,6 +1,6 @@
 //! A replica bounds its AOF buffer while the disk is full or stalled.
 
-use shoal_core::{ClientId, DataEvent};
+use shoal_core::DataEvent;
 
 use crate::MIB;
 use crate::allocator::assert_growth_below;
@@ -12,32 +12,29 @@ const OPTIONS: &str = "repl-diskless-sync-delay 0\nsave \"\"\nenable-debug-comma
                        auto-aof-rewrite-percentage 0\n";
 
 fn start_replica(disk: shoal_core::MemoryDisk) -> Rig {
-    let mut rig = Rig::from_disk(&format!("{OPTIONS}port 7001\nappendonly yes\n"), disk);
-    rig.settle();
-    rig
+    Rig::boot(&format!("{OPTIONS}port 7001\nappendonly yes\n"), disk)
 }
 
-/// Returns a primary (0), a replica with an AOF (1), and a client of the primary.
-fn servers() -> (Net, ClientId) {
+/// Returns a primary (0) and a replica with an AOF (1).
+fn servers() -> Net {
     let primary = Rig::standalone(&format!("{OPTIONS}port 7000\n"));
     let mut net = Net::new(vec![
         primary,
         start_replica(shoal_core::MemoryDisk::default()),
     ]);
     net.piece = 64 * 1024;
-    let (client, operator) = (net.rigs[0].client(), net.rigs[1].client());
-    net.ask(1, operator, "REPLICAOF 127.0.0.1 7000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
-    net.ask(0, client, "INCR n");
+    net.ask(0, "INCR n");
     net.advance_ms(1500);
-    (net, client)
+    net
 }
 
-fn write_mebibytes(net: &mut Net, client: ClientId, count: usize) {
+fn write_mebibytes(net: &mut Net, count: usize) {
     let set = format!("SET k {}", "v".repeat(MIB));
     for _ in 0..count {
-        net.ask(0, client, &set);
-        net.ask(0, client, "INCR n");
+        net.ask(0, &set);
+        net.ask(0, "INCR n");
     }
 }
 
@@ -49,34 +46,32 @@ fn restarted(net: &Net) -> Rig {
 }
 
 /// Returns whether the replica has acknowledged all of the client's writes as synced.
-fn is_synced(net: &mut Net, client: ClientId) -> bool {
-    let reply = net.ask(0, client, "WAITAOF 0 1 2500");
+fn is_synced(net: &mut Net) -> bool {
+    let reply = net.ask(0, "WAITAOF 0 1 2500");
     net.advance_ms(2600);
-    reply + &net.rigs[0].read(client) == "*2\r\n:0\r\n:1\r\n"
+    reply + &net.read(0) == "*2\r\n:0\r\n:1\r\n"
 }
 
 #[test]
 fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
-    let (mut net, client) = servers();
-    assert!(is_synced(&mut net, client));
+    let mut net = servers();
+    assert!(is_synced(&mut net));
     let before = digest(&mut net.rigs[1]);
     net.rigs[1].disk_is_full = true;
-    assert_growth_below(56 * MIB, "full disk", || {
-        write_mebibytes(&mut net, client, 70)
-    });
+    assert_growth_below(56 * MIB, "full disk", || write_mebibytes(&mut net, 70));
     // Long enough for the usual backoff between failed rewrites to reach minutes.
     net.advance_ms(30_000);
     assert_eq!(digest(&mut net.rigs[1]), digest(&mut net.rigs[0]));
     assert_eq!(info(&mut net.rigs[1], "aof_last_write_status"), "err");
-    assert!(!is_synced(&mut net, client));
+    assert!(!is_synced(&mut net));
 
     // At every step of the recovery, the files hold either the old prefix or everything.
     net.rigs[1].disk_is_full = false;
     net.rigs[1].disk_stalls = true;
-    net.ask(0, client, "DEL k");
-    net.ask(0, client, "INCR n");
+    net.ask(0, "DEL k");
+    net.ask(0, "INCR n");
     net.advance_ms(6000);
-    assert!(!is_synced(&mut net, client));
+    assert!(!is_synced(&mut net));
     let after = digest(&mut net.rigs[0]);
     while net.rigs[1].disk_step() {
         net.rigs[1].settle();
@@ -84,17 +79,17 @@ fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
         assert!(loaded == before || loaded == after, "the AOF has a gap");
     }
     net.rigs[1].disk_stalls = false;
-    net.ask(0, client, "INCR n");
-    assert!(is_synced(&mut net, client));
+    net.ask(0, "INCR n");
+    assert!(is_synced(&mut net));
     assert_eq!(info(&mut net.rigs[1], "aof_last_write_status"), "ok");
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[0]));
 }
 
 #[test]
 fn promoted_replica_with_discarded_aof_refuses_writes_until_rewritten() {
-    let (mut net, client) = servers();
+    let mut net = servers();
     net.rigs[1].disk_is_full = true;
-    write_mebibytes(&mut net, client, 20);
+    write_mebibytes(&mut net, 20);
     let rig = &mut net.rigs[1];
     let client = rig.client();
     rig.ask(client, "REPLICAOF NO ONE");
@@ -117,32 +112,32 @@ fn shutdown_with_discarded_aof_is_refused_only_on_a_primary() {
         ("REPLICAOF NO ONE", "SHUTDOWN FORCE", true),
         ("ROLE", "SHUTDOWN", true),
     ] {
-        let (mut net, client) = servers();
+        let mut net = servers();
         net.rigs[1].disk_is_full = true;
-        write_mebibytes(&mut net, client, 20);
+        write_mebibytes(&mut net, 20);
         let rig = &mut net.rigs[1];
         let client = rig.client();
         rig.ask(client, role);
         rig.ask(client, shutdown);
         rig.advance_ms(200);
         let is_exit = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
-        assert_eq!(rig.events.iter().any(is_exit), exits, "{role}, {shutdown}");
+        assert_eq!(rig.has_event(is_exit), exits, "{role}, {shutdown}");
         assert!(rig.logged(if exits { "Exit anyway" } else { "can't exit" }));
     }
 }
 
 #[test]
 fn replica_with_stalled_disk_pauses_stream() {
-    let (mut net, client) = servers();
+    let mut net = servers();
     net.rigs[1].disk_stalls = true;
-    write_mebibytes(&mut net, client, 80);
+    write_mebibytes(&mut net, 80);
     let buffered: usize = info(&mut net.rigs[1], "aof_buffer_length")
         .parse()
         .expect("a number");
     assert!(buffered < 70 * MIB, "{buffered}");
     net.rigs[1].disk_stalls = false;
     net.advance_ms(2000);
-    assert!(is_synced(&mut net, client));
+    assert!(is_synced(&mut net));
     assert_eq!(info(&mut net.rigs[0], "sync_full"), "1");
     assert_eq!(digest(&mut restarted(&net)), digest(&mut net.rigs[0]));
 }

@@ -5,15 +5,14 @@ use shoal_core::ClientId;
 use crate::MIB;
 use crate::allocator::assert_growth_below;
 use crate::support::files::{ask, info};
-use crate::support::{Rig, encode};
+use crate::support::{Rig, encode, encode_args};
 
 const OUTPUT_LIMIT: &str = "client-output-buffer-limit normal 1000000 0 0";
 const VALUE_LEN: usize = 100_000;
 const GROWTH_MAX: usize = 12 * MIB;
 
 fn server(options: &str) -> (Rig, ClientId) {
-    let mut rig = Rig::standalone(options);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(options).with_clients();
     let value = "v".repeat(VALUE_LEN);
     for command in [
         format!("SET k {value}"),
@@ -54,9 +53,7 @@ fn amplifying_commands() -> Vec<String> {
 }
 
 fn eval(script: &str) -> Vec<u8> {
-    let mut request = Vec::new();
-    shoal_resp::write_command(&mut request, &[b"EVAL", script.as_bytes(), b"0"]);
-    request
+    encode_args(["EVAL", script, "0"])
 }
 
 /// Sends a request followed by a write, and asserts that the client is disconnected first.
@@ -71,7 +68,7 @@ fn assert_disconnected(rig: &mut Rig, case: &str, request: &[u8]) {
     });
     assert!(rig.closed.contains(&client), "{case}");
     assert_eq!(reply.len(), 0, "{case}");
-    rig.plane.handle_closed(rig.now, client);
+    rig.disconnect(client);
     let other = rig.client();
     assert_eq!(rig.ask(other, "EXISTS after"), ":0\r\n", "{case}");
 }

@@ -26,8 +26,7 @@ fn fill(rig: &mut Rig, client: ClientId) {
 }
 
 fn server(options: &str) -> (Rig, ClientId) {
-    let mut rig = Rig::standalone(&format!("{OPTIONS}{options}"));
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(&format!("{OPTIONS}{options}")).with_clients();
     fill(&mut rig, client);
     (rig, client)
 }
@@ -69,9 +68,7 @@ fn count_replies(replies: &str) -> usize {
 
 /// Returns a server that starts from a copy of this one's files.
 fn restarted(rig: &Rig, options: &str) -> Rig {
-    let mut rig = Rig::from_disk(&format!("{OPTIONS}{options}"), rig.disk.clone());
-    rig.settle();
-    rig
+    Rig::boot(&format!("{OPTIONS}{options}"), rig.disk.clone())
 }
 
 #[test]
@@ -134,8 +131,7 @@ fn stalled_replica_does_not_abort_resync_of_another() {
     let mut net = Net::new(vec![primary, Rig::seeded(OPTIONS, 2)]);
     net.piece = 64 * 1024;
     let stalled = attach_replica(&mut net.rigs[0]);
-    let operator = net.rigs[1].client();
-    net.ask(1, operator, "REPLICAOF 127.0.0.1 7000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     net.rigs[0].send(client, &for_each_key("APPEND # w"));
     net.advance_ms(STALL_MS + 3000);
@@ -157,8 +153,7 @@ fn stalled_disk_restarts_bgsave_without_refusing_writes() {
     });
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
     assert_eq!(rig.ask(client, "SET late 1"), "+OK\r\n");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "0");
     assert_eq!(digest(&mut restarted(&rig, "")), digest(&mut rig));
 }
@@ -174,8 +169,7 @@ fn stalled_disk_fails_aof_rewrite() {
         rig.advance_ms(STALL_MS);
         assert_eq!(count_replies(&(early + &rig.read(client))), KEYS);
     });
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(info(&mut rig, "aof_last_bgrewrite_status"), "err");
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "0");
 }
@@ -207,8 +201,7 @@ fn oversized_transaction_or_script_restarts_bgsave() {
             rig.send(client, &request)
         });
         assert!(info(&mut rig, "db0").contains(&format!("expires={KEYS}")));
-        rig.disk_stalls = false;
-        rig.settle();
+        rig.resume_disk();
         assert_eq!(digest(&mut restarted(&rig, "")), digest(&mut rig));
     }
 }
@@ -279,20 +272,20 @@ fn refill_after_flush_beyond_maxmemory_waits_for_snapshot() {
 fn snapshot_on_replica_pauses_stream_between_transactions() {
     let rigs = [1, 2].map(|seed| Rig::seeded(OPTIONS, seed));
     let mut net = Net::new(rigs.into());
-    let (client, operator) = (net.rigs[0].client(), net.rigs[1].client());
+    let client = net.rigs[0].client();
     net.piece = 64 * 1024;
-    net.ask(1, operator, "REPLICAOF 127.0.0.1 7000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     fill(&mut net.rigs[0], client);
     net.advance_ms(100);
     net.rigs[1].disk_stalls = true;
-    net.ask(1, operator, "BGSAVE");
+    net.ask(1, "BGSAVE");
     for n in 0..KEYS {
         let requests = [encode(&format!("EXPIRE k{n} 1000")), encode("INCR n")].concat();
         net.rigs[0].send(client, &in_transaction(&requests));
     }
     assert_growth_below(PAUSED_GROWTH_MAX, "stream", || net.advance_ms(100));
-    let applied = net.ask(1, operator, "GET n");
+    let applied = net.ask(1, "GET n");
     let applied = applied.lines().nth(1).expect("a value");
     assert!(info(&mut net.rigs[1], "db0").contains(&format!("expires={applied},")));
     assert_ne!(applied, KEYS.to_string());

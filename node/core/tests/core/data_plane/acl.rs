@@ -1,13 +1,10 @@
 //! Who may do what: in commands, transactions, scripts and subscriptions, and what becomes of clients whose user changes.
 
-use crate::support;
-
-use support::{Rig, encode};
+use crate::support::{Rig, encode};
 
 /// A client of the default user, and one of `alice` with these rules.
 fn with_alice(rules: &str) -> (Rig, shoal_core::ClientId, shoal_core::ClientId) {
-    let mut rig = Rig::standalone("");
-    let admin = rig.client();
+    let (mut rig, [admin]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(admin, &format!("ACL SETUSER alice on >secret {rules}")),
         "+OK\r\n"
@@ -43,8 +40,7 @@ fn commands_keys_and_channels_are_denied_in_the_words_of_redis() {
 
 #[test]
 fn before_7_2_the_words_were_others() {
-    let mut rig = Rig::standalone("encoding-version 7.0\n");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("encoding-version 7.0\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get +acl|whoami ~a");
     rig.ask(client, "AUTH alice x");
     assert_eq!(
@@ -155,10 +151,8 @@ fn a_script_whose_caller_has_left_keeps_the_rights_that_it_began_with() {
     rig.ask(admin, "RPUSH a2 1");
     let script = "for _ = 1, 30000000 do end redis.pcall('set', 'a1', 1) redis.pcall('set', 'b1', 1) \
          redis.pcall('sort', 'a2', 'by', 'x*', 'store', 'a3') return 1";
-    let mut request = Vec::new();
-    shoal_resp::write_command(&mut request, &[b"EVAL", script.as_bytes(), b"0"]);
-    assert_eq!(rig.send(alice, &request), "");
-    rig.plane.handle_closed(rig.now, alice);
+    assert_eq!(rig.call(alice, &[b"EVAL", script.as_bytes(), b"0"]), "");
+    rig.disconnect(alice);
     rig.advance_ms(500);
     assert_eq!(rig.ask(admin, "GET a1"), "$1\r\n1\r\n");
     assert_eq!(rig.ask(admin, "EXISTS b1 a3"), ":0\r\n");
@@ -166,8 +160,7 @@ fn a_script_whose_caller_has_left_keeps_the_rights_that_it_began_with() {
 
 #[test]
 fn users_are_the_same_after_a_rewrite_and_a_restart() {
-    let mut rig = Rig::standalone("");
-    let admin = rig.client();
+    let (mut rig, [admin]) = Rig::standalone("").with_clients();
     for user in [
         "o'brien on >secret +get ~it's*",
         "\" on nopass +select|' ~\"a\" (+set ~'b &\"c)",
@@ -189,10 +182,8 @@ fn users_are_the_same_after_a_rewrite_and_a_restart() {
     let admin = rig.client();
     assert_eq!(rig.ask(admin, "ACL LIST"), users);
     // What a file could not hold is refused at once.
-    let mut command = Vec::new();
-    shoal_resp::write_command(&mut command, &[b"ACL", b"SETUSER", b"u", b"(~ab) +get)"]);
     assert_eq!(
-        rig.send(admin, &command),
+        rig.call(admin, &[b"ACL", b"SETUSER", b"u", b"(~ab) +get)"]),
         "-ERR Error in ACL SETUSER modifier '(~ab) +get)': Syntax error\r\n"
     );
 }
@@ -240,8 +231,7 @@ fn denials_are_logged_grouped_and_counted() {
 
 #[test]
 fn a_password_of_the_default_user_locks_newcomers_out_only() {
-    let mut rig = Rig::standalone("");
-    let old = rig.client();
+    let (mut rig, [old]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(old, "CONFIG SET requirepass secret"), "+OK\r\n");
     assert_eq!(rig.ask(old, "PING"), "+PONG\r\n");
     let new = rig.client();
@@ -270,8 +260,7 @@ fn sort_follows_patterns_only_for_who_may_read_everything() {
 
 #[test]
 fn the_file_is_saved_and_loaded_on_the_disk() {
-    let mut rig = Rig::standalone("aclfile users.acl\n");
-    let admin = rig.client();
+    let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
     let alice = rig.client();
     rig.ask(alice, "AUTH alice x");
@@ -328,8 +317,7 @@ fn acl_load_keeps_clients_of_remaining_users_and_applies_new_rules() {
 #[test]
 fn acl_load_closes_only_subscribers_of_denied_channels() {
     for user in ["app", "default"] {
-        let mut rig = Rig::standalone("aclfile users.acl\n");
-        let admin = rig.client();
+        let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
         let mut subscribe = |command: &str| {
             let client = log_in(&mut rig, user);
             rig.ask(client, command);
@@ -359,8 +347,7 @@ fn acl_load_answers_issuer_before_closing_it() {
 
 #[test]
 fn a_broken_file_changes_nothing() {
-    let mut rig = Rig::standalone("aclfile users.acl\n");
-    let admin = rig.client();
+    let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
     let reply = rig.ask(admin, "ACL LOAD");
     assert!(
@@ -368,8 +355,7 @@ fn a_broken_file_changes_nothing() {
         "{reply}"
     );
     assert!(rig.ask(admin, "ACL USERS").contains("alice"));
-    let mut rig = Rig::standalone("");
-    let admin = rig.client();
+    let (mut rig, [admin]) = Rig::standalone("").with_clients();
     assert!(
         rig.ask(admin, "ACL LOAD")
             .starts_with("-ERR This Redis instance is not configured")

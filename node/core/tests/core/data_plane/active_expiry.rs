@@ -46,8 +46,7 @@ fn few_ttls_among_many_keys_expire_promptly() {
 
 #[test]
 fn ttls_in_many_databases_expire_promptly() {
-    let mut rig = Rig::standalone(OPTIONS);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(OPTIONS).with_clients();
     for db in 0..16 {
         rig.ask(client, &format!("SELECT {db}"));
         rig.ask(client, "SET k v EX 1000");

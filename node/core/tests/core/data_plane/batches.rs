@@ -1,13 +1,12 @@
 //! Looking ahead in pipelines, and executing several clients' input in one call, change nothing that a client can see:
 //! the answers are those of requests sent one by one.
 
-use crate::support;
-
 use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 use shoal_core::{ClientId, ClientInput};
-use support::{Rig, encode, whole_cluster};
+
+use crate::support::{Rig, encode, whole_cluster};
 
 /// Requests that change what may follow, among ordinary ones, and bytes that are no request at all.
 const PIECES: [&str; 44] = [
@@ -105,7 +104,7 @@ fn seen(rig: &mut Rig, client: ClientId) -> (String, bool) {
 fn say<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
     let client = rig.client();
     for bytes in reads {
-        rig.plane.handle_input(rig.now, client, bytes);
+        rig.write(client, bytes);
         rig.drain();
     }
     rig.advance_ms(2000);
@@ -187,7 +186,7 @@ proptest! {
             let start = buffer.len();
             buffer.extend_from_slice(&bytes);
             inputs.push(ClientInput { client: clients[who].0, range: start..buffer.len() });
-            apart.plane.handle_input(apart.now, clients[who].1, &bytes);
+            apart.write(clients[who].1, &bytes);
         }
         together.plane.handle_inputs(together.now, &buffer, &inputs);
         for rig in [&mut together, &mut apart] {
@@ -203,8 +202,7 @@ proptest! {
 
 #[test]
 fn a_visitor_leaves_what_is_about_the_node() {
-    let mut rig = Rig::standalone("save 1 1");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("save 1 1").with_clients();
     let said = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
     for bytes in &said {
         let input = ClientInput {
@@ -221,8 +219,7 @@ fn a_visitor_leaves_what_is_about_the_node() {
 
 #[test]
 fn a_visitor_lets_a_client_that_waits_go_first() {
-    let mut rig = Rig::standalone("");
-    let (worker, client) = (rig.client(), rig.client());
+    let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     assert!(rig.plane.accepts_visitors());
     let said = ["SET a 1", "RPUSH jobs x", "LLEN jobs"]
@@ -242,8 +239,7 @@ fn a_visitor_lets_a_client_that_waits_go_first() {
 #[test]
 fn no_client_is_evicted_for_what_a_visitor_has_left() {
     for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
-        let mut rig = Rig::standalone("maxmemory-clients 200000");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("maxmemory-clients 200000").with_clients();
         assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
         let said = [encode("PING").repeat(20_000), rest.into()].concat();
         let input = ClientInput {
@@ -272,8 +268,7 @@ fn nothing_overtakes_what_a_visitor_has_left() {
                 .handle_inputs_as_visitor(rig.now, &buffer, &inputs)
         );
     };
-    let mut rig = Rig::standalone("");
-    let (worker, one, other) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [worker, one, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     visit(&mut rig, &[(one, "RPUSH jobs x")]);
     // The plane's own thread has a batch to execute before it hears that it is to catch up.
@@ -286,8 +281,7 @@ fn nothing_overtakes_what_a_visitor_has_left() {
 
 #[test]
 fn what_follows_auth_is_looked_at_under_the_new_limits() {
-    let mut rig = Rig::standalone("requirepass secret");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     let long = format!("MGET{}", " a".repeat(20));
     let pipeline = [encode("PING"), encode("AUTH secret"), encode(&long)].concat();
     let answer = rig.send(client, &pipeline);
@@ -299,8 +293,7 @@ fn what_follows_auth_is_looked_at_under_the_new_limits() {
 
 #[test]
 fn what_follows_reset_is_looked_at_under_the_old_limits() {
-    let mut rig = Rig::standalone("requirepass secret");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     rig.ask(client, "AUTH secret");
     let long = format!("MGET{}", " a".repeat(20));
     let pipeline = [encode("RESET"), encode(&long), encode("PING")].concat();
@@ -313,8 +306,7 @@ fn what_follows_reset_is_looked_at_under_the_old_limits() {
 
 #[test]
 fn an_error_in_the_middle_lets_the_front_be_answered_and_nothing_else() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     let front = [encode("SET a 1"), encode("GET a")].concat();
     let pipeline = [front, b"*1\r\n$x\r\n".to_vec(), encode("SET a 2")].concat();
     assert_eq!(

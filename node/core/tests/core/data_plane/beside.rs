@@ -2,8 +2,6 @@
 
 use crate::support::Rig;
 
-use shoal_resp::write_command;
-
 const HEARD: &str = ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n";
 
 /// A client that hears what it says.
@@ -41,8 +39,7 @@ fn a_message_from_ones_own_script_is_not_lost() {
 
 #[test]
 fn who_wants_no_replies_gets_messages() {
-    let mut rig = Rig::standalone("");
-    let (client, speaker) = (rig.client(), rig.client());
+    let (mut rig, [client, speaker]) = Rig::standalone("").with_clients();
     let confirmed = "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n";
     rig.ask(client, "CLIENT REPLY SKIP");
     assert_eq!(rig.ask(client, "SUBSCRIBE a"), confirmed);
@@ -63,9 +60,7 @@ fn messages_that_wait_count_against_the_output_limit() {
     let script = "local x, heard = string.rep('x', 1e5), 0 \
                   for _ = 1, 100 do heard = heard + redis.call('publish', 'a', x) end \
                   redis.call('set', 'heard', heard)";
-    let mut command = Vec::new();
-    write_command(&mut command, &[b"EVAL", script.as_bytes(), b"0"]);
-    rig.send(client, &command);
+    rig.call(client, &[b"EVAL", script.as_bytes(), b"0"]);
     assert!(rig.closed.contains(&client));
     assert_eq!(rig.ask(other, "GET heard"), "$2\r\n11\r\n");
 }

@@ -1,11 +1,10 @@
 //! Clients that wait for lists, against the simplest model of them: a line per key, a list per key.
 
-use crate::support;
-
 use std::collections::{BTreeMap, VecDeque};
 
 use proptest::prelude::*;
-use support::Rig;
+
+use crate::support::{Rig, encode};
 
 const CLIENTS: usize = 6;
 const KEYS: [&str; 3] = ["a", "b", "c"];
@@ -158,12 +157,12 @@ proptest! {
                 Step::Pop { client, keys } if !model.is_waiting(client) => {
                     let names: Vec<&str> = keys.iter().map(|key| KEYS[*key]).collect();
                     let command = format!("BLPOP {} 0", names.join(" "));
-                    rig.plane.handle_input(rig.now, clients[client], &support::encode(&command));
+                    rig.write(clients[client], &encode(&command));
                     model.wish(client, Wish::Pop(keys));
                 }
                 Step::Move { client, from, to } if !model.is_waiting(client) => {
                     let command = format!("BLMOVE {} {} LEFT RIGHT 0", KEYS[from], KEYS[to]);
-                    rig.plane.handle_input(rig.now, clients[client], &support::encode(&command));
+                    rig.write(clients[client], &encode(&command));
                     model.wish(client, Wish::Move(from, to));
                 }
                 Step::Push { key, count } => {
@@ -177,7 +176,7 @@ proptest! {
                 }
                 Step::Leave { client } => {
                     model.waiting.retain(|(who, _)| *who != client);
-                    rig.plane.handle_closed(rig.now, clients[client]);
+                    rig.disconnect(clients[client]);
                     clients[client] = rig.client();
                 }
                 Step::Pop { .. } | Step::Move { .. } => {}

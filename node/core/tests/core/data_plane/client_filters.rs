@@ -103,8 +103,7 @@ fn clients_are_chosen_by_all_that_is_known_of_them() {
 
 #[test]
 fn a_line_tells_what_went_to_and_fro() {
-    let mut rig = Rig::standalone("");
-    let (other, client) = (rig.client(), rig.client());
+    let (mut rig, [other, client]) = Rig::standalone("").with_clients();
     let requests = [encode("GET a"), encode("MULTI"), encode("WATCH a")].concat();
     rig.send(client, &requests);
     rig.ask(client, "DISCARD");

@@ -1,22 +1,11 @@
 //! What clients hold counts: for `maxmemory` at once, and for `maxmemory-clients` until the largest are closed.
 
-use crate::support;
-
-use core::time::Duration;
-
 use shoal_core::{ClientId, ClientInput, MemoryFacts};
-use support::{Rig, encode};
+
+use crate::support::{Rig, encode};
 
 /// More than any buffer that is merely lent.
 const LARGE: usize = 100_000;
-
-fn field(rig: &mut Rig, client: ClientId, name: &str) -> u64 {
-    let info = rig.ask(client, "INFO everything");
-    let line = info.lines().find_map(|line| line.strip_prefix(name));
-    line.and_then(|value| value.strip_prefix(':'))
-        .and_then(|value| value.trim().parse().ok())
-        .unwrap_or_default()
-}
 
 /// A server with a large value, and the client that wrote it.
 fn rig(options: &str) -> (Rig, ClientId) {
@@ -32,20 +21,15 @@ fn rig(options: &str) -> (Rig, ClientId) {
     (rig, client)
 }
 
-/// Asks without reading the answer.
-fn ask_only(rig: &mut Rig, client: ClientId, command: &str) {
-    rig.plane.handle_input(rig.now, client, &encode(command));
-}
-
 #[test]
 fn unread_replies_count_until_they_are_read() {
     let (mut rig, client) = rig("");
     let slow = rig.client();
-    ask_only(&mut rig, slow, "GET large");
-    let used = field(&mut rig, client, "used_memory");
+    rig.write(slow, &encode("GET large"));
+    let used = rig.stat(client, "used_memory");
     assert!(used >= 4_000_000 + LARGE as u64, "{used}");
     rig.read(slow);
-    assert_eq!(field(&mut rig, client, "used_memory"), 4_000_000);
+    assert_eq!(rig.stat(client, "used_memory"), 4_000_000);
 }
 
 #[test]
@@ -53,17 +37,17 @@ fn half_a_request_counts_until_its_client_is_gone() {
     let (mut rig, client) = rig("");
     let slow = rig.client();
     let request = format!("*2\r\n${LARGE}\r\n{}", "x".repeat(LARGE - 1));
-    rig.plane.handle_input(rig.now, slow, request.as_bytes());
-    assert!(field(&mut rig, client, "used_memory") >= 4_000_000 + LARGE as u64);
-    rig.plane.handle_closed(rig.now, slow);
-    assert_eq!(field(&mut rig, client, "used_memory"), 4_000_000);
+    rig.write(slow, request.as_bytes());
+    assert!(rig.stat(client, "used_memory") >= 4_000_000 + LARGE as u64);
+    rig.disconnect(slow);
+    assert_eq!(rig.stat(client, "used_memory"), 4_000_000);
 }
 
 #[test]
 fn a_refusal_never_rests_on_replies_that_are_gone() {
     let (mut rig, client) = rig("maxmemory 4050000");
     let slow = rig.client();
-    ask_only(&mut rig, slow, "GET large");
+    rig.write(slow, &encode("GET large"));
     assert!(rig.ask(client, "SET a 1").starts_with("-OOM"));
     rig.read(slow);
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
@@ -74,23 +58,23 @@ fn the_largest_client_goes_first_and_no_key_does() {
     let options = "maxmemory-clients 250kb\nmaxmemory 100mb\nmaxmemory-policy allkeys-lru";
     let (mut rig, client) = rig(options);
     let (small, large) = (rig.client(), rig.client());
-    ask_only(&mut rig, small, "GET large");
-    ask_only(&mut rig, large, "MGET large large");
-    rig.advance(Duration::from_millis(100));
+    rig.write(small, &encode("GET large"));
+    rig.write(large, &encode("MGET large large"));
+    rig.advance_ms(100);
     assert!(rig.closed.contains(&large) && !rig.closed.contains(&small));
     assert!(
         rig.log
             .iter()
             .any(|line| line.starts_with("Evicting client: id="))
     );
-    assert_eq!(field(&mut rig, client, "evicted_clients"), 1);
-    assert_eq!(field(&mut rig, client, "evicted_keys"), 0);
+    assert_eq!(rig.stat(client, "evicted_clients"), 1);
+    assert_eq!(rig.stat(client, "evicted_keys"), 0);
     assert_eq!(
         rig.ask(client, "CONFIG SET maxmemory-clients 10%"),
         "+OK\r\n"
     );
-    ask_only(&mut rig, small, "MGET large large large");
-    rig.advance(Duration::from_millis(100));
+    rig.write(small, &encode("MGET large large large"));
+    rig.advance_ms(100);
     assert!(
         !rig.closed.contains(&small),
         "ten percent are ten megabytes"
@@ -102,9 +86,9 @@ fn whoever_asked_not_to_be_evicted_stays() {
     let (mut rig, _) = rig("maxmemory-clients 150kb");
     let (kept, other) = (rig.client(), rig.client());
     assert_eq!(rig.ask(kept, "CLIENT NO-EVICT on"), "+OK\r\n");
-    ask_only(&mut rig, kept, "GET large");
-    ask_only(&mut rig, other, "GET large");
-    rig.advance(Duration::from_millis(100));
+    rig.write(kept, &encode("GET large"));
+    rig.write(other, &encode("GET large"));
+    rig.advance_ms(100);
     assert!(rig.closed.contains(&other) && !rig.closed.contains(&kept));
 }
 
@@ -119,17 +103,15 @@ fn an_argument_counts_with_the_size_that_its_client_announces() {
         let value = words.find_map(|word| word.strip_prefix("tot-mem="));
         value.and_then(|value| value.parse::<usize>().ok())
     };
-    rig.plane
-        .handle_input(rig.now, modest, b"*2\r\n$200000\r\nx");
+    rig.write(modest, b"*2\r\n$200000\r\nx");
     let announced = memory(&mut rig);
     assert!(announced.is_some_and(|bytes| bytes > 200_000));
     for _ in 0..15 {
-        rig.plane.handle_input(rig.now, modest, &[b'x'; 10_000]);
+        rig.write(modest, &[b'x'; 10_000]);
         assert_eq!(memory(&mut rig), announced, "it was counted already");
     }
-    rig.plane
-        .handle_input(rig.now, greedy, b"*2\r\n$300000\r\nx");
-    rig.advance(Duration::from_millis(100));
+    rig.write(greedy, b"*2\r\n$300000\r\nx");
+    rig.advance_ms(100);
     assert!(rig.closed.contains(&greedy) && !rig.closed.contains(&modest));
 }
 
@@ -137,17 +119,16 @@ fn an_argument_counts_with_the_size_that_its_client_announces() {
 fn no_key_goes_for_an_argument_that_does_not_arrive() {
     let (mut rig, client) = rig("");
     let boaster = rig.client();
-    rig.plane
-        .handle_input(rig.now, boaster, b"*2\r\n$100000000\r\nx");
-    assert!(field(&mut rig, client, "used_memory") < 4_001_000);
+    rig.write(boaster, b"*2\r\n$100000000\r\nx");
+    assert!(rig.stat(client, "used_memory") < 4_001_000);
     // Its place is reserved now, and the allocator counts that.
-    rig.plane.handle_input(rig.now, boaster, b"x");
+    rig.write(boaster, b"x");
     let facts = MemoryFacts {
         allocated: 104_000_000,
         ..MemoryFacts::default()
     };
     rig.plane.set_memory_facts(facts);
-    assert!(field(&mut rig, client, "used_memory") < 4_010_000);
+    assert!(rig.stat(client, "used_memory") < 4_010_000);
 }
 
 #[test]
@@ -156,9 +137,9 @@ fn prefixes_count_for_the_client_that_listens_to_them() {
     let listener = rig.client();
     for number in 0..4000 {
         let command = format!("CLIENT TRACKING on BCAST PREFIX {number:012}");
-        ask_only(&mut rig, listener, &command);
+        rig.write(listener, &encode(&command));
     }
-    rig.advance(Duration::from_millis(100));
+    rig.advance_ms(100);
     assert!(rig.closed.contains(&listener));
 }
 

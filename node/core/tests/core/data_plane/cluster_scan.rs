@@ -13,8 +13,7 @@ fn page(rig: &mut Rig, client: shoal_core::ClientId, command: &str) -> (String, 
 
 #[test]
 fn every_key_is_found_from_cursor_to_cursor() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for n in 0..200 {
         rig.ask(client, &format!("SET key{n} x"));
     }
@@ -34,8 +33,7 @@ fn every_key_is_found_from_cursor_to_cursor() {
 
 #[test]
 fn a_position_counts_only_where_it_was_given() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for n in 0..50 {
         rig.ask(client, &format!("SET {{foo}}{n} x"));
     }
@@ -50,8 +48,7 @@ fn a_position_counts_only_where_it_was_given() {
 
 #[test]
 fn a_pattern_of_one_slot_leads_there() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     rig.ask(client, "SET {bar}1 x");
     // bar is slot 5061, foo 12182.
@@ -70,8 +67,7 @@ fn a_pattern_of_one_slot_leads_there() {
 
 #[test]
 fn a_pattern_of_another_slot_fits_nothing() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     for cursor in ["0", "0-{foo}-0"] {
         let command = format!("CLUSTERSCAN {cursor} SLOT 12182 MATCH {{bar}}*");

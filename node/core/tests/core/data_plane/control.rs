@@ -1,7 +1,5 @@
 //! The data plane and the control plane: admin commands in order, pauses, roles, lost slots.
 
-use crate::support;
-
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,7 +8,8 @@ use shoal_core::{
     ClusterCall, ClusterRequest, PrimaryLinkStatus, ReplicationStatus, ToControl, ToData,
 };
 use shoal_slots::{ClusterView, Role, Slot, SlotSet};
-use support::{Rig, encode, node, whole_cluster};
+
+use crate::support::{Rig, encode, node, node_id, whole_cluster};
 
 fn only_call(rig: &mut Rig) -> ClusterCall {
     let mut calls: Vec<ClusterCall> = rig
@@ -38,8 +37,7 @@ fn answer(rig: &mut Rig, call: &ClusterCall, reply: &[u8]) {
 
 #[test]
 fn admin_commands_block_their_client_and_keep_the_order_of_replies() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(other, "SET foo 1");
     let pipeline = [
         encode("PING"),
@@ -69,16 +67,13 @@ fn admin_commands_block_their_client_and_keep_the_order_of_replies() {
     answer(&mut rig, &call, b"$1\r\nx\r\n");
     assert_eq!(rig.read(client), "$1\r\nx\r\n+PONG\r\n$4\r\nlate\r\n");
     assert!(
-        rig.events
-            .iter()
-            .any(|event| matches!(event, shoal_core::DataEvent::Output(id) if *id == client))
+        rig.has_event(|event| matches!(event, shoal_core::DataEvent::Output(id) if *id == client))
     );
 }
 
 #[test]
 fn a_setslot_answers_only_after_its_view_is_in_force() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.send(
         client,
         &[encode("CLUSTER DELSLOTS 12182"), encode("GET foo")].concat(),
@@ -96,11 +91,10 @@ fn a_setslot_answers_only_after_its_view_is_in_force() {
 
 #[test]
 fn an_answer_for_a_client_that_left_reaches_nobody() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "CLUSTER INFO");
     let call = only_call(&mut rig);
-    rig.plane.handle_closed(rig.now, client);
+    rig.disconnect(client);
     let next = rig.client();
     assert_eq!(client.index(), next.index());
     answer(&mut rig, &call, b"+OK\r\n");
@@ -140,8 +134,7 @@ fn a_pause_holds_writes_and_lets_them_go_in_order() {
 
 #[test]
 fn unpause_ends_a_pause_of_everything() {
-    let mut rig = Rig::standalone("");
-    let (boss, client) = (rig.client(), rig.client());
+    let (mut rig, [boss, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(boss, "CLIENT PAUSE 100000"), "+OK\r\n");
     assert_eq!(rig.ask(client, "PING"), "");
     assert_eq!(rig.ask(boss, "CLIENT UNPAUSE"), "+OK\r\n");
@@ -158,8 +151,7 @@ fn unpause_ends_a_pause_of_everything() {
 
 #[test]
 fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     rig.control(ToData::PauseWrites {
         until: rig.now.instant + Duration::from_secs(10),
@@ -182,7 +174,7 @@ fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
     builder.state(shoal_slots::ClusterState::Ok);
     rig.control(ToData::View(Arc::new(builder.build())));
     rig.control(ToData::BecomeReplicaOf {
-        primary: support::node_id(b'b'),
+        primary: node_id(b'b'),
         host: "127.0.0.1".into(),
         port: 21301,
     });
@@ -193,8 +185,7 @@ fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
 #[test]
 fn a_manual_failover_never_pauses_at_zero() {
     for with_replica in [false, true] {
-        let mut rig = Rig::cluster(whole_cluster(), "");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         rig.ask(client, "SET foo 1");
         if with_replica {
             rig.ask(client, "PSYNC ? -1");
@@ -214,8 +205,7 @@ fn a_manual_failover_never_pauses_at_zero() {
 
 #[test]
 fn keys_do_not_expire_while_the_stream_must_stand_still() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo 1 PX 50");
     rig.control(ToData::PauseWrites {
         until: rig.now.instant + Duration::from_secs(10),
@@ -230,8 +220,7 @@ fn keys_do_not_expire_while_the_stream_must_stand_still() {
 
 #[test]
 fn lost_slots_lose_their_keys() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["SET foo 1", "SET {foo}2 1", "SET bar 1"] {
         rig.ask(client, command);
     }
@@ -276,8 +265,7 @@ fn every_cron_turn_is_a_heartbeat_and_replication_is_reported_when_it_changes() 
 
 #[test]
 fn cluster_options_are_told_to_the_control_plane() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     assert_eq!(
         rig.ask(client, "CONFIG SET cluster-node-timeout 2000 maxclients 50"),

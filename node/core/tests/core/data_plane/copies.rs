@@ -1,8 +1,6 @@
 //! A replica whose primary is the test: copies that cannot be read, and commands that cannot be applied. It keeps what it has
 //! until it has something better, says what is wrong, and never takes for a copy what is none.
 
-use crate::support;
-
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -10,9 +8,9 @@ use shoal_core::{
     ClientId, DataEvent, MemoryDisk, PrimaryLinkInput, PrimaryLinkStatus, ToControl, ToData,
 };
 use shoal_rdb::{Writer, WriterConfig};
-use shoal_resp::write_command;
-use support::Rig;
-use support::files::info;
+
+use crate::support::files::{fatal, info};
+use crate::support::{Rig, encode, node, node_id};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
@@ -40,14 +38,14 @@ fn noise(len: usize) -> Vec<u8> {
 
 fn dialled(rig: &mut Rig) -> bool {
     let dials = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
-    let dialled = rig.events.iter().any(dials);
+    let dialled = rig.has_event(dials);
     rig.events.clear();
     dialled
 }
 
 fn receive(rig: &mut Rig, bytes: &[u8]) {
     let input = PrimaryLinkInput::Bytes(bytes);
-    rig.plane.handle_primary_link(rig.now, input);
+    rig.primary_link(input);
     rig.drain();
 }
 
@@ -55,7 +53,7 @@ fn receive(rig: &mut Rig, bytes: &[u8]) {
 fn begin_copy(rig: &mut Rig, len: usize) {
     assert!(dialled(rig));
     let connected = PrimaryLinkInput::Connected;
-    rig.plane.handle_primary_link(rig.now, connected);
+    rig.primary_link(connected);
     receive(rig, b"+PONG\r\n");
     let said = rig.events.iter().filter_map(|event| match event {
         DataEvent::PrimaryLinkWrite(bytes) => Some(&bytes[..]),
@@ -77,13 +75,10 @@ fn copy(rig: &mut Rig, payload: &[u8]) {
 
 /// A server with a key, a function, and a snapshot of them, that is told to follow the test.
 fn replica(text: &str) -> (Rig, ClientId) {
-    let mut rig = Rig::standalone(&format!("save 3600 1\n{text}"));
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(&format!("save 3600 1\n{text}")).with_clients();
     let library = "#!lua name=lib\nredis.register_function{\
          function_name='f', callback=function() return 7 end, flags={'no-writes'}}";
-    let mut load = Vec::new();
-    write_command(&mut load, &[b"FUNCTION", b"LOAD", library.as_bytes()]);
-    rig.send(client, &load);
+    rig.call(client, &[b"FUNCTION", b"LOAD", library.as_bytes()]);
     rig.ask(client, "SET own 1");
     rig.ask(client, "SAVE");
     rig.settle();
@@ -155,7 +150,7 @@ fn a_copy_that_is_not_sent_is_no_missing_connection() {
     let (mut rig, _) = replica("");
     begin_copy(&mut rig, 100);
     let closed = PrimaryLinkInput::Closed;
-    rig.plane.handle_primary_link(rig.now, closed);
+    rig.primary_link(closed);
     let reason = info(&mut rig, "master_link_down_reason");
     assert!(
         reason.contains("before the primary had sent a copy"),
@@ -170,11 +165,7 @@ fn the_pauses_between_copies_that_cannot_be_read_grow() {
     for _ in 0..5 {
         copy(&mut rig, b"REDIS0099\xff\0\0\0\0\0\0\0\0");
         let began = rig.now.instant;
-        while !rig
-            .events
-            .iter()
-            .any(|it| matches!(it, DataEvent::ConnectPrimary { .. }))
-        {
+        while !rig.has_event(|it| matches!(it, DataEvent::ConnectPrimary { .. })) {
             rig.advance_ms(100);
         }
         pauses.push(rig.now.instant.since(began).as_secs());
@@ -191,7 +182,7 @@ fn short_data_is_loaded_between_two_commands() {
         let mut answers = Vec::new();
         for piece in payload.chunks(1000) {
             let input = PrimaryLinkInput::Bytes(piece);
-            rig.plane.handle_primary_link(rig.now, input);
+            rig.primary_link(input);
             answers.push(rig.ask(client, "GET own"));
         }
         rig.disk_stalls = true;
@@ -219,7 +210,7 @@ fn unknown_command() -> Vec<u8> {
         "SET own 2 IFNEWER 1",
         "SET after 1",
     ] {
-        stream.extend(support::encode(command));
+        stream.extend(encode(command));
     }
     stream
 }
@@ -259,7 +250,7 @@ fn a_primary_may_be_given_slots() {
         "CLUSTER SYNCSLOTS FINISH STATE FAILED NAME name MESSAGE x",
         "UNLINK came",
     ] {
-        receive(&mut rig, &support::encode(command));
+        receive(&mut rig, &encode(command));
     }
     assert_eq!(info(&mut rig, "master_link_status"), "up");
     assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
@@ -288,19 +279,19 @@ fn a_writable_replica_goes_on_with_other_data() {
             rig.ask(client, "DEL own");
             rig.ask(client, "RPUSH own x");
         }
-        receive(&mut rig, &support::encode("LPUSH own y"));
-        receive(&mut rig, &support::encode("INCR own"));
+        receive(&mut rig, &encode("LPUSH own y"));
+        receive(&mut rig, &encode("INCR own"));
         assert_eq!(info(&mut rig, "master_link_status"), up);
     }
 }
 
 #[test]
 fn a_replica_whose_copy_ended_has_no_data_to_stand_for_election_with() {
-    let mut view = shoal_slots::ClusterView::builder(support::node(0));
+    let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "");
     rig.control(ToData::BecomeReplicaOf {
-        primary: support::node_id(b'b'),
+        primary: node_id(b'b'),
         host: "127.0.0.1".into(),
         port: 7000,
     });
@@ -340,11 +331,11 @@ fn values_that_cannot_be_held_are_left_out_when_asked_for() {
         "{reason}"
     );
 
-    let mut view = shoal_slots::ClusterView::builder(support::node(0));
+    let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "rdb-skip-unknown yes");
     rig.control(ToData::BecomeReplicaOf {
-        primary: support::node_id(b'b'),
+        primary: node_id(b'b'),
         host: "127.0.0.1".into(),
         port: 7000,
     });
@@ -392,9 +383,7 @@ fn old_data_can_go_before_the_new_is_loaded() {
 fn commands_of_a_log_that_cannot_be_applied_are_named() {
     let mut disk = MemoryDisk::default();
     disk.put("appendonly.aof", &unknown_command());
-    let mut rig = Rig::from_disk("appendonly yes\nsave \"\"", disk);
-    rig.settle();
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("appendonly yes\nsave \"\"", disk).with_clients();
     assert_eq!(rig.ask(client, "GET after"), "$1\r\n1\r\n");
     assert!(rig.logged("'ERR syntax error' after processing the command 'SET' at offset"));
     assert!(rig.logged("1 commands of the append only file could not be executed here"));
@@ -403,18 +392,17 @@ fn commands_of_a_log_that_cannot_be_applied_are_named() {
 #[test]
 fn a_log_with_more_databases_than_there_are_is_not_mixed_up() {
     let mut disk = MemoryDisk::default();
-    let log = ["SELECT 0", "SET a 1", "SELECT 9", "SET a 2"].map(support::encode);
+    let log = ["SELECT 0", "SET a 1", "SELECT 9", "SET a 2"].map(encode);
     disk.put("appendonly.aof", &log.concat());
-    let mut rig = Rig::from_disk("appendonly yes\nsave \"\"\ndatabases 5", disk);
-    rig.settle();
-    assert!(support::files::fatal(&rig));
+    let rig = Rig::boot("appendonly yes\nsave \"\"\ndatabases 5", disk);
+    assert!(fatal(&rig));
     assert!(rig.logged("has keys of database 9"));
 }
 
 #[test]
 fn files_with_data_that_are_not_loaded_are_named() {
     let saved = Bytes::from(snapshot(&[("a", b"1")]));
-    let log = support::encode("SET a 1");
+    let log = encode("SET a 1");
     let empty = snapshot(&[]);
     for (text, name, file, said) in [
         (
@@ -434,8 +422,7 @@ fn files_with_data_that_are_not_loaded_are_named() {
     ] {
         let mut disk = MemoryDisk::default();
         disk.put(name, file);
-        let mut rig = Rig::from_disk(text, disk);
-        rig.settle();
+        let rig = Rig::boot(text, disk);
         let warned = rig.logged("and this node is empty. To load it");
         assert_eq!(warned, !said.is_empty(), "{text} {name}");
         assert!(

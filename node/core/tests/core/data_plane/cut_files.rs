@@ -1,25 +1,21 @@
 //! Files that end too early, at every byte: the documented repair, or an error that names the file and the place, and
 //! never a server that is empty where data was.
 
-use crate::support;
-
 use shoal_core::{DataEvent, MemoryDisk};
-use support::Rig;
-use support::files::{ask, fatal};
+
+use crate::support::Rig;
+use crate::support::files::{ask, fatal};
 
 const MANIFEST: &str = "appendonlydir/appendonly.aof.manifest";
 
 fn start(text: &str, disk: &MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nsave \"\"\n{text}");
-    let mut rig = Rig::from_disk(&text, disk.clone());
-    rig.settle();
-    rig
+    Rig::boot(&text, disk.clone())
 }
 
 /// A log with a base of some keys and an increment of some more.
 fn written(text: &str) -> Rig {
-    let mut rig = start(text, &MemoryDisk::default());
-    let client = rig.client();
+    let (mut rig, [client]) = start(text, &MemoryDisk::default()).with_clients();
     for n in 0..8 {
         ask(&mut rig, client, &format!("SET base:{n} value"));
     }
@@ -63,7 +59,7 @@ fn refused(rig: &Rig, path: &str, cut_to: usize) {
     assert!(fatal(rig), "{path} cut to {cut_to}: {:?}", rig.log);
     let told =
         |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(name));
-    let named = rig.log.iter().any(|line| line.contains(name)) || rig.events.iter().any(told);
+    let named = rig.log.iter().any(|line| line.contains(name)) || rig.has_event(told);
     assert!(
         named,
         "{path} cut to {cut_to}: {:?} {:?}",

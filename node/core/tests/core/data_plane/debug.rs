@@ -1,11 +1,10 @@
 //! `DEBUG`: closed by default, and what its subcommands answer.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{DataEvent, ToControl};
-use support::{Rig, encode};
+
+use crate::support::{Rig, encode, whole_cluster};
 
 const CLOSED: &str = "-ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can \
      run it from a local connection, otherwise you need to set this option in the configuration file, and then restart \
@@ -17,8 +16,7 @@ fn open() -> Rig {
 
 #[test]
 fn it_is_closed_unless_an_option_opens_it() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "DEBUG DIGEST"), CLOSED);
     let mut rig = Rig::standalone("enable-debug-command local\nprotected-mode no");
     let (near, far) = (
@@ -32,8 +30,7 @@ fn it_is_closed_unless_an_option_opens_it() {
 
 #[test]
 fn unknown_subcommands_and_wrong_counts_are_refused_alike() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     for name in ["NOPE", "JMAP", "OBJECT", "SLEEP", "LEAK"] {
         assert_eq!(
             rig.ask(client, &format!("DEBUG {name}")),
@@ -46,8 +43,7 @@ fn unknown_subcommands_and_wrong_counts_are_refused_alike() {
 
 #[test]
 fn keys_are_described() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     assert_eq!(rig.ask(client, "DEBUG OBJECT key"), "-ERR no such key\r\n");
     rig.ask(client, "SET key abc");
     rig.advance(Duration::from_secs(10));
@@ -79,8 +75,7 @@ fn keys_are_described() {
 
 #[test]
 fn a_reload_changes_nothing() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     for command in [
         "SET string 1",
         "HSET hash a 1",
@@ -124,8 +119,7 @@ fn a_reload_changes_nothing() {
 
 #[test]
 fn populated_keys_are_padded_and_never_overwritten() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     rig.ask(client, "SET key:1 mine");
     assert_eq!(rig.ask(client, "DEBUG POPULATE 3"), "+OK\r\n");
     assert_eq!(rig.ask(client, "DEBUG POPULATE 2 long 12"), "+OK\r\n");
@@ -188,8 +182,7 @@ fn every_kind_of_reply_in_both_protocols() {
             ">2\r\n$16\r\nserver-cpu-usage\r\n:42\r\n$40\r\nSome real reply following the push reply\r\n",
         ),
     ];
-    let mut rig = open();
-    let (old, new) = (rig.client(), rig.client());
+    let (mut rig, [old, new]) = open().with_clients();
     rig.ask(new, "HELLO 3");
     for (kind, resp2, resp3) in kinds {
         assert_eq!(rig.ask(old, &format!("DEBUG PROTOCOL {kind}")), resp2);
@@ -200,8 +193,7 @@ fn every_kind_of_reply_in_both_protocols() {
 
 #[test]
 fn expiry_and_the_cron_can_be_stopped() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     assert_eq!(rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
     rig.ask(client, "SET key v PX 100");
     rig.advance(Duration::from_secs(1));
@@ -218,22 +210,19 @@ fn expiry_and_the_cron_can_be_stopped() {
 #[test]
 fn a_crash_is_up_to_the_shell() {
     for name in ["SEGFAULT", "PANIC", "ASSERT", "OOM"] {
-        let mut rig = open();
-        let client = rig.client();
+        let (mut rig, [client]) = open().with_clients();
         let both = [encode(&format!("DEBUG {name}")), encode("SET a 1")].concat();
         assert_eq!(rig.send(client, &both), "");
-        let asked = rig
-            .events
-            .iter()
-            .any(|event| matches!(event, DataEvent::Crash { reason } if reason.contains(name)));
+        let asked = rig.has_event(
+            |event| matches!(event, DataEvent::Crash { reason } if reason.contains(name)),
+        );
         assert!(asked, "{name}");
     }
 }
 
 #[test]
 fn the_history_can_get_another_name() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     let name = |rig: &mut Rig| {
         let info = rig.ask(client, "INFO replication");
         info.lines()
@@ -247,8 +236,7 @@ fn the_history_can_get_another_name() {
 
 #[test]
 fn thresholds_are_memory_values() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     for (value, works) in [
         ("200b", true),
         ("0", true),
@@ -263,8 +251,7 @@ fn thresholds_are_memory_values() {
 
 #[test]
 fn strings_are_measured() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     rig.ask(client, "SET key value");
     rig.ask(client, "SET number 12");
     rig.ask(client, "RPUSH list a");
@@ -280,8 +267,7 @@ fn strings_are_measured() {
 
 #[test]
 fn checksums_of_payloads_need_not_be_right() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     let restore = b"*4\r\n$7\r\nRESTORE\r\n$1\r\nk\r\n$1\r\n0\r\n$13\r\n\x00\x01v\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\r\n";
     let wrong = "-ERR DUMP payload version or checksum are wrong\r\n";
     assert_eq!(rig.send(client, restore), wrong);
@@ -295,8 +281,7 @@ fn checksums_of_payloads_need_not_be_right() {
 
 #[test]
 fn clients_are_counted_by_what_they_hold() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     assert_eq!(
         rig.ask(client, "DEBUG CLIENT-EVICTION"),
         "-ERR maxmemory-clients is disabled.\r\n"
@@ -309,8 +294,7 @@ fn clients_are_counted_by_what_they_hold() {
 
 #[test]
 fn faults_of_the_bus_are_asked_of_the_control_plane() {
-    let mut rig = open();
-    let client = rig.client();
+    let (mut rig, [client]) = open().with_clients();
     assert_eq!(
         rig.ask(client, "DEBUG DROP-CLUSTER-PACKET-FILTER 1"),
         "+OK\r\n"
@@ -319,7 +303,7 @@ fn faults_of_the_bus_are_asked_of_the_control_plane() {
         rig.ask(client, "DEBUG CLUSTERLINK KILL all x"),
         "-ERR Debug option only available for cluster mode enabled setup!\r\n"
     );
-    let mut rig = Rig::cluster(support::whole_cluster(), "enable-debug-command yes");
+    let mut rig = Rig::cluster(whole_cluster(), "enable-debug-command yes");
     rig.messages();
     for command in [
         "DEBUG DROP-CLUSTER-PACKET-FILTER 1",

@@ -1,59 +1,41 @@
 //! What a replica does with the payload of a full synchronisation (`repl-diskless-load`), and what clients see of it.
 
-use crate::support;
-
-use shoal_core::{ClientId, DiskError, DiskErrorKind};
-use support::Rig;
-use support::net::Net;
+use crate::support::Rig;
+use crate::support::files::full;
+use crate::support::net::Net;
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory\r\n";
 
 /// Rig 1 holds keys of its own and is about to copy from rig 0.
-fn servers(load: &str) -> (Net, Vec<ClientId>) {
-    let rigs = (0..2)
-        .map(|n| {
-            let text = format!(
-                "port {}\nrepl-diskless-sync-delay 0\nrepl-diskless-load {load}\nsave \"\"\nrdbcompression no\n\
-                 replica-read-only no\nenable-debug-command yes\n",
-                7000 + n
-            );
-            Rig::seeded(&text, n + 1)
-        })
-        .collect();
-    let mut net = Net::new(rigs);
-    let clients = net.rigs.iter_mut().map(Rig::client).collect();
-    (net, clients)
-}
-
-fn persistence(net: &mut Net, n: usize, client: ClientId, name: &str) -> String {
-    let info = net.rigs[n].ask(client, "INFO persistence");
-    let line = info
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{name}:")));
-    line.expect(name).to_owned()
+fn servers(load: &str) -> Net {
+    let text = format!(
+        "repl-diskless-load {load}\nsave \"\"\nrdbcompression no\n\
+         replica-read-only no\nenable-debug-command yes\n"
+    );
+    Net::start(2, &text)
 }
 
 /// The primary takes a tenth of a second per key from now on.
-fn slow_down(net: &mut Net, clients: &[ClientId]) {
-    net.ask(0, clients[0], "CONFIG SET rdb-key-save-delay 100000");
+fn slow_down(net: &mut Net) {
+    net.ask(0, "CONFIG SET rdb-key-save-delay 100000");
     // What is short would otherwise be loaded as a whole.
-    net.ask(1, clients[1], "CONFIG SET key-load-delay 1");
+    net.ask(1, "CONFIG SET key-load-delay 1");
 }
 
 /// The same history, but too much of it to continue.
-fn fall_behind(net: &mut Net, clients: &[ClientId]) {
-    net.ask(0, clients[0], "DEBUG POPULATE 50 key 70000");
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+fn fall_behind(net: &mut Net) {
+    net.ask(0, "DEBUG POPULATE 50 key 70000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
-    net.ask(1, clients[1], "SET own 1");
-    slow_down(net, clients);
+    net.ask(1, "SET own 1");
+    slow_down(net);
     net.unreachable.push(0);
     net.cut(1);
-    net.ask(0, clients[0], "CONFIG SET repl-backlog-size 16384");
-    net.ask(0, clients[0], "DEBUG POPULATE 50 more 2000");
+    net.ask(0, "CONFIG SET repl-backlog-size 16384");
+    net.ask(0, "DEBUG POPULATE 50 more 2000");
     for n in 0..50 {
         let value = "v".repeat(2000);
-        net.ask(0, clients[0], &format!("SET more:{n} {value}"));
+        net.ask(0, &format!("SET more:{n} {value}"));
     }
     net.unreachable.clear();
     net.advance_ms(2000);
@@ -64,36 +46,24 @@ fn all_ways_lead_to_the_same_data() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         for diskless in ["yes", "no"] {
             for piece in [1, 100, 100_000] {
-                let (mut net, clients) = servers(load);
+                let mut net = servers(load);
                 net.piece = piece;
-                net.ask(
-                    0,
-                    clients[0],
-                    &format!("CONFIG SET repl-diskless-sync {diskless}"),
-                );
-                net.ask(0, clients[0], "SET their 1");
-                net.ask(0, clients[0], "RPUSH list a b c");
-                net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+                net.ask(0, &format!("CONFIG SET repl-diskless-sync {diskless}"));
+                net.ask(0, "SET their 1");
+                net.ask(0, "RPUSH list a b c");
+                net.ask(1, "REPLICAOF 127.0.0.1 7000");
                 net.advance_ms(1500);
-                net.ask(0, clients[0], "SET after 1");
-                let theirs = net.ask(0, clients[0], "DEBUG DIGEST");
-                assert_eq!(
-                    net.ask(1, clients[1], "DEBUG DIGEST"),
-                    theirs,
-                    "{load} {diskless}"
-                );
+                net.ask(0, "SET after 1");
+                let theirs = net.ask(0, "DEBUG DIGEST");
+                assert_eq!(net.ask(1, "DEBUG DIGEST"), theirs, "{load} {diskless}");
                 // The second time there is something already.
-                net.ask(1, clients[1], "REPLICAOF NO ONE");
-                net.ask(1, clients[1], "SET own 1");
-                net.ask(1, clients[1], "DEBUG CHANGE-REPL-ID");
-                net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+                net.ask(1, "REPLICAOF NO ONE");
+                net.ask(1, "SET own 1");
+                net.ask(1, "DEBUG CHANGE-REPL-ID");
+                net.ask(1, "REPLICAOF 127.0.0.1 7000");
                 net.advance_ms(1500);
-                assert_eq!(
-                    net.ask(1, clients[1], "DEBUG DIGEST"),
-                    theirs,
-                    "{load} {diskless}"
-                );
-                assert_eq!(persistence(&mut net, 1, clients[1], "loading"), "0");
+                assert_eq!(net.ask(1, "DEBUG DIGEST"), theirs, "{load} {diskless}");
+                assert_eq!(net.info(1, "loading"), "0");
             }
         }
     }
@@ -101,102 +71,98 @@ fn all_ways_lead_to_the_same_data() {
 
 #[test]
 fn the_same_history_is_shown_while_its_next_state_is_loaded_beside_it() {
-    let (mut net, clients) = servers("swapdb");
-    fall_behind(&mut net, &clients);
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "1");
-    assert_eq!(persistence(&mut net, 1, clients[1], "loading"), "0");
-    assert_eq!(net.ask(1, clients[1], "GET own"), "$1\r\n1\r\n");
-    assert_eq!(net.ask(1, clients[1], "DBSIZE"), ":51\r\n");
-    assert_eq!(net.ask(1, clients[1], "REPLICAOF NO ONE"), LOADING);
-    assert_eq!(net.ask(1, clients[1], "CONFIG SET appendonly yes"), LOADING);
+    let mut net = servers("swapdb");
+    fall_behind(&mut net);
+    assert_eq!(net.info(1, "async_loading"), "1");
+    assert_eq!(net.info(1, "loading"), "0");
+    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
+    assert_eq!(net.ask(1, "DBSIZE"), ":51\r\n");
+    assert_eq!(net.ask(1, "REPLICAOF NO ONE"), LOADING);
+    assert_eq!(net.ask(1, "CONFIG SET appendonly yes"), LOADING);
     net.advance_ms(15_000);
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "0");
-    assert_eq!(net.ask(1, clients[1], "GET own"), "$-1\r\n");
-    assert_eq!(net.ask(1, clients[1], "DBSIZE"), ":100\r\n");
+    assert_eq!(net.info(1, "async_loading"), "0");
+    assert_eq!(net.ask(1, "GET own"), "$-1\r\n");
+    assert_eq!(net.ask(1, "DBSIZE"), ":100\r\n");
 }
 
 #[test]
 fn options_that_change_during_a_load_hold_for_the_new_data() {
-    let (mut net, clients) = servers("swapdb");
-    fall_behind(&mut net, &clients);
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "1");
-    net.ask(1, clients[1], "CONFIG SET hash-max-listpack-entries 1");
+    let mut net = servers("swapdb");
+    fall_behind(&mut net);
+    assert_eq!(net.info(1, "async_loading"), "1");
+    net.ask(1, "CONFIG SET hash-max-listpack-entries 1");
     net.advance_ms(15_000);
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "0");
-    net.ask(1, clients[1], "HSET hash a 1 b 2");
-    let encoding = net.ask(1, clients[1], "OBJECT ENCODING hash");
+    assert_eq!(net.info(1, "async_loading"), "0");
+    net.ask(1, "HSET hash a 1 b 2");
+    let encoding = net.ask(1, "OBJECT ENCODING hash");
     assert_eq!(encoding, "$9\r\nhashtable\r\n");
 }
 
 #[test]
 fn a_broken_load_beside_the_old_data_leaves_it() {
-    let (mut net, clients) = servers("swapdb");
-    fall_behind(&mut net, &clients);
-    net.ask(0, clients[0], "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, clients[0], "CLIENT KILL TYPE replica");
+    let mut net = servers("swapdb");
+    fall_behind(&mut net);
+    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
+    net.ask(0, "CLIENT KILL TYPE replica");
     net.advance_ms(100);
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "0");
-    assert_eq!(net.ask(1, clients[1], "GET own"), "$1\r\n1\r\n");
+    assert_eq!(net.info(1, "async_loading"), "0");
+    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
     assert!(net.rigs[1].logged("Internal error in RDB reading offset "));
 }
 
 #[test]
 fn another_history_is_not_mixed_up_with_ours() {
-    let (mut net, clients) = servers("swapdb");
-    net.ask(1, clients[1], "SET own 1");
-    net.ask(0, clients[0], "DEBUG POPULATE 50 key 70000");
-    slow_down(&mut net, &clients);
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    let mut net = servers("swapdb");
+    net.ask(1, "SET own 1");
+    net.ask(0, "DEBUG POPULATE 50 key 70000");
+    slow_down(&mut net);
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1000);
-    assert_eq!(persistence(&mut net, 1, clients[1], "loading"), "1");
-    assert_eq!(persistence(&mut net, 1, clients[1], "async_loading"), "0");
-    assert_eq!(net.ask(1, clients[1], "GET own"), LOADING);
-    net.ask(0, clients[0], "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, clients[0], "CLIENT KILL TYPE replica");
+    assert_eq!(net.info(1, "loading"), "1");
+    assert_eq!(net.info(1, "async_loading"), "0");
+    assert_eq!(net.ask(1, "GET own"), LOADING);
+    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
+    net.ask(0, "CLIENT KILL TYPE replica");
     net.advance_ms(100);
-    assert_eq!(net.ask(1, clients[1], "GET own"), "$1\r\n1\r\n");
+    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
 }
 
 #[test]
 fn what_is_loaded_into_an_empty_keyspace_is_gone_if_it_breaks() {
-    let (mut net, clients) = servers("on-empty-db");
-    net.ask(0, clients[0], "DEBUG POPULATE 50 key 70000");
-    slow_down(&mut net, &clients);
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    let mut net = servers("on-empty-db");
+    net.ask(0, "DEBUG POPULATE 50 key 70000");
+    slow_down(&mut net);
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1000);
-    assert_eq!(net.ask(1, clients[1], "DBSIZE"), LOADING);
-    net.ask(0, clients[0], "CONFIG SET repl-diskless-sync-delay 5");
-    net.ask(0, clients[0], "CLIENT KILL TYPE replica");
+    assert_eq!(net.ask(1, "DBSIZE"), LOADING);
+    net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
+    net.ask(0, "CLIENT KILL TYPE replica");
     net.advance_ms(100);
-    assert_eq!(net.ask(1, clients[1], "DBSIZE"), ":0\r\n");
+    assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n");
 }
 
 #[test]
 fn a_file_that_cannot_be_written_leaves_what_is_there() {
-    let (mut net, clients) = servers("disabled");
-    net.ask(1, clients[1], "SET own 1");
-    let full = DiskError {
-        kind: DiskErrorKind::Full,
-        text: "No space left on device".to_owned(),
-    };
+    let mut net = servers("disabled");
+    net.ask(1, "SET own 1");
+    let full = full();
     net.rigs[1].disk.fail_after(1, full);
-    net.ask(0, clients[0], "SET their 1");
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    net.ask(0, "SET their 1");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(500);
     assert!(net.rigs[1].logged("Write error or short write writing to the DB dump file"));
-    assert_eq!(net.ask(1, clients[1], "GET own"), "$1\r\n1\r\n");
+    assert_eq!(net.ask(1, "GET own"), "$1\r\n1\r\n");
     net.advance_ms(1500);
-    assert_eq!(net.ask(1, clients[1], "GET their"), "$1\r\n1\r\n");
+    assert_eq!(net.ask(1, "GET their"), "$1\r\n1\r\n");
 }
 
 #[test]
 fn a_transfer_that_breaks_leaves_the_place_to_continue_from() {
-    let (mut net, clients) = servers("disabled");
-    let chain = net.rigs[1].client();
-    net.ask(0, clients[0], "SET a 1");
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    let mut net = servers("disabled");
+    net.ask(0, "SET a 1");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
-    let id = net.ask(1, chain, "INFO replication");
+    let id = net.info(1, "master_replid");
     // A primary with another history makes a snapshot that is never finished.
     let mut other = Rig::seeded(
         "port 7002\nrepl-diskless-sync-delay 0\nenable-debug-command yes\n",
@@ -206,16 +172,12 @@ fn a_transfer_that_breaks_leaves_the_place_to_continue_from() {
     other.ask(client, "DEBUG POPULATE 10 x 10");
     other.ask(client, "CONFIG SET rdb-key-save-delay 10000000");
     net.add(other);
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7002");
+    net.ask(1, "REPLICAOF 127.0.0.1 7002");
     net.advance_ms(1500);
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
-    let field = |text: &str| {
-        let line = text.lines().find(|line| line.starts_with("master_replid:"));
-        line.map(str::to_owned)
-    };
-    assert_eq!(field(&net.ask(1, chain, "INFO replication")), field(&id));
-    let stats = net.ask(0, clients[0], "INFO stats");
+    assert_eq!(net.info(1, "master_replid"), id);
+    let stats = net.ask(0, "INFO stats");
     assert!(
         stats.contains("sync_full:1\r\nsync_partial_ok:1\r\n"),
         "{stats}"
@@ -225,29 +187,29 @@ fn a_transfer_that_breaks_leaves_the_place_to_continue_from() {
 #[test]
 fn a_new_role_ends_a_load() {
     for load in ["disabled", "on-empty-db"] {
-        let (mut net, clients) = servers(load);
-        net.ask(0, clients[0], "DEBUG POPULATE 50 key 10");
-        net.ask(1, clients[1], "CONFIG SET key-load-delay 100000");
-        net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+        let mut net = servers(load);
+        net.ask(0, "DEBUG POPULATE 50 key 10");
+        net.ask(1, "CONFIG SET key-load-delay 100000");
+        net.ask(1, "REPLICAOF 127.0.0.1 7000");
         net.advance_ms(1000);
-        assert_eq!(net.ask(1, clients[1], "GET a"), LOADING);
+        assert_eq!(net.ask(1, "GET a"), LOADING);
         net.rigs[1].control(shoal_core::ToData::BecomePrimary);
-        assert_eq!(net.ask(1, clients[1], "DBSIZE"), ":0\r\n", "{load}");
-        assert_eq!(net.ask(1, clients[1], "SET a 1"), "+OK\r\n", "{load}");
+        assert_eq!(net.ask(1, "DBSIZE"), ":0\r\n", "{load}");
+        assert_eq!(net.ask(1, "SET a 1"), "+OK\r\n", "{load}");
     }
 }
 
 #[test]
 fn a_payload_that_is_loaded_slowly_is_not_read_ahead() {
-    let (mut net, clients) = servers("swapdb");
-    net.ask(0, clients[0], "CONFIG SET rdbcompression no");
-    net.ask(0, clients[0], "DEBUG POPULATE 20 key 200000");
-    net.ask(1, clients[1], "CONFIG SET key-load-delay 1000000");
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+    let mut net = servers("swapdb");
+    net.ask(0, "CONFIG SET rdbcompression no");
+    net.ask(0, "DEBUG POPULATE 20 key 200000");
+    net.ask(1, "CONFIG SET key-load-delay 1000000");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1000);
     assert!(net.is_paused(1));
-    net.ask(1, clients[1], "CONFIG SET key-load-delay 0");
+    net.ask(1, "CONFIG SET key-load-delay 0");
     net.advance_ms(3000);
     assert!(!net.is_paused(1));
-    assert_eq!(net.ask(1, clients[1], "DBSIZE"), ":20\r\n");
+    assert_eq!(net.ask(1, "DBSIZE"), ":20\r\n");
 }

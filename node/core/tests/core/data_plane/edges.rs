@@ -1,22 +1,11 @@
 //! Arguments at the edges of numbers and of nesting (row 31): what brought servers down is an error, and the next command is served.
 
-use crate::support;
-
-use shoal_core::ClientId;
-use shoal_resp::write_command;
-use support::Rig;
-
-fn call(rig: &mut Rig, client: ClientId, words: &[&[u8]]) -> String {
-    let mut command = Vec::new();
-    write_command(&mut command, words);
-    rig.send(client, &command)
-}
+use crate::support::Rig;
 
 /// CVE-2022-35977 and CVE-2021-41099: sums of offsets and lengths that wrap around.
 #[test]
 fn row_31_offsets_near_the_largest_number() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "RPUSH l 3 1 2");
     let too_long = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
     let not_a_bit = "-ERR bit offset is not an integer or out of range\r\n";
@@ -45,8 +34,7 @@ fn row_31_offsets_near_the_largest_number() {
 /// CVE-2023-28856: a field that holds no number any more ends the server when it is read.
 #[test]
 fn row_31_sums_that_are_no_numbers() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for increment in ["nan", "-nan", "inf", "-inf", "infinity", "1e5000"] {
         let reply = rig.ask(client, &format!("HINCRBYFLOAT h f {increment}"));
         assert!(reply.starts_with("-ERR value is"), "{increment}: {reply}");
@@ -65,10 +53,9 @@ fn row_31_sums_that_are_no_numbers() {
 /// CVE-2021-29477: the table of two long strings.
 #[test]
 fn row_31_the_table_of_lcs_is_bounded() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let long = vec![b'x'; 200_000];
-    call(&mut rig, client, &[b"MSET", b"a", &long, b"b", &long]);
+    rig.call(client, &[b"MSET", b"a", &long, b"b", &long]);
     let reply = rig.ask(client, "LCS a b");
     assert!(reply.starts_with("-ERR Insufficient memory"), "{reply}");
 }
@@ -76,8 +63,7 @@ fn row_31_the_table_of_lcs_is_bounded() {
 /// CVE-2024-31227: a rule that ends where its pattern should be.
 #[test]
 fn row_31_rules_without_their_end() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for rule in ["%", "%R", "%R~", "(%", "(%)", "(%R)", "(", "(()", "(~k"] {
         let reply = rig.ask(client, &format!("ACL SETUSER u {rule}"));
         assert!(
@@ -90,18 +76,17 @@ fn row_31_rules_without_their_end() {
 /// CVE-2022-24834: texts and tables that libraries of scripts write.
 #[test]
 fn row_31_json_that_grows_or_nests() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let deep = "local t = {} for _ = 1, 1001 do t = {t} end return cjson.encode(t)";
-    let reply = call(&mut rig, client, &[b"EVAL", deep.as_bytes(), b"0"]);
+    let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);
     assert!(reply.contains("excessive nesting (1001)"), "{reply}");
     let deep = "return cjson.decode(string.rep('[', 1001))";
-    let reply = call(&mut rig, client, &[b"EVAL", deep.as_bytes(), b"0"]);
+    let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);
     assert!(
         reply.contains("Found too many nested data structures"),
         "{reply}"
     );
     let large = "return #cjson.encode(string.rep('\\1', 1000000))";
-    let reply = call(&mut rig, client, &[b"EVAL", large.as_bytes(), b"0"]);
+    let reply = rig.call(client, &[b"EVAL", large.as_bytes(), b"0"]);
     assert_eq!(reply, ":6000002\r\n");
 }

@@ -1,74 +1,55 @@
 //! `FAILOVER`: a primary hands its role to a replica, or keeps it.
 
-use crate::support;
-
-use shoal_core::ClientId;
-use support::Rig;
-use support::net::Net;
+use crate::support::Rig;
+use crate::support::net::Net;
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.\r\n";
 
 /// Rig 0 is the primary of the others.
-fn servers(count: u64) -> (Net, Vec<ClientId>) {
-    let rigs = (0..count)
-        .map(|n| {
-            let text = format!("repl-diskless-sync-delay 0\nport {}\n", 7000 + n);
-            Rig::seeded(&text, n + 1)
-        })
-        .collect();
-    let mut net = Net::new(rigs);
-    let clients: Vec<ClientId> = net.rigs.iter_mut().map(Rig::client).collect();
-    for (n, client) in clients.iter().enumerate().skip(1) {
-        net.ask(n, *client, "REPLICAOF 127.0.0.1 7000");
+fn servers(count: u64) -> Net {
+    let mut net = Net::start(count, "");
+    for n in 1..net.rigs.len() {
+        net.ask(n, "REPLICAOF 127.0.0.1 7000");
     }
     net.advance_ms(2500);
-    net.ask(0, clients[0], "SET before 1");
+    net.ask(0, "SET before 1");
     net.advance_ms(1500);
-    (net, clients)
+    net
 }
 
-fn state(net: &mut Net, n: usize, client: ClientId) -> String {
-    let info = net.rigs[n].ask(client, "INFO replication");
-    let field = |name: &str| info.lines().find_map(|line| line.strip_prefix(name));
-    let role = field("role:").expect("a role");
-    let state = field("master_failover_state:").expect("a state");
+fn state(net: &mut Net, n: usize) -> String {
+    let role = net.info(n, "role");
+    let state = net.info(n, "master_failover_state");
     format!("{role} {state}")
 }
 
 #[test]
 fn the_replica_takes_the_role_without_a_full_synchronisation() {
     for words in ["", " TO 127.0.0.1 7001", " TO 127.0.0.1 7001 TIMEOUT 5000"] {
-        let (mut net, clients) = servers(3);
+        let mut net = servers(3);
         if words.is_empty() {
             // Any replica, but only one of them has everything.
             net.cut(2);
             net.unreachable.push(0);
-            net.rigs[0].ask(clients[0], "SET last 1");
+            net.ask_locally(0, "SET last 1");
             net.unreachable.clear();
             net.advance_ms(40);
         }
-        assert_eq!(
-            net.ask(0, clients[0], &format!("FAILOVER{words}")),
-            "+OK\r\n"
-        );
+        assert_eq!(net.ask(0, &format!("FAILOVER{words}")), "+OK\r\n");
         net.advance_ms(2500);
         let (host, roles): (_, Vec<String>) = (
-            net.ask(0, clients[0], "ROLE"),
-            (0..3).map(|n| state(&mut net, n, clients[n])).collect(),
+            net.ask(0, "ROLE"),
+            (0..3).map(|n| state(&mut net, n)).collect(),
         );
         let heir = if host.contains(":7001\r\n") { 1 } else { 2 };
         assert_eq!(roles[0], "slave no-failover", "{words}");
         assert_eq!(roles[heir], "master no-failover", "{words}");
-        net.ask(heir, clients[heir], "SET after 1");
+        net.ask(heir, "SET after 1");
         net.advance_ms(1500);
-        for (n, client) in clients.iter().enumerate() {
-            assert_eq!(
-                net.ask(n, *client, "GET after"),
-                "$1\r\n1\r\n",
-                "{words}: {n}"
-            );
+        for n in 0..net.rigs.len() {
+            assert_eq!(net.ask(n, "GET after"), "$1\r\n1\r\n", "{words}: {n}");
         }
-        let stats = net.ask(heir, clients[heir], "INFO stats");
+        let stats = net.ask(heir, "INFO stats");
         assert!(stats.contains("sync_full:0\r\n"), "{words}: {stats}");
         assert!(net.rigs[heir].logged("Failover request received for replid "));
     }
@@ -76,8 +57,7 @@ fn the_replica_takes_the_role_without_a_full_synchronisation() {
 
 #[test]
 fn what_is_impossible_is_refused() {
-    let (mut net, clients) = servers(2);
-    let (primary, replica) = (clients[0], clients[1]);
+    let mut net = servers(2);
     for (command, error) in [
         ("FAILOVER ABORT", "No failover in progress."),
         ("FAILOVER TO 127.0.0.1", "syntax error"),
@@ -109,10 +89,10 @@ fn what_is_impossible_is_refused() {
             "FAILOVER target HOST and PORT is not a replica.",
         ),
     ] {
-        assert_eq!(net.ask(0, primary, command), format!("-ERR {error}\r\n"));
+        assert_eq!(net.ask(0, command), format!("-ERR {error}\r\n"));
     }
     assert_eq!(
-        net.ask(1, replica, "FAILOVER"),
+        net.ask(1, "FAILOVER"),
         "-ERR FAILOVER is not valid when server is a replica.\r\n"
     );
     let mut alone = Rig::seeded("", 9);
@@ -125,11 +105,10 @@ fn what_is_impossible_is_refused() {
 
 #[test]
 fn while_it_goes_on_neither_roles_nor_replicas_change() {
-    let (mut net, clients) = servers(2);
+    let mut net = servers(2);
     // Nothing is delivered, so the replica stays behind.
-    let plane = &mut net.rigs[0];
-    plane.ask(clients[0], "SET more 1");
-    assert_eq!(plane.ask(clients[0], "FAILOVER"), "+OK\r\n");
+    net.ask_locally(0, "SET more 1");
+    assert_eq!(net.ask_locally(0, "FAILOVER"), "+OK\r\n");
     for (command, answer) in [
         ("FAILOVER", "-ERR FAILOVER already in progress.\r\n"),
         (
@@ -142,14 +121,14 @@ fn while_it_goes_on_neither_roles_nor_replicas_change() {
         ),
         ("GET more", "$1\r\n1\r\n"),
     ] {
-        assert_eq!(plane.ask(clients[0], command), answer, "{command}");
+        assert_eq!(net.ask_locally(0, command), answer, "{command}");
     }
-    assert_eq!(state(&mut net, 0, clients[0]), "master waiting-for-sync");
+    assert_eq!(state(&mut net, 0), "master waiting-for-sync");
     let writer = net.rigs[0].client();
     assert_eq!(net.rigs[0].ask(writer, "SET held 1"), "");
-    assert_eq!(net.rigs[0].ask(clients[0], "FAILOVER ABORT"), "+OK\r\n");
+    assert_eq!(net.ask_locally(0, "FAILOVER ABORT"), "+OK\r\n");
     assert_eq!(net.rigs[0].read(writer), "+OK\r\n");
-    assert_eq!(state(&mut net, 0, clients[0]), "master no-failover");
+    assert_eq!(state(&mut net, 0), "master no-failover");
     assert!(net.rigs[0].logged("FAILOVER to any replica aborted: Failover manually aborted"));
 }
 
@@ -159,59 +138,52 @@ fn a_replica_that_does_not_catch_up_in_time_gets_the_role_only_by_force() {
         ("", "master no-failover"),
         (" FORCE", "slave failover-in-progress"),
     ] {
-        let (mut net, clients) = servers(2);
-        net.rigs[0].ask(clients[0], "SET more 1");
+        let mut net = servers(2);
+        net.ask_locally(0, "SET more 1");
         let command = format!("FAILOVER TO 127.0.0.1 7001 TIMEOUT 500{force}");
-        assert_eq!(net.rigs[0].ask(clients[0], &command), "+OK\r\n");
+        assert_eq!(net.ask_locally(0, &command), "+OK\r\n");
         net.rigs[0].advance_ms(400);
-        assert_eq!(state(&mut net, 0, clients[0]), "master waiting-for-sync");
+        assert_eq!(state(&mut net, 0), "master waiting-for-sync");
         net.rigs[0].advance_ms(200);
-        assert_eq!(state(&mut net, 0, clients[0]), expected, "{force:?}");
+        assert_eq!(state(&mut net, 0), expected, "{force:?}");
         net.advance_ms(3000);
         let expected = match force {
             "" => ["master no-failover", "slave no-failover"],
             _ => ["slave no-failover", "master no-failover"],
         };
         for n in [0, 1] {
-            assert_eq!(
-                state(&mut net, n, clients[n]),
-                expected[n],
-                "{force:?}: {n}"
-            );
+            assert_eq!(state(&mut net, n), expected[n], "{force:?}: {n}");
         }
     }
 }
 
 #[test]
 fn writes_are_held_back_until_it_is_decided_who_takes_them() {
-    let (mut net, clients) = servers(2);
-    net.rigs[0].ask(clients[0], "SET more 1");
-    net.rigs[0].ask(clients[0], "FAILOVER");
+    let mut net = servers(2);
+    net.ask_locally(0, "SET more 1");
+    net.ask_locally(0, "FAILOVER");
     let writer = net.rigs[0].client();
     assert_eq!(net.rigs[0].ask(writer, "SET held 1"), "");
     net.advance_ms(2500);
-    assert_eq!(state(&mut net, 0, clients[0]), "slave no-failover");
+    assert_eq!(state(&mut net, 0), "slave no-failover");
     assert_eq!(net.rigs[0].read(writer), READ_ONLY);
 }
 
 #[test]
 fn a_refused_role_is_kept() {
-    let (mut net, clients) = servers(2);
+    let mut net = servers(2);
     // The news that the replica has become a primary of its own is not delivered.
-    net.rigs[1].ask(clients[1], "REPLICAOF NO ONE");
+    net.ask_locally(1, "REPLICAOF NO ONE");
     let writer = net.rigs[0].client();
+    assert_eq!(net.ask_locally(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
     assert_eq!(
-        net.rigs[0].ask(clients[0], "FAILOVER TO 127.0.0.1 7001"),
-        "+OK\r\n"
-    );
-    assert_eq!(
-        state(&mut net, 0, clients[0]),
+        state(&mut net, 0),
         "slave failover-in-progress",
         "it had everything"
     );
     assert_eq!(net.rigs[0].ask(writer, "SET late 1"), READ_ONLY);
     net.advance_ms(500);
-    assert_eq!(state(&mut net, 0, clients[0]), "master no-failover");
+    assert_eq!(state(&mut net, 0), "master no-failover");
     assert_eq!(net.rigs[0].ask(writer, "SET late 1"), "+OK\r\n");
     assert!(
         net.rigs[0]
@@ -221,32 +193,25 @@ fn a_refused_role_is_kept() {
 
 #[test]
 fn an_offer_is_repeated_until_it_is_answered_or_aborted() {
-    let (mut net, clients) = servers(2);
+    let mut net = servers(2);
     net.unreachable.push(1);
-    assert_eq!(
-        net.ask(0, clients[0], "FAILOVER TO 127.0.0.1 7001"),
-        "+OK\r\n"
-    );
+    assert_eq!(net.ask(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
     net.advance_ms(2500);
-    assert_eq!(state(&mut net, 0, clients[0]), "slave failover-in-progress");
-    assert_eq!(net.ask(0, clients[0], "FAILOVER ABORT"), "+OK\r\n");
-    assert_eq!(state(&mut net, 0, clients[0]), "master no-failover");
+    assert_eq!(state(&mut net, 0), "slave failover-in-progress");
+    assert_eq!(net.ask(0, "FAILOVER ABORT"), "+OK\r\n");
+    assert_eq!(state(&mut net, 0), "master no-failover");
     net.advance_ms(1500);
-    assert_eq!(
-        net.ask(0, clients[0], "FAILOVER TO 127.0.0.1 7001"),
-        "+OK\r\n"
-    );
+    assert_eq!(net.ask(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
     net.advance_ms(1500);
     net.unreachable.clear();
     net.advance_ms(2500);
-    assert_eq!(state(&mut net, 0, clients[0]), "slave no-failover");
-    assert_eq!(state(&mut net, 1, clients[1]), "master no-failover");
+    assert_eq!(state(&mut net, 0), "slave no-failover");
+    assert_eq!(state(&mut net, 1), "master no-failover");
 }
 
 #[test]
 fn clients_that_can_are_sent_to_the_primary() {
-    let (mut net, clients) = servers(2);
-    let client = clients[1];
+    let mut net = servers(2);
     let sent = "-REDIRECT 127.0.0.1:7000\r\n";
     let disabled = "-ERR This instance has cluster support disabled\r\n";
     for (command, reply) in [
@@ -269,28 +234,28 @@ fn clients_that_can_are_sent_to_the_primary() {
             "-EXECABORT Transaction discarded because of previous errors.\r\n",
         ),
     ] {
-        assert_eq!(net.ask(1, client, command), reply, "{command}");
+        assert_eq!(net.ask(1, command), reply, "{command}");
     }
-    let list = net.ask(1, client, "CLIENT LIST CAPA r");
+    let list = net.ask(1, "CLIENT LIST CAPA r");
     assert!(list.contains(" capa=r "), "{list}");
 }
 
 #[test]
 fn clients_that_wait_are_sent_to_the_new_primary() {
-    let (mut net, clients) = servers(2);
+    let mut net = servers(2);
     let (waiting, staying) = (net.rigs[0].client(), net.rigs[0].client());
     for client in [waiting, staying] {
-        net.ask(0, client, "CLIENT CAPA redirect");
+        net.ask_as(0, client, "CLIENT CAPA redirect");
         if client == staying {
-            net.ask(0, client, "READONLY");
+            net.ask_as(0, client, "READONLY");
         }
-        assert_eq!(net.ask(0, client, "XREAD BLOCK 0 STREAMS s $"), "");
+        assert_eq!(net.ask_as(0, client, "XREAD BLOCK 0 STREAMS s $"), "");
     }
-    net.ask(0, clients[0], "FAILOVER");
+    net.ask(0, "FAILOVER");
     net.advance_ms(2500);
     assert_eq!(net.rigs[0].read(waiting), "-REDIRECT 127.0.0.1:7001\r\n");
     assert!(!net.rigs[0].closed.contains(&waiting));
-    net.ask(1, clients[1], "XADD s 1-1 a b");
+    net.ask(1, "XADD s 1-1 a b");
     net.advance_ms(40);
     let heard = net.rigs[0].read(staying);
     assert!(heard.contains("1-1"), "{heard}");
@@ -298,19 +263,15 @@ fn clients_that_wait_are_sent_to_the_new_primary() {
 
 #[test]
 fn clients_go_on_waiting_if_the_role_is_refused() {
-    let (mut net, clients) = servers(2);
+    let mut net = servers(2);
     let waiting = net.rigs[0].client();
-    assert_eq!(net.ask(0, waiting, "BLPOP list 0"), "");
+    assert_eq!(net.ask_as(0, waiting, "BLPOP list 0"), "");
     net.unreachable.push(1);
-    net.ask(
-        0,
-        clients[0],
-        "FAILOVER TO 127.0.0.1 7001 TIMEOUT 100 FORCE",
-    );
+    net.ask(0, "FAILOVER TO 127.0.0.1 7001 TIMEOUT 100 FORCE");
     net.advance_ms(1500);
     assert_eq!(net.rigs[0].read(waiting), "");
-    net.ask(0, clients[0], "FAILOVER ABORT");
+    net.ask(0, "FAILOVER ABORT");
     net.advance_ms(100);
-    net.ask(0, clients[0], "RPUSH list a");
+    net.ask(0, "RPUSH list a");
     assert_eq!(net.rigs[0].read(waiting), "*2\r\n$4\r\nlist\r\n$1\r\na\r\n");
 }

@@ -1,12 +1,11 @@
 //! Hostile bytes, seeded: mangled requests of clients, and (row 30) a primary that lies. Nothing may panic, no
 //! session may reach another, and a healthy client is served as if nothing had happened.
 
-use crate::support;
-
 use rand_core::{Rng as _, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 use shoal_core::PrimaryLinkInput;
-use support::{Rig, encode, whole_cluster};
+
+use crate::support::{Rig, encode, whole_cluster};
 
 const COMMANDS: &[&str] = &[
     "SET k v",
@@ -98,7 +97,7 @@ fn mangled_requests_harm_nobody_else() {
             let bytes = request(&mut rng);
             let cut = rng.next_u32() as usize % (bytes.len() + 1);
             for piece in [&bytes[..cut], &bytes[cut..]] {
-                rig.plane.handle_input(rig.now, client, piece);
+                rig.write(client, piece);
                 rig.drain();
             }
             if rng.next_u32() % 3 > 0 {
@@ -114,7 +113,7 @@ fn mangled_requests_harm_nobody_else() {
             });
         }
         for client in clients {
-            rig.plane.handle_closed(rig.now, client);
+            rig.disconnect(client);
         }
         rig.advance_ms(200);
         let healthy = rig.client();
@@ -166,7 +165,7 @@ fn row_30_a_lying_primary_costs_at_most_the_link() {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut rig = Rig::standalone("replicaof 127.0.0.1 7000");
         rig.drain();
-        assert!(rig.events.iter().any(|event| matches!(
+        assert!(rig.has_event(|event| matches!(
             event,
             shoal_core::DataEvent::ConnectPrimary { port: 7000, .. }
         )));
@@ -174,16 +173,13 @@ fn row_30_a_lying_primary_costs_at_most_the_link() {
         for _ in 0..3 {
             let mut bytes = truth.clone();
             mangle(&mut rng, &mut bytes);
-            rig.plane
-                .handle_primary_link(rig.now, PrimaryLinkInput::Connected);
+            rig.primary_link(PrimaryLinkInput::Connected);
             let size = 1 + rng.next_u32() as usize % 200;
             for piece in bytes.chunks(size) {
-                rig.plane
-                    .handle_primary_link(rig.now, PrimaryLinkInput::Bytes(piece));
+                rig.primary_link(PrimaryLinkInput::Bytes(piece));
                 rig.drain();
             }
-            rig.plane
-                .handle_primary_link(rig.now, PrimaryLinkInput::Closed);
+            rig.primary_link(PrimaryLinkInput::Closed);
             rig.advance_ms(1500);
         }
         assert_eq!(rig.ask(client, "PING"), "+PONG\r\n", "seed {seed}");
@@ -195,11 +191,9 @@ fn row_30_a_lying_primary_costs_at_most_the_link() {
 #[test]
 fn the_undamaged_dialogue_is_understood() {
     let mut rig = Rig::standalone("replicaof 127.0.0.1 7000");
-    rig.plane
-        .handle_primary_link(rig.now, PrimaryLinkInput::Connected);
+    rig.primary_link(PrimaryLinkInput::Connected);
     for byte in dialogue(&STREAM) {
-        rig.plane
-            .handle_primary_link(rig.now, PrimaryLinkInput::Bytes(&[byte]));
+        rig.primary_link(PrimaryLinkInput::Bytes(&[byte]));
     }
     rig.drain();
     let client = rig.client();

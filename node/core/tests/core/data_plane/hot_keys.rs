@@ -1,9 +1,8 @@
 //! `HOTKEYS`, in the words of Redis 8.6 and of Valkey 9.2.
 
-use crate::support;
-
 use shoal_core::ClientId;
-use support::{Rig, encode, whole_cluster};
+
+use crate::support::{Rig, encode, whole_cluster};
 
 /// Sends `rounds` pipelines in which `a` stands as often as all other keys together.
 fn use_keys(rig: &mut Rig, client: ClientId, rounds: usize) {
@@ -25,8 +24,7 @@ fn number(reply: &str, name: &str) -> u64 {
 fn the_last_window_shows_the_keys_that_were_used_the_most() {
     let options = "hotkey-top-k 2\nhotkey-window-seconds 2\nhotkey-sampling-percentage";
     for (percent, tolerance) in [(100, 0), (10, 500)] {
-        let mut rig = Rig::standalone(&format!("{options} {percent}\n"));
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone(&format!("{options} {percent}\n")).with_clients();
         rig.ask(client, "SELECT 3");
         use_keys(&mut rig, client, 4000);
         assert_eq!(rig.ask(client, "HOTKEYS GET"), "*0\r\n");
@@ -91,8 +89,7 @@ fn a_session_finds_the_keys_that_cost_the_most() {
 
 #[test]
 fn a_session_may_be_about_some_slots() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     // a is in 15495, b in 3300.
     rig.ask(
         client,
@@ -115,8 +112,7 @@ fn a_session_may_be_about_some_slots() {
 
 #[test]
 fn what_is_wrong_with_a_session_is_said() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (request, expected) in [
         ("START", "METRICS parameter is required"),
         (
@@ -172,8 +168,7 @@ fn what_is_wrong_with_a_session_is_said() {
 #[test]
 fn hot_key_in_transaction_is_counted_in_selected_database() {
     let options = "hotkey-top-k 1\nhotkey-window-seconds 1\nhotkey-sampling-percentage 100\n";
-    let mut rig = Rig::standalone(options);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(options).with_clients();
     let transaction = ["MULTI", "SELECT 3", "GET a", "SELECT 0", "EXEC"];
     rig.send(client, &transaction.map(encode).concat().repeat(10));
     rig.advance_ms(1000);

@@ -23,8 +23,7 @@ fn catch_up(rig: &mut Rig) {
 
 #[test]
 fn inline_write_without_aof_or_replicas_is_answered_inline() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(!execute_inline(&mut rig, client, "SET a 1"));
     assert!(rig.plane.may_reply_inline());
 }
@@ -33,9 +32,7 @@ fn inline_write_without_aof_or_replicas_is_answered_inline() {
 fn inline_write_is_not_answered_before_the_aof_is_written() {
     for fsync in ["no", "everysec"] {
         let config = format!("appendonly yes\nappendfsync {fsync}");
-        let mut rig = Rig::from_disk(&config, MemoryDisk::default());
-        rig.settle();
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::boot(&config, MemoryDisk::default()).with_clients();
         assert!(execute_inline(&mut rig, client, "SET a 1"));
         assert!(!rig.plane.may_reply_inline());
         assert!(!rig.plane.accepts_visitors());
@@ -52,8 +49,7 @@ fn inline_write_is_not_answered_before_the_aof_is_written() {
 
 #[test]
 fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
-    let mut rig = Rig::standalone("repl-diskless-sync-delay 0");
-    let (replica, client) = (rig.client(), rig.client());
+    let (mut rig, [replica, client]) = Rig::standalone("repl-diskless-sync-delay 0").with_clients();
     rig.ask(replica, "PSYNC ? -1");
     for _ in 0..5 {
         rig.advance_ms(100);
@@ -75,8 +71,7 @@ fn inline_write_is_not_answered_before_the_replica_stream_is_sent() {
 
 #[test]
 fn inline_write_defers_broadcast_invalidations() {
-    let mut rig = Rig::standalone("");
-    let (cache, client) = (rig.client(), rig.client());
+    let (mut rig, [cache, client]) = Rig::standalone("").with_clients();
     rig.ask(cache, "HELLO 3");
     rig.ask(cache, "CLIENT TRACKING ON BCAST");
     assert!(execute_inline(&mut rig, client, "SET a 1"));

@@ -1,23 +1,12 @@
 //! What brought Redis down through its commands, by the numbers of its CVEs: each is answered, and so is the next one.
 //! Those of its scripts are tested in `shoal-script`, others beside what they concern.
 
-use crate::support;
-
-use shoal_core::ClientId;
-use shoal_resp::write_command;
-use support::Rig;
-
-fn call(rig: &mut Rig, client: ClientId, words: &[&[u8]]) -> String {
-    let mut command = Vec::new();
-    write_command(&mut command, words);
-    rig.send(client, &command)
-}
+use crate::support::Rig;
 
 /// The debugger read beyond the texts that it was sent.
 #[test]
 fn cve_2021_32672_script_debugger() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for mode in ["YES", "SYNC"] {
         let reply = rig.ask(client, &format!("SCRIPT DEBUG {mode}"));
         assert!(reply.starts_with("-ERR"), "{mode}: {reply}");
@@ -29,22 +18,20 @@ fn cve_2021_32672_script_debugger() {
 /// Patterns whose stars can be matched in countless ways.
 #[test]
 fn cve_2022_36021_patterns_that_take_for_ever() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
-    call(&mut rig, client, &[b"SET", &[b'a'; 2000], b"1"]);
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    rig.call(client, &[b"SET", &[b'a'; 2000], b"1"]);
     let pattern = [b"a*".repeat(500), b"b".to_vec()].concat();
-    assert_eq!(call(&mut rig, client, &[b"KEYS", &pattern]), "*0\r\n");
-    let scan = call(&mut rig, client, &[b"SCAN", b"0", b"MATCH", &pattern]);
+    assert_eq!(rig.call(client, &[b"KEYS", &pattern]), "*0\r\n");
+    let scan = rig.call(client, &[b"SCAN", b"0", b"MATCH", &pattern]);
     assert!(scan.ends_with("*0\r\n"), "{scan}");
 }
 
 /// Patterns so long that matching them used up the stack.
 #[test]
 fn cve_2024_31228_patterns_that_nest() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let name = [b'a'; 1_000];
-    call(&mut rig, client, &[b"SET", &name, b"1"]);
+    rig.call(client, &[b"SET", &name, b"1"]);
     for part in [&b"*?"[..], b"*", b"[a-z]*", b"\\a*"] {
         let pattern = part.repeat(100_000);
         for command in [
@@ -56,12 +43,12 @@ fn cve_2024_31228_patterns_that_nest() {
             &[b"ACL", b"SETUSER", b"u", &[b"~", &pattern[..]].concat()],
             &[b"ACL", b"DRYRUN", b"u", b"GET", &name],
         ] {
-            let reply = call(&mut rig, client, command);
+            let reply = rig.call(client, command);
             assert!(!reply.is_empty(), "{:?}", command.first());
         }
         let listener = rig.client();
-        call(&mut rig, listener, &[b"PSUBSCRIBE", &pattern]);
-        call(&mut rig, client, &[b"PUBLISH", &name, b"1"]);
+        rig.call(listener, &[b"PSUBSCRIBE", &pattern]);
+        rig.call(client, &[b"PUBLISH", &name, b"1"]);
     }
     assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
 }
@@ -69,8 +56,7 @@ fn cve_2024_31228_patterns_that_nest() {
 /// The smallest number has no positive twin.
 #[test]
 fn cve_2023_22458_and_25155_counts_of_random_members() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "HSET h f v");
     rig.ask(client, "ZADD z 1 m");
     rig.ask(client, "SADD s m");
@@ -92,8 +78,7 @@ fn cve_2023_22458_and_25155_counts_of_random_members() {
 /// The same key twice: what the first one had made was gone.
 #[test]
 fn cve_2023_28425_a_key_that_comes_twice() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "MSETNX k 1 k 2"), ":1\r\n");
     assert_eq!(rig.ask(client, "GET k"), "$1\r\n2\r\n");
 }
@@ -101,8 +86,7 @@ fn cve_2023_28425_a_key_that_comes_twice() {
 /// Places of keys that a command does not have.
 #[test]
 fn cve_2023_36824_keys_of_commands() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in [
         "SORT abc STORE invalid STORE stillbad STORE def",
         "EVAL x 9223372036854775807 k",
@@ -127,8 +111,7 @@ fn cve_2023_36824_keys_of_commands() {
 /// `SORT_RO` told what keys hold that its user may not read.
 #[test]
 fn cve_2023_41053_keys_that_sort_reads() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET secret 1");
     rig.ask(client, "RPUSH own secret");
     rig.ask(client, "ACL SETUSER u on nopass ~own +@all");
@@ -150,13 +133,12 @@ fn cve_2023_41053_keys_that_sort_reads() {
 /// A client that is cut off for its memory while what it waited for is given to it.
 #[test]
 fn cve_2026_23479_clients_that_end_as_they_are_served() {
-    let mut rig = Rig::standalone("maxmemory-clients 200kb");
-    let waiting = rig.client();
+    let (mut rig, [waiting]) = Rig::standalone("maxmemory-clients 200kb").with_clients();
     rig.ask(waiting, "BLPOP l 0");
     let client = rig.client();
     let large = vec![b'x'; 150_000];
     for _ in 0..3 {
-        call(&mut rig, client, &[b"RPUSH", b"l", &large]);
+        rig.call(client, &[b"RPUSH", b"l", &large]);
     }
     let other = rig.client();
     assert_eq!(rig.ask(other, "PING"), "+PONG\r\n");

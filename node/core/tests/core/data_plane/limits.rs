@@ -1,9 +1,8 @@
 //! What strangers may not do: the rows of the list of bad input that concern the server's side of RESP.
 
-use crate::support;
-
 use shoal_core::PeerInfo;
-use support::{Rig, encode};
+
+use crate::support::{Rig, encode};
 
 const LOCKED: &str = "requirepass secret";
 
@@ -19,8 +18,7 @@ fn row_13_large_headers_are_refused_before_auth() {
             "-ERR Protocol error: unauthenticated bulk length\r\n",
         ),
     ] {
-        let mut rig = Rig::standalone(LOCKED);
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
         assert_eq!(rig.send(client, bytes), error);
         assert!(rig.closed.contains(&client));
 
@@ -37,8 +35,7 @@ fn row_13_large_headers_are_refused_before_auth() {
 
 #[test]
 fn row_13_a_megabyte_is_the_most_before_auth() {
-    let mut rig = Rig::standalone(LOCKED);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     rig.send(client, b"*10\r\n$4\r\nECHO\r\n");
     // Ten arguments of 16384 bytes do not reach the limit; what a pipeline leaves pending might.
     rig.ask(client, "AUTH wrong");
@@ -51,8 +48,7 @@ fn row_13_a_megabyte_is_the_most_before_auth() {
 
 #[test]
 fn auth_in_the_middle_of_a_pipeline_lifts_the_limits() {
-    let mut rig = Rig::standalone(LOCKED);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     let words = ["x"; 20].join(" ");
     let pipeline = [encode("AUTH secret"), encode(&format!("DEL {words}"))].concat();
     assert_eq!(rig.send(client, &pipeline), "+OK\r\n:0\r\n");
@@ -60,11 +56,10 @@ fn auth_in_the_middle_of_a_pipeline_lifts_the_limits() {
 
 #[test]
 fn row_15_a_locked_out_client_cannot_pile_up_output() {
-    let mut rig = Rig::standalone(LOCKED);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     let pipeline = b"GET x\r\n".repeat(1000);
     // Nothing is read in between: refusals alone must not fill the memory.
-    rig.plane.handle_input(rig.now, client, &pipeline);
+    rig.write(client, &pipeline);
     rig.drain();
     assert!(rig.closed.contains(&client));
     assert_eq!(rig.read(client), "");
@@ -80,7 +75,7 @@ fn row_15_one_pipeline_cannot_pass_the_output_limit_by_far() {
         "+OK\r\n"
     );
     let get = b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n";
-    rig.plane.handle_input(rig.now, client, &get.repeat(10_000));
+    rig.write(client, &get.repeat(10_000));
     rig.drain();
     assert!(rig.closed.contains(&client));
     assert!(rig.logged("closed for overcoming of output buffer limits"));
@@ -96,11 +91,10 @@ fn large_replies_of_one_batch_stop_at_the_output_limit() {
         "maxmemory-clients 1000000",
     ];
     for limit in limits {
-        let mut rig = Rig::standalone(limit);
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone(limit).with_clients();
         rig.ask(client, &format!("SET big {}", "x".repeat(400_000)));
         let get = encode("GET big");
-        rig.plane.handle_input(rig.now, client, &get.repeat(60));
+        rig.write(client, &get.repeat(60));
         rig.drain();
         assert!(rig.closed.contains(&client), "{limit}");
         let hits = rig.plane.keyspace().stats().hits;
@@ -118,7 +112,7 @@ fn a_transaction_goes_on_without_its_replies_when_they_are_too_long() {
         rig.ask(client, "GET big");
     }
     rig.ask(client, "SET end 1");
-    rig.plane.handle_input(rig.now, client, &encode("EXEC"));
+    rig.write(client, &encode("EXEC"));
     rig.drain();
     assert!(rig.closed.contains(&client));
     assert_eq!(rig.read(client), "", "no later reply is that of EXEC");
@@ -134,7 +128,7 @@ fn a_reply_without_end_ends_at_the_output_limit() {
         let mut rig = Rig::standalone("client-output-buffer-limit normal 100000 0 0");
         let client = rig.client();
         rig.ask(client, add);
-        rig.plane.handle_input(rig.now, client, &encode(draw));
+        rig.write(client, &encode(draw));
         rig.drain();
         assert!(rig.closed.contains(&client), "{draw}");
         assert!(rig.logged("closed for overcoming of output buffer limits"));
@@ -143,8 +137,7 @@ fn a_reply_without_end_ends_at_the_output_limit() {
 
 #[test]
 fn refusals_before_auth_name_the_reason() {
-    let mut rig = Rig::standalone(LOCKED);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     for (command, answer) in [
         ("GET x", "-NOAUTH Authentication required.\r\n"),
         (
@@ -183,8 +176,7 @@ fn refusals_before_auth_name_the_reason() {
 
 #[test]
 fn auth_without_a_password_set_is_an_error() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(
         rig.ask(client, "AUTH x")
             .starts_with("-ERR AUTH <password> called without any password configured")
@@ -200,8 +192,7 @@ fn row_16_an_authenticated_client_has_a_budget_too() {
         ("maxmemory-clients 1mb", &argument, "Evicting client"),
         ("client-query-buffer-limit 1mb", &large, "query buffer"),
     ] {
-        let mut rig = Rig::standalone(budget);
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone(budget).with_clients();
         rig.send(client, b"*1000000\r\n");
         for _ in 0..20 {
             for piece in sent.chunks(65_536) {
@@ -215,8 +206,7 @@ fn row_16_an_authenticated_client_has_a_budget_too() {
 
 #[test]
 fn arguments_may_together_be_longer_than_the_query_buffer() {
-    let mut rig = Rig::standalone("client-query-buffer-limit 1mb");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     let long = "x".repeat(700_000);
     let request = encode(&format!("MSET a {long} b {long} c {long}"));
     let mut reply = String::new();
@@ -229,8 +219,7 @@ fn arguments_may_together_be_longer_than_the_query_buffer() {
 
 #[test]
 fn a_client_hears_why_its_query_buffer_is_too_long() {
-    let mut rig = Rig::standalone("client-query-buffer-limit 1mb");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     let mut reply = String::new();
     for piece in encode(&format!("SET a {}", "x".repeat(3_000_000))).chunks(100_000) {
         reply += &rig.send(client, piece);
@@ -255,8 +244,7 @@ fn row_18_strange_lengths_are_refused() {
         "x",
         "",
     ] {
-        let mut rig = Rig::standalone("");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("").with_clients();
         let answer = rig.send(client, format!("*1\r\n${length}\r\n").as_bytes());
         assert_eq!(
             answer, "-ERR Protocol error: invalid bulk length\r\n",
@@ -278,13 +266,11 @@ fn row_20_inline_limits_and_quotes() {
             "-ERR Protocol error: too big inline request\r\n",
         ),
     ] {
-        let mut rig = Rig::standalone("");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("").with_clients();
         assert_eq!(rig.send(client, &bytes), answer);
         assert!(rig.closed.contains(&client));
     }
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.send(client, b"ECHO \"\\x41\\x00b\"\r\n"),
         "$3\r\nA\0b\r\n"
@@ -297,8 +283,7 @@ fn row_20_http_is_cut_off_without_an_answer() {
         &b"POST / HTTP/1.1\r\nSET k 1\r\n"[..],
         b"GET\r\nHost: example.org\r\nSET k 1\r\n",
     ] {
-        let mut rig = Rig::standalone("");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("").with_clients();
         rig.send(client, bytes);
         assert!(rig.closed.contains(&client));
         assert!(rig.logged("Possible SECURITY ATTACK detected."));
@@ -318,7 +303,7 @@ fn row_21_protocol_errors_are_logged_at_most_once_per_second() {
         let client = rig.client();
         rig.send(client, b"*x\r\n");
         assert!(rig.closed.contains(&client));
-        rig.plane.handle_closed(rig.now, client);
+        rig.disconnect(client);
     }
     assert_eq!(
         rig.log
@@ -378,8 +363,7 @@ fn output_beyond_the_limit_of_its_class_closes() {
     let client = rig.client();
     let value = "v".repeat(50 * 1024);
     rig.ask(client, &format!("SET k {value}"));
-    rig.plane
-        .handle_input(rig.now, client, &encode("GET k").repeat(3));
+    rig.write(client, &encode("GET k").repeat(3));
     rig.advance_ms(1100);
     assert!(rig.closed.contains(&client));
 }
@@ -393,15 +377,14 @@ fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
         &format!("MSET a {a} short 1 b {b} c {c}"),
         "GET short",
     ];
-    let input = commands.map(support::encode).concat();
+    let input = commands.map(encode).concat();
     for (piece, paused) in [
         (4_099, false),
         (16_384, true),
         (700_001, false),
         (1_400_000, true),
     ] {
-        let mut rig = Rig::standalone("");
-        let (writer, operator) = (rig.client(), rig.client());
+        let (mut rig, [writer, operator]) = Rig::standalone("").with_clients();
         if paused {
             rig.ask(operator, "CLIENT PAUSE 1000 WRITE");
         }
@@ -421,8 +404,7 @@ fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
 #[test]
 fn output_over_its_own_limit_evicts_no_other_client() {
     let limits = "maxmemory-clients 3mb\nclient-output-buffer-limit normal 500000 0 0";
-    let mut rig = Rig::standalone(limits);
-    let (greedy, large) = (rig.client(), rig.client());
+    let (mut rig, [greedy, large]) = Rig::standalone(limits).with_clients();
     rig.ask(greedy, "SETRANGE big 600000 x");
     let begun = format!("*1\r\n$2800000\r\n{}", "v".repeat(2_800_000));
     rig.send(large, begun.as_bytes());

@@ -1,16 +1,13 @@
 //! Starting with a file: whole, missing, damaged, slow; and going on with the history that it belongs to.
 
-use crate::support;
-
 use core::time::Duration;
 use std::sync::Arc;
 
-use shoal_core::{
-    ClientId, DataEvent, DiskError, DiskErrorKind, MemoryDisk, ShutdownRequest, ToControl, ToData,
-};
+use shoal_core::{ClientId, DataEvent, MemoryDisk, ShutdownRequest, ToControl, ToData};
 use shoal_slots::{ClusterState, ClusterView, Role, SlotSet, ViewNode};
-use support::Rig;
-use support::files::fatal;
+
+use crate::support::files::{fatal, info, io_error};
+use crate::support::{Rig, node, whole_cluster};
 
 /// The file of a server with some keys.
 fn saved(text: &str, keys: u32) -> MemoryDisk {
@@ -26,9 +23,8 @@ fn saved(text: &str, keys: u32) -> MemoryDisk {
 
 #[test]
 fn clients_are_answered_while_a_file_is_loaded() {
-    let mut rig = Rig::from_disk("key-load-delay 1000", saved("", 500));
-    let client = rig.client();
-    rig.advance(Duration::from_millis(100));
+    let (mut rig, [client]) = Rig::from_disk("key-load-delay 1000", saved("", 500)).with_clients();
+    rig.advance_ms(100);
     assert_eq!(
         rig.ask(client, "GET key:1"),
         "-LOADING Redis is loading the dataset in memory\r\n"
@@ -58,7 +54,7 @@ fn the_membership_answers_while_data_is_loaded() {
     let text = "cluster-enabled yes\nkey-load-delay 1000";
     let mut rig = Rig::from_disk(text, saved("", 500));
     rig.control(first_view());
-    rig.advance(Duration::from_millis(100));
+    rig.advance_ms(100);
     for command in ["NODES", "INFO", "MYID", "MYSHARDID", "SLOTS", "SHARDS"] {
         let client = rig.client();
         // The question is on its way to the other plane.
@@ -71,9 +67,7 @@ fn the_membership_answers_while_data_is_loaded() {
 
 #[test]
 fn without_a_file_a_server_starts_empty() {
-    let mut rig = Rig::from_disk("", MemoryDisk::default());
-    rig.settle();
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("", MemoryDisk::default()).with_clients();
     assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
     assert!(!fatal(&rig));
 }
@@ -84,8 +78,7 @@ fn a_file_that_is_cut_anywhere_ends_the_start() {
     for len in 0..whole.len() {
         let mut disk = MemoryDisk::default();
         disk.put("dump.rdb", &whole[..len]);
-        let mut rig = Rig::from_disk("", disk);
-        rig.settle();
+        let mut rig = Rig::boot("", disk);
         assert!(fatal(&rig), "{len}");
         assert!(rig.logged("dump.rdb: at offset "), "{len}: {:?}", rig.log);
         let client = rig.client();
@@ -101,12 +94,10 @@ fn a_wrong_checksum_ends_the_start() {
     let last = file.len() - 1;
     file[last] ^= 1;
     disk.put("dump.rdb", &file);
-    let mut rig = Rig::from_disk("", disk.clone());
-    rig.settle();
+    let rig = Rig::boot("", disk.clone());
     assert!(fatal(&rig));
     assert!(rig.logged("CRC error"));
-    let mut rig = Rig::from_disk("rdbchecksum no", disk);
-    rig.settle();
+    let rig = Rig::boot("rdbchecksum no", disk);
     assert!(!fatal(&rig));
 }
 
@@ -115,15 +106,8 @@ fn a_file_that_cannot_be_read_ends_the_start() {
     // The first step looks for a manifest of the append-only log.
     for step in 1..3 {
         let mut disk = saved("", 20);
-        disk.fail_after(
-            step,
-            DiskError {
-                kind: DiskErrorKind::Other,
-                text: "Input/output error".to_owned(),
-            },
-        );
-        let mut rig = Rig::from_disk("", disk);
-        rig.settle();
+        disk.fail_after(step, io_error());
+        let rig = Rig::boot("", disk);
         assert!(fatal(&rig), "step {step}");
         assert!(rig.logged("can't open the RDB file dump.rdb for reading: Input/output error"));
     }
@@ -131,22 +115,19 @@ fn a_file_that_cannot_be_read_ends_the_start() {
 
 #[test]
 fn more_databases_than_there_are_end_the_start() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SELECT 9");
     rig.ask(client, "SET a b");
     rig.ask(client, "SAVE");
     rig.settle();
-    let mut rig = Rig::from_disk("databases 5", rig.disk);
-    rig.settle();
+    let rig = Rig::boot("databases 5", rig.disk);
     assert!(fatal(&rig));
     assert!(rig.logged("keys of database 9, and there are only 5"));
 }
 
 /// A primary that has had a replica, and one key.
 fn primary_with_a_history() -> (Rig, ClientId) {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let replica = rig.client();
     rig.ask(replica, "PSYNC ? -1");
     rig.advance(Duration::from_secs(6));
@@ -157,15 +138,14 @@ fn primary_with_a_history() -> (Rig, ClientId) {
 #[test]
 fn a_primary_goes_on_with_its_history_under_a_new_name() {
     let (mut rig, client) = primary_with_a_history();
-    let offset = replication(&mut rig, "master_repl_offset");
-    let replid = replication(&mut rig, "master_replid");
+    let offset = info(&mut rig, "master_repl_offset");
+    let replid = info(&mut rig, "master_replid");
     rig.ask(client, "SAVE");
     rig.settle();
-    let mut rig = Rig::from_disk("", rig.disk);
-    rig.settle();
-    assert_eq!(replication(&mut rig, "master_repl_offset"), offset);
-    assert_eq!(replication(&mut rig, "master_replid2"), replid);
-    assert_ne!(replication(&mut rig, "master_replid"), replid);
+    let mut rig = Rig::boot("", rig.disk);
+    assert_eq!(info(&mut rig, "master_repl_offset"), offset);
+    assert_eq!(info(&mut rig, "master_replid2"), replid);
+    assert_ne!(info(&mut rig, "master_replid"), replid);
     let replica = rig.client();
     let next = offset.parse::<u64>().unwrap() + 1;
     rig.ask(replica, "REPLCONF capa psync2");
@@ -176,30 +156,27 @@ fn a_primary_goes_on_with_its_history_under_a_new_name() {
 #[test]
 fn a_replica_asks_its_primary_to_go_on_from_its_file() {
     let (mut rig, client) = primary_with_a_history();
-    let replid = replication(&mut rig, "master_replid");
+    let replid = info(&mut rig, "master_replid");
     rig.ask(client, "SAVE");
     rig.settle();
-    let mut rig = Rig::from_disk("replicaof 127.0.0.1 6380", rig.disk);
-    rig.settle();
-    assert_eq!(replication(&mut rig, "master_replid"), replid);
+    let mut rig = Rig::boot("replicaof 127.0.0.1 6380", rig.disk);
+    assert_eq!(info(&mut rig, "master_replid"), replid);
     let dialled = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
     assert_eq!(rig.events.iter().filter(|event| dialled(event)).count(), 1);
 }
 
 /// What the control plane says first: this node owns all slots.
 fn first_view() -> ToData {
-    ToData::View(Arc::new(support::whole_cluster()))
+    ToData::View(Arc::new(whole_cluster()))
 }
 
 #[test]
 fn a_cluster_node_tells_which_slots_have_keys_when_it_knows_its_role() {
-    let mut rig = Rig::cluster(support::whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo bar");
     rig.ask(client, "SAVE");
     rig.settle();
-    let mut rig = Rig::from_disk("cluster-enabled yes", rig.disk);
-    rig.settle();
+    let mut rig = Rig::boot("cluster-enabled yes", rig.disk);
     let loaded = |message: &ToControl| matches!(message, ToControl::Loaded { .. });
     assert!(!rig.messages().iter().any(loaded));
     rig.control(first_view());
@@ -223,7 +200,7 @@ fn an_end_before_the_role_is_known_leaves_the_file() {
         .request_shutdown(rig.now, ShutdownRequest::default());
     rig.settle();
     let ended = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
-    assert!(rig.events.iter().any(ended));
+    assert!(rig.has_event(ended));
     assert_eq!(rig.disk.file("dump.rdb").unwrap(), file);
 }
 
@@ -232,15 +209,14 @@ fn an_end_before_the_role_is_known_leaves_the_file() {
 fn what_a_missing_file_means_depends_on_the_replicas() {
     for log in ["no", "yes"] {
         let text = format!("cluster-enabled yes\nappendonly {log}");
-        let mut rig = Rig::from_disk(&text, MemoryDisk::default());
-        rig.settle();
-        let mut view = ClusterView::builder(support::node(0));
+        let mut rig = Rig::boot(&text, MemoryDisk::default());
+        let mut view = ClusterView::builder(node(0));
         let me = view.myself();
         view.table_mut().assign(&SlotSet::full(), me);
         view.state(ClusterState::Ok).add(ViewNode {
             role: Role::Replica,
             primary: Some(me),
-            ..support::node(1)
+            ..node(1)
         });
         rig.control(ToData::View(Arc::new(view.build())));
         rig.settle();
@@ -253,32 +229,20 @@ fn what_a_missing_file_means_depends_on_the_replicas() {
     }
 }
 
-fn replication(rig: &mut Rig, field: &str) -> String {
-    let client = rig.client();
-    let text = rig.ask(client, "INFO replication");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{field}:")));
-    line.unwrap_or_default().to_owned()
-}
-
 #[test]
 fn functions_are_saved_loaded_and_replaced() {
-    let mut rig = Rig::standalone("enable-debug-command yes");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let source = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
-    let mut load = Vec::new();
-    let words: [&[u8]; 3] = [b"FUNCTION", b"LOAD", source.as_bytes()];
-    shoal_resp::write_command(&mut load, &words);
-    assert_eq!(rig.send(client, &load), "$3\r\nlib\r\n");
+    assert_eq!(
+        rig.call(client, &[b"FUNCTION", b"LOAD", source.as_bytes()]),
+        "$3\r\nlib\r\n"
+    );
     for reload in ["DEBUG RELOAD", "DEBUG RELOAD NOFLUSH MERGE"] {
         assert_eq!(rig.ask(client, reload), "");
         rig.settle();
         assert_eq!(rig.read(client), "+OK\r\n");
         assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n");
     }
-    let mut rig = Rig::from_disk("", rig.disk);
-    rig.settle();
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("", rig.disk).with_clients();
     assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n");
 }

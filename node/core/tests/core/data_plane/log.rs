@@ -1,28 +1,16 @@
 //! The append-only log: what reaches the disk when, who waits for it, and what a restart finds.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{ClientId, DataEvent, DiskOperation, Lane, MemoryDisk};
-use support::Rig;
-use support::files::{ask, digest, fatal, full, info};
 
-const DIRECTORY: &str = "./appendonlydir";
-
-fn path(name: &str) -> String {
-    format!(
-        "{}/appendonly.aof.{name}",
-        DIRECTORY.trim_start_matches("./")
-    )
-}
+use crate::support::Rig;
+use crate::support::files::{aof_path, ask, digest, fatal, full, info};
 
 /// A server with a log, on this disk.
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nenable-debug-command yes\nsave \"\"\n{text}");
-    let mut rig = Rig::from_disk(&text, disk);
-    rig.settle();
-    rig
+    Rig::boot(&text, disk)
 }
 
 fn fresh(text: &str) -> Rig {
@@ -30,7 +18,7 @@ fn fresh(text: &str) -> Rig {
 }
 
 fn file<'a>(rig: &'a Rig, name: &str) -> &'a [u8] {
-    rig.disk.file(&path(name)).expect("the file is there")
+    rig.disk.file(&aof_path(name)).expect("the file is there")
 }
 
 fn text(rig: &Rig, name: &str) -> String {
@@ -43,7 +31,11 @@ fn the_first_start_makes_a_base_an_increment_and_a_manifest() {
     let names: Vec<&str> = rig.disk.names().collect();
     assert_eq!(
         names,
-        [path("1.base.rdb"), path("1.incr.aof"), path("manifest")]
+        [
+            aof_path("1.base.rdb"),
+            aof_path("1.incr.aof"),
+            aof_path("manifest")
+        ]
     );
     assert_eq!(
         text(&rig, "manifest"),
@@ -56,8 +48,7 @@ fn the_first_start_makes_a_base_an_increment_and_a_manifest() {
 
 #[test]
 fn what_is_logged_is_there_after_a_restart() {
-    let mut rig = fresh("");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("").with_clients();
     for command in [
         "SET a 1",
         "SELECT 3",
@@ -85,22 +76,20 @@ fn what_is_logged_is_there_after_a_restart() {
     let client = again.client();
     ask(&mut again, client, "SET d 4");
     assert_eq!(
-        again.disk.file(&path("1.incr.aof")).unwrap().len(),
+        again.disk.file(&aof_path("1.incr.aof")).unwrap().len(),
         text.len() + 23 + 27
     );
 }
 
 #[test]
 fn with_always_nobody_is_told_before_the_disk_has_it() {
-    let mut rig = fresh("appendfsync always");
-    let (writer, reader) = (rig.client(), rig.client());
+    let (mut rig, [writer, reader]) = fresh("appendfsync always").with_clients();
     assert_eq!(rig.ask(reader, "PING"), "+PONG\r\n");
     rig.disk_stalls = true;
     assert_eq!(rig.ask(writer, "SET a 1"), "");
     // Who sees it waits too.
     assert_eq!(rig.ask(reader, "GET a"), "");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.read(writer), "+OK\r\n");
     assert_eq!(rig.read(reader), "$1\r\n1\r\n");
     assert_eq!(
@@ -112,14 +101,12 @@ fn with_always_nobody_is_told_before_the_disk_has_it() {
 
 #[test]
 fn with_always_a_quick_disk_is_waited_for_at_once() {
-    let mut rig = fresh("appendfsync always");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     let stalled = |rig: &mut Rig| {
         rig.disk_stalls = true;
         let answer = rig.ask(client, "INCR n");
         let synced = rig.disk.clone();
-        rig.disk_stalls = false;
-        rig.settle();
+        rig.resume_disk();
         rig.read(client);
         (answer.is_empty(), synced)
     };
@@ -131,7 +118,7 @@ fn with_always_a_quick_disk_is_waited_for_at_once() {
     let (waits, mut disk) = stalled(&mut rig);
     assert!(!waits, "nobody else could be answered meanwhile");
     disk.crash();
-    let log = disk.file(&path("1.incr.aof")).unwrap();
+    let log = disk.file(&aof_path("1.incr.aof")).unwrap();
     assert_eq!(log.windows(4).filter(|word| word == b"INCR").count(), 42);
     // It is slow again: everybody else goes on.
     rig.disk_takes = Duration::from_millis(20);
@@ -162,8 +149,7 @@ fn what_comes_during_a_sync_shares_the_next_one() {
     assert_eq!(asked(&rig), 0, "the one who was answered may come again");
     rig.advance_ms(1);
     assert_eq!(asked(&rig), 1);
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert!(
         clients[1..]
             .iter()
@@ -173,8 +159,7 @@ fn what_comes_during_a_sync_shares_the_next_one() {
 
 #[test]
 fn a_client_that_never_pauses_is_answered_all_the_same() {
-    let mut rig = fresh("appendfsync always");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     let mut answers = 0;
     for n in 0..100 {
@@ -190,35 +175,31 @@ fn a_client_that_never_pauses_is_answered_all_the_same() {
 
 #[test]
 fn a_client_that_quits_gets_its_last_replies() {
-    let mut rig = fresh("appendfsync always");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "SET a 1");
     assert_eq!(rig.ask(client, "QUIT"), "");
     assert!(!rig.closed.contains(&client));
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert!(rig.closed.contains(&client));
     assert_eq!(rig.read(client), "+OK\r\n+OK\r\n");
 }
 
 #[test]
 fn with_everysec_the_disk_syncs_once_a_second() {
-    let mut rig = fresh("appendfsync everysec");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync everysec").with_clients();
     let mut syncs = 0;
     for n in 0..50 {
         rig.disk_stalls = true;
         assert_eq!(rig.ask(client, &format!("SET key {n}")), "+OK\r\n");
-        rig.advance(Duration::from_millis(100));
+        rig.advance_ms(100);
         let sync = |op: &DiskOperation| matches!(op, DiskOperation::Sync { .. });
         syncs += rig
             .disk_queue
             .iter()
             .filter(|request| sync(&request.operation))
             .count();
-        rig.disk_stalls = false;
-        rig.settle();
+        rig.resume_disk();
     }
     assert!((4..=6).contains(&syncs), "{syncs}");
     rig.advance(Duration::from_secs(2));
@@ -230,8 +211,7 @@ fn with_everysec_the_disk_syncs_once_a_second() {
 #[test]
 fn whoever_is_answered_finds_the_write_in_the_file() {
     for policy in ["no", "everysec"] {
-        let mut rig = fresh(&format!("appendfsync {policy}"));
-        let client = rig.client();
+        let (mut rig, [client]) = fresh(&format!("appendfsync {policy}")).with_clients();
         rig.disk_stalls = true;
         for n in 0..10 {
             assert_eq!(rig.ask(client, &format!("SET key {n}")), "+OK\r\n");
@@ -242,8 +222,7 @@ fn whoever_is_answered_finds_the_write_in_the_file() {
 
 #[test]
 fn a_slow_sync_holds_nobody_up_for_two_seconds_and_then_only_writes() {
-    let mut rig = fresh("appendfsync everysec");
-    let (writer, reader) = (rig.client(), rig.client());
+    let (mut rig, [writer, reader]) = fresh("appendfsync everysec").with_clients();
     rig.advance(Duration::from_secs(2));
     rig.disk_stalls = true;
     rig.ask(writer, "SET a 1");
@@ -252,17 +231,16 @@ fn a_slow_sync_holds_nobody_up_for_two_seconds_and_then_only_writes() {
     assert_eq!(rig.ask(writer, "SET b 1"), "+OK\r\n");
     let lanes: Vec<Lane> = rig.disk_queue.iter().map(|request| request.lane).collect();
     assert_eq!(lanes, [Lane::Log, Lane::Append]);
-    rig.advance(Duration::from_millis(1800));
+    rig.advance_ms(1800);
     assert_eq!(rig.ask(writer, "SET c 1"), "+OK\r\n");
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "0");
-    rig.advance(Duration::from_millis(300));
+    rig.advance_ms(300);
     assert_eq!(rig.ask(writer, "SET d 1"), "");
     assert_eq!(rig.ask(reader, "GET c"), "$1\r\n1\r\n");
     assert_eq!(info(&mut rig, "aof_delayed_fsync"), "1");
     assert_eq!(info(&mut rig, "aof_pending_bio_fsync"), "1");
     assert!(rig.logged("Asynchronous AOF fsync is taking too long"));
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.read(writer), "+OK\r\n");
     let before = digest(&mut rig);
     assert_eq!(digest(&mut start("", rig.disk.clone())), before);
@@ -270,8 +248,7 @@ fn a_slow_sync_holds_nobody_up_for_two_seconds_and_then_only_writes() {
 
 #[test]
 fn a_disk_that_takes_nothing_holds_writes_back() {
-    let mut rig = fresh("appendfsync no");
-    let (writer, reader) = (rig.client(), rig.client());
+    let (mut rig, [writer, reader]) = fresh("appendfsync no").with_clients();
     let value = "v".repeat(4 << 20);
     rig.disk_stalls = true;
     let mut taken = 0;
@@ -280,8 +257,7 @@ fn a_disk_that_takes_nothing_holds_writes_back() {
         assert!(taken < 100, "memory is bounded");
     }
     assert_eq!(rig.ask(reader, "EXISTS key:0"), ":1\r\n", "others go on");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.read(writer), "+OK\r\n");
     let before = digest(&mut rig);
     assert_eq!(digest(&mut start("", rig.disk.clone())), before);
@@ -289,8 +265,7 @@ fn a_disk_that_takes_nothing_holds_writes_back() {
 
 #[test]
 fn writes_are_refused_while_the_disk_is_full_and_nothing_is_lost() {
-    let mut rig = fresh("appendfsync no");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync no").with_clients();
     ask(&mut rig, client, "SET a 1");
     rig.disk.fail_after(0, full());
     assert_eq!(ask(&mut rig, client, "SET b 1"), "+OK\r\n");
@@ -321,20 +296,18 @@ fn with_always_a_failed_write_or_sync_is_the_end() {
             "Can't persist AOF for fsync error when the AOF fsync policy is 'always': No space left on device. Exiting...",
         ),
     ] {
-        let mut rig = fresh("appendfsync always");
-        let client = rig.client();
+        let (mut rig, [client]) = fresh("appendfsync always").with_clients();
         rig.disk.fail_after(step, full());
         assert_eq!(ask(&mut rig, client, "SET a 1"), "");
         let told =
             |event: &DataEvent| matches!(event, DataEvent::Fatal { reason: why } if why == reason);
-        assert!(rig.events.iter().any(told), "{step}");
+        assert!(rig.has_event(told), "{step}");
     }
 }
 
 #[test]
 fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
-    let mut rig = fresh("");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("").with_clients();
     for command in ["SET a 1", "MULTI", "SET b 1", "SET c 1", "EXEC", "SET d 1"] {
         ask(&mut rig, client, command);
     }
@@ -342,7 +315,7 @@ fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
     let mut seen = Vec::new();
     for len in 0..=whole.len() {
         let mut disk = rig.disk.clone();
-        disk.put(&path("1.incr.aof"), &whole[..len]);
+        disk.put(&aof_path("1.incr.aof"), &whole[..len]);
         let mut again = start("", disk);
         assert!(!fatal(&again), "{len}: {:?}", again.log);
         let client = again.client();
@@ -364,12 +337,11 @@ fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
 
 #[test]
 fn without_permission_nothing_is_cut() {
-    let mut rig = fresh("");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("").with_clients();
     ask(&mut rig, client, "SET a 1");
     let mut whole = file(&rig, "1.incr.aof").to_vec();
     whole.extend_from_slice(b"*2\r\n$3\r\nDEL\r\n");
-    rig.disk.put(&path("1.incr.aof"), &whole);
+    rig.disk.put(&aof_path("1.incr.aof"), &whole);
     let again = start("aof-load-truncated no", rig.disk.clone());
     assert!(fatal(&again));
     assert_eq!(file(&again, "1.incr.aof"), whole);
@@ -388,17 +360,16 @@ fn corruption_is_fatal_and_names_file_and_offset() {
             "Unknown command 'FOO' reading the append only file",
         ),
     ] {
-        let mut rig = fresh("");
-        let client = rig.client();
+        let (mut rig, [client]) = fresh("").with_clients();
         ask(&mut rig, client, "SET a 1");
         let mut whole = file(&rig, "1.incr.aof").to_vec();
         let offset = whole.len();
         whole.extend_from_slice(bad);
         whole.extend_from_slice(b"*1\r\n$8\r\nFLUSHALL\r\n");
-        rig.disk.put(&path("1.incr.aof"), &whole);
+        rig.disk.put(&aof_path("1.incr.aof"), &whole);
         let again = start("", rig.disk.clone());
         let told = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(text));
-        assert!(again.events.iter().any(told), "{:?}", again.events);
+        assert!(again.has_event(told), "{:?}", again.events);
         assert!(again.logged(&format!("offset {offset}")), "{:?}", again.log);
         assert_eq!(file(&again, "1.incr.aof"), whole);
     }
@@ -406,8 +377,7 @@ fn corruption_is_fatal_and_names_file_and_offset() {
 
 #[test]
 fn what_was_loaded_is_on_the_disk_before_it_is_served() {
-    let mut rig = fresh("appendfsync everysec");
-    let client = rig.client();
+    let (mut rig, [client]) = fresh("appendfsync everysec").with_clients();
     ask(&mut rig, client, "SET a 1");
     // The process ends before it syncs; the next one has the write from the system's cache, and then the power goes.
     rig.disk.close_all();
@@ -427,26 +397,26 @@ fn a_missing_file_is_fatal() {
         let mut disk = MemoryDisk::default();
         for other in ["1.base.rdb", "1.incr.aof", "manifest"] {
             if other != name {
-                disk.put(&path(other), file(&rig, other));
+                disk.put(&aof_path(other), file(&rig, other));
             }
         }
         let again = start("", disk);
         let text = format!("appendonly.aof.{name} length. stat: No such file or directory");
         let told = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(&text));
-        assert!(again.events.iter().any(told), "{:?}", again.events);
+        assert!(again.has_event(told), "{:?}", again.events);
     }
 }
 
 #[test]
 fn a_bad_manifest_is_fatal() {
     let mut rig = fresh("");
-    rig.disk.put(&path("manifest"), b"file a seq 1 type x\n");
+    rig.disk
+        .put(&aof_path("manifest"), b"file a seq 1 type x\n");
     let again = start("", rig.disk.clone());
     assert!(fatal(&again));
     assert!(again.logged("Reading the manifest file, at line 1"));
     // Also without a log: which names are taken is in it.
-    let mut off = Rig::from_disk("", rig.disk.clone());
-    off.settle();
+    let off = Rig::boot("", rig.disk.clone());
     assert!(fatal(&off));
 }
 
@@ -476,12 +446,15 @@ fn an_error_at_any_step_of_the_first_start_ends_it_and_the_next_one_succeeds() {
         let mut disk = MemoryDisk::default();
         disk.fail_after(steps, full());
         let first = start("", disk);
-        if !fatal(&first) && first.disk.file(&path("manifest")).is_some() {
+        if !fatal(&first) && first.disk.file(&aof_path("manifest")).is_some() {
             break;
         }
         let again = start("", first.disk.clone());
         assert!(!fatal(&again), "step {steps}: {:?}", again.events);
-        assert!(again.disk.file(&path("manifest")).is_some(), "step {steps}");
+        assert!(
+            again.disk.file(&aof_path("manifest")).is_some(),
+            "step {steps}"
+        );
         steps += 1;
     }
     assert!(steps > 10, "{steps}");

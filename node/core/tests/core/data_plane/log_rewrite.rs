@@ -1,35 +1,21 @@
 //! Writing the log anew while writes go on: asked for, by itself, when the log is switched on; with a crash or an error
 //! after any step of the disk.
 
-use crate::support;
-
 use core::time::Duration;
 
-use shoal_core::{DiskError, DiskErrorKind, MemoryDisk};
-use support::Rig;
-use support::files::{ask, digest, fatal, info};
+use shoal_core::MemoryDisk;
 
-fn path(name: &str) -> String {
-    format!("appendonlydir/appendonly.aof.{name}")
-}
+use crate::support::Rig;
+use crate::support::files::{aof_path, ask, digest, fatal, info, io_error};
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("enable-debug-command yes\nsave \"\"\n{text}");
-    let mut rig = Rig::from_disk(&text, disk);
-    rig.settle();
-    rig
+    Rig::boot(&text, disk)
 }
 
 fn manifest(rig: &Rig) -> String {
-    let text = rig.disk.file(&path("manifest")).expect("a manifest");
+    let text = rig.disk.file(&aof_path("manifest")).expect("a manifest");
     String::from_utf8_lossy(text).into_owned()
-}
-
-fn error() -> DiskError {
-    DiskError {
-        kind: DiskErrorKind::Other,
-        text: "Input/output error".to_owned(),
-    }
 }
 
 const STARTED: &str = "+Background append only file rewriting started\r\n";
@@ -63,9 +49,12 @@ fn a_rewrite_leaves_a_base_and_an_increment() {
             )
         );
         let names: Vec<String> = rig.disk.names().map(str::to_owned).collect();
-        assert_eq!(names, [path(base), path("2.incr.aof"), path("manifest")]);
+        assert_eq!(
+            names,
+            [aof_path(base), aof_path("2.incr.aof"), aof_path("manifest")]
+        );
         ask(&mut rig, client, "SET after rewrite");
-        let increment = rig.disk.file(&path("2.incr.aof")).unwrap();
+        let increment = rig.disk.file(&aof_path("2.incr.aof")).unwrap();
         assert!(increment.starts_with(b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"));
         let before = digest(&mut rig);
         let mut again = start("appendonly yes", rig.disk.clone());
@@ -78,8 +67,7 @@ fn a_rewrite_leaves_a_base_and_an_increment() {
 /// One client counts up, one step of the disk after the other; whatever was acknowledged is there after a crash, and a
 /// pair of keys that is changed together stays a pair.
 fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
-    let mut rig = filled(&format!("appendfsync {policy}"));
-    let client = rig.client();
+    let (mut rig, [client]) = filled(&format!("appendfsync {policy}")).with_clients();
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "BGREWRITEAOF"), STARTED);
     let (mut sent, mut acknowledged) = (0, 0);
@@ -91,7 +79,7 @@ fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
         }
         rig.disk_step();
         rig.drain();
-        rig.advance(Duration::from_millis(1));
+        rig.advance_ms(1);
         acknowledged += rig.read(client).matches("*3\r\n").count();
     }
     let finished = rig.logged("Background AOF rewrite finished successfully");
@@ -163,10 +151,9 @@ fn a_process_that_dies_at_any_step_finds_its_files_in_order() {
 fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
     let mut steps = 0;
     loop {
-        let mut rig = filled("appendfsync no");
-        let client = rig.client();
+        let (mut rig, [client]) = filled("appendfsync no").with_clients();
         ask(&mut rig, client, "SET before rewrite");
-        rig.disk.fail_after(steps, error());
+        rig.disk.fail_after(steps, io_error());
         rig.ask(client, "BGREWRITEAOF");
         rig.ask(client, "INCR during");
         rig.settle();
@@ -176,7 +163,7 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
             "0",
             "step {steps}"
         );
-        rig.disk.fail_after(u64::MAX, error());
+        rig.disk.fail_after(u64::MAX, io_error());
         rig.advance(Duration::from_secs(2));
         rig.settle();
         assert_eq!(
@@ -210,8 +197,7 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
 
 #[test]
 fn a_rewrite_waits_for_a_save_and_a_save_for_a_rewrite() {
-    let mut rig = filled("");
-    let client = rig.client();
+    let (mut rig, [client]) = filled("").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "BGSAVE");
     assert_eq!(
@@ -219,10 +205,9 @@ fn a_rewrite_waits_for_a_save_and_a_save_for_a_rewrite() {
         "+Background append only file rewriting scheduled\r\n"
     );
     assert_eq!(info(&mut rig, "aof_rewrite_scheduled"), "1");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     rig.disk_stalls = true;
-    rig.advance(Duration::from_millis(200));
+    rig.advance_ms(200);
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "1");
     assert_eq!(
         rig.ask(client, "BGREWRITEAOF"),
@@ -232,8 +217,7 @@ fn a_rewrite_waits_for_a_save_and_a_save_for_a_rewrite() {
         rig.ask(client, "BGSAVE")
             .starts_with("-ERR Another child process is active (AOF?)")
     );
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(info(&mut rig, "aof_rewrite_in_progress"), "0");
     assert_eq!(info(&mut rig, "aof_rewrites"), "1");
 }
@@ -247,7 +231,7 @@ fn a_log_that_has_doubled_is_rewritten() {
     let mut rounds = 0;
     while info(&mut rig, "aof_rewrites") == "1" {
         ask(&mut rig, client, "SET key:0 value");
-        rig.advance(Duration::from_millis(100));
+        rig.advance_ms(100);
         rig.settle();
         rounds += 1;
         assert!(rounds < 500);
@@ -261,8 +245,8 @@ fn failures_are_answered_with_patience() {
     let mut rig = filled("auto-aof-rewrite-min-size 0\nauto-aof-rewrite-percentage 1");
     let mut failures = 0;
     for _ in 0..100 {
-        rig.disk.fail_after(0, error());
-        rig.advance(Duration::from_millis(100));
+        rig.disk.fail_after(0, io_error());
+        rig.advance_ms(100);
         rig.settle();
         failures = info(&mut rig, "aof_rewrites_consecutive_failures")
             .parse()
@@ -284,8 +268,7 @@ fn failures_are_answered_with_patience() {
 #[test]
 fn a_log_is_switched_on_and_off_while_writes_go_on() {
     for steps in 0..40 {
-        let mut rig = start("", MemoryDisk::default());
-        let client = rig.client();
+        let (mut rig, [client]) = start("", MemoryDisk::default()).with_clients();
         ask(&mut rig, client, "SET a 1");
         rig.disk_stalls = true;
         assert_eq!(rig.ask(client, "CONFIG SET appendonly yes"), "+OK\r\n");
@@ -294,8 +277,7 @@ fn a_log_is_switched_on_and_off_while_writes_go_on() {
             rig.disk_step();
             rig.drain();
         }
-        rig.disk_stalls = false;
-        rig.settle();
+        rig.resume_disk();
         assert!(rig.logged("Background AOF rewrite finished successfully"));
         let before = digest(&mut rig);
         let mut again = start("appendonly yes", rig.disk.clone());
@@ -316,8 +298,7 @@ fn a_log_is_switched_on_and_off_while_writes_go_on() {
 #[test]
 fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
     for steps in 0..40 {
-        let mut rig = filled("appendfsync always");
-        let client = rig.client();
+        let (mut rig, [client]) = filled("appendfsync always").with_clients();
         rig.disk_stalls = true;
         rig.ask(client, "BGREWRITEAOF");
         for _ in 0..steps {
@@ -326,8 +307,7 @@ fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
         }
         rig.ask(client, "SET last 1");
         rig.ask(client, "CONFIG SET appendonly no");
-        rig.disk_stalls = false;
-        rig.settle();
+        rig.resume_disk();
         assert!(rig.read(client).ends_with("+OK\r\n+OK\r\n"), "{steps}");
         let before = digest(&mut rig);
         let mut again = start("appendonly yes", rig.disk.clone());
@@ -343,21 +323,20 @@ fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
 
 #[test]
 fn history_is_kept_when_asked_for() {
-    let mut rig = filled("aof-disable-auto-gc yes");
-    let client = rig.client();
+    let (mut rig, [client]) = filled("aof-disable-auto-gc yes").with_clients();
     ask(&mut rig, client, "BGREWRITEAOF");
     assert_eq!(
         manifest(&rig),
         "file appendonly.aof.2.base.rdb seq 2 type b\nfile appendonly.aof.1.incr.aof seq 1 type h\n\
          file appendonly.aof.1.base.rdb seq 1 type h\nfile appendonly.aof.2.incr.aof seq 2 type i\n"
     );
-    assert!(rig.disk.file(&path("1.incr.aof")).is_some());
+    assert!(rig.disk.file(&aof_path("1.incr.aof")).is_some());
     ask(&mut rig, client, "CONFIG SET aof-disable-auto-gc no");
     assert_eq!(
         manifest(&rig),
         "file appendonly.aof.2.base.rdb seq 2 type b\nfile appendonly.aof.2.incr.aof seq 2 type i\n"
     );
-    assert!(rig.disk.file(&path("1.incr.aof")).is_none());
+    assert!(rig.disk.file(&aof_path("1.incr.aof")).is_none());
 }
 
 #[test]
@@ -365,11 +344,11 @@ fn timestamps_are_written_when_asked_for() {
     let mut rig = filled("aof-timestamp-enabled yes\naof-use-rdb-preamble no");
     let client = rig.client();
     ask(&mut rig, client, "BGREWRITEAOF");
-    let base = rig.disk.file(&path("2.base.aof")).unwrap();
+    let base = rig.disk.file(&aof_path("2.base.aof")).unwrap();
     assert!(base.starts_with(b"#TS:17672256"), "{}", base.escape_ascii());
     rig.advance(Duration::from_secs(2));
     ask(&mut rig, client, "SET a 1");
-    let increment = rig.disk.file(&path("2.incr.aof")).unwrap();
+    let increment = rig.disk.file(&aof_path("2.incr.aof")).unwrap();
     assert!(increment.starts_with(b"#TS:17672256"));
     let before = digest(&mut rig);
     assert_eq!(
@@ -380,8 +359,7 @@ fn timestamps_are_written_when_asked_for() {
 
 #[test]
 fn the_log_is_loaded_again_when_asked_for() {
-    let mut rig = filled("");
-    let client = rig.client();
+    let (mut rig, [client]) = filled("").with_clients();
     let before = digest(&mut rig);
     ask(&mut rig, client, "SET a 1");
     assert_eq!(ask(&mut rig, client, "DEBUG LOADAOF"), "+OK\r\n");
@@ -393,12 +371,9 @@ fn the_log_is_loaded_again_when_asked_for() {
 
 #[test]
 fn libraries_come_back_from_the_log_when_it_is_loaded_again() {
-    let mut rig = filled("");
-    let client = rig.client();
+    let (mut rig, [client]) = filled("").with_clients();
     let source = b"#!lua name=lib\nredis.register_function('one', function() return 1 end)";
-    let mut load = Vec::new();
-    shoal_resp::write_command(&mut load, &[b"FUNCTION", b"LOAD", source]);
-    rig.send(client, &load);
+    rig.call(client, &[b"FUNCTION", b"LOAD", source]);
     // Once from the commands, once from the base.
     for before in ["PING", "BGREWRITEAOF"] {
         ask(&mut rig, client, before);

@@ -1,21 +1,12 @@
 //! `maxmemory`: what counts as used, who is refused, what is evicted and what replicas are told of it.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{AllocatorAnswer, AllocatorRequest, DataEvent, MemoryDisk, MemoryFacts};
-use support::{Rig, encode};
+
+use crate::support::{Rig, encode};
 
 const REFUSED: &str = "-OOM command not allowed when used memory > 'maxmemory'.\r\n";
-
-fn field(rig: &mut Rig, client: shoal_core::ClientId, name: &str) -> u64 {
-    let info = rig.ask(client, "INFO everything");
-    let line = info.lines().find_map(|line| line.strip_prefix(name));
-    line.and_then(|value| value.strip_prefix(':'))
-        .and_then(|value| value.trim().parse().ok())
-        .unwrap_or_default()
-}
 
 fn allocated(bytes: u64) -> MemoryFacts {
     MemoryFacts {
@@ -28,42 +19,39 @@ fn allocated(bytes: u64) -> MemoryFacts {
 
 #[test]
 fn used_memory_is_the_last_answer_of_the_allocator_and_what_came_since() {
-    let mut rig = Rig::standalone("latency-tracking no");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("latency-tracking no").with_clients();
     rig.plane.set_memory_facts(allocated(10_000_000));
-    assert_eq!(field(&mut rig, client, "used_memory"), 10_000_000);
+    assert_eq!(rig.stat(client, "used_memory"), 10_000_000);
     rig.ask(client, &format!("SET key {}", "v".repeat(5000)));
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     assert!((10_005_000..10_006_000).contains(&used), "{used}");
     rig.ask(client, "DEL key");
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     assert!((10_000_000..10_000_100).contains(&used), "{used}");
-    let peak = field(&mut rig, client, "used_memory_peak");
+    let peak = rig.stat(client, "used_memory_peak");
     rig.plane.set_memory_facts(allocated(4_000_000));
-    assert_eq!(field(&mut rig, client, "used_memory"), 4_000_000);
-    assert!(field(&mut rig, client, "used_memory_peak") >= peak.min(10_000_000));
-    let startup = field(&mut rig, client, "used_memory_startup");
+    assert_eq!(rig.stat(client, "used_memory"), 4_000_000);
+    assert!(rig.stat(client, "used_memory_peak") >= peak.min(10_000_000));
+    let startup = rig.stat(client, "used_memory_startup");
     assert_eq!(startup, 4_000_000, "never more than is used now");
 }
 
 /// Or a limit that is set a little above what is used would be passed by the next answer of the allocator.
 #[test]
 fn what_the_first_call_of_a_command_takes_counts_at_once() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
-    field(&mut rig, client, "used_memory");
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
+    rig.stat(client, "used_memory");
     rig.plane.set_memory_facts(allocated(10_000_000));
     rig.ask(client, "GET a");
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     assert!(used > 10_010_000, "{used}");
     rig.ask(client, "GET a");
-    assert_eq!(field(&mut rig, client, "used_memory"), used);
+    assert_eq!(rig.stat(client, "used_memory"), used);
 }
 
 #[test]
 fn without_a_policy_commands_that_need_memory_are_refused() {
-    let mut rig = Rig::standalone("maxmemory 10mb");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("maxmemory 10mb").with_clients();
     rig.plane.set_memory_facts(allocated(10 << 20));
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
     rig.plane.set_memory_facts(allocated((10 << 20) + 1));
@@ -88,14 +76,13 @@ fn without_a_policy_commands_that_need_memory_are_refused() {
 #[test]
 fn what_waits_for_the_disk_is_used_but_not_limited() {
     let text = "appendonly yes\nlatency-tracking no\nmaxmemory 10150000";
-    let mut rig = Rig::from_disk(text, MemoryDisk::default());
-    rig.settle();
+    let mut rig = Rig::boot(text, MemoryDisk::default());
     rig.disk_stalls = true;
     let client = rig.client();
     rig.plane.set_memory_facts(allocated(10_000_000));
     rig.ask(client, &format!("SET a {}", "v".repeat(100_000)));
-    assert!(field(&mut rig, client, "used_memory") > 10_200_000);
-    assert!(field(&mut rig, client, "mem_not_counted_for_evict") > 100_000);
+    assert!(rig.stat(client, "used_memory") > 10_200_000);
+    assert!(rig.stat(client, "mem_not_counted_for_evict") > 100_000);
     assert_eq!(rig.ask(client, "SET b 1"), "+OK\r\n");
 }
 
@@ -103,8 +90,7 @@ fn what_waits_for_the_disk_is_used_but_not_limited() {
 #[test]
 fn a_replica_that_leaves_costs_no_key() {
     let options = "repl-backlog-size 16kb\nmaxmemory-policy allkeys-random\nlatency-tracking no";
-    let mut rig = Rig::standalone(options);
-    let (client, replica) = (rig.client(), rig.client());
+    let (mut rig, [client, replica]) = Rig::standalone(options).with_clients();
     let write = format!("SETRANGE a 0 {}", "v".repeat(1000));
     rig.ask(client, &write);
     rig.ask(replica, "PSYNC ? -1");
@@ -113,33 +99,32 @@ fn a_replica_that_leaves_costs_no_key() {
     for _ in 0..100 {
         rig.ask(client, &write);
     }
-    let spared = field(&mut rig, client, "mem_not_counted_for_evict");
+    let spared = rig.stat(client, "mem_not_counted_for_evict");
     assert!(spared > 50_000, "{spared}");
-    let limit = field(&mut rig, client, "used_memory") - spared + 8_000;
+    let limit = rig.stat(client, "used_memory") - spared + 8_000;
     rig.ask(client, &format!("CONFIG SET maxmemory {limit}"));
-    rig.plane.handle_closed(rig.now, replica);
+    rig.disconnect(replica);
     rig.ask(client, &write);
     rig.advance_ms(100);
-    assert!(field(&mut rig, client, "mem_replication_backlog") > 30_000);
-    assert_eq!(field(&mut rig, client, "evicted_keys"), 0);
+    assert!(rig.stat(client, "mem_replication_backlog") > 30_000);
+    assert_eq!(rig.stat(client, "evicted_keys"), 0);
 }
 
 #[test]
 fn keys_are_evicted_before_the_command_that_finds_too_little_memory() {
     let options = "maxmemory-policy allkeys-lru\nmaxmemory-samples 10\nlatency-tracking no";
-    let mut rig = Rig::standalone(options);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(options).with_clients();
     for n in 0..100 {
         rig.ask(client, &format!("SET key:{n} {}", "v".repeat(900)));
         rig.advance(Duration::from_secs(2));
     }
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     rig.ask(client, &format!("CONFIG SET maxmemory {}", used - 20_000));
     assert_eq!(rig.ask(client, "SET new 1"), "+OK\r\n");
-    let evicted = field(&mut rig, client, "evicted_keys");
+    let evicted = rig.stat(client, "evicted_keys");
     assert!((15..40).contains(&evicted), "{evicted}");
     assert_eq!(rig.ask(client, "EXISTS new key:99"), ":2\r\n");
-    assert!(field(&mut rig, client, "used_memory") <= used - 20_000);
+    assert!(rig.stat(client, "used_memory") <= used - 20_000);
 }
 
 #[test]
@@ -150,7 +135,7 @@ fn eviction_goes_on_between_commands_where_one_turn_is_not_enough() {
         rig.ask(client, &format!("SET key:{n} v"));
     }
     rig.ask(client, "CONFIG SET maxmemory 1");
-    let left = |rig: &mut Rig| field(rig, client, "evicted_keys");
+    let left = |rig: &mut Rig| rig.stat(client, "evicted_keys");
     let first = left(&mut rig);
     assert!(first < 2000, "{first}");
     rig.advance(Duration::from_secs(1));
@@ -174,13 +159,13 @@ fn what_clients_are_told_of_evicted_keys_does_not_evict_more() {
             rig.ask(*reader, &format!("GET {key}"));
         }
     }
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     rig.ask(client, &format!("CONFIG SET maxmemory {}", used - 40_000));
-    rig.advance(Duration::from_millis(50));
+    rig.advance_ms(50);
     for reader in &readers {
         assert!(rig.read(*reader).contains("invalidate"));
     }
-    let evicted = field(&mut rig, client, "evicted_keys");
+    let evicted = rig.stat(client, "evicted_keys");
     assert!((10..100).contains(&evicted), "{evicted}");
 }
 
@@ -188,8 +173,7 @@ fn what_clients_are_told_of_evicted_keys_does_not_evict_more() {
 #[test]
 fn news_of_evicted_keys_never_lead_to_evictions() {
     let options = "maxmemory-policy allkeys-lru\nlatency-tracking no\nnotify-keyspace-events Ee";
-    let mut rig = Rig::standalone(options);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone(options).with_clients();
     let listeners: Vec<_> = (0..10).map(|_| rig.client()).collect();
     for (n, listener) in listeners.iter().enumerate() {
         rig.ask(*listener, "HELLO 3");
@@ -205,12 +189,12 @@ fn news_of_evicted_keys_never_lead_to_evictions() {
     for listener in &listeners {
         rig.read(*listener);
     }
-    let used = field(&mut rig, client, "used_memory");
+    let used = rig.stat(client, "used_memory");
     rig.plane.set_memory_facts(allocated(used));
     let limit = used - 40_000;
     rig.ask(client, &format!("CONFIG SET maxmemory {limit}"));
     rig.advance(Duration::from_secs(5));
-    let evicted = field(&mut rig, client, "evicted_keys");
+    let evicted = rig.stat(client, "evicted_keys");
     assert!((10..60).contains(&evicted), "{evicted}");
     for listener in &listeners {
         assert!(rig.read(*listener).contains("xxx"));
@@ -218,14 +202,13 @@ fn news_of_evicted_keys_never_lead_to_evictions() {
     // The allocator sees the buffers that those messages have left behind.
     rig.plane.set_memory_facts(allocated(limit + 200_000));
     rig.advance(Duration::from_secs(5));
-    assert_eq!(field(&mut rig, client, "evicted_keys"), evicted);
+    assert_eq!(rig.stat(client, "evicted_keys"), evicted);
 }
 
 #[test]
 fn who_has_copies_of_evicted_keys_hears_so_before_the_reply() {
-    let mut rig = Rig::standalone("maxmemory-policy volatile-random");
-    let client = rig.client();
-    let used = field(&mut rig, client, "used_memory");
+    let (mut rig, [client]) = Rig::standalone("maxmemory-policy volatile-random").with_clients();
+    let used = rig.stat(client, "used_memory");
     rig.ask(client, &format!("CONFIG SET maxmemory {}", used + 150_000));
     rig.ask(client, "HELLO 3");
     rig.ask(client, "CLIENT TRACKING on");
@@ -240,8 +223,7 @@ fn who_has_copies_of_evicted_keys_hears_so_before_the_reply() {
 
 #[test]
 fn keys_stay_as_old_as_they_are_for_who_says_no_touch() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     rig.ask(client, "CLIENT NO-TOUCH on");
     rig.advance(Duration::from_secs(10));
@@ -259,12 +241,11 @@ fn keys_stay_as_old_as_they_are_for_who_says_no_touch() {
 
 #[test]
 fn watched_keys_that_are_evicted_were_touched() {
-    let mut rig = Rig::standalone("maxmemory-policy allkeys-random");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("maxmemory-policy allkeys-random").with_clients();
     rig.ask(client, "SET key 1");
     rig.ask(client, "WATCH key");
     rig.ask(client, "CONFIG SET maxmemory 1");
-    rig.advance(Duration::from_millis(200));
+    rig.advance_ms(200);
     rig.ask(client, "CONFIG SET maxmemory 0");
     rig.ask(client, "MULTI");
     rig.ask(client, "PING");
@@ -273,29 +254,24 @@ fn watched_keys_that_are_evicted_were_touched() {
 
 #[test]
 fn what_is_deleted_leaves_as_garbage() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for n in 0..1000 {
         rig.ask(client, &format!("HSET hash field:{n} value"));
     }
     rig.ask(client, "UNLINK hash");
-    let freed = rig
-        .events
-        .iter()
-        .any(|event| matches!(event, DataEvent::Free(_)));
+    let freed = rig.has_event(|event| matches!(event, DataEvent::Free(_)));
     assert!(freed);
-    assert_eq!(field(&mut rig, client, "lazyfree_pending_objects"), 1);
+    assert_eq!(rig.stat(client, "lazyfree_pending_objects"), 1);
     rig.events.clear();
-    assert_eq!(field(&mut rig, client, "lazyfree_pending_objects"), 0);
-    assert_eq!(field(&mut rig, client, "lazyfreed_objects"), 1);
+    assert_eq!(rig.stat(client, "lazyfree_pending_objects"), 0);
+    assert_eq!(rig.stat(client, "lazyfreed_objects"), 1);
     rig.ask(client, "CONFIG RESETSTAT");
-    assert_eq!(field(&mut rig, client, "lazyfreed_objects"), 0);
+    assert_eq!(rig.stat(client, "lazyfreed_objects"), 0);
 }
 
 #[test]
 fn the_allocator_is_asked_through_the_shell() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = [encode("MEMORY PURGE"), encode("PING")].concat();
     assert_eq!(rig.send(client, &both), "");
     let ticket = rig.events.iter().find_map(|event| match event {
@@ -311,15 +287,14 @@ fn the_allocator_is_asked_through_the_shell() {
 
 #[test]
 fn many_stale_keys_go_in_short_pieces() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for n in 0..20_000 {
         rig.ask(client, &format!("SET key:{n} v PX 1000"));
     }
     rig.ask(client, "SET forever v");
-    rig.advance(Duration::from_millis(1500));
+    rig.advance_ms(1500);
     assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
-    assert_eq!(field(&mut rig, client, "expired_keys"), 20_000);
+    assert_eq!(rig.stat(client, "expired_keys"), 20_000);
     assert!(
         rig.ask(client, "INFO keyspace")
             .contains("db0:keys=1,expires=0,avg_ttl=0")

@@ -1,13 +1,12 @@
 //! MIGRATE: what goes over, what stays, and what everybody else may do meanwhile.
 
-use crate::support;
-
 use bytes::BytesMut;
 use shoal_core::{ClientId, DataEvent, LinkInput, ToData};
 use shoal_resp::{Decoder, Limits, Version, encode};
 use shoal_slots::NodeId;
-use support::Rig;
-use support::pair::Pair;
+
+use crate::support::pair::Pair;
+use crate::support::{Rig, whole_cluster};
 
 const OK: &str = "+OK\r\n";
 
@@ -15,19 +14,10 @@ fn pair() -> Pair {
     Pair::standalone("repl-diskless-sync no", "")
 }
 
-/// A replica of the source that has got its snapshot.
-fn replica(pair: &mut Pair) -> ClientId {
-    let replica = pair.source.client();
-    pair.source.ask(replica, "REPLCONF capa psync2");
-    let answer = pair.source.ask(replica, "PSYNC ? -1");
-    assert!(answer.starts_with("+FULLRESYNC "), "{answer}");
-    replica
-}
-
 #[test]
 fn a_key_goes_over_with_its_time_to_live() {
     let mut pair = pair();
-    let replica = replica(&mut pair);
+    let replica = pair.source.replica();
     pair.ask("SET k v PX 60000");
     pair.source.read(replica);
     assert_eq!(pair.migrate("MIGRATE 127.0.0.1 7000 k 9 1000"), OK);
@@ -313,7 +303,7 @@ fn a_key_stays_if_the_other_end_is_no_server_of_our_kind() {
 #[test]
 fn nothing_is_deleted_while_writes_are_paused() {
     let mut pair = pair();
-    let replica = replica(&mut pair);
+    let replica = pair.source.replica();
     pair.ask("SET k v");
     pair.source.read(replica);
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
@@ -334,10 +324,7 @@ fn nothing_is_deleted_while_writes_are_paused() {
 
 #[test]
 fn a_node_that_becomes_a_replica_gives_up() {
-    let mut pair = Pair::new(
-        Rig::cluster(support::whole_cluster(), ""),
-        Rig::standalone(""),
-    );
+    let mut pair = Pair::new(Rig::cluster(whole_cluster(), ""), Rig::standalone(""));
     pair.ask("SET k v");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let link = pair.dialled();

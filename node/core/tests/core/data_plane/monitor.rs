@@ -1,9 +1,7 @@
 //! `MONITOR`: what is shown of what others execute.
 
-use crate::support;
-
-use support::Rig;
-use support::net::Net;
+use crate::support::Rig;
+use crate::support::net::Net;
 
 #[test]
 fn commands_are_shown_with_their_time_database_and_client() {
@@ -30,8 +28,7 @@ fn commands_are_shown_with_their_time_database_and_client() {
 
 #[test]
 fn what_is_queued_is_shown_when_it_is_executed() {
-    let mut rig = Rig::standalone("");
-    let (watcher, client) = (rig.client(), rig.client());
+    let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
     rig.ask(client, "MULTI");
     rig.ask(client, "INCR a");
@@ -49,32 +46,26 @@ fn what_is_queued_is_shown_when_it_is_executed() {
 
 #[test]
 fn reset_and_closing_end_it() {
-    let mut rig = Rig::standalone("");
-    let (watcher, client) = (rig.client(), rig.client());
+    let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
     assert_eq!(rig.ask(watcher, "RESET"), "+RESET\r\n");
     rig.ask(client, "SET a 1");
     assert_eq!(rig.read(watcher), "");
     rig.ask(watcher, "MONITOR");
-    rig.plane.handle_closed(rig.now, watcher);
+    rig.disconnect(watcher);
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
 }
 
 #[test]
 fn a_replica_shows_what_its_primary_sends() {
-    let rigs = (0..2).map(|n| {
-        let text = format!("repl-diskless-sync-delay 0\nport {}\n", 7000 + n);
-        Rig::seeded(&text, n + 1)
-    });
-    let mut net = Net::new(rigs.collect());
-    let (client, watcher) = (net.rigs[0].client(), net.rigs[1].client());
-    net.ask(1, watcher, "REPLICAOF 127.0.0.1 7000");
+    let mut net = Net::start(2, "");
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(2500);
-    net.ask(1, watcher, "MONITOR");
-    net.ask(0, client, "SELECT 3");
-    net.ask(0, client, "SET a 1");
+    net.ask(1, "MONITOR");
+    net.ask(0, "SELECT 3");
+    net.ask(0, "SET a 1");
     net.advance_ms(40);
-    let shown = net.rigs[1].read(watcher);
+    let shown = net.read(1);
     assert!(
         shown.ends_with(" [3 127.0.0.1:7000] \"SET\" \"a\" \"1\"\r\n"),
         "{shown}"

@@ -1,19 +1,13 @@
 //! Logs that servers before version 7 have written: scripts stand in them as they were called.
 
-use crate::support;
-
 use shoal_core::{DataPlane, MemoryDisk};
-use shoal_resp::write_command;
-use support::Rig;
-use support::files::fatal;
+
+use crate::support::files::fatal;
+use crate::support::{Rig, config, encode_args};
 
 /// A log with these commands, as a single file.
 fn log(commands: &[&[&str]]) -> MemoryDisk {
-    let mut bytes = Vec::new();
-    for command in commands {
-        let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
-        write_command(&mut bytes, &words);
-    }
+    let bytes: Vec<u8> = commands.iter().copied().flat_map(encode_args).collect();
     let mut disk = MemoryDisk::default();
     disk.put("appendonly.aof", &bytes);
     disk
@@ -21,8 +15,7 @@ fn log(commands: &[&[&str]]) -> MemoryDisk {
 
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nsave \"\"\n{text}");
-    let mut rig = Rig::from_disk(&text, disk);
-    rig.settle();
+    let rig = Rig::boot(&text, disk);
     assert!(!fatal(&rig), "{:?}", rig.log);
     rig
 }
@@ -56,8 +49,7 @@ fn scripts_of_a_log_are_run() {
         &["EXEC"],
         &["SET", "c", "1"],
     ]);
-    let mut rig = start("", disk);
-    let client = rig.client();
+    let (mut rig, [client]) = start("", disk).with_clients();
     rig.ask(client, "SELECT 3");
     assert_eq!(
         rig.ask(client, "MGET a c half"),
@@ -90,8 +82,7 @@ fn while_a_slow_script_of_a_log_runs_clients_are_told_of_the_loading() {
         &["SET", "b", "1"],
     ]);
     let text = "appendonly yes\nsave \"\"\nbusy-reply-threshold 1";
-    let mut rig = Rig::from_disk(text, disk);
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::from_disk(text, disk).with_clients();
     let (mut turns, mut told) = (0, false);
     while rig.ask(client, "PING") != "+PONG\r\n" {
         told |= rig.logged("Slow script detected");
@@ -115,21 +106,19 @@ fn evalsha_in_aof_finds_script_after_many_other_scripts() {
     commands.extend(others.iter().map(|script| ["EVAL", script, "0"]));
     commands.push(["EVALSHA", &sha, "0"]);
     let commands: Vec<&[&str]> = commands.iter().map(|words| &words[..]).collect();
-    let mut rig = start("", log(&commands));
-    let client = rig.client();
+    let (mut rig, [client]) = start("", log(&commands)).with_clients();
     assert_eq!(rig.ask(client, "GET n"), "$1\r\n2\r\n");
 }
 
 #[test]
 fn eval_in_aof_after_refused_eval_is_cached_under_its_own_sha() {
     let mut rig = Rig::standalone("");
-    rig.plane = DataPlane::from_disk(support::config("appendonly yes"), 2, rig.now);
+    rig.plane = DataPlane::from_disk(config("appendonly yes"), 2, rig.now);
     rig.disk = log(&[&["EVAL", "return redis.call('incr', 'n')", "0"]]);
     rig.disk_stalls = true;
     let client = rig.client();
     assert!(rig.ask(client, "EVAL return(7) 0").starts_with("-LOADING "));
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.ask(client, "EVAL return(7) 0"), ":7\r\n");
     assert_eq!(rig.ask(client, "GET n"), "$1\r\n1\r\n");
 }

@@ -1,13 +1,10 @@
 //! Bytes in, replies out: pipelines, pieces, order, and the commands about the connection itself.
 
-use crate::support;
-
-use support::{Rig, encode, whole_cluster};
+use crate::support::{Rig, encode, whole_cluster};
 
 #[test]
 fn a_pipeline_is_executed_whole_and_answered_in_order() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let pipeline = [
         encode("SET k 1"),
         encode("INCR k"),
@@ -32,8 +29,7 @@ fn input_may_be_cut_anywhere() {
     .concat();
     let expected = "+OK\r\n+PONG\r\n$5\r\nvalue\r\n";
     for size in 1..pipeline.len() {
-        let mut rig = Rig::cluster(whole_cluster(), "");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         let answer: String = pipeline
             .chunks(size)
             .map(|piece| rig.send(client, piece))
@@ -44,8 +40,7 @@ fn input_may_be_cut_anywhere() {
 
 #[test]
 fn row_14_empty_requests_between_others() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mixed = b"*0\r\n\r\n*-1\r\n*1\r\n$4\r\nPING\r\n\r\n   \r\n*0\r\nPING\r\n*-1\r\n*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
     assert_eq!(rig.send(client, mixed), "+PONG\r\n+PONG\r\n$1\r\nx\r\n");
     for size in 1..mixed.len() {
@@ -62,8 +57,7 @@ fn row_14_empty_requests_between_others() {
 
 #[test]
 fn unknown_commands_and_wrong_counts_say_so() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (command, answer) in [
         (
             "NOSUCH a b",
@@ -122,8 +116,7 @@ fn unknown_commands_and_wrong_counts_say_so() {
 
 #[test]
 fn hello_answers_a_map_of_seven_in_either_version() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     let body = |proto: u8| {
         format!(
             "$6\r\nserver\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.7\r\n$5\r\nproto\r\n:{proto}\r\n$2\r\nid\r\n:1\r\n\
@@ -143,11 +136,10 @@ fn hello_answers_a_map_of_seven_in_either_version() {
 
 #[test]
 fn quit_is_answered_and_closes_and_nothing_behind_it_runs() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.send(client, b"QUIT\r\nSET k 1\r\n"), "+OK\r\n");
     assert!(rig.closed.contains(&client));
-    rig.plane.handle_closed(rig.now, client);
+    rig.disconnect(client);
     let other = rig.client();
     assert_eq!(rig.ask(other, "EXISTS k"), ":0\r\n");
     assert_eq!(
@@ -159,8 +151,7 @@ fn quit_is_answered_and_closes_and_nothing_behind_it_runs() {
 
 #[test]
 fn replies_can_be_switched_off_and_skipped() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let commands = [
         "CLIENT REPLY SKIP",
         "SET k 1",
@@ -215,8 +206,7 @@ fn clients_are_listed_and_killed() {
 
 #[test]
 fn an_idle_connection_keeps_no_large_buffer() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let big = vec![b'x'; 1 << 20];
     let mut request = Vec::new();
     shoal_resp::write_command(&mut request, &[b"SET", b"big", &big]);
@@ -234,8 +224,7 @@ fn an_idle_connection_keeps_no_large_buffer() {
 
 #[test]
 fn time_lolwut_and_info_answer() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "TIME"),
         "*2\r\n$10\r\n1767225600\r\n$1\r\n0\r\n"
@@ -270,8 +259,7 @@ fn time_lolwut_and_info_answer() {
 
 #[test]
 fn info_counts_fields_that_expire_in_the_words_of_both_families() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "HSETEX h EX 100 FIELDS 1 a 1");
     rig.ask(client, "HSETEX h EX 0 FIELDS 2 a 1 c 1");
     rig.ask(client, "HSETEX h EX 100 FIELDS 1 a 1");
@@ -289,8 +277,7 @@ fn info_counts_fields_that_expire_in_the_words_of_both_families() {
 #[test]
 fn a_hundred_thousand_fields_expire_in_a_fifth_of_a_second() {
     for (hashes, fields) in [(20_000, 5), (10, 10_000)] {
-        let mut rig = Rig::standalone("");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("").with_clients();
         let pairs: String = (0..fields).map(|field| format!(" f{field} v")).collect();
         for hash in 0..hashes {
             let command = format!("HSETEX h{hash} PX 50 FIELDS {fields}{pairs}");
@@ -304,8 +291,7 @@ fn a_hundred_thousand_fields_expire_in_a_fifth_of_a_second() {
 
 #[test]
 fn config_is_read_and_set() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG GET maxclients"),
         "*2\r\n$10\r\nmaxclients\r\n$5\r\n10000\r\n"
@@ -324,8 +310,7 @@ fn config_is_read_and_set() {
 
 #[test]
 fn errors_are_counted_once_by_either_way() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET k text");
     rig.ask(client, "INCR k");
     // A pause of writes sends even reads the careful way.

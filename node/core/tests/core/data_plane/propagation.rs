@@ -2,21 +2,17 @@
 //! every entry whose commands exist here is replayed in order, and the stream must be the same command by
 //! command. Points in time that depend on the clock are compared as such.
 
-use crate::support;
-
 use serde_json::Value;
 use shoal_core::{ClientId, DataEvent, LinkInput};
 use shoal_keyspace::command::{CommandFlags, lookup};
 use shoal_resp::{Limits, Progress, RequestParser};
-use support::Rig;
+
+use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
 /// A server with a replica that has got its (empty) snapshot.
 fn server() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
-    let (client, replica) = (rig.client(), rig.client());
-    rig.ask(replica, "REPLCONF capa psync2");
-    let answer = rig.ask(replica, "PSYNC ? -1");
-    assert!(answer.starts_with("+FULLRESYNC "), "{answer}");
+    let (client, replica) = (rig.client(), rig.replica());
     (rig, client, replica)
 }
 
@@ -34,11 +30,6 @@ fn commands(bytes: &[u8]) -> Vec<Vec<String>> {
     }
     assert_eq!(at, bytes.len(), "whole commands only");
     found
-}
-
-/// The captures write bytes above 127 as latin-1 characters.
-fn latin1(word: &str) -> Vec<u8> {
-    word.chars().map(|c| c as u8).collect()
 }
 
 /// Times to come differ with the clock; the far one of the captures does not.
@@ -162,10 +153,7 @@ fn the_stream_is_the_captured_one() {
             rig.read_bytes(replica);
         }
         for command in &asked {
-            let args: Vec<Vec<u8>> = command.iter().map(|word| latin1(word)).collect();
-            let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
-            let mut request = Vec::new();
-            shoal_resp::write_command(&mut request, &args);
+            let request = encode_args(command.iter().map(|word| latin1(word)));
             let asker = match waits(command) && !in_transaction {
                 true => rig.client(),
                 false => client,
@@ -293,7 +281,7 @@ fn a_transaction_is_framed_if_it_is_more_than_one_command() {
 
 #[test]
 fn lost_slots_are_deleted_on_replicas_key_by_key() {
-    let mut rig = Rig::cluster(support::whole_cluster(), "repl-diskless-sync no");
+    let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.client());
     rig.ask(client, "SET {foo}1 x");
     rig.ask(replica, "PSYNC ? -1");
@@ -307,8 +295,7 @@ fn lost_slots_are_deleted_on_replicas_key_by_key() {
 
 #[test]
 fn nothing_is_recorded_while_nobody_listens() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for _ in 0..10 {
         rig.ask(client, "INCR n");
     }

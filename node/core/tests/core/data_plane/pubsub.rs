@@ -1,13 +1,12 @@
 //! Publish and subscribe: who hears what, what a subscriber may say, and what becomes of channels whose slot goes.
 
-use crate::support;
-
 use core::time::Duration;
 
 use bytes::Bytes;
 use shoal_core::{ToControl, ToData};
-use shoal_slots::{ClusterState, ClusterView, SlotSet};
-use support::{Rig, encode, node, whole_cluster};
+use shoal_slots::SlotSet;
+
+use crate::support::{Rig, encode, info_field, split_cluster, whole_cluster};
 
 /// An array of bulk strings and numbers, as RESP2 shows a message.
 fn message(parts: &[&str]) -> String {
@@ -22,8 +21,7 @@ fn message(parts: &[&str]) -> String {
 
 #[test]
 fn subscribers_and_fitting_patterns_hear_a_message() {
-    let mut rig = Rig::standalone("");
-    let (by_name, by_pattern, speaker) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [by_name, by_pattern, speaker]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(by_name, "SUBSCRIBE news sport"),
         message(&["subscribe", "news", ":1"]) + &message(&["subscribe", "sport", ":2"])
@@ -43,8 +41,7 @@ fn subscribers_and_fitting_patterns_hear_a_message() {
 
 #[test]
 fn one_who_subscribes_twice_hears_once() {
-    let mut rig = Rig::standalone("");
-    let (listener, speaker) = (rig.client(), rig.client());
+    let (mut rig, [listener, speaker]) = Rig::standalone("").with_clients();
     rig.ask(listener, "SUBSCRIBE a a");
     assert_eq!(rig.ask(speaker, "PUBLISH a x"), ":1\r\n");
     assert_eq!(rig.read(listener), message(&["message", "a", "x"]));
@@ -52,8 +49,7 @@ fn one_who_subscribes_twice_hears_once() {
 
 #[test]
 fn unsubscribing_counts_down_and_without_names_ends_all() {
-    let mut rig = Rig::standalone("");
-    let listener = rig.client();
+    let (mut rig, [listener]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(listener, "UNSUBSCRIBE"),
         "*3\r\n$11\r\nunsubscribe\r\n$-1\r\n:0\r\n"
@@ -77,8 +73,7 @@ fn unsubscribing_counts_down_and_without_names_ends_all() {
 
 #[test]
 fn in_resp2_a_subscriber_says_little_in_resp3_everything() {
-    let mut rig = Rig::standalone("");
-    let (old, new, speaker) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [old, new, speaker]) = Rig::standalone("").with_clients();
     rig.ask(old, "SUBSCRIBE a");
     assert_eq!(
         rig.ask(old, "GET k"),
@@ -106,8 +101,7 @@ fn in_resp2_a_subscriber_says_little_in_resp3_everything() {
 
 #[test]
 fn pubsub_tells_who_listens() {
-    let mut rig = Rig::standalone("");
-    let (a, b, asker) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [a, b, asker]) = Rig::standalone("").with_clients();
     rig.ask(a, "SUBSCRIBE x1 y");
     rig.ask(b, "SUBSCRIBE x1");
     rig.ask(b, "PSUBSCRIBE p*");
@@ -126,7 +120,7 @@ fn pubsub_tells_who_listens() {
     );
     let list = rig.ask(asker, "CLIENT LIST TYPE pubsub");
     assert!(list.contains("flags=P db=0 sub=1 psub=1 ssub=1"), "{list}");
-    rig.plane.handle_closed(rig.now, b);
+    rig.disconnect(b);
     assert_eq!(rig.ask(asker, "PUBSUB NUMSUB x1"), message(&["x1", ":1"]));
     assert_eq!(rig.ask(asker, "PUBSUB NUMPAT"), ":0\r\n");
 }
@@ -164,8 +158,7 @@ fn what_happens_to_keys_is_published_if_asked_for() {
 
 #[test]
 fn in_a_cluster_messages_go_over_the_bus_and_come_from_there() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let (listener, speaker) = (rig.client(), rig.client());
+    let (mut rig, [listener, speaker]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(listener, "SUBSCRIBE a");
     rig.ask(listener, "SSUBSCRIBE a");
     rig.messages();
@@ -191,22 +184,15 @@ fn in_a_cluster_messages_go_over_the_bus_and_come_from_there() {
 
 #[test]
 fn subscribers_of_a_slot_that_goes_are_told() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let (listener, stranger) = (rig.client(), rig.client());
+    let (mut rig, [listener, stranger]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(listener, "SSUBSCRIBE a");
-    rig.control(ToData::View(std::sync::Arc::new(someone_elses_cluster())));
+    rig.control(ToData::View(std::sync::Arc::new(split_cluster(
+        &SlotSet::new(),
+        Some(&SlotSet::full()),
+    ))));
     assert_eq!(rig.read(listener), message(&["sunsubscribe", "a", ":0"]));
     let moved = rig.ask(stranger, "SSUBSCRIBE a");
     assert!(moved.starts_with("-MOVED 15495 127.0.0.1:21301"), "{moved}");
-}
-
-/// A cluster in which another node owns every slot.
-fn someone_elses_cluster() -> ClusterView {
-    let mut builder = ClusterView::builder(node(0));
-    let other = builder.add(node(1)).expect("a place");
-    builder.table_mut().assign(&SlotSet::full(), other);
-    builder.state(ClusterState::Ok);
-    builder.build()
 }
 
 #[test]
@@ -224,16 +210,9 @@ fn a_subscriber_that_does_not_read_is_cut_off() {
 /// What was published counts as memory of the bus until its links have sent it.
 #[test]
 fn memory_of_the_bus_is_what_waits_for_it() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
-    let buffers = |info: &str| {
-        let line = info
-            .lines()
-            .find_map(|line| line.strip_prefix("mem_cluster_links:"));
-        line.and_then(|bytes| bytes.parse::<u64>().ok())
-    };
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.control(ToData::BusBuffers(500));
-    assert_eq!(buffers(&rig.ask(client, "INFO memory")), Some(500));
+    assert_eq!(rig.stat(client, "mem_cluster_links"), 500);
     for command in [
         "MULTI",
         "PUBLISH news hello",
@@ -242,15 +221,15 @@ fn memory_of_the_bus_is_what_waits_for_it() {
     ] {
         rig.ask(client, command);
     }
-    assert_eq!(buffers(&rig.ask(client, "EXEC")), Some(518));
+    let info = rig.ask(client, "EXEC");
+    assert_eq!(info_field(&info, "mem_cluster_links"), Some("518"));
     while rig.plane.poll_to_control().is_some() {}
-    assert_eq!(buffers(&rig.ask(client, "INFO memory")), Some(500));
+    assert_eq!(rig.stat(client, "mem_cluster_links"), 500);
 }
 
 #[test]
 fn all_subscribers_share_one_copy_of_a_message() {
-    let mut rig = Rig::standalone("");
-    let publisher = rig.client();
+    let (mut rig, [publisher]) = Rig::standalone("").with_clients();
     let subscribers = [(); 50].map(|()| rig.client());
     for subscriber in subscribers {
         rig.ask(subscriber, "SUBSCRIBE news");
@@ -266,15 +245,14 @@ fn shared_messages_and_replies_keep_their_order_however_they_are_taken() {
     let large = "x".repeat(20_000);
     // Every sequence of five steps: a short message, a large one, a reply, a partial write.
     for steps in 0..1 << 10 {
-        let mut rig = Rig::standalone("");
-        let (subscriber, publisher) = (rig.client(), rig.client());
+        let (mut rig, [subscriber, publisher]) = Rig::standalone("").with_clients();
         rig.ask(subscriber, "SUBSCRIBE c");
         let (mut wanted, mut got) = (String::new(), Vec::new());
         for nth in 0..5 {
             match steps >> (2 * nth) & 3 {
                 0 => got.extend(rig.plane.take_output(subscriber, 7).unwrap_or_default()),
                 1 => {
-                    rig.plane.handle_input(rig.now, subscriber, &encode("PING"));
+                    rig.write(subscriber, &encode("PING"));
                     wanted += &message(&["pong", ""]);
                 }
                 kind => {

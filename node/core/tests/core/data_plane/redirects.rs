@@ -4,15 +4,14 @@
 //! There, A (21300) owns slots 0 to 5460 with the keys `{06S}0..2` in slot 0, B (21301) and C (21302) own the
 //! rest, and another node is a replica of A.
 
-use crate::support;
-
 use std::sync::Arc;
 
 use serde_json::Value;
 use shoal_core::{ClientId, PeerInfo, ToData};
 use shoal_keyspace::command::lookup;
 use shoal_slots::{ClusterState, ClusterView, Role, RouteOptions, Slot, SlotSet};
-use support::{Rig, encode, node};
+
+use crate::support::{Rig, encode, encode_args, node, node_id};
 
 const A: u8 = 0;
 const B: u8 = 1;
@@ -71,11 +70,7 @@ fn view(me: u8, special: Special) -> ClusterView {
 
 fn captures() -> Vec<Value> {
     let text = include_str!("../../data/redirects-7.2.6.json");
-    serde_json::from_str::<Value>(text)
-        .expect("json")
-        .as_array()
-        .expect("a list")
-        .clone()
+    serde_json::from_str(text).expect("a JSON list")
 }
 
 /// Replays one captured dialogue; commands that are not in the table are left out. Returns how many were replayed.
@@ -109,16 +104,11 @@ fn request(command: &str) -> Vec<u8> {
     };
     let (value, rest) = script.split_once(' ').expect("a script with arguments");
     let script = format!("return {value}");
-    let mut bytes = Vec::new();
-    let words = [name, &script].into_iter().chain(rest.split(' '));
-    let words: Vec<&[u8]> = words.map(str::as_bytes).collect();
-    shoal_resp::write_command(&mut bytes, &words);
-    bytes
+    encode_args([name, &script].into_iter().chain(rest.split(' ')))
 }
 
 fn rig(me: u8, special: Special) -> (Rig, ClientId) {
-    let mut rig = Rig::cluster(view(A, Special::default()), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(view(A, Special::default()), "").with_clients();
     if me == A || me == 3 {
         for n in 0..3 {
             assert_eq!(rig.ask(client, &format!("SET {{06S}}{n} v{n}")), "+OK\r\n");
@@ -127,7 +117,7 @@ fn rig(me: u8, special: Special) -> (Rig, ClientId) {
     rig.control(ToData::View(Arc::new(view(me, special))));
     if me == 3 {
         rig.control(ToData::BecomeReplicaOf {
-            primary: support::node_id(b'a'),
+            primary: node_id(b'a'),
             host: "127.0.0.1".into(),
             port: 21300,
         });
@@ -303,8 +293,7 @@ fn unassigned_slots_are_not_served() {
 
 #[test]
 fn a_fresh_node_serves_nothing() {
-    let mut rig = Rig::standalone("cluster-enabled yes");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("cluster-enabled yes").with_clients();
     for (command, answer) in [
         ("GET foo", "-CLUSTERDOWN Hash slot not served\r\n"),
         ("SELECT 1", "-ERR SELECT is not allowed in cluster mode\r\n"),

@@ -1,8 +1,6 @@
 //! Commands under other names, and modules, which there are none of.
 
-use crate::support;
-
-use support::{Rig, encode};
+use crate::support::{Rig, encode};
 
 #[test]
 fn a_renamed_command_answers_to_its_new_name_only() {
@@ -31,8 +29,7 @@ fn a_renamed_command_answers_to_its_new_name_only() {
 
 #[test]
 fn permissions_go_by_the_old_name() {
-    let mut rig = Rig::standalone("rename-command GET fetch\n");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("rename-command GET fetch\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get ~*");
     rig.ask(client, "AUTH alice x");
     assert_eq!(rig.ask(client, "FETCH a"), "$-1\r\n");
@@ -44,8 +41,7 @@ fn permissions_go_by_the_old_name() {
 
 #[test]
 fn there_are_no_modules() {
-    let mut rig = Rig::standalone("enable-module-command yes\n");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("enable-module-command yes\n").with_clients();
     assert_eq!(rig.ask(client, "MODULE LIST"), "*0\r\n");
     assert_eq!(
         rig.ask(client, "MODULE LOAD /tmp/x.so"),
@@ -56,8 +52,7 @@ fn there_are_no_modules() {
         rig.ask(client, "MODULE UNLOAD x"),
         "-ERR Error unloading module: no such module with that name\r\n"
     );
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(
         rig.ask(client, "MODULE LOAD x")
             .starts_with("-ERR MODULE command not allowed.")

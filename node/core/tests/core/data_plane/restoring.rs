@@ -1,10 +1,9 @@
 //! `RESTORE` of large values and `DUMP` of long strings: in steps, between which others are served.
 
-use crate::support;
-
 use shoal_core::ClientId;
 use shoal_rdb::dump;
-use support::Rig;
+
+use crate::support::Rig;
 
 const FIELDS: usize = 100_000;
 
@@ -29,8 +28,7 @@ fn restore(rig: &mut Rig, client: ClientId, key: &str, payload: &[u8]) -> String
 
 #[test]
 fn others_go_on_while_a_large_value_is_restored() {
-    let mut rig = Rig::standalone("");
-    let (client, second, other) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [client, second, other]) = Rig::standalone("").with_clients();
     let payload = payload(false);
     assert_eq!(restore(&mut rig, client, "a", &payload), "");
     assert_eq!(restore(&mut rig, second, "b", &payload), "");
@@ -48,8 +46,7 @@ fn others_go_on_while_a_large_value_is_restored() {
 
 #[test]
 fn what_will_be_refused_is_not_unpacked_before() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     let payload = payload(false);
     let busy = "-BUSYKEY Target key name already exists.\r\n";
@@ -58,8 +55,7 @@ fn what_will_be_refused_is_not_unpacked_before() {
 
 #[test]
 fn a_field_that_is_there_twice_is_found_when_it_is_added() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(restore(&mut rig, client, "a", &payload(true)), "");
     rig.advance_ms(100);
     assert_eq!(rig.read(client), "-ERR Bad data format\r\n");
@@ -68,13 +64,12 @@ fn a_field_that_is_there_twice_is_found_when_it_is_added() {
 
 #[test]
 fn one_who_leaves_lets_the_next_begin() {
-    let mut rig = Rig::standalone("");
-    let (client, second) = (rig.client(), rig.client());
+    let (mut rig, [client, second]) = Rig::standalone("").with_clients();
     let payload = payload(false);
     restore(&mut rig, client, "a", &payload);
     restore(&mut rig, second, "b", &payload);
     rig.advance_ms(1);
-    rig.plane.handle_closed(rig.now, client);
+    rig.disconnect(client);
     rig.advance_ms(100);
     assert_eq!(rig.read(second), "+OK\r\n");
     assert_eq!(rig.ask(second, "EXISTS a b"), ":1\r\n");
@@ -82,8 +77,7 @@ fn one_who_leaves_lets_the_next_begin() {
 
 #[test]
 fn a_transaction_restores_in_one_go() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(
         restore(&mut rig, client, "a", &payload(false)),
@@ -94,8 +88,7 @@ fn a_transaction_restores_in_one_go() {
 
 /// A node with a string of two megabytes under `a`, and a client whose `DUMP a` is under way.
 fn dumping() -> (Rig, ClientId, ClientId) {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "SETRANGE a 2000000 end");
     assert_eq!(rig.ask(client, "DUMP a"), "");
     (rig, client, other)

@@ -1,12 +1,11 @@
 //! `SAVE`, `BGSAVE` and what follows them: the file, the status, refused writes; and errors of the disk at every step.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{DataEvent, MemoryDisk, ShutdownRequest};
-use support::Rig;
-use support::files::{digest, full, info};
+
+use crate::support::Rig;
+use crate::support::files::{digest, full, info};
 
 const TEMP: &str = "temp-0.rdb";
 
@@ -22,22 +21,19 @@ fn rig(text: &str) -> Rig {
 
 /// The digest of a server that starts with this disk.
 fn digest_after_restart(disk: &MemoryDisk) -> String {
-    let mut rig = Rig::from_disk("enable-debug-command yes", disk.clone());
-    rig.settle();
+    let mut rig = Rig::boot("enable-debug-command yes", disk.clone());
     digest(&mut rig)
 }
 
 #[test]
 fn what_is_saved_is_there_after_a_restart() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "SAVE"), "");
     let other = rig.client();
     assert_eq!(rig.ask(other, "GET nothing"), "$-1\r\n");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.read(client), "+OK\r\n");
     assert!(rig.logged("DB saved on disk"));
     assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "0");
@@ -48,8 +44,7 @@ fn what_is_saved_is_there_after_a_restart() {
 
 #[test]
 fn a_background_save_shows_the_moment_when_it_began() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "BGSAVE"), "+Background saving started\r\n");
@@ -64,8 +59,7 @@ fn a_background_save_shows_the_moment_when_it_began() {
     );
     rig.ask(client, "DEL list");
     rig.ask(client, "SET key:5 changed");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert!(rig.logged("Background saving terminated with success"));
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
@@ -78,8 +72,7 @@ fn a_background_save_shows_the_moment_when_it_began() {
 fn an_error_at_any_step_leaves_the_old_file_and_no_other() {
     let mut steps = 0;
     loop {
-        let mut rig = rig("");
-        let client = rig.client();
+        let (mut rig, [client]) = rig("").with_clients();
         rig.ask(client, "SAVE");
         rig.settle();
         rig.read(client);
@@ -115,8 +108,7 @@ fn an_error_at_any_step_leaves_the_old_file_and_no_other() {
 fn a_crash_at_any_step_leaves_the_old_file_or_the_new_one() {
     let mut steps = 0;
     loop {
-        let mut rig = rig("");
-        let client = rig.client();
+        let (mut rig, [client]) = rig("").with_clients();
         rig.ask(client, "SAVE");
         rig.settle();
         let old = digest(&mut rig);
@@ -143,8 +135,7 @@ fn a_crash_at_any_step_leaves_the_old_file_or_the_new_one() {
 
 #[test]
 fn writes_are_refused_while_saving_fails_and_somebody_relies_on_it() {
-    let mut rig = rig("save 3600 1");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("save 3600 1").with_clients();
     rig.disk.fail_after(0, full());
     rig.ask(client, "BGSAVE");
     rig.settle();
@@ -166,21 +157,18 @@ fn writes_are_refused_while_saving_fails_and_somebody_relies_on_it() {
 
 #[test]
 fn a_failed_save_answers_with_an_error() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(1, full());
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "SAVE"), "");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(rig.read(client), "-ERR\r\n");
     assert!(rig.logged("Write error while saving DB to the disk(write): No space left on device"));
 }
 
 #[test]
 fn save_points_are_looked_at_in_every_turn() {
-    let mut rig = rig("save 5 2000");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("save 5 2000").with_clients();
     rig.advance(Duration::from_secs(10));
     assert_eq!(info(&mut rig, "rdb_saves"), "0");
     rig.ask(client, "DEBUG POPULATE 3000 more");
@@ -197,7 +185,7 @@ fn save_points_are_looked_at_in_every_turn() {
 fn after_a_failure_nothing_is_tried_for_five_seconds() {
     let mut rig = rig("save 1 1\nstop-writes-on-bgsave-error no");
     rig.disk.fail_after(0, full());
-    rig.advance(Duration::from_millis(2100));
+    rig.advance_ms(2100);
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "err");
     rig.advance(Duration::from_secs(5));
     assert_eq!(info(&mut rig, "rdb_saves"), "1");
@@ -208,8 +196,7 @@ fn after_a_failure_nothing_is_tried_for_five_seconds() {
 
 #[test]
 fn flushall_stops_a_background_save_and_empties_the_file() {
-    let mut rig = rig("rdb-key-save-delay 1000");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
     rig.ask(client, "BGSAVE");
     rig.settle();
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
@@ -228,8 +215,7 @@ fn flushall_stops_a_background_save_and_empties_the_file() {
 
 #[test]
 fn flushall_empties_the_file_too() {
-    let mut rig = rig("save 3600 1");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("save 3600 1").with_clients();
     rig.ask(client, "SAVE");
     rig.settle();
     let full = rig.disk.file("dump.rdb").unwrap().len();
@@ -243,38 +229,35 @@ fn flushall_empties_the_file_too() {
 
 #[test]
 fn a_delay_per_key_is_kept_without_sleeping() {
-    let mut rig = rig("rdb-key-save-delay 1000");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
     rig.ask(client, "BGSAVE");
-    rig.advance(Duration::from_millis(500));
+    rig.advance_ms(500);
     let processed: u64 = info(&mut rig, "current_save_keys_processed")
         .parse()
         .unwrap();
     assert!((450..=550).contains(&processed), "{processed}");
     assert_eq!(info(&mut rig, "current_save_keys_total"), "1002");
-    rig.advance(Duration::from_millis(600));
+    rig.advance_ms(600);
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_time_sec"), "1");
 }
 
 #[test]
 fn within_a_transaction_a_background_save_is_scheduled() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "BGSAVE"), "+QUEUED\r\n");
     assert_eq!(
         rig.ask(client, "EXEC"),
         "*1\r\n+Background saving scheduled\r\n"
     );
-    rig.advance(Duration::from_millis(200));
+    rig.advance_ms(200);
     assert_eq!(info(&mut rig, "rdb_saves"), "1");
 }
 
 #[test]
 fn the_last_file_is_written_before_the_end() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "SHUTDOWN SAVE"), "");
@@ -284,8 +267,7 @@ fn the_last_file_is_written_before_the_end() {
     let other = rig.client();
     assert_eq!(rig.ask(other, "SET too late"), "");
     assert_eq!(rig.ask(other, "GET nothing"), "");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert!(ends(&rig));
     rig.disk.crash();
     assert_eq!(digest_after_restart(&rig.disk), before);
@@ -293,8 +275,7 @@ fn the_last_file_is_written_before_the_end() {
 
 #[test]
 fn an_end_without_a_file_is_refused_unless_forced() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(0, full());
     assert_eq!(
         rig.ask(client, "SHUTDOWN SAVE"),
@@ -311,8 +292,7 @@ fn an_end_without_a_file_is_refused_unless_forced() {
 
 #[test]
 fn the_end_waits_for_replicas_until_patience_ends() {
-    let mut rig = rig("shutdown-timeout 3");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("shutdown-timeout 3").with_clients();
     let replica = rig.client();
     rig.ask(replica, "PSYNC ? -1");
     rig.settle();
@@ -329,8 +309,7 @@ fn the_end_waits_for_replicas_until_patience_ends() {
 #[test]
 fn an_end_saves_if_there_are_save_points() {
     for (text, saves) in [("save 3600 1", true), ("", false)] {
-        let mut rig = rig(text);
-        let client = rig.client();
+        let (mut rig, [client]) = rig(text).with_clients();
         rig.ask(client, "SHUTDOWN");
         rig.settle();
         assert!(ends(&rig));
@@ -341,8 +320,7 @@ fn an_end_saves_if_there_are_save_points() {
 
 #[test]
 fn an_end_before_the_file_was_looked_for_leaves_it_alone() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "SAVE");
     rig.settle();
     let file = rig.disk.file("dump.rdb").map(<[u8]>::to_vec);
@@ -358,8 +336,7 @@ fn an_end_before_the_file_was_looked_for_leaves_it_alone() {
 
 #[test]
 fn a_signal_waits_while_cron_is_paused_and_can_be_taken_back() {
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "DEBUG PAUSE-CRON 1");
     let signal = |rig: &mut Rig| {
         rig.plane
@@ -380,13 +357,12 @@ fn a_signal_waits_while_cron_is_paused_and_can_be_taken_back() {
 
 fn ends(rig: &Rig) -> bool {
     let end = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
-    rig.events.iter().any(end)
+    rig.has_event(end)
 }
 
 #[test]
 fn what_a_snapshot_keeps_is_known() {
-    let mut rig = rig("databases 2");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("databases 2").with_clients();
     let number = |rig: &mut Rig, field: &str| info(rig, field).parse::<u64>().expect(field);
     assert_eq!(number(&mut rig, "current_cow_size"), 0);
     rig.ask(client, "CONFIG SET rdb-key-save-delay 1000");
@@ -418,8 +394,7 @@ fn what_a_snapshot_keeps_is_known() {
 #[test]
 fn a_background_save_can_be_given_up() {
     const NOTHING: &str = "-ERR Background saving is currently not in progress or scheduled\r\n";
-    let mut rig = rig("");
-    let client = rig.client();
+    let (mut rig, [client]) = rig("").with_clients();
     assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
     rig.ask(client, "CONFIG SET rdb-key-save-delay 1000000");
     rig.ask(client, "BGSAVE");
@@ -504,7 +479,6 @@ fn nobody_waits_long_for_a_snapshot_that_waits_for_the_disk() {
     assert_eq!(rig.read(client), "");
     rig.advance_ms(300);
     assert_eq!(rig.read(client), ":0\r\n");
-    rig.disk_stalls = false;
-    rig.settle();
+    rig.resume_disk();
     assert_eq!(digest_after_restart(&rig.disk), before);
 }

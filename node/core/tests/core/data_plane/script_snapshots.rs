@@ -1,7 +1,6 @@
 //! A snapshot never starts between two slices of a script.
 
 use shoal_core::{ClientId, MemoryDisk};
-use shoal_resp::write_command;
 
 use crate::support::Rig;
 use crate::support::files::{ask, info};
@@ -11,15 +10,12 @@ const SCRIPT: &str =
     "redis.call('incr', 'n') for _ = 1, 30000000 do end return redis.call('incr', 'n')";
 
 fn start(config: &str, disk: MemoryDisk) -> Rig {
-    let mut rig = Rig::from_disk(&format!("hz 500\n{config}"), disk);
-    rig.settle();
-    rig
+    Rig::boot(&format!("hz 500\n{config}"), disk)
 }
 
 fn begin_script(rig: &mut Rig) -> ClientId {
-    let (client, mut command) = (rig.client(), Vec::new());
-    write_command(&mut command, &[b"EVAL", SCRIPT.as_bytes(), b"0"]);
-    assert_eq!(rig.send(client, &command), "");
+    let client = rig.client();
+    assert_eq!(rig.call(client, &[b"EVAL", SCRIPT.as_bytes(), b"0"]), "");
     client
 }
 
@@ -51,8 +47,7 @@ fn aof_rewrite_due_during_script_applies_its_writes_once() {
 
 #[test]
 fn save_point_reached_during_script_saves_all_its_writes() {
-    let mut rig = start("save 1 1", MemoryDisk::default());
-    let operator = rig.client();
+    let (mut rig, [operator]) = start("save 1 1", MemoryDisk::default()).with_clients();
     ask(&mut rig, operator, "SET other 1");
     rig.advance_ms(1995);
     let client = begin_script(&mut rig);

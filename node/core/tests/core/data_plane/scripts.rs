@@ -1,35 +1,22 @@
 //! Scripts and functions on the data plane: what they answer, what replicas are told of them, and what others are told
 //! while one takes long.
 
-use crate::support;
-
 use serde_json::Value;
 use shoal_core::{ClientId, ToControl, ToData};
-use shoal_resp::write_command;
-use support::{Rig, whole_cluster};
+
+use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
 const XREAD_BLOCK: &str = "return redis.call('xread','block',0,'streams','st','$')";
 
 /// The reply to a command of these words.
 fn call(rig: &mut Rig, client: ClientId, words: &[&str]) -> String {
-    let words: Vec<Vec<u8>> = words.iter().map(|word| latin1(word)).collect();
-    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-    let mut command = Vec::new();
-    write_command(&mut command, &words);
-    rig.send(client, &command)
-}
-
-/// The captures write bytes above 127 as latin-1 characters.
-fn latin1(text: &str) -> Vec<u8> {
-    text.chars().map(|c| c as u8).collect()
+    rig.send(client, &encode_args(words.iter().copied().map(latin1)))
 }
 
 /// A server with a replica that has got its (empty) snapshot, and all that came since as one text.
 fn with_replica() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
-    let (client, replica) = (rig.client(), rig.client());
-    rig.ask(replica, "REPLCONF capa psync2");
-    rig.ask(replica, "PSYNC ? -1");
+    let (client, replica) = (rig.client(), rig.replica());
     rig.settle();
     rig.read(replica);
     (rig, client, replica)
@@ -49,17 +36,12 @@ fn scripts_answer_as_the_reference_server_did() {
     let text = include_str!("../../data/scripts-7.2.6.json");
     let captured: Vec<Value> = serde_json::from_str(text).expect("the capture is JSON");
     for (version, field) in [("2", "resp2"), ("3", "resp3")] {
-        let mut rig = Rig::standalone("");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("").with_clients();
         call(&mut rig, client, &["HELLO", version]);
         for entry in &captured {
             let script = entry["script"].as_str().expect("a script");
             let words = ["EVAL", script, "2", "k1", "k2", "a1", "7"];
-            let mut command = Vec::new();
-            let words: Vec<Vec<u8>> = words.iter().map(|word| latin1(word)).collect();
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            write_command(&mut command, &words);
-            rig.plane.handle_input(rig.now, client, &command);
+            rig.write(client, &encode_args(words.map(latin1)));
             let reply: String = rig
                 .read_bytes(client)
                 .iter()
@@ -129,24 +111,21 @@ fn libraries_are_told_to_replicas_and_scripts_are_not() {
         call(&mut rig, client, &["FCALL", "F", "0", "x"]),
         "$1\r\nx\r\n"
     );
-    let dump = {
-        let mut command = Vec::new();
-        write_command(&mut command, &[b"FUNCTION", b"DUMP"]);
-        rig.plane.handle_input(rig.now, client, &command);
-        rig.read_bytes(client)
-    };
+    rig.write(client, &encode_args(["FUNCTION", "DUMP"]));
+    let dump = rig.read_bytes(client);
     let start = dump
         .iter()
         .position(|byte| *byte == b'\n')
         .expect("a length")
         + 1;
     assert_eq!(rig.ask(client, "FUNCTION FLUSH"), "+OK\r\n");
-    let mut command = Vec::new();
-    write_command(
-        &mut command,
-        &[b"FUNCTION", b"RESTORE", &dump[start..dump.len() - 2]],
+    assert_eq!(
+        rig.call(
+            client,
+            &[b"FUNCTION", b"RESTORE", &dump[start..dump.len() - 2]]
+        ),
+        "+OK\r\n"
     );
-    assert_eq!(rig.send(client, &command), "+OK\r\n");
     assert_eq!(
         call(&mut rig, client, &["FCALL", "f", "0", "y"]),
         "$1\r\ny\r\n"
@@ -160,8 +139,7 @@ fn libraries_are_told_to_replicas_and_scripts_are_not() {
 
 #[test]
 fn a_library_sees_nothing_but_redis_until_its_functions_are_called() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut load = |line: &str| {
         let library = format!("#!lua name=lib\n{line}");
         call(&mut rig, client, &["FUNCTION", "LOAD", &library])
@@ -190,8 +168,7 @@ fn a_library_sees_nothing_but_redis_until_its_functions_are_called() {
 
 #[test]
 fn a_script_that_takes_long_is_refused_company_and_can_be_killed() {
-    let mut rig = Rig::standalone("busy-reply-threshold 100");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("busy-reply-threshold 100").with_clients();
     assert_eq!(
         call(&mut rig, client, &["EVAL", "while true do end", "0"]),
         ""
@@ -220,8 +197,7 @@ fn a_script_that_takes_long_is_refused_company_and_can_be_killed() {
 
 #[test]
 fn a_script_that_wrote_cannot_be_killed() {
-    let mut rig = Rig::standalone("busy-reply-threshold 10");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let script =
         "redis.call('set', 'a', 1) for _ = 1, 30000000 do end return redis.call('incr', 'a')";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
@@ -237,8 +213,7 @@ fn a_script_that_wrote_cannot_be_killed() {
 /// The clock stands still in a script, so that its commands agree; but some wait for it.
 #[test]
 fn a_script_can_wait_for_the_clock() {
-    let mut rig = Rig::standalone("busy-reply-threshold 10");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let now = "local function now() local t = redis.call('time') return t[1] * 1000000 + t[2] end ";
     let still = format!("{now} local start = now() for _ = 1, 1000 do end return now() - start");
     assert_eq!(call(&mut rig, client, &["EVAL", &still, "0"]), ":0\r\n");
@@ -269,8 +244,7 @@ fn answer_cluster(rig: &mut Rig, request: &str, reply: &str) {
 
 #[test]
 fn scripts_see_the_cluster() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     let script = "local id = redis.call('CLUSTER', 'MYID') redis.call('SET', KEYS[1], id)
         return {id, redis.pcall('CLUSTER', 'SLOTS')}";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "1", "k"]), "");
@@ -286,8 +260,7 @@ fn scripts_see_the_cluster() {
 
 #[test]
 fn a_transaction_waits_for_a_script_that_asks_the_cluster() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "MULTI");
     call(
         &mut rig,
@@ -302,8 +275,7 @@ fn a_transaction_waits_for_a_script_that_asks_the_cluster() {
 
 #[test]
 fn scripts_do_not_change_the_cluster() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["'ADDSLOTS', 1", "'RESET'", "'FAILOVER'", "'MEET', 'a', 1"] {
         let script = format!("return redis.call('CLUSTER', {command})");
         let answer = call(&mut rig, client, &["EVAL", &script, "0"]);
@@ -336,8 +308,7 @@ fn sha_of(script: &str) -> String {
 
 #[test]
 fn eval_beyond_500_scripts_evicts_least_recently_used() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let script = |n: usize| format!("return({n})");
     call(&mut rig, client, &["SCRIPT", "LOAD", &script(0)]);
     for n in 0..=500 {
@@ -382,8 +353,7 @@ fn eval_and_fcall(rig: &mut Rig, client: ClientId, body: &str) -> [String; 2] {
 
 #[test]
 fn server_is_alias_of_redis_in_scripts_and_functions() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let body = "return {server == redis, server.call('ping')}";
     let replies = eval_and_fcall(&mut rig, client, body);
     assert_eq!(replies, ["*2\r\n:1\r\n+PONG\r\n"; 2]);
@@ -391,8 +361,7 @@ fn server_is_alias_of_redis_in_scripts_and_functions() {
 
 #[test]
 fn os_clock_follows_stopwatch_in_scripts_and_functions() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut nanos = 0;
     rig.plane.lend_stopwatch(Box::new(move || {
         nanos += 250_000_000;
@@ -405,8 +374,7 @@ fn os_clock_follows_stopwatch_in_scripts_and_functions() {
 
 #[test]
 fn os_clock_without_stopwatch_follows_virtual_time() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let script = "local start = os.clock() while os.clock() == start do end return 1";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
     rig.advance_ms(10);
@@ -415,8 +383,7 @@ fn os_clock_without_stopwatch_follows_virtual_time() {
 
 #[test]
 fn blocking_command_in_script_replies_without_blocking() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "XADD s 1-1 f v");
     rig.ask(client, "XGROUP CREATE s g $");
     for (command, expected) in [
@@ -437,8 +404,7 @@ fn blocking_command_in_script_replies_without_blocking() {
 
 #[test]
 fn touch_under_no_touch_updates_access_time_in_script_and_transaction() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MSET script 1 transaction 1 read 1");
     rig.ask(client, "CLIENT NO-TOUCH ON");
     rig.advance_ms(5000);

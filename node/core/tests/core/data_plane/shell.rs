@@ -1,11 +1,10 @@
 //! What the data plane asks of the shell, and what it does with the answers.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::{DataEvent, MemoryFacts, NotApplied, ProcessFacts};
-use support::{Rig, encode};
+
+use crate::support::{Rig, encode};
 
 fn facts() -> ProcessFacts {
     ProcessFacts {
@@ -37,8 +36,7 @@ fn process_facts_are_shown() {
 
 #[test]
 fn config_rewrite_waits_for_the_shell() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG REWRITE"),
         "-ERR The server is running without a config file\r\n"
@@ -73,8 +71,7 @@ fn config_rewrite_waits_for_the_shell() {
 
 #[test]
 fn what_the_shell_cannot_follow_is_taken_back() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";
     rig.options_refused = Some(NotApplied {
         option: "port",
@@ -103,8 +100,7 @@ fn what_the_shell_cannot_follow_is_taken_back() {
 
 #[test]
 fn a_shutdown_that_is_aborted_is_answered() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "SHUTDOWN NOSAVE SAVE"),
         "-ERR syntax error\r\n"
@@ -132,8 +128,7 @@ fn a_shutdown_that_is_aborted_is_answered() {
 
 #[test]
 fn debug_sleep_stalls_the_shell_and_the_rest_comes_after_it() {
-    let mut rig = Rig::standalone("enable-debug-command yes");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let answer = rig.send(
         client,
         &[encode("DEBUG SLEEP 0.25"), encode("PING")].concat(),
@@ -150,8 +145,7 @@ fn debug_sleep_stalls_the_shell_and_the_rest_comes_after_it() {
 
 #[test]
 fn blocked_clients_can_be_released_by_others() {
-    let mut rig = Rig::standalone("");
-    let (blocked, boss) = (rig.client(), rig.client());
+    let (mut rig, [blocked, boss]) = Rig::standalone("").with_clients();
     for (word, answer) in [
         ("", ":0\r\n"),
         (
@@ -173,10 +167,9 @@ fn blocked_clients_can_be_released_by_others() {
 
 #[test]
 fn a_blocked_client_that_leaves_is_forgotten() {
-    let mut rig = Rig::standalone("");
-    let blocked = rig.client();
+    let (mut rig, [blocked]) = Rig::standalone("").with_clients();
     rig.ask(blocked, "WAIT 1 100");
-    rig.plane.handle_closed(rig.now, blocked);
+    rig.disconnect(blocked);
     rig.advance_ms(500);
     let next = rig.client();
     assert_eq!(rig.ask(next, "PING"), "+PONG\r\n");
@@ -184,8 +177,7 @@ fn a_blocked_client_that_leaves_is_forgotten() {
 
 #[test]
 fn commands_describe_themselves() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(rig.ask(client, "COMMAND COUNT").starts_with(':'));
     assert_eq!(
         rig.ask(client, "COMMAND GETKEYS SET k v"),
@@ -199,8 +191,7 @@ fn commands_describe_themselves() {
 
 #[test]
 fn doubles_are_spelled_by_version() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "ZADD z INCR 0.1 m"), "$3\r\n0.1\r\n");
     assert_eq!(
         rig.ask(client, "CONFIG SET encoding-version 7.0"),
@@ -217,8 +208,7 @@ fn doubles_are_spelled_by_version() {
 
 #[test]
 fn the_request_that_asks_for_clients_is_still_unread() {
-    let mut rig = Rig::standalone("");
-    let (client, _other) = (rig.client(), rig.client());
+    let (mut rig, [client, _other]) = Rig::standalone("").with_clients();
     let list = rig.ask(client, "client list");
     assert_eq!(list.matches(" qbuf=26 ").count(), 1, "{list}");
     assert_eq!(list.matches(" qbuf=0 ").count(), 1, "{list}");
@@ -230,11 +220,9 @@ fn the_request_that_asks_for_clients_is_still_unread() {
 fn what_is_written_to_a_client_renews_its_time() {
     let mut rig = Rig::standalone("timeout 5");
     let [reader, monitor, idle, waiting, other] = [0; 5].map(|_| rig.client());
-    rig.plane
-        .handle_input(rig.now, reader, &encode("ECHO 0123456789"));
+    rig.write(reader, &encode("ECHO 0123456789"));
     rig.ask(monitor, "MONITOR");
-    rig.plane
-        .handle_input(rig.now, waiting, &encode("BLPOP k 7"));
+    rig.write(waiting, &encode("BLPOP k 7"));
     for second in 0..12 {
         // The reader takes a long reply in small pieces.
         rig.advance_ms(1000);
@@ -251,8 +239,7 @@ fn what_is_written_to_a_client_renews_its_time() {
 
 #[test]
 fn recent_buffers_are_remembered_for_some_seconds() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let largest = |rig: &mut Rig| -> Vec<u64> {
         let info = rig.ask(client, "INFO clients");
         let lines = info.lines().filter_map(|line| line.split_once(':'));
@@ -268,8 +255,7 @@ fn recent_buffers_are_remembered_for_some_seconds() {
 
 #[test]
 fn what_is_wrong_is_said_as_redis_says_it() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (command, error) in [
         (
             "CLIENT PAUSE 0 BOGUS",

@@ -1,11 +1,9 @@
 //! How long commands take: the slow log, spikes of latency, distributions. The test lends the stopwatch.
 
-use crate::support;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use support::{Rig, encode};
+use crate::support::{Rig, encode};
 
 /// A node whose stopwatch goes on by so many nanoseconds whenever it is read.
 fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU64>) {

@@ -1,11 +1,10 @@
 //! `CLIENT TRACKING`: who hears of which change, when, and in which form.
 
-use crate::support;
-
 use core::time::Duration;
 
 use shoal_core::ClientId;
-use support::Rig;
+
+use crate::support::Rig;
 
 /// A connection that speaks RESP3.
 fn modern(rig: &mut Rig) -> ClientId {
@@ -89,12 +88,12 @@ fn keys_that_expire_or_are_flushed_are_told() {
     rig.ask(reader, "CLIENT TRACKING on");
     rig.ask(writer, "SET a 1 PX 5");
     rig.ask(reader, "GET a");
-    rig.advance(Duration::from_millis(500));
+    rig.advance_ms(500);
     assert_eq!(rig.read(reader), invalid(&["a"]));
     rig.ask(writer, "SET b 1 PX 5");
     rig.ask(writer, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(reader, "GET b");
-    rig.advance(Duration::from_millis(10));
+    rig.advance_ms(10);
     rig.ask(writer, "GET b");
     assert_eq!(rig.read(reader), invalid(&["b"]));
     rig.ask(reader, "GET c");
@@ -106,8 +105,7 @@ fn keys_that_expire_or_are_flushed_are_told() {
 
 #[test]
 fn an_old_client_gets_its_messages_through_another_one() {
-    let mut rig = Rig::standalone("");
-    let (reader, listener, writer) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [reader, listener, writer]) = Rig::standalone("").with_clients();
     let listener_number = number(&mut rig, listener);
     rig.ask(listener, "SUBSCRIBE __redis__:invalidate");
     let on = format!("CLIENT TRACKING on REDIRECT {listener_number}");
@@ -122,7 +120,7 @@ fn an_old_client_gets_its_messages_through_another_one() {
     let expected = "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\na\r\n";
     assert_eq!(rig.read(listener), expected);
     rig.ask(reader, "GET a");
-    rig.plane.handle_closed(rig.now, listener);
+    rig.disconnect(listener);
     rig.ask(writer, "SET a 2");
     let info = rig.ask(reader, "CLIENT TRACKINGINFO");
     assert!(info.contains("broken_redirect"), "{info}");
@@ -195,8 +193,7 @@ fn a_full_table_tells_readers_of_keys_that_did_not_change() {
 
 #[test]
 fn whoever_asks_for_all_keys_after_some_prefixes_has_both() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "CLIENT TRACKING ON BCAST PREFIX foo");
     rig.ask(client, "CLIENT TRACKING ON BCAST");
     let info = rig.ask(client, "CLIENT TRACKINGINFO");
@@ -224,10 +221,10 @@ fn keys_of_a_client_that_left_are_forgotten() {
         info.contains(&format!("tracking_total_keys:{keys}\r\n"))
     };
     assert!(remembers(&mut rig, 100));
-    rig.plane.handle_closed(rig.now, one);
+    rig.disconnect(one);
     rig.advance(Duration::from_secs(1));
     assert!(remembers(&mut rig, 1));
-    rig.plane.handle_closed(rig.now, two);
+    rig.disconnect(two);
     rig.advance(Duration::from_secs(1));
     assert!(remembers(&mut rig, 0));
 }

@@ -2,19 +2,15 @@
 
 mod routing;
 
-use crate::support;
-
 use std::sync::Arc;
 
 use shoal_core::{ToControl, ToData};
-use shoal_resp::write_command;
-use shoal_slots::{ClusterState, ClusterView, SlotSet};
-use support::{Rig, encode, node, whole_cluster};
+
+use crate::support::{Rig, encode, half_a_cluster, whole_cluster};
 
 #[test]
 fn queued_commands_are_answered_together() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
     assert_eq!(rig.ask(client, "SET k 5"), "+QUEUED\r\n");
     assert_eq!(rig.ask(client, "INCR k"), "+QUEUED\r\n");
@@ -28,8 +24,7 @@ fn queued_commands_are_answered_together() {
 
 #[test]
 fn a_pipeline_is_one_transaction_too() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let words = [
         "MULTI", "SET a 1", "EXEC", "GET a", "MULTI", "GET a", "EXEC",
     ];
@@ -42,8 +37,7 @@ fn a_pipeline_is_one_transaction_too() {
 
 #[test]
 fn nothing_queued_is_an_empty_answer_and_discard_forgets() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "EXEC"), "*0\r\n");
     rig.ask(client, "MULTI");
@@ -54,8 +48,7 @@ fn nothing_queued_is_an_empty_answer_and_discard_forgets() {
 
 #[test]
 fn an_error_while_executing_stops_nothing() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "SET k text", "INCR k", "SET l 1"] {
         rig.ask(client, command);
     }
@@ -70,8 +63,7 @@ fn an_error_while_executing_stops_nothing() {
 #[test]
 fn an_error_while_queueing_fails_the_transaction() {
     const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.\r\n";
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for wrong in ["NOSUCH x", "GET", "CLIENT NOSUCH", "SHUTDOWN NOW"] {
         rig.ask(client, "MULTI");
         rig.ask(client, "SET k 1");
@@ -92,8 +84,7 @@ fn an_error_while_queueing_fails_the_transaction() {
 
 #[test]
 fn errors_about_the_transaction_itself_do_not_fail_it() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(
         rig.ask(client, "MULTI"),
@@ -114,8 +105,7 @@ fn errors_about_the_transaction_itself_do_not_fail_it() {
 
 #[test]
 fn the_protocol_version_may_change_in_the_middle() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "HGETALL h", "HELLO 3", "HGETALL h", "GET k"] {
         rig.ask(client, command);
     }
@@ -130,8 +120,7 @@ fn the_protocol_version_may_change_in_the_middle() {
 
 #[test]
 fn databases_may_be_selected_inside() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in [
         "MULTI", "SELECT 3", "SET k 3", "SELECT 0", "EXISTS k", "SELECT 3",
     ] {
@@ -146,8 +135,7 @@ fn databases_may_be_selected_inside() {
 
 #[test]
 fn client_list_shows_transactions() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     let line = |rig: &mut Rig| rig.ask(other, "CLIENT LIST ID 1");
     assert!(line(&mut rig).contains(" multi=-1 "));
     rig.ask(client, "WATCH k");
@@ -164,8 +152,7 @@ fn client_list_shows_transactions() {
 
 #[test]
 fn reset_ends_a_transaction_and_quit_is_not_queued() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "RESET"), "+RESET\r\n");
@@ -180,8 +167,7 @@ fn reset_ends_a_transaction_and_quit_is_not_queued() {
 
 #[test]
 fn a_transaction_of_writes_is_refused_on_a_replica() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "GET k", "SET k 1"] {
         rig.ask(client, command);
     }
@@ -202,8 +188,7 @@ fn a_transaction_of_writes_is_refused_on_a_replica() {
 
 #[test]
 fn a_pause_of_writes_holds_the_whole_transaction() {
-    let mut rig = Rig::standalone("");
-    let (client, reader, other) = (rig.client(), rig.client(), rig.client());
+    let (mut rig, [client, reader, other]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "SET k 1"] {
         rig.ask(client, command);
     }
@@ -230,23 +215,22 @@ fn a_pause_of_writes_holds_the_whole_transaction() {
 
 #[test]
 fn a_pause_of_writes_lets_pass_what_says_that_it_does_not_write() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "CLIENT PAUSE 1000 WRITE");
     rig.ask(client, "MULTI");
-    let mut command = Vec::new();
-    write_command(
-        &mut command,
-        &[b"EVAL", b"#!lua flags=no-writes\nreturn 12", b"0"],
+    assert_eq!(
+        rig.call(
+            client,
+            &[b"EVAL", b"#!lua flags=no-writes\nreturn 12", b"0"]
+        ),
+        "+QUEUED\r\n"
     );
-    assert_eq!(rig.send(client, &command), "+QUEUED\r\n");
     assert_eq!(rig.ask(client, "EXEC"), "*1\r\n:12\r\n");
 }
 
 #[test]
 fn what_is_queued_counts_as_input() {
-    let mut rig = Rig::standalone("client-query-buffer-limit 1mb");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     rig.ask(client, "MULTI");
     let command = encode(&format!("SET k {}", "x".repeat(100_000)));
     let sent = (0..20).find(|_| {
@@ -258,8 +242,7 @@ fn what_is_queued_counts_as_input() {
 
 #[test]
 fn wait_does_not_wait_inside() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     rig.ask(client, "WAIT 1 0");
     assert_eq!(rig.ask(client, "EXEC"), "*1\r\n:0\r\n");
@@ -267,8 +250,7 @@ fn wait_does_not_wait_inside() {
 
 #[test]
 fn a_command_for_the_control_plane_lets_the_transaction_wait() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     for command in ["MULTI", "SET a 1", "CLUSTER MYID", "GET a"] {
         rig.ask(client, command);
@@ -288,24 +270,9 @@ fn a_command_for_the_control_plane_lets_the_transaction_wait() {
     assert_eq!(rig.read(client), "$2\r\nme\r\n$1\r\n1\r\n+PONG\r\n");
 }
 
-/// A cluster in which this node owns the first half of the slots.
-fn half_a_cluster() -> ClusterView {
-    let mut builder = ClusterView::builder(node(0));
-    let (me, other) = (builder.myself(), builder.add(node(1)).expect("a place"));
-    let (mine, others): (Vec<_>, Vec<_>) =
-        SlotSet::full().iter().partition(|slot| slot.get() < 8192);
-    builder.table_mut().assign(&mine.into_iter().collect(), me);
-    builder
-        .table_mut()
-        .assign(&others.into_iter().collect(), other);
-    builder.state(ClusterState::Ok);
-    builder.build()
-}
-
 #[test]
 fn in_a_cluster_a_transaction_has_one_slot() {
-    let mut rig = Rig::cluster(half_a_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
     // Slots 5061 (bar), 7716 (b is 3300), and 12182 (foo).
     rig.ask(client, "MULTI");
     let moved = "-MOVED 12182 127.0.0.1:21301\r\n";
@@ -328,8 +295,7 @@ fn in_a_cluster_a_transaction_has_one_slot() {
 
 #[test]
 fn a_slot_that_goes_away_before_exec_takes_the_transaction_along() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["MULTI", "SET foo 1"] {
         rig.ask(client, command);
     }
@@ -340,8 +306,7 @@ fn a_slot_that_goes_away_before_exec_takes_the_transaction_along() {
 
 #[test]
 fn client_reply_inside_multi_aborts_transaction() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     for mode in ["ON", "OFF", "SKIP"] {
         rig.ask(client, "MULTI");
         let reply = rig.ask(client, &format!("CLIENT REPLY {mode}"));
@@ -354,8 +319,7 @@ fn client_reply_inside_multi_aborts_transaction() {
 
 #[test]
 fn queued_command_after_select_is_authorized_for_selected_database() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     let rules = "(db=0 +@all -@read ~*) (db=2 +@all -@write ~*)";
     rig.ask(client, &format!("ACL SETUSER app on nopass {rules}"));
     assert_eq!(rig.ask(client, "AUTH app x"), "+OK\r\n");
@@ -381,8 +345,7 @@ fn queued_command_after_select_is_authorized_for_selected_database() {
 
 #[test]
 fn client_list_shows_last_received_command() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     let id = rig.ask(client, "CLIENT ID");
     let list = format!("CLIENT LIST ID {}", id[1..].trim());
     for (command, shown) in [

@@ -1,61 +1,48 @@
 //! `WAIT` and `WAITAOF`: who has what a client wrote, and on what.
 
-use crate::support;
+use shoal_core::MemoryDisk;
 
-use shoal_core::{ClientId, MemoryDisk};
-use support::net::Net;
-use support::{Rig, encode};
+use crate::support::net::Net;
+use crate::support::{Rig, encode};
 
 const NO_LOG: &str =
     "-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n";
 
 /// Rig 0 is the primary; both have a log that is synced as they are told.
-fn servers(policies: [&str; 2]) -> (Net, [ClientId; 2]) {
-    let rigs = (0..2)
-        .map(|n| {
-            let text = format!(
-                "port {}\nappendonly yes\nappendfsync {}\nrepl-diskless-sync-delay 0\nsave \"\"\n",
-                7000 + n,
-                policies[n]
-            );
-            let mut rig = Rig::from_disk(&text, MemoryDisk::default());
-            rig.settle();
-            rig
-        })
-        .collect();
-    let mut net = Net::new(rigs);
-    let clients = [net.rigs[0].client(), net.rigs[1].client()];
-    (net, clients)
+fn servers(policies: [&str; 2]) -> Net {
+    let rigs = (7000..).zip(policies).map(|(port, policy)| {
+        let text = format!(
+            "port {port}\nappendonly yes\nappendfsync {policy}\n\
+             repl-diskless-sync-delay 0\nsave \"\"\n"
+        );
+        Rig::boot(&text, MemoryDisk::default())
+    });
+    Net::new(rigs.collect())
 }
 
-fn replicate(net: &mut Net, clients: [ClientId; 2]) {
-    net.ask(1, clients[1], "REPLICAOF 127.0.0.1 7000");
+fn replicate(net: &mut Net) {
+    net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(3000);
 }
 
 #[test]
 fn our_own_log_counts_when_it_is_synced() {
-    let (mut net, clients) = servers(["everysec", "no"]);
-    assert_eq!(
-        net.ask(0, clients[0], "WAITAOF 1 0 0"),
-        "*2\r\n:1\r\n:0\r\n"
-    );
+    let mut net = servers(["everysec", "no"]);
+    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "*2\r\n:1\r\n:0\r\n");
     net.rigs[0].disk_stalls = true;
-    net.ask(0, clients[0], "SET a 1");
-    assert_eq!(net.ask(0, clients[0], "WAITAOF 1 0 0"), "");
+    net.ask(0, "SET a 1");
+    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
     net.advance_ms(2500);
-    assert_eq!(net.rigs[0].read(clients[0]), "", "the disk does nothing");
+    assert_eq!(net.read(0), "", "the disk does nothing");
     net.rigs[0].disk_stalls = false;
     net.advance_ms(2500);
-    assert_eq!(net.rigs[0].read(clients[0]), "*2\r\n:1\r\n:0\r\n");
+    assert_eq!(net.read(0), "*2\r\n:1\r\n:0\r\n");
 }
 
 #[test]
 fn what_follows_a_waitaof_is_executed_with_its_answer() {
     let text = "appendonly yes\nappendfsync everysec\nsave \"\"";
-    let mut rig = Rig::from_disk(text, MemoryDisk::default());
-    rig.settle();
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot(text, MemoryDisk::default()).with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "SET a 1");
     let commands = [encode("WAITAOF 1 0 0"), encode("PING")].concat();
@@ -70,85 +57,82 @@ fn what_follows_a_waitaof_is_executed_with_its_answer() {
 
 #[test]
 fn what_is_never_synced_is_told_when_the_time_is_over() {
-    let (mut net, clients) = servers(["no", "no"]);
-    net.ask(0, clients[0], "SET a 1");
-    assert_eq!(net.ask(0, clients[0], "WAITAOF 1 0 100"), "");
+    let mut net = servers(["no", "no"]);
+    net.ask(0, "SET a 1");
+    assert_eq!(net.ask(0, "WAITAOF 1 0 100"), "");
     net.advance_ms(120);
-    assert_eq!(net.rigs[0].read(clients[0]), "*2\r\n:0\r\n:0\r\n");
-    assert_eq!(
-        net.ask(0, clients[0], "WAITAOF 0 0 0"),
-        "*2\r\n:0\r\n:0\r\n"
-    );
+    assert_eq!(net.read(0), "*2\r\n:0\r\n:0\r\n");
+    assert_eq!(net.ask(0, "WAITAOF 0 0 0"), "*2\r\n:0\r\n:0\r\n");
 }
 
 #[test]
 fn replicas_tell_what_is_on_their_disks() {
     for (theirs, ours) in [("always", 0), ("everysec", 0)] {
-        let (mut net, clients) = servers(["no", theirs]);
-        replicate(&mut net, clients);
-        net.ask(0, clients[0], "SET a 1");
-        let answer = net.ask(0, clients[0], "WAITAOF 0 1 0");
+        let mut net = servers(["no", theirs]);
+        replicate(&mut net);
+        net.ask(0, "SET a 1");
+        let answer = net.ask(0, "WAITAOF 0 1 0");
         net.advance_ms(3000);
-        let answer = answer + &net.rigs[0].read(clients[0]);
+        let answer = answer + &net.read(0);
         assert_eq!(answer, format!("*2\r\n:{ours}\r\n:1\r\n"), "{theirs}");
         // In the data it is, on the disk it is not.
         net.rigs[1].disk_stalls = true;
-        net.ask(0, clients[0], "SET b 1");
-        assert_eq!(net.ask(0, clients[0], "WAIT 1 0"), ":1\r\n", "{theirs}");
-        assert_eq!(net.ask(0, clients[0], "WAITAOF 0 1 5000"), "", "{theirs}");
+        net.ask(0, "SET b 1");
+        assert_eq!(net.ask(0, "WAIT 1 0"), ":1\r\n", "{theirs}");
+        assert_eq!(net.ask(0, "WAITAOF 0 1 5000"), "", "{theirs}");
         net.advance_ms(3000);
-        assert_eq!(net.rigs[0].read(clients[0]), "", "{theirs}");
+        assert_eq!(net.read(0), "", "{theirs}");
         net.rigs[1].disk_stalls = false;
         net.advance_ms(3000);
         let expected = format!("*2\r\n:{ours}\r\n:1\r\n");
-        assert_eq!(net.rigs[0].read(clients[0]), expected, "{theirs}");
+        assert_eq!(net.read(0), expected, "{theirs}");
     }
 }
 
 #[test]
 fn a_ping_behind_the_last_write_hides_nothing() {
-    let (mut net, clients) = servers(["everysec", "everysec"]);
-    net.ask(0, clients[0], "CONFIG SET repl-ping-replica-period 1");
-    replicate(&mut net, clients);
-    net.ask(0, clients[0], "SET a 1");
+    let mut net = servers(["everysec", "everysec"]);
+    net.ask(0, "CONFIG SET repl-ping-replica-period 1");
+    replicate(&mut net);
+    net.ask(0, "SET a 1");
     net.advance_ms(4000);
     let both = "*2\r\n:1\r\n:1\r\n";
-    assert_eq!(net.ask(0, clients[0], "WAITAOF 1 1 0"), both);
+    assert_eq!(net.ask(0, "WAITAOF 1 1 0"), both);
     let other = net.rigs[0].client();
-    assert_eq!(net.ask(0, other, "WAITAOF 1 1 0"), both);
+    assert_eq!(net.ask_as(0, other, "WAITAOF 1 1 0"), both);
 }
 
 #[test]
 fn a_replica_without_a_log_says_nothing_of_it() {
-    let (mut net, clients) = servers(["everysec", "everysec"]);
-    net.ask(1, clients[1], "CONFIG SET appendonly no");
-    replicate(&mut net, clients);
-    net.ask(0, clients[0], "SET a 1");
-    assert_eq!(net.ask(0, clients[0], "WAITAOF 0 1 2000"), "");
+    let mut net = servers(["everysec", "everysec"]);
+    net.ask(1, "CONFIG SET appendonly no");
+    replicate(&mut net);
+    net.ask(0, "SET a 1");
+    assert_eq!(net.ask(0, "WAITAOF 0 1 2000"), "");
     net.advance_ms(2100);
-    assert_eq!(net.rigs[0].read(clients[0]), "*2\r\n:1\r\n:0\r\n");
-    net.ask(1, clients[1], "CONFIG SET appendonly yes");
-    net.ask(0, clients[0], "SET b 1");
-    let answer = net.ask(0, clients[0], "WAITAOF 0 1 0");
+    assert_eq!(net.read(0), "*2\r\n:1\r\n:0\r\n");
+    net.ask(1, "CONFIG SET appendonly yes");
+    net.ask(0, "SET b 1");
+    let answer = net.ask(0, "WAITAOF 0 1 0");
     net.advance_ms(4000);
-    assert!((answer + &net.rigs[0].read(clients[0])).ends_with(":1\r\n"));
+    assert!((answer + &net.read(0)).ends_with(":1\r\n"));
 }
 
 #[test]
 fn without_a_log_there_is_nothing_to_wait_for() {
-    let (mut net, clients) = servers(["no", "no"]);
-    net.ask(0, clients[0], "SET a 1");
-    assert_eq!(net.ask(0, clients[0], "WAITAOF 1 0 0"), "");
+    let mut net = servers(["no", "no"]);
+    net.ask(0, "SET a 1");
+    assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
     let other = net.rigs[0].client();
-    net.ask(0, other, "CONFIG SET appendonly no");
-    assert_eq!(net.rigs[0].read(clients[0]), NO_LOG);
-    assert_eq!(net.ask(0, other, "WAITAOF 1 0 0"), NO_LOG);
+    net.ask_as(0, other, "CONFIG SET appendonly no");
+    assert_eq!(net.read(0), NO_LOG);
+    assert_eq!(net.ask_as(0, other, "WAITAOF 1 0 0"), NO_LOG);
 }
 
 #[test]
 fn arguments_are_checked_before_the_role() {
-    let (mut net, clients) = servers(["no", "no"]);
-    replicate(&mut net, clients);
+    let mut net = servers(["no", "no"]);
+    replicate(&mut net);
     for (command, error) in [
         (
             "WAITAOF 2 0 0",
@@ -160,21 +144,21 @@ fn arguments_are_checked_before_the_role() {
         ("WAITAOF 1 0 -1", "timeout is negative"),
         ("WAITAOF 1 0 9223372036854775807", "timeout is out of range"),
     ] {
-        let answer = net.ask(1, clients[1], command);
+        let answer = net.ask(1, command);
         assert_eq!(answer, format!("-ERR {error}\r\n"), "{command}");
     }
     assert!(
-        net.ask(1, clients[1], "WAITAOF 0 0 0")
+        net.ask(1, "WAITAOF 0 0 0")
             .starts_with("-ERR WAITAOF cannot be used with replica instances.")
     );
 }
 
 #[test]
 fn transactions_do_not_wait() {
-    let (mut net, clients) = servers(["no", "no"]);
-    net.ask(0, clients[0], "MULTI");
-    net.ask(0, clients[0], "SET a 1");
-    net.ask(0, clients[0], "WAITAOF 1 1 0");
-    let answer = net.ask(0, clients[0], "EXEC");
+    let mut net = servers(["no", "no"]);
+    net.ask(0, "MULTI");
+    net.ask(0, "SET a 1");
+    net.ask(0, "WAITAOF 1 1 0");
+    let answer = net.ask(0, "EXEC");
     assert_eq!(answer, "*2\r\n+OK\r\n*2\r\n:1\r\n:0\r\n");
 }

@@ -7,15 +7,12 @@ use crate::support::files::{ask, full, info};
 
 const HOUR_MICROS: u64 = 3_600_000_000;
 
-fn start(config: &str) -> Rig {
-    let mut rig = Rig::from_disk(config, MemoryDisk::default());
-    rig.settle();
-    rig
-}
-
 #[test]
 fn everysec_keeps_syncing_after_a_step_back() {
-    let mut rig = start("appendonly yes\nappendfsync everysec");
+    let mut rig = Rig::boot(
+        "appendonly yes\nappendfsync everysec",
+        MemoryDisk::default(),
+    );
     let client = rig.client();
     rig.now.unix_micros -= HOUR_MICROS;
     for count in 1..=50 {
@@ -27,8 +24,7 @@ fn everysec_keeps_syncing_after_a_step_back() {
 
 #[test]
 fn save_point_is_reached_after_a_step_back() {
-    let mut rig = start("save 10 1");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("save 10 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.now.unix_micros -= HOUR_MICROS;
     rig.advance_ms(12_000);
@@ -37,8 +33,7 @@ fn save_point_is_reached_after_a_step_back() {
 
 #[test]
 fn save_point_is_not_reached_by_a_step_forward() {
-    let mut rig = start("save 10 1");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("save 10 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.now.unix_micros += HOUR_MICROS;
     rig.advance_ms(2_000);
@@ -47,8 +42,7 @@ fn save_point_is_not_reached_by_a_step_forward() {
 
 #[test]
 fn failed_save_is_retried_after_a_step_back() {
-    let mut rig = start("save 1 1");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::boot("save 1 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.disk.fail_after(0, full());
     ask(&mut rig, client, "BGSAVE");
@@ -65,7 +59,7 @@ fn key_stays_recently_used_after_a_step_back() {
         ("allkeys-lru", "OBJECT IDLETIME a", ":0\r\n"),
         ("allkeys-lfu", "OBJECT FREQ a", ":5\r\n"),
     ] {
-        let mut rig = start(&format!("maxmemory-policy {policy}"));
+        let mut rig = Rig::boot(&format!("maxmemory-policy {policy}"), MemoryDisk::default());
         let client = rig.client();
         rig.ask(client, "SET a 1");
         rig.now.unix_micros -= HOUR_MICROS;

@@ -1,8 +1,7 @@
 //! `WATCH`: what touches a key, and what does not.
 
-use crate::support;
-
-use support::{Rig, whole_cluster};
+use crate::support::net::Net;
+use crate::support::{Rig, whole_cluster};
 
 const DONE: &str = "*1\r\n+PONG\r\n";
 const TOUCHED: &str = "*-1\r\n";
@@ -17,8 +16,7 @@ fn exec(rig: &mut Rig, client: shoal_core::ClientId) -> String {
 /// What becomes of a transaction whose client watches `k`, while another client says `commands`. Before that, `setup`
 /// was said.
 fn outcome(setup: &[&str], commands: &[&str]) -> String {
-    let mut rig = Rig::standalone("enable-debug-command yes");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     for command in setup {
         let answer = rig.ask(other, command);
         assert!(!answer.starts_with('-'), "{command}: {answer}");
@@ -134,8 +132,7 @@ fn a_key_is_watched_in_its_database() {
 
 #[test]
 fn the_same_client_touches_as_well() {
-    let mut rig = Rig::standalone("");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH j k");
     rig.ask(client, "SET k 1");
     assert_eq!(exec(&mut rig, client), TOUCHED);
@@ -145,8 +142,7 @@ fn the_same_client_touches_as_well() {
 #[test]
 fn unwatch_discard_and_exec_forget() {
     for forgets in [&["UNWATCH"][..], &["MULTI", "DISCARD"], &["MULTI", "EXEC"]] {
-        let mut rig = Rig::standalone("");
-        let (client, other) = (rig.client(), rig.client());
+        let (mut rig, [client, other]) = Rig::standalone("").with_clients();
         rig.ask(client, "WATCH k");
         for command in forgets {
             rig.ask(client, command);
@@ -177,10 +173,9 @@ fn all_watchers_of_a_key_are_told() {
 
 #[test]
 fn one_who_left_is_not_missed() {
-    let mut rig = Rig::standalone("");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
-    rig.plane.handle_closed(rig.now, client);
+    rig.disconnect(client);
     assert_eq!(rig.ask(other, "SET k 1"), "+OK\r\n");
     let next = rig.client();
     assert_eq!(exec(&mut rig, next), DONE);
@@ -189,16 +184,14 @@ fn one_who_left_is_not_missed() {
 #[test]
 fn a_watched_key_that_expires_is_touched() {
     for active in ["0", "1"] {
-        let mut rig = Rig::standalone("enable-debug-command yes");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
         rig.ask(client, &format!("DEBUG SET-ACTIVE-EXPIRE {active}"));
         rig.ask(client, "SET k 1 PX 50");
         rig.ask(client, "WATCH k");
         rig.advance_ms(2000);
         assert_eq!(exec(&mut rig, client), TOUCHED);
     }
-    let mut rig = Rig::standalone("enable-debug-command yes");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(client, "SET k 1 PX 50");
     rig.ask(client, "WATCH k");
@@ -210,8 +203,7 @@ fn a_watched_key_that_expires_is_touched() {
 
 /// `k` is past its time, and still there, when it is watched.
 fn stale(setup: &[&str], commands: &[&str]) -> String {
-    let mut rig = Rig::standalone("enable-debug-command yes");
-    let (client, other) = (rig.client(), rig.client());
+    let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
     for command in setup {
         rig.ask(other, command);
@@ -257,8 +249,7 @@ fn made_and_deleted_in_between_is_touched() {
 
 #[test]
 fn lost_slots_touch_their_keys() {
-    let mut rig = Rig::cluster(whole_cluster(), "");
-    let (client, calm) = (rig.client(), rig.client());
+    let (mut rig, [client, calm]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo 1");
     rig.ask(client, "WATCH foo");
     rig.ask(calm, "SET bar 1");
@@ -271,22 +262,20 @@ fn lost_slots_touch_their_keys() {
 
 #[test]
 fn a_new_dataset_touches_what_was_or_is_there() {
-    use support::net::Net;
     let replica = Rig::standalone("");
     let mut net = Net::new(vec![Rig::standalone(""), replica]);
-    let feeder = net.rigs[0].client();
-    net.ask(0, feeder, "SET new 1");
+    net.ask(0, "SET new 1");
     let (watch_new, watch_other) = (net.rigs[1].client(), net.rigs[1].client());
-    net.ask(1, watch_new, "WATCH new");
-    net.ask(1, watch_other, "WATCH other");
-    net.ask(1, watch_new, "REPLICAOF 127.0.0.1 7000");
+    net.ask_as(1, watch_new, "WATCH new");
+    net.ask_as(1, watch_other, "WATCH other");
+    net.ask_as(1, watch_new, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(6000);
-    assert_eq!(net.ask(1, watch_new, "GET new"), "$1\r\n1\r\n");
+    assert_eq!(net.ask_as(1, watch_new, "GET new"), "$1\r\n1\r\n");
     assert_eq!(exec(&mut net.rigs[1], watch_new), TOUCHED);
     assert_eq!(exec(&mut net.rigs[1], watch_other), DONE);
     // And so does what comes with the stream.
-    net.ask(1, watch_other, "WATCH other");
-    net.ask(0, feeder, "SET other 1");
+    net.ask_as(1, watch_other, "WATCH other");
+    net.ask(0, "SET other 1");
     net.pump();
     assert_eq!(exec(&mut net.rigs[1], watch_other), TOUCHED);
 }

@@ -2,7 +2,7 @@
 
 use shoal_core::{ClientId, DataEvent, DiskError, DiskErrorKind};
 
-use super::Rig;
+use super::{Rig, info_field};
 
 /// The error of a full disk.
 pub fn full() -> DiskError {
@@ -12,21 +12,29 @@ pub fn full() -> DiskError {
     }
 }
 
+pub fn io_error() -> DiskError {
+    DiskError {
+        kind: DiskErrorKind::Other,
+        text: "Input/output error".to_owned(),
+    }
+}
+
+/// Returns the path of the AOF file with this suffix.
+pub fn aof_path(suffix: &str) -> String {
+    format!("appendonlydir/appendonly.aof.{suffix}")
+}
+
 /// Whether the server wants to end with a failure.
 pub fn fatal(rig: &Rig) -> bool {
-    let fatal = |event: &DataEvent| matches!(event, DataEvent::Fatal { .. });
-    rig.events.iter().any(fatal)
+    rig.has_event(|event| matches!(event, DataEvent::Fatal { .. }))
 }
 
 /// A field of `INFO`.
 pub fn info(rig: &mut Rig, field: &str) -> String {
     let client = rig.client();
     let text = rig.ask(client, "INFO");
-    let line = text
-        .lines()
-        .find_map(|line| line.strip_prefix(&format!("{field}:")));
-    rig.plane.handle_closed(rig.now, client);
-    line.unwrap_or_default().to_owned()
+    rig.disconnect(client);
+    info_field(&text, field).unwrap_or_default().to_owned()
 }
 
 /// What `DEBUG DIGEST` says of the data.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use shoal_config::{Config, Host};
 use shoal_core::{
     ClientId, DataEvent, DataPlane, DiskAnswer, DiskOperation, DiskRequest, Lane, MemoryDisk,
-    NotApplied, PeerInfo, ToControl, ToData,
+    NotApplied, PeerInfo, PrimaryLinkInput, ToControl, ToData,
 };
 use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, SlotSet, ViewNode};
 
@@ -95,6 +95,25 @@ impl Rig {
         rig
     }
 
+    /// Like [`Self::from_disk`], and lets the server finish loading.
+    pub fn boot(text: &str, disk: MemoryDisk) -> Self {
+        let mut rig = Self::from_disk(text, disk);
+        rig.settle();
+        rig
+    }
+
+    /// Connects `N` clients.
+    pub fn with_clients<const N: usize>(mut self) -> (Self, [ClientId; N]) {
+        let clients = core::array::from_fn(|_| self.client());
+        (self, clients)
+    }
+
+    /// Ends a stall of the disk and runs everything that was waiting for it.
+    pub fn resume_disk(&mut self) {
+        self.disk_stalls = false;
+        self.settle();
+    }
+
     /// The disk carries out the next operation that waits.
     pub fn disk_step(&mut self) -> bool {
         let Some(request) = self.disk_queue.pop_front() else {
@@ -154,9 +173,34 @@ impl Rig {
         self.plane.connect(self.now, peer).expect("accepted")
     }
 
+    /// Connects a replica that starts a full resync, and discards the snapshot.
+    ///
+    /// The server needs `repl-diskless-sync no`, so that the snapshot is not delayed.
+    pub fn replica(&mut self) -> ClientId {
+        let replica = self.client();
+        self.ask(replica, "REPLCONF capa psync2");
+        let reply = self.ask(replica, "PSYNC ? -1");
+        assert!(reply.starts_with("+FULLRESYNC "), "{reply}");
+        replica
+    }
+
+    pub fn disconnect(&mut self, client: ClientId) {
+        self.plane.handle_closed(self.now, client);
+    }
+
+    /// Passes input from the link to the primary, without collecting events.
+    pub fn primary_link(&mut self, input: PrimaryLinkInput<'_>) {
+        self.plane.handle_primary_link(self.now, input);
+    }
+
+    /// Passes input from a client, without collecting events or reading the reply.
+    pub fn write(&mut self, client: ClientId, bytes: &[u8]) {
+        self.plane.handle_input(self.now, client, bytes);
+    }
+
     /// Sends bytes and returns what was answered.
     pub fn send(&mut self, client: ClientId, bytes: &[u8]) -> String {
-        self.plane.handle_input(self.now, client, bytes);
+        self.write(client, bytes);
         self.drain();
         self.read(client)
     }
@@ -164,6 +208,28 @@ impl Rig {
     /// Sends one command, its words separated by single blanks.
     pub fn ask(&mut self, client: ClientId, command: &str) -> String {
         self.send(client, &encode(command))
+    }
+
+    /// Sends one command whose arguments may contain any bytes.
+    pub fn call(&mut self, client: ClientId, args: &[&[u8]]) -> String {
+        self.send(client, &encode_args(args))
+    }
+
+    /// Sends a command and asserts that it blocks.
+    #[track_caller]
+    pub fn block(&mut self, client: ClientId, command: &str) {
+        assert_eq!(self.ask(client, command), "", "{command}");
+    }
+
+    /// Returns a field of `INFO`, which must exist.
+    pub fn info(&mut self, client: ClientId, name: &str) -> String {
+        let info = self.ask(client, "INFO everything");
+        info_field(&info, name).expect(name).to_owned()
+    }
+
+    /// Returns a numeric field of `INFO`.
+    pub fn stat(&mut self, client: ClientId, name: &str) -> u64 {
+        self.info(client, name).parse().expect(name)
     }
 
     /// What this client would read now.
@@ -236,6 +302,10 @@ impl Rig {
         }
     }
 
+    pub fn has_event(&self, is_wanted: impl Fn(&DataEvent) -> bool) -> bool {
+        self.events.iter().any(is_wanted)
+    }
+
     pub fn logged(&self, part: &str) -> bool {
         self.log.iter().any(|line| line.contains(part))
     }
@@ -247,10 +317,25 @@ impl Rig {
 
 /// A command as an array of bulk strings.
 pub fn encode(command: &str) -> Vec<u8> {
-    let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
+    encode_args(command.split(' '))
+}
+
+pub fn encode_args(args: impl IntoIterator<Item: AsRef<[u8]>>) -> Vec<u8> {
+    let args: Vec<_> = args.into_iter().collect();
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
     let mut out = Vec::new();
-    shoal_resp::write_command(&mut out, &words);
+    shoal_resp::write_command(&mut out, &args);
     out
+}
+
+/// Decodes a string of the captures, which write bytes above 127 as Latin-1 characters.
+pub fn latin1(text: &str) -> Vec<u8> {
+    text.chars().map(|c| c as u8).collect()
+}
+
+pub fn info_field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    let value = |line: &'a str| line.strip_prefix(name)?.strip_prefix(':');
+    info.lines().find_map(value)
 }
 
 pub fn node_id(letter: u8) -> NodeId {
@@ -264,9 +349,24 @@ pub fn node(n: u8) -> ViewNode {
 
 /// A cluster that is up and in which this node owns every slot.
 pub fn whole_cluster() -> ClusterView {
+    split_cluster(&SlotSet::full(), None)
+}
+
+/// Returns a cluster that is up and in which this node owns slots 0-8191 and node 1 the rest.
+pub fn half_a_cluster() -> ClusterView {
+    let half = |range: &str| range.parse().expect("a range of slots");
+    split_cluster(&half("0-8191"), Some(&half("8192-16383")))
+}
+
+/// Returns a cluster that is up. It has a second node if there are slots for one.
+pub fn split_cluster(mine: &SlotSet, theirs: Option<&SlotSet>) -> ClusterView {
     let mut builder = ClusterView::builder(node(0));
     let me = builder.myself();
-    builder.table_mut().assign(&SlotSet::full(), me);
+    builder.table_mut().assign(mine, me);
+    if let Some(theirs) = theirs {
+        let other = builder.add(node(1)).expect("room for a node");
+        builder.table_mut().assign(theirs, other);
+    }
     builder.state(ClusterState::Ok);
     builder.build()
 }

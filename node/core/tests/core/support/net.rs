@@ -1,11 +1,13 @@
 //! Several rigs whose replication links are pipes in memory. Rig `n` is reached at port 7000 + n.
 
-use shoal_core::{ClientId, DataEvent, PeerInfo, PrimaryLinkInput};
+use shoal_core::{ClientId, DataEvent, PrimaryLinkInput};
 
 use super::Rig;
 
 pub struct Net {
     pub rigs: Vec<Rig>,
+    /// One client of each rig.
+    clients: Vec<ClientId>,
     /// For each rig, where its link to its primary leads.
     links: Vec<Option<(usize, ClientId)>>,
     /// The links that are not read at the moment.
@@ -17,8 +19,18 @@ pub struct Net {
 }
 
 impl Net {
-    pub fn new(rigs: Vec<Rig>) -> Self {
+    /// Starts independent servers that serve a full resync without delay.
+    pub fn start(count: u64, text: &str) -> Self {
+        let rig = |n| {
+            let text = format!("port {}\nrepl-diskless-sync-delay 0\n{text}", 7000 + n);
+            Rig::seeded(&text, n + 1)
+        };
+        Self::new((0..count).map(rig).collect())
+    }
+
+    pub fn new(mut rigs: Vec<Rig>) -> Self {
         Self {
+            clients: rigs.iter_mut().map(Rig::client).collect(),
             links: rigs.iter().map(|_| None).collect(),
             paused: rigs.iter().map(|_| false).collect(),
             rigs,
@@ -28,7 +40,8 @@ impl Net {
     }
 
     /// One rig more, at the next port.
-    pub fn add(&mut self, rig: Rig) {
+    pub fn add(&mut self, mut rig: Rig) {
+        self.clients.push(rig.client());
         self.rigs.push(rig);
         self.links.push(None);
         self.paused.push(false);
@@ -51,7 +64,28 @@ impl Net {
         }) {}
     }
 
-    pub fn ask(&mut self, n: usize, client: ClientId, command: &str) -> String {
+    /// Sends a command to rig `n`, pumps the links and returns the reply.
+    pub fn ask(&mut self, n: usize, command: &str) -> String {
+        self.ask_as(n, self.clients[n], command)
+    }
+
+    /// Like [`Self::ask`], but nothing moves on the links.
+    pub fn ask_locally(&mut self, n: usize, command: &str) -> String {
+        self.rigs[n].ask(self.clients[n], command)
+    }
+
+    /// Returns late replies to [`Self::ask`].
+    pub fn read(&mut self, n: usize) -> String {
+        self.rigs[n].read(self.clients[n])
+    }
+
+    /// Returns a field of `INFO` without pumping the links.
+    pub fn info(&mut self, n: usize, name: &str) -> String {
+        self.rigs[n].info(self.clients[n], name)
+    }
+
+    /// Like [`Self::ask`], for another client.
+    pub fn ask_as(&mut self, n: usize, client: ClientId, command: &str) -> String {
         let mut answer = self.rigs[n].ask(client, command);
         self.pump();
         answer.push_str(&self.rigs[n].read(client));
@@ -70,12 +104,8 @@ impl Net {
     /// Breaks the link of rig `n` to its primary.
     pub fn cut(&mut self, n: usize) {
         if let Some((primary, session)) = self.links[n].take() {
-            let now = self.rigs[primary].now;
-            self.rigs[primary].plane.handle_closed(now, session);
-            let now = self.rigs[n].now;
-            self.rigs[n]
-                .plane
-                .handle_primary_link(now, PrimaryLinkInput::Closed);
+            self.rigs[primary].disconnect(session);
+            self.rigs[n].primary_link(PrimaryLinkInput::Closed);
         }
     }
 
@@ -89,14 +119,12 @@ impl Net {
                 DataEvent::PausePrimaryLink(paused) => self.paused[n] = paused,
                 DataEvent::PrimaryLinkWrite(bytes) => {
                     if let Some((primary, session)) = self.links[n] {
-                        let now = self.rigs[primary].now;
-                        self.rigs[primary].plane.handle_input(now, session, &bytes);
+                        self.rigs[primary].write(session, &bytes);
                     }
                 }
                 DataEvent::ClosePrimaryLink => {
                     if let Some((primary, session)) = self.links[n].take() {
-                        let now = self.rigs[primary].now;
-                        self.rigs[primary].plane.handle_closed(now, session);
+                        self.rigs[primary].disconnect(session);
                     }
                 }
                 _ => {}
@@ -109,15 +137,7 @@ impl Net {
         self.links[n] = None;
         self.paused[n] = false;
         if !self.unreachable.contains(&primary) {
-            let peer = PeerInfo {
-                addr: format!("127.0.0.1:{}", 40000 + n),
-                ..PeerInfo::default()
-            };
-            let now = self.rigs[primary].now;
-            let session = self.rigs[primary]
-                .plane
-                .connect(now, peer)
-                .expect("accepted");
+            let session = self.rigs[primary].client_from(&format!("127.0.0.1:{}", 40000 + n));
             self.links[n] = Some((primary, session));
         }
         let connected = self.links[n].is_some();
@@ -126,8 +146,7 @@ impl Net {
         } else {
             PrimaryLinkInput::Closed
         };
-        let now = self.rigs[n].now;
-        self.rigs[n].plane.handle_primary_link(now, input);
+        self.rigs[n].primary_link(input);
     }
 
     fn move_stream(&mut self, n: usize) -> bool {
@@ -138,11 +157,8 @@ impl Net {
             true => Vec::new(),
             false => self.rigs[primary].read_bytes(session),
         };
-        let now = self.rigs[n].now;
         for piece in bytes.chunks(self.piece) {
-            self.rigs[n]
-                .plane
-                .handle_primary_link(now, PrimaryLinkInput::Bytes(piece));
+            self.rigs[n].primary_link(PrimaryLinkInput::Bytes(piece));
         }
         self.rigs[primary].drain();
         if self.rigs[primary].closed.contains(&session) || self.unreachable.contains(&primary) {

@@ -16,13 +16,12 @@ pub struct Pair {
 
 impl Pair {
     pub fn new(source: Rig, target: Rig) -> Self {
-        let (mut source, ends) = (source, Vec::new());
-        let client = source.client();
+        let (source, [client]) = source.with_clients();
         Self {
             source,
             target,
             client,
-            ends,
+            ends: Vec::new(),
         }
     }
 
@@ -39,7 +38,7 @@ impl Pair {
     pub fn ask_target(&mut self, command: &str) -> String {
         let client = self.target.client();
         let answer = self.target.ask(client, command);
-        self.target.plane.handle_closed(self.target.now, client);
+        self.target.disconnect(client);
         answer
     }
 
@@ -107,7 +106,7 @@ impl Pair {
             }
             DataEvent::LinkClose { link } => {
                 let end = self.end(link);
-                self.target.plane.handle_closed(self.target.now, end);
+                self.target.disconnect(end);
                 self.ends.retain(|(other, _)| *other != link);
             }
             _ => unreachable!("only events of connections are kept"),

@@ -43,8 +43,7 @@ fn become_part(rig: &mut Rig, part: Part) {
 
 /// Returns a node that has `a` in database 0, and `b` and `c` in database 1.
 fn with_keys() -> Rig {
-    let mut rig = Rig::cluster(whole_cluster(), "cluster-databases 4\n");
-    let client = rig.client();
+    let (mut rig, [client]) = Rig::cluster(whole_cluster(), "cluster-databases 4\n").with_clients();
     for command in ["SET {06S}a 1", "SELECT 1", "MSET {06S}b 2 {06S}c 3"] {
         assert_eq!(rig.ask(client, command), "+OK\r\n");
     }
@@ -134,8 +133,7 @@ fn exec_after_slot_opens_checks_queued_commands_again() {
         ("MOVE #a 1", TRYAGAIN),
         ("COPY #a #a DB 1", TRYAGAIN),
     ] {
-        let mut rig = with_keys();
-        let client = rig.client();
+        let (mut rig, [client]) = with_keys().with_clients();
         queue(&mut rig, client, commands);
         become_part(&mut rig, Part::Source);
         assert_eq!(rig.ask(client, "EXEC"), expected, "{commands}");
@@ -182,8 +180,7 @@ fn exec_with_only_shard_channels_runs_on_replica_and_in_open_slot() {
 #[test]
 fn exec_with_shard_channel_and_key_is_redirected_by_replica() {
     for command in ["GET #a", "SET #a 1"] {
-        let mut rig = Rig::cluster(whole_cluster(), "");
-        let client = rig.client();
+        let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         queue(&mut rig, client, &format!("SPUBLISH #a x, {command}"));
         become_part(&mut rig, Part::Replica);
         assert_eq!(rig.ask(client, "EXEC"), MOVED, "{command}");
