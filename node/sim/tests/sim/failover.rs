@@ -2,23 +2,30 @@
 
 use core::time::Duration;
 
-use shoal_sim::{HostId, Loss, Options, World};
+use shoal_sim::{HostId, World};
+
+use crate::support::{WorldExt, formed};
+
+/// Runs until `done` holds, and fails with the seed and the log otherwise.
+#[track_caller]
+fn reach(world: &mut World, limit_secs: u64, done: impl FnMut(&World) -> bool) {
+    if let Err(stuck) = world.run_until(Duration::from_secs(limit_secs), done) {
+        panic!("seed {}: {stuck}\n{}", world.seed(), world.log());
+    }
+}
 
 #[test]
 fn a_replica_takes_over_and_the_old_primary_returns_as_a_replica() {
     for seed in 0..20 {
-        let mut world = World::new(seed, Options::default());
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "");
         let victim = world.owner_of(b"user:1").expect("the slot has an owner");
         let before = world.elapsed();
-        world.crash(victim, Loss::Nothing);
-        let taken = world.run_until(Duration::from_secs(10), |world| {
+        world.kill(victim);
+        reach(&mut world, 10, |world| {
             world
                 .owner_of(b"user:1")
                 .is_some_and(|owner| owner != victim)
         });
-        taken.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
         let took = world.elapsed() - before;
         assert!(
             took < Duration::from_millis(5000),
@@ -26,31 +33,27 @@ fn a_replica_takes_over_and_the_old_primary_returns_as_a_replica() {
         );
 
         world.restart(victim).expect("nodes.conf is readable");
-        let back = world.run_until(Duration::from_secs(20), |world| {
+        reach(&mut world, 20, |world| {
             world
                 .gossip(victim)
                 .is_some_and(|gossip| gossip.myself().is_replica())
                 && world.is_in_sync(victim)
                 && world.is_healthy()
         });
-        back.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
     }
 }
 
 #[test]
 fn a_primary_that_ends_hands_over_first() {
     for seed in 0..20 {
-        let mut world = World::new(seed, Options::default());
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "");
         let ending = world.owner_of(b"user:1").expect("the slot has an owner");
         let before = world.elapsed();
         world.command(ending, &["SHUTDOWN", "FAILOVER"]);
-        let taken = world.run_until(Duration::from_secs(10), |world| {
+        reach(&mut world, 10, |world| {
             let owner = world.owner_of(b"user:1");
             owner.is_some_and(|owner| owner != ending) && world.gossip(ending).is_none()
         });
-        taken.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
         let took = world.elapsed() - before;
         assert!(
             took < Duration::from_millis(1000),
@@ -61,13 +64,7 @@ fn a_primary_that_ends_hands_over_first() {
 
 #[test]
 fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
-    let conf = "cluster-lost-data-patience 10\n".into();
-    let options = Options {
-        conf,
-        ..Options::default()
-    };
-    let mut world = World::new(1, options);
-    world.form_cluster(3).expect("they find each other");
+    let mut world = formed(1, 6, 3, "cluster-lost-data-patience 10\n");
     let primary = world.owner_of(b"user:1").expect("the slot has an owner");
     let copies = |host: &HostId| {
         let gossip = world.gossip(*host);
@@ -77,17 +74,15 @@ fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
     let replica = world.hosts().into_iter().find(copies).expect("a replica");
     let set = ["SET", "user:1", "value"];
     world.command(primary, &set);
-    world.run_for(Duration::from_secs(2)).expect("all is well");
-    world.crash(primary, Loss::Nothing);
+    world.advance(Duration::from_secs(2));
+    world.kill(primary);
     world.restart(primary).expect("nodes.conf is readable");
     // It has said what it has, and is gone before it can take over.
-    let soon = Duration::from_millis(1100);
-    world.run_for(soon).expect("every rule holds");
-    world.crash(replica, Loss::Nothing);
+    world.advance_ms(1100);
+    world.kill(replica);
     let reply = world.command(primary, &set).expect("it runs");
     assert!(reply.starts_with(b"-CLUSTERDOWN"), "it waits");
-    let late = Duration::from_secs(12);
-    world.run_for(late).expect("every rule holds");
+    world.advance_ms(12_000);
     assert_eq!(
         world.command(primary, &set).as_deref(),
         Some(&b"+OK\r\n"[..])
@@ -98,20 +93,16 @@ fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
 #[test]
 fn an_operator_moves_a_role_in_no_time() {
     for seed in 0..20 {
-        let mut world = World::new(seed, Options::default());
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "");
         let primary = world.owner_of(b"user:1").expect("the slot has an owner");
         let replica = HostId(primary.0 + 3);
-        let wait = Duration::from_millis(500 + 7 * seed);
-        world.run_for(wait).expect("every rule holds");
+        world.advance_ms(500 + 7 * seed);
         world.command(primary, &["SET", "user:1", "Alice"]);
         let before = world.elapsed();
         world.command(replica, &["CLUSTER", "FAILOVER"]);
-        let taken = world.run_until(Duration::from_secs(10), |world| {
+        reach(&mut world, 10, |world| {
             world.owner_of(b"user:1") == Some(replica)
         });
-        taken.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
         let took = world.elapsed() - before;
         assert!(
             took <= Duration::from_millis(30),
@@ -124,18 +115,15 @@ fn an_operator_moves_a_role_in_no_time() {
 #[test]
 fn a_whole_cluster_without_persistence_restarts_soon() {
     for seed in 0..5 {
-        let mut world = World::new(seed, Options::default());
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "");
         let hosts = world.hosts();
         for &host in &hosts {
-            world.crash(host, Loss::Nothing);
+            world.kill(host);
         }
         for &host in &hosts {
             world.restart(host).expect("nodes.conf is readable");
         }
-        let back = world.run_until(Duration::from_secs(10), World::is_well);
-        back.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
+        reach(&mut world, 10, World::is_well);
     }
 }
 
@@ -143,20 +131,14 @@ fn a_whole_cluster_without_persistence_restarts_soon() {
 #[test]
 fn a_primary_that_finds_its_data_serves_again() {
     for seed in 0..5 {
-        let options = Options {
-            conf: "appendonly yes\nappendfsync always\n".into(),
-            ..Options::default()
-        };
-        let mut world = World::new(seed, options);
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "appendonly yes\nappendfsync always\n");
         let owner = world.owner_of(b"user:1").expect("the slot has an owner");
         world.command(owner, &["SET", "user:1", "Alice"]);
         let rest = Duration::from_secs(1);
-        world.run_for(rest).expect("nothing happens");
-        world.crash(owner, Loss::Nothing);
+        world.advance(rest);
+        world.kill(owner);
         world.restart(owner).expect("nodes.conf is readable");
-        world.run_for(5 * rest).expect("nothing else happens");
+        world.advance(5 * rest);
         assert!(world.is_well(), "seed {seed}\n{}", world.log());
         assert_eq!(world.owner_of(b"user:1"), Some(owner), "seed {seed}");
     }
@@ -165,28 +147,19 @@ fn a_primary_that_finds_its_data_serves_again() {
 /// Nobody reaches anybody for a while, as when a switch restarts. Returns how many slots have other owners afterwards, of
 /// those that were looked at.
 fn moved_by_an_outage(seed: u64) -> usize {
-    let options = Options {
-        nodes: 10,
-        ..Options::default()
-    };
-    let mut world = World::new(seed, options);
-    let formed = world.form_cluster(5);
-    formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+    let mut world = formed(seed, 10, 5, "");
     let keys: Vec<String> = (0..50).map(|number| format!("user:{number}")).collect();
     let owners = |world: &World| -> Vec<_> {
         let owners = keys.iter().map(|key| world.owner_of(key.as_bytes()));
         owners.collect()
     };
     let before = owners(&world);
-    let hosts = world.hosts();
-    for &host in &hosts {
-        world.network_mut().isolate(host, hosts.iter().copied());
+    for host in world.hosts() {
+        world.isolate(host);
     }
-    let outage = Duration::from_secs(10);
-    world.run_for(outage).expect("nobody can do anything");
+    world.advance_ms(10_000);
     world.network_mut().heal();
-    let well = world.run_until(Duration::from_secs(30), World::is_well);
-    well.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
+    reach(&mut world, 30, World::is_well);
     let pairs = before.into_iter().zip(owners(&world));
     pairs.filter(|(before, after)| before != after).count()
 }
@@ -209,14 +182,7 @@ fn in_database(world: &mut World, host: HostId, db: u32, command: &str) -> Strin
 #[test]
 fn all_databases_fail_over_together() {
     for seed in 0..4 {
-        let conf = "cluster-databases 4\n".into();
-        let options = Options {
-            conf,
-            ..Options::default()
-        };
-        let mut world = World::new(seed, options);
-        let formed = world.form_cluster(3);
-        formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
+        let mut world = formed(seed, 6, 3, "cluster-databases 4\n");
         let first = world.owner_of(b"user:1").expect("the slot has an owner");
         let mut owner = first;
         for round in 0..2 {
@@ -229,15 +195,12 @@ fn all_databases_fail_over_together() {
                 in_database(&mut world, owner, 3, "'DEL', KEYS[1]"),
                 ":1\r\n"
             );
-            world
-                .run_for(Duration::from_millis(500 + 37 * seed))
-                .expect("every rule holds");
-            world.crash(owner, Loss::Nothing);
+            world.advance_ms(500 + 37 * seed);
+            world.kill(owner);
             let old = owner;
-            let taken = world.run_until(Duration::from_secs(10), |world| {
+            reach(&mut world, 10, |world| {
                 world.owner_of(b"user:1").is_some_and(|new| new != old)
             });
-            taken.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
             owner = world.owner_of(b"user:1").expect("the slot has an owner");
             for db in 0..3 {
                 for earlier in 0..=round {
@@ -251,10 +214,9 @@ fn all_databases_fail_over_together() {
                 ":0\r\n"
             );
             world.restart(old).expect("nodes.conf is readable");
-            let back = world.run_until(Duration::from_secs(20), |world| {
+            reach(&mut world, 20, |world| {
                 world.is_in_sync(old) && world.is_healthy()
             });
-            back.unwrap_or_else(|stuck| panic!("seed {seed}: {stuck}\n{}", world.log()));
         }
         assert_eq!(owner, first, "seed {seed}: it has its role again");
     }
@@ -263,13 +225,8 @@ fn all_databases_fail_over_together() {
 /// Only primaries vote, so the manual must not recommend one shard for automatic failover.
 #[test]
 fn single_shard_cluster_fails_over_only_on_takeover() {
-    let options = Options {
-        nodes: 3,
-        ..Options::default()
-    };
-    let mut world = World::new(1, options);
-    world.form_cluster(1).expect("the cluster forms");
-    world.crash(HostId(0), Loss::Nothing);
+    let mut world = formed(1, 3, 1, "");
+    world.kill(HostId(0));
     let is_served = |world: &World| world.owner_of(b"user:1").is_some();
     let elected = world.run_until(Duration::from_secs(30), is_served);
     assert_eq!(elected, Err(shoal_sim::Stuck::TimedOut));

@@ -94,7 +94,7 @@ fn what_is_taken_back_too_late_costs_the_role_but_no_write() {
 #[test]
 fn without_a_replica_it_ends_all_the_same() {
     let mut world = cluster(&[A]);
-    // Node 1 has none, and node 3 is one.
+    // B has none, and D is one.
     for n in [B, D] {
         world.cmd(n, "SHUTDOWN FAILOVER");
         world.wait_for(100, |world| !world.is_running(n));

@@ -1,4 +1,4 @@
-//! Clusters with fixed node IDs and latency, and shorthands for [`World`] that panic on failure.
+//! Test clusters, and shorthands for [`World`] that panic on failure.
 
 use core::time::Duration;
 
@@ -100,6 +100,19 @@ pub fn cluster_with(replicas_of: &[HostId], conf: &str) -> World {
         assert!(info.contains("cluster_state:ok"), "{info}{}", world.log());
         world.clear_steps(host);
     }
+    world
+}
+
+/// Returns a cluster formed with `CLUSTER MEET`, whose IDs and latencies depend on the seed.
+pub fn formed(seed: u64, nodes: u32, shards: u16, conf: &str) -> World {
+    let options = Options {
+        nodes,
+        conf: conf.into(),
+        ..Options::default()
+    };
+    let mut world = World::new(seed, options);
+    let formed = world.form_cluster(shards);
+    formed.unwrap_or_else(|stuck| panic!("{}\nseed {seed}: {stuck}", world.log()));
     world
 }
 
