@@ -6,15 +6,16 @@ use shoal_core::{AllocatorAnswer, AllocatorRequest, MemoryFacts};
 const NOT_PERMITTED: &str = "Operation not permitted";
 const NOT_SUPPORTED: &str = "Stats not supported for the current allocator";
 
-/// Evaluates the first expression if the node controls jemalloc, and the second one otherwise.
+/// Evaluates the first expression if the node controls jemalloc, and the optional second one
+/// otherwise.
 macro_rules! if_jemalloc {
-    ($jemalloc:expr, $other:expr) => {
+    ($jemalloc:expr $(, $other:expr)?) => {
         'result: {
             #[cfg(feature = "jemalloc")]
             if crate::context::controls(crate::ProcessControl::ALLOCATOR) {
                 break 'result $jemalloc;
             }
-            break 'result $other;
+            break 'result $($other)?;
         }
     };
 }
@@ -54,13 +55,13 @@ pub(crate) fn name() -> String {
 
 /// Gives what this thread freed back to all: until then it counts as allocated.
 pub(crate) fn flush_thread_cache() {
-    if_jemalloc!(jemalloc::flush_thread_cache(), {});
+    if_jemalloc!(jemalloc::flush_thread_cache());
 }
 
 /// Lets the allocator give memory back to the system on threads of its own, or not.
 #[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn work_in_background(enabled: bool) {
-    if_jemalloc!(jemalloc::work_in_background(enabled), {});
+    if_jemalloc!(jemalloc::work_in_background(enabled));
 }
 
 /// Asks the allocator how much it has given out. Kept, so that the names are looked up once.

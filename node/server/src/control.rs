@@ -21,13 +21,10 @@ use tokio::sync::mpsc;
 use crate::bus::Bus;
 use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
-use crate::driver::{Driver, Plane, Shared};
+use crate::driver::{Driver, MESSAGES_PER_TURN, Plane, Shared};
 use crate::log;
 use crate::names::Names;
 use crate::tls::Tls;
-
-/// How many messages of the data plane are handled before the bus gets a turn.
-const MESSAGES_PER_TURN: usize = 64;
 
 /// A text on its way to nodes.conf.
 struct Save {
@@ -129,7 +126,9 @@ pub(crate) async fn run(
     spawn_local(control.clone().keep_time());
     // What the plane has to say from the start: its first view, and a new nodes.conf.
     control.call(|_| ());
-    hear_data(control, queues.from_data).await;
+    control
+        .receive(queues.from_data, ControlPlane::handle_data)
+        .await;
 }
 
 impl Plane for ControlPlane {
@@ -244,17 +243,6 @@ fn confirm(
                 "Could not save the cluster configuration: {reason}"
             ));
             plane.save_failed(now, generation, &reason);
-        }
-    }
-}
-
-/// Hands the data plane's messages to the control plane, in order.
-async fn hear_data(control: Rc<Control>, mut from_data: mpsc::UnboundedReceiver<ToControl>) {
-    let mut batch = Vec::with_capacity(MESSAGES_PER_TURN);
-    while from_data.recv_many(&mut batch, MESSAGES_PER_TURN).await > 0 {
-        let now = control.clock.now();
-        for message in batch.drain(..) {
-            control.call(|plane| plane.handle_data(now, message));
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::clients::{self, Batch, Close, Connections};
 use crate::context::{self, spawn_local};
 use crate::control::ToControlThread;
 use crate::disk::Lanes;
-use crate::driver::{Driver, Plane};
+use crate::driver::{Driver, MESSAGES_PER_TURN, Plane};
 use crate::fairness::others_first;
 use crate::io_threads::{self, Host, IoThreads, Visitor};
 use crate::lazyfree::Lazyfree;
@@ -35,8 +35,6 @@ use crate::{Exit, allocator, facts, log, metrics, process};
 
 /// How long the node waits at its exit for clients to take their replies.
 const LAST_WORDS_MAX: Duration = Duration::from_millis(100);
-/// How many messages of the control plane are handled before clients get a turn.
-const MESSAGES_PER_TURN: usize = 64;
 
 /// The data plane with its driver.
 pub(crate) type Data = Driver<DataPlane>;
@@ -63,33 +61,31 @@ pub(crate) struct DataShell {
     changed_options: mpsc::UnboundedSender<Changed>,
 }
 
-/// What the data thread is given.
-pub(crate) struct DataParts {
-    pub(crate) to_control: Option<ToControlThread>,
-    pub(crate) config_file: Option<PathBuf>,
-    pub(crate) lanes: Lanes,
-    pub(crate) tls: Tls,
-    pub(crate) changed_options: mpsc::UnboundedSender<Changed>,
-    pub(crate) visitor: Visitor,
-}
-
 impl DataShell {
-    pub(crate) fn new(config: &Config, parts: DataParts) -> Self {
-        let host = parts.visitor.host.clone();
+    pub(crate) fn new(
+        visitor: Visitor,
+        to_control: Option<ToControlThread>,
+        config_file: Option<PathBuf>,
+        lanes: Lanes,
+        tls: Tls,
+        changed_options: mpsc::UnboundedSender<Changed>,
+    ) -> Self {
+        let host = visitor.host.clone();
+        let lazyfree = Lazyfree::start(visitor.plane.lock().config().bio_cpulist());
         Self {
             connections: RefCell::default(),
             batch: RefCell::default(),
-            io_threads: RefCell::new(IoThreads::new(parts.tls.clone(), parts.visitor)),
+            io_threads: RefCell::new(IoThreads::new(tls.clone(), visitor)),
             metrics: Metrics::default(),
             host,
             links: Links::default(),
             serve: Notify::new(),
-            lazyfree: Lazyfree::start(config.bio_cpulist()),
-            to_control: parts.to_control,
-            config_file: parts.config_file,
-            lanes: parts.lanes,
-            tls: parts.tls,
-            changed_options: parts.changed_options,
+            lazyfree,
+            to_control,
+            config_file,
+            lanes,
+            tls,
+            changed_options,
         }
     }
 }
@@ -225,7 +221,10 @@ impl Data {
         self.call(|_| ());
         spawn_local(keep_facts(self.clone(), facts));
         if let Some(from_control) = from_control {
-            spawn_local(hear_control(self.clone(), from_control));
+            spawn_local(
+                self.clone()
+                    .receive(from_control, DataPlane::handle_control),
+            );
         }
     }
 }
@@ -382,17 +381,6 @@ async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
             refreshed = now;
             facts::refresh(&mut facts);
             data.plane.lock().set_process_facts(facts.clone());
-        }
-    }
-}
-
-/// Hands the control plane's messages to the data plane, in order.
-async fn hear_control(data: Rc<Data>, mut from_control: mpsc::UnboundedReceiver<ToData>) {
-    let mut batch = Vec::with_capacity(MESSAGES_PER_TURN);
-    while from_control.recv_many(&mut batch, MESSAGES_PER_TURN).await > 0 {
-        let now = data.clock.now();
-        for message in batch.drain(..) {
-            data.call(|plane| plane.handle_control(now, message));
         }
     }
 }

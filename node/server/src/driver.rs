@@ -9,12 +9,15 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use shoal_platform::clock::Clock;
-use shoal_slots::Instant;
-use tokio::sync::Notify;
+use shoal_slots::{Instant, Now};
+use tokio::sync::{Notify, mpsc};
 
 use crate::context;
 use crate::fairness::others_first;
 use crate::timer::Timer;
+
+/// Maximum number of queued messages handled before other tasks run.
+pub(crate) const MESSAGES_PER_TURN: usize = 64;
 
 /// A plane, as its driver sees it.
 pub(crate) trait Plane: Sized + 'static {
@@ -117,6 +120,21 @@ impl<P: Plane> Driver<P> {
     /// The plane wants to be called earlier than it said.
     pub(crate) fn set_timer_anew(&self) {
         self.rearm.notify_one();
+    }
+
+    /// Passes the messages of the other plane to `handle` in order, until the queue is closed.
+    pub(crate) async fn receive<M>(
+        self: Rc<Self>,
+        mut queue: mpsc::UnboundedReceiver<M>,
+        handle: fn(&mut P, Now, M),
+    ) {
+        let mut batch = Vec::with_capacity(MESSAGES_PER_TURN);
+        while queue.recv_many(&mut batch, MESSAGES_PER_TURN).await > 0 {
+            let now = self.clock.now();
+            for message in batch.drain(..) {
+                self.call(|plane| handle(plane, now, message));
+            }
+        }
     }
 
     /// Calls the plane whenever its next deadline comes.

@@ -14,7 +14,7 @@ use tokio::task::LocalSet;
 use crate::allocator::Probe;
 use crate::context::{self, Context, controls, spawn_local};
 use crate::control::{self, ControlQueues, ToControlThread};
-use crate::data::{Data, DataParts, DataShell};
+use crate::data::{Data, DataShell};
 use crate::disk::{Lanes, NodesFile};
 use crate::driver::Shared;
 use crate::io_threads::Visitor;
@@ -172,19 +172,19 @@ impl Node {
         fixed.supervised = self.builder.supervisor.name();
         let (lanes, from_disk) = Lanes::start(&config, clock)
             .map_err(|error| StartError::cannot_start("the disk threads", error))?;
-        let parts = DataParts {
+        let visitor = Visitor {
+            plane: plane.clone(),
+            clock,
+            host: Arc::default(),
+        };
+        let shell = DataShell::new(
+            visitor,
             to_control,
             config_file,
             lanes,
             tls,
             changed_options,
-            visitor: Visitor {
-                plane: plane.clone(),
-                clock,
-                host: Arc::default(),
-            },
-        };
-        let shell = DataShell::new(plane.lock().config(), parts);
+        );
         let data = Data::new(plane, clock, shell);
         // Threads inherit the affinity of their parent, so this one is pinned after starting them.
         process::pin(config.server_cpulist().as_deref());
@@ -289,7 +289,6 @@ fn open_nodes_file(config: &Config) -> Result<(NodesFile, Option<String>), Start
         return Err(StartErrorKind::Config.error("Redis port number too high for cluster mode."));
     }
     NodesFile::open(&config.cluster_config_file(), PREDECESSOR_MAX)
-        .map_err(|error| StartErrorKind::NodesFile.error(error.to_string()))
 }
 
 fn seed() -> u64 {

@@ -14,6 +14,7 @@ use shoal_config::read_text;
 use shoal_platform::fs::{FILE_MODE, lock, replace};
 
 use crate::working_dir::resolve;
+use crate::{StartError, StartErrorKind};
 
 /// How long to leave the lock of another process alone before it is tried again.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
@@ -30,26 +31,6 @@ pub(crate) struct NodesFile {
     reserve: Option<(UnixStream, UnixStream)>,
 }
 
-/// Why nodes.conf cannot be used. `Display` is what Redis logs.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum NodesFileError {
-    /// Another process has it.
-    #[error(
-        "Sorry, the cluster configuration file {0} is already used by a different Redis Cluster node. \
-         Please make sure that different nodes use different cluster configuration files."
-    )]
-    InUse(String),
-    /// It cannot be locked.
-    #[error("Impossible to lock {0}: {1}")]
-    Lock(String, io::Error),
-    /// It cannot be opened.
-    #[error("Can't open {0} in order to acquire a lock: {1}")]
-    Open(String, io::Error),
-    /// It cannot be read.
-    #[error("Loading the cluster node config from {0}: {1}")]
-    Read(String, io::Error),
-}
-
 impl NodesFile {
     /// Opens (or makes) and locks the file; answers its text, `None` if there was no file.
     ///
@@ -57,7 +38,7 @@ impl NodesFile {
     pub(crate) fn open(
         path: &str,
         patience: Duration,
-    ) -> Result<(Self, Option<String>), NodesFileError> {
+    ) -> Result<(Self, Option<String>), StartError> {
         let existed = resolve(path).exists();
         let mut locked = open_locked(path)?;
         let mut waited = Duration::ZERO;
@@ -72,16 +53,18 @@ impl NodesFile {
             waited += LOOK_AGAIN;
             locked = open_locked(path)?;
         }
-        let mut file = locked.ok_or_else(|| NodesFileError::InUse(path.into()))?;
-        let mut bytes = Vec::new();
-        file.read_to_end(&mut bytes)
-            .map_err(|error| NodesFileError::Read(path.into(), error))?;
-        let text = read_text(&bytes).map_err(|error| {
-            NodesFileError::Read(
-                path.into(),
-                io::Error::new(io::ErrorKind::InvalidData, error),
-            )
+        let mut file = locked.ok_or_else(|| {
+            StartErrorKind::NodesFile.error(format!(
+                "Sorry, the cluster configuration file {path} is already used by a different Redis Cluster node. \
+                 Please make sure that different nodes use different cluster configuration files."
+            ))
         })?;
+        let mut bytes = Vec::new();
+        let text = file
+            .read_to_end(&mut bytes)
+            .and_then(|_| read_text(&bytes).map_err(io::Error::other));
+        let action = format!("Loading the cluster node config from {path}");
+        let text = text.map_err(|error| failed(action, error))?;
         let text = String::from_utf8_lossy(&text).into_owned();
         Ok((
             Self {
@@ -134,6 +117,11 @@ impl NodesFile {
     }
 }
 
+fn failed(action: String, error: io::Error) -> StartError {
+    let message = format!("{action}: {error}");
+    StartErrorKind::NodesFile.error(message).caused_by(error)
+}
+
 fn is_out_of_descriptors(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
@@ -142,7 +130,7 @@ fn is_out_of_descriptors(error: &io::Error) -> bool {
 }
 
 /// Opens and locks the file that has this name now; `None` if another process has locked it.
-fn open_locked(path: &str) -> Result<Option<File>, NodesFileError> {
+fn open_locked(path: &str) -> Result<Option<File>, StartError> {
     let opened = OpenOptions::new()
         .read(true)
         .write(true)
@@ -150,12 +138,17 @@ fn open_locked(path: &str) -> Result<Option<File>, NodesFileError> {
         .truncate(false)
         .mode(FILE_MODE)
         .open(resolve(path));
-    let file = opened.map_err(|error| NodesFileError::Open(path.into(), error))?;
+    let file = opened.map_err(|error| {
+        failed(
+            format!("Can't open {path} in order to acquire a lock"),
+            error,
+        )
+    })?;
     match lock(&file) {
         // The other process may have put a new file here in between, and has locked that one.
         Ok(()) => Ok((!is_replaced(&file, path)).then_some(file)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
-        Err(error) => Err(NodesFileError::Lock(path.into(), error)),
+        Err(error) => Err(failed(format!("Impossible to lock {path}"), error)),
     }
 }
 
@@ -184,10 +177,8 @@ mod tests {
         assert_eq!(text, None);
         file.save("vars currentEpoch 0 lastVoteEpoch 0\n", true)
             .unwrap();
-        assert!(matches!(
-            NodesFile::open(&path, Duration::ZERO),
-            Err(NodesFileError::InUse(_))
-        ));
+        let error = NodesFile::open(&path, Duration::ZERO).unwrap_err();
+        assert!(error.to_string().contains("is already used"), "{error}");
         drop(file);
         let (_file, text) = NodesFile::open(&path, Duration::ZERO).unwrap();
         assert_eq!(

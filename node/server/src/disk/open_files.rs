@@ -5,12 +5,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use shoal_core::{DiskDone, DiskError, DiskErrorKind, DiskOperation, FileKey};
 use shoal_platform::fs::{FILE_MODE, create_to_replace, make_directories, sync_directory_of};
 use shoal_platform::system_text;
+
+use crate::context::lock;
 
 /// The files that are open. All lanes share them.
 #[derive(Clone, Debug, Default)]
@@ -35,12 +37,7 @@ impl OpenFiles {
 
     /// The file of this name, if it is open.
     pub(super) fn get(&self, file: FileKey) -> Option<Arc<File>> {
-        self.lock().get(&file).cloned()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<FileKey, Arc<File>>> {
-        // Nothing panics while it is locked.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0).get(&file).cloned()
     }
 
     fn attempt(
@@ -62,7 +59,7 @@ impl OpenFiles {
                 (&*file).seek(SeekFrom::End(0))?;
             }
             DiskOperation::ReadAt { offset, len, .. } => return read(file?.as_ref(), offset, len),
-            DiskOperation::Close { .. } => drop(self.lock().remove(&key)),
+            DiskOperation::Close { .. } => drop(lock(&self.0).remove(&key)),
             other => return unknown(&other),
         }
         Ok(DiskDone::Done)
@@ -82,7 +79,7 @@ impl OpenFiles {
                 replaced,
             } => {
                 let made = create_to_replace(Path::new(&path), Path::new(&replaced))?;
-                self.lock().insert(file, Arc::new(made));
+                lock(&self.0).insert(file, Arc::new(made));
                 Ok(DiskDone::Done)
             }
             DiskOperation::OpenAppend { file, path } => {
@@ -96,7 +93,7 @@ impl OpenFiles {
     fn open(&self, file: FileKey, how: &OpenOptions, path: &str) -> io::Result<DiskDone> {
         let opened = how.open(path)?;
         let len = opened.metadata()?.len();
-        self.lock().insert(file, Arc::new(opened));
+        lock(&self.0).insert(file, Arc::new(opened));
         Ok(DiskDone::Opened { len })
     }
 }
@@ -209,41 +206,25 @@ mod tests {
 
     #[test]
     fn what_is_read_stays_the_same_file_whatever_takes_its_name() {
-        in_directory(|files, path| {
+        in_directory(|files, path_of| {
             let (old, new, reader) = (FileKey(1), FileKey(2), FileKey(3));
             for (file, name, text) in [(old, "a", "old"), (new, "b", "newer")] {
-                let path = path(name);
+                let path = path_of(name);
                 let made = carry_out(files, DiskOperation::Create { file, path });
                 assert_eq!(made, Ok(DiskDone::Done));
                 write(files, file, text);
             }
-            let opened = carry_out(
-                files,
-                DiskOperation::OpenRead {
-                    file: reader,
-                    path: path("a"),
-                },
-            );
+            let (file, path) = (reader, path_of("a"));
+            let opened = carry_out(files, DiskOperation::OpenRead { file, path });
             assert_eq!(opened, Ok(DiskDone::Opened { len: 3 }));
-            let renamed = carry_out(
-                files,
-                DiskOperation::Rename {
-                    from: path("b"),
-                    to: path("a"),
-                },
-            );
+            let (from, to) = (path_of("b"), path_of("a"));
+            let renamed = carry_out(files, DiskOperation::Rename { from, to });
             assert_eq!(renamed, Ok(DiskDone::Done));
-            let read = carry_out(
-                files,
-                DiskOperation::ReadAt {
-                    file: reader,
-                    offset: 1,
-                    len: 10,
-                },
-            );
+            let (offset, len) = (1, 10);
+            let read = carry_out(files, DiskOperation::ReadAt { file, offset, len });
             let bytes = Bytes::from("ld");
             assert_eq!(read, Ok(DiskDone::Read { bytes }));
-            let (path, offset, len) = (path("a"), 0, 10);
+            let (path, offset, len) = (path_of("a"), 0, 10);
             let read = carry_out(files, DiskOperation::Read { path, offset, len });
             let bytes = Bytes::from("newer");
             assert_eq!(read, Ok(DiskDone::Read { bytes }));
