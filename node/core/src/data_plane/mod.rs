@@ -503,7 +503,7 @@ impl DataPlane {
     pub fn announce_output(&mut self, client: ClientId) -> bool {
         let is_left = !self.output(client).is_empty();
         if is_left {
-            self.clients.announce_released(client, &mut self.outbox);
+            self.clients.announce(client, &mut self.outbox);
             self.reconcile_clients();
         }
         is_left

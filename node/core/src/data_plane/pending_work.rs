@@ -27,6 +27,8 @@ enum Step {
     Broadcasts,
     /// Enforces `maxmemory-clients`.
     ClientEviction,
+    /// Releases held replies. Their clients may then send more writes before the next AOF sync.
+    Barrier,
     /// Writes the AOF buffer.
     Aof,
     /// Hands removed values to the lazy-free thread.
@@ -39,10 +41,11 @@ impl Step {
     /// Steps that may execute commands. No later input may be executed before them.
     const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
-    const PROPAGATE: [Self; 4] = [
+    const PROPAGATE: [Self; 5] = [
         Self::Replicas,
         Self::Broadcasts,
         Self::ClientEviction,
+        Self::Barrier,
         Self::Aof,
     ];
     /// Steps that only release memory.
@@ -59,6 +62,8 @@ impl Step {
             Self::Broadcasts => plane.tracking.has_broadcasts(),
             // The limit is also enforced after each client's input, on either path.
             Self::ClientEviction => false,
+            // Only the data thread makes progress that releases replies.
+            Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.graveyard().is_empty(),
             Self::Buffers => plane.clients.sink.capacity() > BUFFER_KEPT_MAX,
@@ -84,6 +89,7 @@ impl Step {
             Self::ClientEviction => {
                 plane.clients.evict(&mut plane.outbox);
             }
+            Self::Barrier => plane.clients.recheck_barrier(),
             Self::Aof => plane.flush_log(),
             Self::LazyFree => {
                 if self.is_pending(plane) {

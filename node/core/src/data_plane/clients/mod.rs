@@ -44,6 +44,7 @@ use memory::ClientMemory;
 use pending::Pending;
 use pubsub::Message;
 use reconcile::Registrations;
+use replies::barrier::Barrier;
 use replies::echo::Echo;
 use replies::errors::ErrorCounts;
 use replies::pending_push::PendingPushes;
@@ -81,8 +82,7 @@ pub(crate) struct Clients {
     output_limits: [BufferLimit; 3],
     /// `maxmemory-clients`, in bytes.
     memory_max: Option<u64>,
-    /// Output may have to wait for the disk. That is noted by positions in the own buffer of a session, so nothing is shared then.
-    may_hold: bool,
+    barrier: Barrier,
     last_number: u64,
     /// Where the next cron turn goes on with looking at them.
     next_place: usize,
@@ -90,8 +90,6 @@ pub(crate) struct Clients {
     last_complaint: Option<Instant>,
     /// Whether memory use or one of the following queues has changed since the last [`reconcile`].
     changed: bool,
-    /// Clients with output that may tell of what is not saved yet.
-    unheld: VecDeque<ClientId>,
     /// Clients that close when they have their last reply.
     closing: VecDeque<ClientId>,
     ended: VecDeque<Registrations>,
@@ -114,10 +112,10 @@ pub(crate) struct Closes {
 
 impl Clients {
     /// The options have changed.
-    pub(crate) const fn follow(&mut self, settings: &Settings) {
+    pub(crate) fn follow(&mut self, settings: &Settings) {
         self.output_limits = settings.output_limits;
         self.memory_max = settings.clients_memory_max;
-        self.may_hold = settings.syncs_always;
+        self.enable_barrier(settings.syncs_always);
     }
 
     /// A client connected.
@@ -387,7 +385,7 @@ impl Clients {
             .filter(|it| !it.is_closing())?;
         let waits = self.pushes.must_wait(session);
         let bytes = message.encoded(waits.unwrap_or(session.version));
-        if waits.is_some() || self.may_hold {
+        if waits.is_some() || self.barrier.is_active() {
             return self.push(client, outbox, |push| push.raw(bytes));
         }
         if !session.output.is_empty() {
@@ -402,7 +400,7 @@ impl Clients {
             push.raw(bytes);
         }
         if !self.enforce_output_limit(client, outbox) {
-            self.announce_released(client, outbox);
+            self.announce(client, outbox);
         }
         Some(bytes.len())
     }
@@ -434,15 +432,9 @@ impl Clients {
         }
     }
 
-    /// Tells the shell that there is something to write.
+    /// Notifies the driver that the client has output.
     pub(crate) fn announce(&mut self, client: ClientId, outbox: &mut Outbox) {
-        self.unheld.push_back(client);
-        self.changed = true;
-        self.announce_released(client, outbox);
-    }
-
-    /// As `announce`, when nothing was added that may have to wait for the disk.
-    pub(crate) fn announce_released(&mut self, client: ClientId, outbox: &mut Outbox) {
+        self.submit_output(client);
         if let Some(session) = self.sessions.get_mut(client)
             && !session.flags.contains(Flags::ANNOUNCED)
         {
@@ -467,10 +459,7 @@ impl Clients {
         if let Some(piece) = session.shared.front() {
             return Some(piece);
         }
-        let end = match &session.held {
-            Some(held) => held.limit().min(session.output.len()),
-            None => session.output.len(),
-        };
+        let end = self.barrier.released(session);
         Some(session.output.get(session.sent..end).unwrap_or_default())
     }
 
@@ -485,8 +474,9 @@ impl Clients {
 
     /// Makes a piece of what is in the buffer of a client, between two of its commands. False if that must stay where it is.
     pub(crate) fn seal_output(&mut self, client: ClientId) -> bool {
-        let session = self.sessions.get_mut(client).filter(|_| !self.may_hold);
-        let Some(session) = session.filter(|it| it.held.is_none() && it.sent < it.output.len())
+        let session = self.sessions.get_mut(client);
+        let Some(session) =
+            session.filter(|it| !self.barrier.is_active() && it.sent < it.output.len())
         else {
             return false;
         };
@@ -794,22 +784,24 @@ impl Clients {
     /// Closes a client once its output is written.
     pub(crate) fn close_after_reply(&mut self, client: ClientId) {
         if self.begin_closing(client) {
+            self.submit_output(client);
             self.closing.push_back(client);
         }
     }
 
     /// Closes a client without writing what it has not yet got.
     pub(crate) fn close_now(&mut self, client: ClientId, outbox: &mut Outbox) {
+        let mut was_deferred = false;
         if let Some(session) = self.sessions.get_mut(client) {
             session.sent = 0;
             session.in_shell = 0;
-            session.held = None;
+            was_deferred = session.held.take().is_some_and(|held| held.defers_close());
             session.shared = SharedOutput::default();
             session.flags.insert(Flags::CUT_OFF);
             self.buffers.give_back(core::mem::take(&mut session.output));
         }
         self.pushes.take(client);
-        if self.begin_closing(client) {
+        if self.begin_closing(client) || was_deferred {
             outbox.push(DataEvent::Close(client));
         }
         self.count_memory_of(client);

@@ -12,7 +12,7 @@ use super::pubsub::Subscriptions;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
 use crate::data_plane::replication::key_of;
-use crate::data_plane::{ClientId, DataEvent, DataPlane};
+use crate::data_plane::{ClientId, DataPlane};
 
 /// Registrations that a session has given up, and that other components must remove.
 #[derive(Debug)]
@@ -37,18 +37,6 @@ impl DataPlane {
 
     #[inline(never)]
     fn apply_client_changes(&mut self) {
-        self.clients.changed = false;
-        while let Some(client) = self.clients.unheld.pop_front() {
-            self.hold_output(client);
-        }
-        while let Some(client) = self.clients.closing.pop_front() {
-            self.hold_output(client);
-            // Otherwise it is closed when the disk has what its last replies tell of.
-            let session = self.clients.get(client);
-            if session.is_some_and(|session| !session.is_held()) {
-                self.outbox.push(DataEvent::Close(client));
-            }
-        }
         while let Some(ended) = self.clients.ended.pop_front() {
             let (client, keyspace) = (ended.client, &mut self.keyspace);
             if self.clients.get(client).is_none_or(|it| it.is_closing()) {
@@ -72,6 +60,19 @@ impl DataPlane {
             if ended.replica {
                 self.primary.detach(self.outbox.now, key_of(client));
             }
+        }
+        // The writes of a running transaction or script have no position until it ends.
+        if self.stream.is_open() && !self.scripts.is_suspended() {
+            self.clients.changed =
+                self.clients.barrier.is_active() || !self.clients.closing.is_empty();
+        } else {
+            if self.clients.barrier.is_active() {
+                let progress = self.aof.progress(self.snapshots.is_busy());
+                self.clients.advance_barrier(progress, &mut self.outbox);
+                self.aof.set_waiting_clients(self.clients.barrier.holding());
+            }
+            self.clients.finish_closing(&mut self.outbox);
+            self.clients.changed = false;
         }
         // Client buffers count toward `maxmemory`.
         self.watch_memory();

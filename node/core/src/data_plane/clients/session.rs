@@ -18,12 +18,12 @@ use super::blocking::Waiter;
 use super::memory::Counted;
 use super::pending::Pending;
 use super::pubsub::{Subscriptions, Topic};
+use super::replies::barrier::HeldOutput;
 use super::replies::shared_output::SharedOutput;
 use super::sessions::ClientId;
 use super::tracking::ClientTracking;
 use super::transactions::Transaction;
 use crate::data_plane::event::PeerInfo;
-use crate::data_plane::persistence::aof::HeldOutput;
 
 bitflags! {
     /// States of a connection that make a command take the slow path.
@@ -160,8 +160,8 @@ pub(crate) struct Session {
     pub(crate) transaction: Option<Box<Transaction>>,
     /// What it listens to.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
-    /// What of its output waits for the disk.
-    pub(crate) held: Option<Box<HeldOutput>>,
+    /// The part of `output` that the reply barrier withholds.
+    pub(super) held: Option<Box<HeldOutput>>,
     /// What it wants to be told of.
     pub(crate) tracking: Option<Box<ClientTracking>>,
     /// What of its memory is counted with that of all clients.
@@ -174,11 +174,6 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Whether some of its output waits for the disk.
-    pub(crate) fn is_held(&self) -> bool {
-        self.held.as_ref().is_some_and(|held| held.is_holding())
-    }
-
     /// What every connection needs, however little it says.
     pub(crate) const FIXED_MEMORY: usize = size_of::<Self>() + size_of::<About>();
 

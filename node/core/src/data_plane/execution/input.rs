@@ -92,7 +92,7 @@ impl DataPlane {
         }
         let inputs = &mut self.clients.memory.inputs;
         inputs.note(now.instant, kept.max(bytes.len()));
-        self.hold_output(client);
+        self.clients.submit_output(client);
         self.clients.count_memory_of(client);
         // Clients that speak next in this turn already find the others gone. What a visitor has left is executed first: without
         // threads it would never have waited.

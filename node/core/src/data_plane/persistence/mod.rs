@@ -1,4 +1,4 @@
-//! Where the append-only log meets the rest of the plane: clients that wait for the disk, snapshots that become its base, and
+//! Where the append-only log meets the rest of the plane: snapshots that become its base, and
 //! commands that are done again when it is loaded.
 
 pub(crate) mod aof;
@@ -11,24 +11,21 @@ pub(crate) mod snapshots;
 use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
 use shoal_resp::Args;
 
-use super::clients::session::Flags;
 use super::event::LogLevel;
 use super::execution::MAY_WRITE;
 use super::outbox::Outbox;
 use super::replication::offset;
 use super::replication::unapplied::{OnError, Unapplied};
-use super::{ClientId, DataEvent, DataPlane};
+use super::{DataEvent, DataPlane};
 use aof::{Aof, LogDamage, LogEnd, LogLoader, Logged, Surroundings};
 
 /// How many commands that were not applied are logged one by one.
 const UNAPPLIED_SHOWN: u64 = 10;
 
 impl DataPlane {
-    /// Gives the disk what was appended, and clients what it made safe. Called at the end of every call from outside.
+    /// Writes the AOF buffer. Called at the end of every call from outside.
     #[inline]
     pub(crate) fn flush_log(&mut self) {
-        // Clients that are answered now may come with their next writes before the next sync.
-        self.release_output();
         if self.aof.wants_flush() {
             let around = Surroundings::new(&self.snapshots, self.is_replica());
             self.aof.flush(around, &mut self.outbox);
@@ -47,47 +44,6 @@ impl DataPlane {
         if self.aof.has_synced_more() {
             self.look_at_waiting();
         }
-    }
-
-    /// What this session has got to read so far may tell of what is not yet safe.
-    #[inline]
-    pub(crate) fn hold_output(&mut self, client: ClientId) {
-        if self.aof.holds_output() {
-            self.hold_until_safe(client);
-        }
-    }
-
-    fn hold_until_safe(&mut self, client: ClientId) {
-        let snapshot = self.snapshots.is_busy();
-        if let Some(session) = self.clients.get_mut(client)
-            && session.unsent() > 0
-        {
-            let end = session.output.len();
-            self.aof.hold(client, end, &mut session.held, snapshot);
-        }
-    }
-
-    fn release_output(&mut self) {
-        let Some((safe, mut clients)) = self.aof.take_held(self.snapshots.is_busy()) else {
-            return;
-        };
-        clients.retain(|client| {
-            let Some(session) = self.clients.get_mut(*client) else {
-                return false;
-            };
-            let Some(held) = &mut session.held else {
-                return false;
-            };
-            held.release(safe);
-            let waits = held.is_holding();
-            if !waits && session.flags.contains(Flags::CLOSING) {
-                self.outbox.push(DataEvent::Close(*client));
-            } else {
-                self.clients.announce_released(*client, &mut self.outbox);
-            }
-            waits
-        });
-        self.aof.keep_held(clients);
     }
 
     /// Loads what these bytes of a log hold, or what is left of those before, at most about `budget` commands or keys.

@@ -1,5 +1,6 @@
 //! Output that is on its way to a client: its buffers, limits and statistics.
 
+pub(crate) mod barrier;
 pub(crate) mod echo;
 pub(crate) mod errors;
 pub(crate) mod pending_push;

@@ -23,15 +23,16 @@ use shoal_aof::LogWriter;
 use shoal_config::{AppendFsync, AppendOnly};
 use shoal_slots::{Instant, Now, ReplOffset, UnixMillis};
 
-use super::group_commit::{GroupCommit, HeldOutput};
+use super::group_commit::GroupCommit;
 use super::output::{Output, Retry};
 use super::unsynced::{Ages, StreamMarks};
 use super::{LogPurpose, Surroundings};
+use crate::data_plane::DataEvent;
+use crate::data_plane::clients::replies::barrier::{Position, Progress};
 use crate::data_plane::commands::info::{Lines, lines};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
 use crate::data_plane::persistence::files::{DiskPurpose, DiskResult};
-use crate::data_plane::{ClientId, DataEvent};
 use crate::disk::{DiskError, DiskOperation, FileKey, Lane};
 
 /// How many bytes may wait for the disk before writes are held back.
@@ -57,7 +58,7 @@ pub(super) enum State {
     On,
 }
 
-/// Writes the log and syncs it, and knows which clients have to wait for that.
+/// Writes and syncs the AOF.
 #[derive(Debug, Default)]
 pub(super) struct Appender {
     state: State,
@@ -76,10 +77,8 @@ pub(super) struct Appender {
     slow: bool,
     delayed_syncs: u64,
     group: GroupCommit,
-    /// Sessions whose output waits for the disk.
-    held: Vec<ClientId>,
-    /// Some of it may go since that was last looked at.
-    may_release: bool,
+    /// The number of clients whose replies wait for a sync.
+    waiting_clients: usize,
     write_error: Option<String>,
     sync_error: Option<String>,
     /// The write error that caused changes to be discarded, until a rewrite has restored them.
@@ -101,7 +100,6 @@ impl Appender {
         self.writer.set_timestamps(options.timestamps);
         self.fsync = options.fsync;
         self.no_fsync_on_rewrite = options.no_fsync_on_rewrite;
-        self.may_release = true;
     }
 
     pub(super) const fn set_flush_sleep(&mut self, micros: u64) {
@@ -267,7 +265,7 @@ impl Appender {
     fn is_postponed(&mut self, suspended: bool, now: Instant) -> bool {
         self.fsync == AppendFsync::Always
             && (self.output.syncing().is_some()
-                || !self.ending && !suspended && self.group.is_waiting(now, self.held.len()))
+                || !self.ending && !suspended && self.group.is_waiting(now, self.waiting_clients))
     }
 
     /// When a write that waits for others goes without them.
@@ -341,56 +339,23 @@ impl Appender {
         self.fsync == AppendFsync::Always && self.is_fed()
     }
 
-    /// What this client has got to read up to `end` may tell of what is not yet safe.
-    pub(super) fn hold(
-        &mut self,
-        client: ClientId,
-        end: usize,
-        held: &mut Option<Box<HeldOutput>>,
-        snapshot: bool,
-    ) {
-        let (position, safe) = (self.output.appended(), self.safe_position(snapshot));
-        if position <= safe {
-            return;
-        }
-        let held = held.get_or_insert_default();
-        if !held.is_holding() {
-            self.held.push(client);
-        }
-        // Earlier output must not wait with this.
-        held.release(safe);
-        held.hold(end, position, self.output.under_way());
-    }
-
-    /// Up to where the log counts as safe.
-    fn safe_position(&self, snapshot: bool) -> u64 {
-        match self.fsync {
+    /// Returns the positions for the reply barrier.
+    pub(super) fn progress(&self, snapshot: bool) -> Progress {
+        let appended = self.output.appended();
+        let reached = match self.fsync {
             AppendFsync::Always if !self.syncs_are_suspended(snapshot) => self.output.synced(),
             AppendFsync::Always => self.output.written(),
-            _ => self.output.appended(),
+            _ => appended,
+        };
+        Progress {
+            required: Position(if self.holds_output() { appended } else { 0 }),
+            in_flight: Position(self.output.under_way().unwrap_or(reached)),
+            reached: Position(reached),
         }
     }
 
-    /// If the disk, or an option, did something since this was asked last: the position up to which the log is safe, and the
-    /// clients whose output waited. Those that still do are given back to `keep_held`.
-    pub(super) fn take_held(&mut self, snapshot: bool) -> Option<(u64, Vec<ClientId>)> {
-        let due = core::mem::take(&mut self.may_release) && !self.held.is_empty();
-        due.then(|| {
-            (
-                self.safe_position(snapshot),
-                core::mem::take(&mut self.held),
-            )
-        })
-    }
-
-    pub(super) fn keep_held(&mut self, clients: Vec<ClientId>) {
-        debug_assert!(self.held.is_empty(), "no command is executed meanwhile");
-        self.held = clients;
-    }
-
-    /// No snapshot keeps the disk busy any more: what is safe may be another position.
-    pub(super) const fn look_at_held(&mut self) {
-        self.may_release = true;
+    pub(super) const fn set_waiting_clients(&mut self, clients: usize) {
+        self.waiting_clients = clients;
     }
 
     /// The disk answered a write to this file. False if what is before a cut cannot be completed now.
@@ -408,7 +373,6 @@ impl Appender {
                     let text = "AOF write error looks solved, Redis can write again.";
                     outbox.log(LogLevel::Notice, text);
                 }
-                self.may_release = true;
             }
             return true;
         };
@@ -481,7 +445,6 @@ impl Appender {
         if result.is_ok() {
             self.group.sync_took(took);
         }
-        self.may_release = true;
         if !self.output.is_current(file) {
             // The log was switched off: no client waits for more of it.
             self.output.note_ended(target);
@@ -491,7 +454,8 @@ impl Appender {
             }
             return true;
         }
-        self.group.sync_ended(outbox.now.instant, self.held.len());
+        self.group
+            .sync_ended(outbox.now.instant, self.waiting_clients);
         match result {
             Ok(_) => {
                 self.output.note_synced(target);

@@ -90,72 +90,6 @@ impl GroupCommit {
     }
 }
 
-/// Up to where in a session's output which part of the log must be safe.
-#[derive(Clone, Copy, Debug)]
-struct Part {
-    /// In the session's output.
-    end: usize,
-    /// In the log.
-    position: u64,
-}
-
-/// What of a session's output waits for the disk.
-///
-/// Whatever a client gets to read while something of the log is not synced may tell of it, so it waits until the log is
-/// synced up to where it was then. At most one write with its sync is under way, so the output has at most three parts: what
-/// may go, what waits for this sync, what waits for the next one.
-#[derive(Debug, Default)]
-pub(crate) struct HeldOutput {
-    /// So much may go.
-    released: usize,
-    first: Option<Part>,
-    second: Option<Part>,
-}
-
-impl HeldOutput {
-    /// The output up to `end` waits for this position; `under_way` is what the disk is about to reach.
-    pub(super) fn hold(&mut self, end: usize, position: u64, under_way: Option<u64>) {
-        let part = Some(Part { end, position });
-        match self.first {
-            Some(first) if under_way.is_some_and(|target| first.position <= target) => {
-                if position <= first.position {
-                    self.first = part;
-                } else {
-                    self.second = part;
-                }
-            }
-            _ => self.first = part,
-        }
-    }
-
-    /// The log is safe up to this position.
-    pub(crate) fn release(&mut self, position: u64) {
-        while let Some(first) = self.first.filter(|first| first.position <= position) {
-            self.released = first.end;
-            self.first = self.second.take();
-        }
-    }
-
-    /// Whether anything waits.
-    pub(crate) const fn is_holding(&self) -> bool {
-        self.first.is_some()
-    }
-
-    /// How much of the output may go.
-    pub(crate) const fn limit(&self) -> usize {
-        if self.is_holding() {
-            self.released
-        } else {
-            usize::MAX
-        }
-    }
-
-    /// The output was emptied: what comes now begins anew.
-    pub(crate) const fn restart(&mut self) {
-        self.released = 0;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -212,22 +146,5 @@ mod tests {
         }
         assert!(waits < 30, "{waits}");
         assert!(waits > 10, "{waits}");
-    }
-
-    #[test]
-    fn later_output_never_holds_earlier_output_longer() {
-        let mut held = HeldOutput::default();
-        held.hold(10, 100, None);
-        // The sync that is under way covers it; what comes now waits for the next one, however often.
-        held.hold(20, 150, Some(100));
-        held.hold(30, 170, Some(100));
-        assert_eq!(held.limit(), 0);
-        held.release(100);
-        assert_eq!(held.limit(), 10);
-        held.hold(40, 200, Some(170));
-        held.release(170);
-        assert_eq!(held.limit(), 30);
-        held.release(200);
-        assert_eq!((held.limit(), held.is_holding()), (usize::MAX, false));
     }
 }

@@ -26,7 +26,6 @@ use shoal_slots::{Instant, ReplOffset, UnixMillis};
 use appender::{Appender, State};
 use chain::{Step, Then};
 use files::Files;
-pub(crate) use group_commit::HeldOutput;
 pub(crate) use loader::{LogDamage, LogEnd, LogLoader, Logged};
 use rewrite::Rewrite;
 use start::{LogStart, Outcome, Progress, Reason, StartStep};
@@ -35,7 +34,7 @@ pub(crate) use unread::Unread;
 use super::files::DiskResult;
 use super::loading::LoadEnd;
 use super::snapshots::Snapshots;
-use crate::data_plane::ClientId;
+use crate::data_plane::clients::replies::barrier;
 use crate::data_plane::commands::info::{Lines, lines};
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::outbox::{Followup, Outbox};
@@ -248,25 +247,14 @@ impl Aof {
         self.appender.holds_output()
     }
 
-    /// What this client has got to read up to `end` may tell of what is not yet safe.
-    pub(crate) fn hold(
-        &mut self,
-        client: ClientId,
-        end: usize,
-        held: &mut Option<Box<HeldOutput>>,
-        snapshot: bool,
-    ) {
-        self.appender.hold(client, end, held, snapshot);
+    /// Returns the positions for the reply barrier. `snapshot` is whether a snapshot is running.
+    pub(crate) fn progress(&self, snapshot: bool) -> barrier::Progress {
+        self.appender.progress(snapshot)
     }
 
-    /// If something became safe since this was asked last: the position up to which all is, and the clients whose output
-    /// waited. Those that still do are given back to `keep_held`.
-    pub(crate) fn take_held(&mut self, snapshot: bool) -> Option<(u64, Vec<ClientId>)> {
-        self.appender.take_held(snapshot)
-    }
-
-    pub(crate) fn keep_held(&mut self, clients: Vec<ClientId>) {
-        self.appender.keep_held(clients);
+    /// Sets the number of clients whose replies are held, which group commit compares.
+    pub(crate) const fn set_waiting_clients(&mut self, clients: usize) {
+        self.appender.set_waiting_clients(clients);
     }
 
     // Time passes, the disk answers.

@@ -186,7 +186,7 @@ impl Rewrite {
         }
         match (phase, succeeded) {
             // A file that stays in the manifest's history is tidied up at the next start.
-            (Phase::Tidying, _) => self.succeed(appender, outbox),
+            (Phase::Tidying, _) => self.succeed(outbox),
             (_, false) => self.fail(appender, files, outbox),
             (Phase::Opening, true) => {
                 self.phase = Phase::Queued;
@@ -198,7 +198,7 @@ impl Rewrite {
                 appender.rebased(files.chain().file_len());
                 self.phase = Phase::Tidying;
                 if !files.remove_history(Then::Rewrite(Phase::Tidying), outbox) {
-                    self.succeed(appender, outbox);
+                    self.succeed(outbox);
                 }
             }
             _ => {}
@@ -329,12 +329,12 @@ impl Rewrite {
         self.enter(Phase::Finishing, steps, files, outbox);
     }
 
-    fn succeed(&mut self, appender: &mut Appender, outbox: &mut Outbox) {
+    fn succeed(&mut self, outbox: &mut Outbox) {
         self.last_failed = false;
         self.failures = 0;
         let text = "Background AOF rewrite finished successfully";
         outbox.log(LogLevel::Notice, text);
-        self.end(appender, outbox);
+        self.end(outbox);
     }
 
     fn fail(&mut self, appender: &mut Appender, files: &mut Files, outbox: &mut Outbox) {
@@ -384,10 +384,10 @@ impl Rewrite {
                 outbox.ask_disk(Lane::Log, operation, DiskPurpose::Cleanup);
             }
         }
-        self.end(appender, outbox);
+        self.end(outbox);
     }
 
-    fn end(&mut self, appender: &mut Appender, outbox: &Outbox) {
+    fn end(&mut self, outbox: &Outbox) {
         let started = self.started.take();
         let now = outbox.now.instant;
         let took = started.map(|started| now.since(started.instant));
@@ -395,7 +395,6 @@ impl Rewrite {
         let delay = took.unwrap_or_default() * RESTORE_DELAY_FACTOR;
         self.restore_at = now + delay.max(RESTORE_DELAY_MIN);
         self.phase = Phase::Idle;
-        appender.look_at_held();
     }
 
     /// What `INFO` says of rewrites.

@@ -1,0 +1,144 @@
+use std::sync::Arc;
+
+use rand_core::{Rng, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use shoal_acl::{Policy, User};
+use shoal_slots::Now;
+
+use super::*;
+use crate::data_plane::PeerInfo;
+
+/// One client behind an enabled barrier.
+struct Fixture {
+    clients: Clients,
+    client: ClientId,
+    outbox: Outbox,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let (mut clients, now) = (Clients::default(), Now::default());
+        let user = Arc::new(User::default_user(Policy::default()));
+        let client = clients.connect(PeerInfo::default(), &user, now);
+        clients.enable_barrier(true);
+        Self {
+            clients,
+            client,
+            outbox: Outbox::new(now),
+        }
+    }
+
+    /// Writes `bytes` to the client, and reports the positions `[required, in_flight, reached]`.
+    fn step(&mut self, bytes: &[u8], positions: [u64; 3]) {
+        let [required, in_flight, reached] = positions.map(Position);
+        let progress = Progress {
+            required,
+            in_flight,
+            reached,
+        };
+        self.clients.reply(self.client).raw(bytes);
+        self.clients.submit_output(self.client);
+        self.clients.advance_barrier(progress, &mut self.outbox);
+        self.clients.finish_closing(&mut self.outbox);
+    }
+
+    fn read(&mut self, max: usize) -> Vec<u8> {
+        let (client, now) = (self.client, self.outbox.now.instant);
+        let mut bytes = self.clients.output(client).unwrap().to_vec();
+        bytes.truncate(max);
+        self.clients.output_written(client, bytes.len(), now);
+        bytes
+    }
+
+    fn closes(&mut self) -> usize {
+        let events = core::iter::from_fn(|| self.outbox.poll_event());
+        events
+            .filter(|it| matches!(it, DataEvent::Close(_)))
+            .count()
+    }
+}
+
+#[test]
+fn output_without_submission_is_withheld() {
+    let mut it = Fixture::new();
+    it.step(b"a", [0, 0, 0]);
+    it.clients.reply(it.client).raw(b"b");
+    assert_eq!(it.read(9), b"a");
+    assert_eq!(it.read(9), b"");
+}
+
+#[test]
+fn later_output_does_not_delay_output_in_flight() {
+    let mut it = Fixture::new();
+    it.step(b"a", [100, 0, 0]);
+    it.step(b"b", [150, 100, 0]);
+    it.step(b"c", [170, 100, 0]);
+    assert_eq!(it.read(9), b"");
+    it.step(b"d", [200, 170, 100]);
+    assert_eq!(it.read(9), b"a");
+    it.step(b"", [200, 200, 170]);
+    assert_eq!(it.read(9), b"bc");
+    it.step(b"", [200, 200, 200]);
+    assert_eq!(it.read(9), b"d");
+}
+
+#[test]
+fn disabled_barrier_holds_earlier_output_then_becomes_inactive() {
+    let mut it = Fixture::new();
+    it.step(b"a", [1, 1, 0]);
+    it.clients.enable_barrier(false);
+    it.step(b"b", [0, 1, 0]);
+    assert_eq!(it.read(9), b"");
+    it.step(b"", [0, 1, 1]);
+    assert!(!it.clients.barrier.is_active());
+    assert_eq!(it.read(9), b"ab");
+}
+
+#[test]
+fn closing_client_is_closed_once_after_release_or_cut_off() {
+    for cut_off in [false, true] {
+        let mut it = Fixture::new();
+        it.clients.close_after_reply(it.client);
+        it.step(b"a", [1, 1, 0]);
+        assert_eq!(it.closes(), 0);
+        if cut_off {
+            it.clients.close_now(it.client, &mut it.outbox);
+        }
+        it.step(b"", [1, 1, 1]);
+        assert_eq!(it.closes(), 1);
+        assert_eq!(it.read(9).is_empty(), cut_off);
+    }
+}
+
+#[test]
+fn random_progress_releases_all_output_in_order_and_never_early() {
+    for seed in 0..200 {
+        let (mut it, mut rng) = (Fixture::new(), Pcg64Mcg::seed_from_u64(seed));
+        let mut up_to = |max: u64| rng.next_u64() % (max + 1);
+        // Each byte of output with the position that it has to wait for.
+        let mut expected = VecDeque::new();
+        let [mut required, mut in_flight, mut reached] = [0; 3];
+        for round in 0..=255 {
+            // The higher the seed, the more marks are in flight at once.
+            required += up_to(2);
+            in_flight += up_to(required - in_flight);
+            if up_to(seed / 4) == 0 {
+                reached += up_to(in_flight - reached);
+            }
+            let bytes = vec![round; up_to(3) as usize];
+            expected.extend(bytes.iter().map(|byte| (*byte, required)));
+            it.step(&bytes, [required, in_flight, reached]);
+            for byte in it.read(up_to(8) as usize) {
+                let (next, position) = expected.pop_front().unwrap();
+                assert_eq!(byte, next, "seed {seed}");
+                assert!(position <= reached, "seed {seed}");
+            }
+            let held = it.clients.get(it.client).unwrap().held.as_ref().unwrap();
+            assert!(held.marks.len() <= MARKS_MAX, "seed {seed}");
+        }
+        it.step(b"", [required; 3]);
+        let rest: Vec<u8> = expected.iter().map(|(byte, _)| *byte).collect();
+        assert_eq!(it.read(usize::MAX), rest, "seed {seed}");
+        assert_eq!(it.clients.barrier.holding(), 0, "seed {seed}");
+    }
+}
