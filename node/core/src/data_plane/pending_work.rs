@@ -7,6 +7,7 @@
 
 use shoal_slots::Now;
 
+use super::replication::Propagator;
 use super::{DataEvent, DataPlane};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
@@ -21,6 +22,8 @@ enum Step {
     ReadyKeys,
     /// Executes the buffered input of clients that are no longer blocked.
     ResumedClients,
+    /// Propagates the writes of a transaction whose client was closed while a script in it ran.
+    AbandonedTransaction,
     /// Announces new replication stream data to the driver.
     Replicas,
     /// Sends invalidations to clients in `CLIENT TRACKING ... BCAST` mode.
@@ -41,7 +44,8 @@ impl Step {
     /// Steps that may execute commands. No later input may be executed before them.
     const EXECUTE: [Self; 3] = [Self::Followups, Self::ReadyKeys, Self::ResumedClients];
     /// Steps that propagate the effects of commands. No reply may be sent before them.
-    const PROPAGATE: [Self; 5] = [
+    const PROPAGATE: [Self; 6] = [
+        Self::AbandonedTransaction,
         Self::Replicas,
         Self::Broadcasts,
         Self::ClientEviction,
@@ -58,6 +62,7 @@ impl Step {
             Self::Followups => plane.outbox.has_followups(),
             Self::ReadyKeys => plane.keyspace.has_ready(),
             Self::ResumedClients => plane.clients.has_resumed(),
+            Self::AbandonedTransaction => plane.stream.is_open() && !plane.scripts.is_suspended(),
             Self::Replicas => plane.stream.has_grown(),
             Self::Broadcasts => plane.tracking.has_broadcasts(),
             // The limit is also enforced after each client's input, on either path.
@@ -81,6 +86,11 @@ impl Step {
             }
             Self::ReadyKeys => plane.serve_ready(),
             Self::ResumedClients => plane.run_resumed_clients(),
+            Self::AbandonedTransaction => {
+                if self.is_pending(plane) {
+                    Propagator::of(plane).end_unit();
+                }
+            }
             Self::Replicas => plane.serve_replicas(),
             Self::Broadcasts => {
                 let (clients, outbox) = (&mut plane.clients, &mut plane.outbox);
