@@ -9,6 +9,7 @@ use super::clients::pubsub::{Publisher, Topic};
 use super::persistence::loading::slots_with_keys;
 use super::replication::slot_changes::SlotReplicator;
 use super::replication::{Propagator, StatusReporter, has_lost_primary, offset, status};
+use crate::data_plane::Unblocker;
 use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {
@@ -24,7 +25,7 @@ impl DataPlane {
                 if self.is_replica() && self.pause.end_if_demoted(&self.view) {
                     self.pause_changed();
                 }
-                self.redirect_blocked();
+                Unblocker::of(self).redirect_blocked();
                 self.pubsub
                     .end_lost(&self.view, &mut self.clients, &mut self.outbox);
                 self.migrations.saw_view(&self.view, self.outbox.now);

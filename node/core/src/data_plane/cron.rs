@@ -11,7 +11,7 @@ use super::persistence::snapshots::{BacklogGauge, Scheduler};
 use super::persistence::{aof::Surroundings, loading::FullResync};
 use super::replication::{StatusReporter, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
-use super::{DataPlane, PrimaryLink, Settings};
+use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
 
 /// How much of the tables may be moved in a second, in bytes: about a thousandth of a processor's time.
@@ -45,7 +45,7 @@ macro_rules! timers {
 timers! { |plane, now|
     plane.pause.deadline() => if plane.pause.expire(now) { plane.pause_changed() },
     plane.clients.waiting().next_deadline() => while let Some(client) = plane.clients.waiting().expired(now) {
-        plane.end_wait(client, None);
+        Unblocker::of(plane).end_wait(client, None);
     },
     plane.migrations.due() => {
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
@@ -137,7 +137,7 @@ impl DataPlane {
             self.expire_keys(Portion::Turn);
         }
         self.keyspace.compact(MOVED_PER_SECOND / turns);
-        self.limit_tracking_table();
+        Notifier::of(self).limit_tracking_table();
         self.tracking.forget_gone_readers(&mut self.keyspace);
         LargePayloads::end_offers(&mut self.keyspace);
         let books = MemoryUsers::of(self).books();

@@ -74,9 +74,10 @@ pub use event::{
 pub use shell_options::{Concern, NotApplied, ShellOption};
 pub use stats::timing::Stopwatch;
 
+use clients::blocking::Unblocker;
 use clients::pause::Pause;
 use clients::session::Flags;
-use clients::{Clients, Written};
+use clients::{Clients, Notifier, Written};
 use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::expire::Expiry;
 use dataset::memory::MemoryWatch;

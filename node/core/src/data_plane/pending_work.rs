@@ -75,7 +75,7 @@ impl Step {
         }
     }
 
-    /// Performs the step. Does nothing if there is no work for it.
+    /// Performs the step, if there is work for it, and reconciles the clients.
     #[inline]
     fn run(self, plane: &mut DataPlane) {
         match self {
@@ -114,6 +114,7 @@ impl Step {
                 }
             }
         }
+        plane.reconcile_clients();
     }
 }
 
@@ -167,33 +168,29 @@ impl DataPlane {
     fn finish_turn(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
+        // Excludes ready keys, which stay pending for as long as a script is suspended.
+        let has_commands_to_resume =
+            |plane: &Self| plane.outbox.has_followups() || plane.clients.has_resumed();
         loop {
-            self.run_steps(Step::EXECUTE);
-            if self.has_commands_to_resume() {
+            for step in Step::EXECUTE {
+                step.run(self);
+            }
+            if has_commands_to_resume(self) {
                 continue;
             }
-            self.run_steps(Step::PROPAGATE);
+            for step in Step::PROPAGATE {
+                step.run(self);
+            }
             // A replica's progress or a completed AOF sync may have unblocked clients.
-            if !self.has_commands_to_resume() {
+            if !has_commands_to_resume(self) {
                 break;
             }
         }
-        self.run_steps(Step::CLEAN_UP);
+        for step in Step::CLEAN_UP {
+            step.run(self);
+        }
         let now = self.outbox.now.instant;
         self.timing.end_turn(now, self.stats.commands);
-    }
-
-    #[inline]
-    fn run_steps<const N: usize>(&mut self, steps: [Step; N]) {
-        for step in steps {
-            step.run(self);
-            self.reconcile_clients();
-        }
-    }
-
-    /// Excludes ready keys, which stay pending for as long as a script is suspended.
-    fn has_commands_to_resume(&self) -> bool {
-        Step::Followups.is_pending(self) || Step::ResumedClients.is_pending(self)
     }
 
     fn run_resumed_clients(&mut self) {

@@ -11,7 +11,7 @@ pub(crate) mod filter;
 pub(crate) mod line;
 pub(crate) mod memory;
 pub(crate) mod monitor;
-pub(crate) mod output;
+mod notifier;
 pub(crate) mod pause;
 pub(crate) mod pending;
 pub(crate) mod pubsub;
@@ -53,6 +53,7 @@ use session::{Flags, Session};
 use sessions::Sessions;
 use transactions::Transaction;
 
+pub(crate) use notifier::Notifier;
 pub use sessions::ClientId;
 
 /// What a client may leave unread before it has authenticated (CVE-2025-21605: without this, refusals alone fill the memory).

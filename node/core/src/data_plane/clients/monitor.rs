@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use shoal_config::quote;
-use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::command::{CommandFlags, CommandSpec};
 use shoal_resp::Args;
 
 use super::Clients;
@@ -14,7 +14,7 @@ use super::session::Flags;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::stats::timing::redacted;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
 
 /// What executes a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -25,6 +25,18 @@ pub(crate) enum Actor {
     Script(ClientId),
     /// Our primary, in this database.
     Primary(usize),
+}
+
+impl Actor {
+    /// Returns the database and the address that `MONITOR` shows for the actor.
+    #[cold]
+    fn origin(self, clients: &Clients, upstream: Option<&PrimaryLink>) -> Option<(usize, String)> {
+        Some(match self {
+            Self::Client(client) => (clients.get(client)?.db, clients.peer_of(client).to_owned()),
+            Self::Script(client) => (clients.get(client)?.db, "lua".to_owned()),
+            Self::Primary(db) => (db, upstream.map(|it| format!("{}:{}", it.host, it.port))?),
+        })
+    }
 }
 
 /// The clients that watch.
@@ -46,9 +58,9 @@ impl Monitors {
 
     /// Shows a command.
     #[cold]
-    pub(crate) fn show(
+    fn show(
         &self,
-        (db, address): (usize, &str),
+        (db, address): (usize, String),
         spec: &CommandSpec,
         args: Args<'_>,
         clients: &mut Clients,
@@ -74,6 +86,32 @@ impl Monitors {
             clients.reply(watcher).simple(&line);
             if !clients.enforce_output_limit(watcher, outbox) {
                 clients.announce(watcher, outbox);
+            }
+        }
+    }
+}
+
+impl DataPlane {
+    /// Sends a command to the monitors. Callers call this both before and after execution: a
+    /// command that calls others is shown before it is executed, and any other after.
+    #[inline]
+    pub(crate) fn show_command(
+        &mut self,
+        actor: Actor,
+        executed: bool,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) {
+        let calls_others = spec.flags.contains(CommandFlags::SKIP_MONITOR);
+        if self.slow_path.contains(SlowPath::MONITORED)
+            && calls_others != executed
+            && !(executed && spec.flags.contains(CommandFlags::ADMIN))
+            && !self.is_loading()
+        {
+            let upstream = self.upstream.as_deref();
+            if let Some(origin) = actor.origin(&self.clients, upstream) {
+                self.monitors
+                    .show(origin, spec, args, &mut self.clients, &mut self.outbox);
             }
         }
     }

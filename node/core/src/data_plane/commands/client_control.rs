@@ -5,6 +5,7 @@ use core::time::Duration;
 use shoal_slots::Instant;
 
 use crate::data_plane::DataPlane;
+use crate::data_plane::Unblocker;
 use crate::data_plane::clients::filter::ClientFilter;
 use crate::data_plane::clients::pause::{Pause, PauseKind};
 use crate::data_plane::execution::call::{Call, NOT_AN_INTEGER};
@@ -95,7 +96,7 @@ pub(crate) fn unblock(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     let target = target.map(|session| session.id);
     if let Some(id) = target {
         let error = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
-        plane.end_wait(id, with_error.then_some(error));
+        Unblocker::of(plane).end_wait(id, with_error.then_some(error));
     }
     Ok(Reply::Integer(target.is_some().into()))
 }

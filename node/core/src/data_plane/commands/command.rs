@@ -22,6 +22,8 @@ pub(super) fn describe(
         writer.truncate(start);
         return plane.clients.error(client, REPLY_TOO_LARGE);
     }
-    plane.enforce_reply_limit(client, start);
+    plane
+        .clients
+        .enforce_reply_limit(client, start, &plane.settings, &mut plane.outbox);
     Flow::Next
 }

@@ -15,7 +15,7 @@ use crate::data_plane::persistence::aof::Surroundings;
 use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::link_config;
 use crate::data_plane::settings::{self, Settings};
-use crate::data_plane::{DataEvent, DataPlane, PeerInfo, ProcessFacts, shell_options};
+use crate::data_plane::{DataEvent, DataPlane, Notifier, PeerInfo, ProcessFacts, shell_options};
 use crate::messages::{Ticket, ToControl};
 
 context! {
@@ -169,7 +169,7 @@ impl DataPlane {
         settings::tune_keyspace(&self.config, self.keyspace.options_mut());
         self.slot_stats.switch(self.settings.slot_stats);
         self.watch_memory();
-        self.limit_tracking_table();
+        Notifier::of(self).limit_tracking_table();
         let around = Surroundings::new(&self.snapshots, self.is_replica());
         let (options, dir) = (self.config.append_only(), self.config.dir());
         let starting = self.loading.is_starting();

@@ -15,7 +15,9 @@ use crate::data_plane::persistence::{lost_data::LostData, shutdown::appoint};
 use crate::data_plane::replication::handover::{Handover, Patience, Target};
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
-use crate::data_plane::{Clients, DataEvent, DataPlane, Outbox, PrimaryLink, Settings, Stats};
+use crate::data_plane::{
+    Clients, DataEvent, DataPlane, Outbox, PrimaryLink, Settings, Stats, Unblocker,
+};
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
@@ -125,7 +127,7 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Ok => plane.clients.reply(call.client).ok(),
         ReplconfReply::Silent => {}
         ReplconfReply::Acked => {
-            plane.look_at_waiting();
+            Unblocker::of(plane).poll_waits();
             SlotReplicator::of(plane).poll();
             plane
                 .handover

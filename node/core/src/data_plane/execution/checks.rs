@@ -19,12 +19,12 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::blocking::Attempt;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::clients::transactions::Transaction;
+use crate::data_plane::clients::transactions::{Admission, Transaction};
 use crate::data_plane::dataset::evict::OUT_OF_MEMORY;
 use crate::data_plane::dataset::scripts::Busy;
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::refuse_replica;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// Commands that a replica's connection may not send, because it is exempt from pauses.
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
@@ -99,7 +99,7 @@ impl DataPlane {
                 return Flow::Stop;
             }
             Err(error) if named.is_some_and(Transaction::is_exec) => {
-                return self.abort_exec(client, &error.to_string());
+                return Admission::of(self).abort_exec(client, &error.to_string());
             }
             Err(error) => {
                 if let Some(spec) = named {
@@ -112,19 +112,19 @@ impl DataPlane {
         };
         let caller = self.clients.flags_of(client);
         if caller.contains(Flags::UNAUTHENTICATED) && !spec.flags.contains(CommandFlags::NO_AUTH) {
-            return self.reject(client, spec, "NOAUTH Authentication required.");
+            return Admission::of(self).reject(client, spec, "NOAUTH Authentication required.");
         }
         if caller.contains(Flags::MULTI) && spec.flags.contains(CommandFlags::NO_MULTI) {
             let text = "ERR Command not allowed inside a transaction";
-            return self.reject(client, spec, text);
+            return Admission::of(self).reject(client, spec, text);
         }
         if let Some(text) = Permissions::of(self).refusal(client, spec, args) {
-            return self.reject(client, spec, &text);
+            return Admission::of(self).reject(client, spec, &text);
         }
         if self.slow_path.contains(SlowPath::SCRIPT) {
             match self.scripts.is_busy_for(spec, self.is_loading()) {
                 Some(Busy::Hold) => return Flow::Hold,
-                Some(Busy::Refuse(text)) => return self.reject(client, spec, text),
+                Some(Busy::Refuse(text)) => return Admission::of(self).reject(client, spec, text),
                 None => {}
             }
         }
@@ -141,17 +141,17 @@ impl DataPlane {
         }
         let slot = match Router::of(self).route_request(client, spec, flags, attempt.asking, args) {
             Ok(slot) => slot,
-            Err(text) => return self.redirect(client, spec, &text),
+            Err(text) => return Admission::of(self).redirect(client, spec, &text),
         };
         if let Some(text) = Refusals::of(self).redirection(caller, flags) {
             if self.handover.is_offered() {
                 // The other one may not know yet that it is the primary, and would send the client back.
                 return Flow::Hold;
             }
-            return self.redirect(client, spec, &text);
+            return Admission::of(self).redirect(client, spec, &text);
         }
         if self.is_out_of_memory(client, spec, flags) {
-            return self.reject(client, spec, OUT_OF_MEMORY);
+            return Admission::of(self).reject(client, spec, OUT_OF_MEMORY);
         }
         if self
             .clients
@@ -164,17 +164,17 @@ impl DataPlane {
                  this context",
                 spec.name
             );
-            return self.reject(client, spec, &text);
+            return Admission::of(self).reject(client, spec, &text);
         }
         if !self.slow_path.is_empty()
             && let Some(text) = Refusals::of(self).of_command(caller, spec, flags)
         {
-            return self.reject(client, spec, &text);
+            return Admission::of(self).reject(client, spec, &text);
         }
         let is_replica = caller.contains(Flags::REPLICA);
         if is_replica && flags.intersects(TOUCHES_KEYS) {
             let text = "ERR Replica can't interact with the keyspace";
-            return self.reject(client, spec, text);
+            return Admission::of(self).reject(client, spec, text);
         }
         self.throttle_for_snapshot();
         // Some client must be able to end a pause, and replicas are never held back.
@@ -189,7 +189,9 @@ impl DataPlane {
         {
             return Flow::Hold;
         }
-        if let Some(flow) = self.queue_command(client, spec, flags, request, attempt.asking) {
+        if let Some(flow) =
+            Admission::of(self).queue_command(client, spec, flags, request, attempt.asking)
+        {
             self.slot_stats.count_queued(slot, request);
             return flow;
         }
@@ -210,7 +212,7 @@ impl DataPlane {
                     self.run_on_keyspace(client, spec, run, request, keys);
                     Flow::Next
                 };
-                self.track_reads(client, None, spec, args);
+                Notifier::of(self).track_reads(client, None, spec, args);
                 flow
             }
             _ => {

@@ -31,7 +31,7 @@ use shoal_slots::{ClusterView, Slot, plain_slot};
 use super::clients::acl::Permissions;
 use super::clients::session::Flags;
 use super::dataset::large_payloads::LARGE;
-use super::{ClientId, DataPlane, Visit};
+use super::{ClientId, DataPlane, Notifier, Visit};
 use call::Flow;
 use names::Names;
 use owned_request::encoded_len;
@@ -216,7 +216,7 @@ impl DataPlane {
             self.clients.count_error_at(client, start);
         }
         if caller.contains(Flags::TRACKING) {
-            self.track_reads(client, None, spec, args);
+            Notifier::of(self).track_reads(client, None, spec, args);
         }
         self.serve_ready();
         Some(Flow::Next)

@@ -14,11 +14,11 @@ use super::owned_request::OwnedRequest;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::replication::migration::Migrations;
-use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
+use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings, Unblocker};
 
 context! {
     /// Routes requests according to the current cluster view and the keys that exist.
-    pub(crate) struct Router from DataPlane {
+    pub(crate) struct Router from DataPlane, Unblocker<'_> {
         ref {
             view: ClusterView, keyspace: Keyspace, clients: Clients, migrations: Migrations,
             settings: Settings, config: Config, outbox: Outbox,

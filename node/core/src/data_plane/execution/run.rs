@@ -11,7 +11,7 @@ use super::recorder::Recorder;
 use super::{KnownKeys, Request};
 use crate::data_plane::clients::blocking::{Attempt, Waiter};
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::{ClientId, DataPlane, commands};
+use crate::data_plane::{ClientId, DataPlane, Notifier, commands};
 
 impl DataPlane {
     /// Runs a keyspace handler for a client and propagates its effects to replicas and the AOF.
@@ -37,7 +37,8 @@ impl DataPlane {
         self.after_handler(client, spec, request, db);
         Recorder::of(self).end_timing(client, spec, request.args, began, failed);
         if full {
-            self.enforce_reply_limit(client, start);
+            self.clients
+                .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
         }
         (failed || full).then_some(start)
     }
@@ -78,7 +79,8 @@ impl DataPlane {
             return Flow::Stop;
         }
         Recorder::of(self).end_timing(client, spec, request.args, began, failed);
-        self.enforce_reply_limit(client, start);
+        self.clients
+            .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
         Flow::Next
     }
 
@@ -156,7 +158,7 @@ impl DataPlane {
     ) {
         if !self.effects.events.is_empty() {
             let events = core::mem::take(&mut self.effects.events);
-            self.publish_events(&events);
+            Notifier::of(self).publish_events(&events);
         }
         if self.effects.dirty > 0
             || !self.effects.expired.is_empty()

@@ -16,7 +16,7 @@ use super::execution::MAY_WRITE;
 use super::outbox::Outbox;
 use super::replication::offset;
 use super::replication::unapplied::{OnError, Unapplied};
-use super::{DataEvent, DataPlane};
+use super::{DataEvent, DataPlane, Unblocker};
 use aof::{Aof, LogDamage, LogEnd, LogLoader, Logged, Surroundings};
 
 /// How many commands that were not applied are logged one by one.
@@ -42,7 +42,7 @@ impl DataPlane {
             }
         }
         if self.aof.has_synced_more() {
-            self.look_at_waiting();
+            Unblocker::of(self).poll_waits();
         }
     }
 

@@ -7,6 +7,7 @@ use shoal_resp::{Args, ReplyWriter};
 
 use super::unapplied::Unapplied;
 use crate::data_plane::DataPlane;
+use crate::data_plane::Notifier;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::pubsub::{Publisher, Topic};
 use crate::data_plane::dataset::scripts;
@@ -126,7 +127,7 @@ impl DataPlane {
         self.watch_memory();
         self.stats.commands += 1;
         if !effects.events.is_empty() {
-            self.publish_events(&effects.events);
+            Notifier::of(self).publish_events(&effects.events);
         }
     }
 }

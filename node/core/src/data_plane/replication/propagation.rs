@@ -9,7 +9,7 @@ use crate::data_plane::execution::Request;
 use crate::data_plane::persistence::{aof::Aof, snapshots::Scheduler};
 use crate::data_plane::stats::slot_stats::SlotStats;
 use crate::data_plane::{
-    ClientId, Clients, DataPlane, LogLevel, Outbox, PrimaryLink, Settings, SlowPath,
+    ClientId, Clients, DataPlane, LogLevel, Notifier, Outbox, PrimaryLink, Settings, SlowPath,
 };
 
 impl DataPlane {
@@ -40,7 +40,7 @@ impl DataPlane {
             }
         }
         if self.keyspace.is_attended() {
-            self.settle_touched(changed, Some(client));
+            Notifier::of(self).touched_keys(changed, Some(client));
         }
         if let Some(damage) = self.effects.damaged.take() {
             let text = format!("Internal error in RDB reading -> {damage}");
@@ -53,14 +53,14 @@ impl DataPlane {
     pub(crate) fn propagate_effects_of_nobody(&mut self) {
         if !self.effects.events.is_empty() {
             let events = core::mem::take(&mut self.effects.events);
-            self.publish_events(&events);
+            Notifier::of(self).publish_events(&events);
         }
         self.dirty += self.effects.expired.len() as u64;
         if self.effects.enabled {
             Propagator::of(self).expired();
         }
         if self.keyspace.is_attended() {
-            self.settle_touched(true, None);
+            Notifier::of(self).touched_keys(true, None);
         }
         self.effects.clear();
     }

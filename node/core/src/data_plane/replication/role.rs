@@ -4,7 +4,7 @@ use super::link::CONNECTION_ENDED;
 use super::{StatusReporter, link_config};
 use crate::data_plane::clients::blocking::ROLE_CHANGED;
 use crate::data_plane::persistence::loading::FullResync;
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLink};
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, PrimaryLink, Unblocker};
 
 impl DataPlane {
     /// Returns whether this node is a replica.
@@ -28,7 +28,7 @@ impl DataPlane {
         };
         if old.is_none() {
             if !self.handover.is_offered() {
-                self.unblock_everybody(&format!("REDIRECT {host}:{port}"));
+                Unblocker::of(self).unblock_everybody(&format!("REDIRECT {host}:{port}"));
             }
             self.migrations.abandon(ROLE_CHANGED, &mut self.outbox);
             self.primary.become_replica();
@@ -67,7 +67,7 @@ impl DataPlane {
             && let Some(upstream) = &self.upstream
         {
             let text = format!("REDIRECT {}:{}", upstream.host, upstream.port);
-            self.unblock_everybody(&text);
+            Unblocker::of(self).unblock_everybody(&text);
         }
         self.handover.note_answer(true, &mut self.outbox);
     }

@@ -5,20 +5,26 @@
 
 use core::time::Duration;
 
+use shoal_config::Config;
+use shoal_replication::Primary;
 use shoal_resp::ReplyWriter;
 use shoal_slots::Instant;
 
+use super::stream::Stream;
 use crate::data_plane::clients::blocked::Blocked;
-use crate::data_plane::clients::session::Flags;
+use crate::data_plane::clients::session::{Flags, Session};
+use crate::data_plane::dataset::scripts::Scripting;
 use crate::data_plane::execution::call::{Call, Flow};
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::persistence::aof::Aof;
+use crate::data_plane::{ClientId, Clients, DataPlane, PrimaryLink};
 
 const ON_REPLICA: &str = "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
      if a replica is configured to be writable (which is not the default) writes to replicas are just local and are not \
      propagated.";
 const LOG_ON_REPLICA: &str = "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
      replicas are just local and are not propagated.";
-const NO_LOG: &str = "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
+pub(crate) const NO_AOF: &str =
+    "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.";
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
 /// What a client waits for; what it wrote last is known of its session.
@@ -46,13 +52,27 @@ enum Place {
 
 /// Who has what a client wrote.
 #[derive(Clone, Copy, Debug)]
-struct Count {
+pub(crate) struct Count {
     replicas: u64,
     ours: bool,
 }
 
 impl Wait {
-    const fn is_met(&self, count: Count) -> bool {
+    /// Counts the nodes that have acknowledged the last write of `session`.
+    pub(crate) fn count(&self, session: Option<&Session>, primary: &Primary, aof: &Aof) -> Count {
+        let written = session.map(|session| (session.write_offset, session.write_position));
+        let (offset, position) = written.unwrap_or_default();
+        let replicas = match self.place {
+            Place::Data => primary.count_acked(offset),
+            Place::Log { .. } => primary.count_fsynced(offset),
+        };
+        Count {
+            replicas: replicas as u64,
+            ours: aof.has_synced(position),
+        }
+    }
+
+    pub(crate) const fn is_met(&self, count: Count) -> bool {
         let ours = match self.place {
             Place::Log { ours: true } => count.ours,
             _ => true,
@@ -60,7 +80,7 @@ impl Wait {
         ours && count.replicas >= self.replicas
     }
 
-    fn answer(&self, count: Count, writer: &mut ReplyWriter<'_>) {
+    pub(crate) fn answer(&self, count: Count, writer: &mut ReplyWriter<'_>) {
         if matches!(self.place, Place::Log { .. }) {
             writer.array(2);
             writer.integer(i64::from(count.ours));
@@ -68,15 +88,23 @@ impl Wait {
         writer.integer(i64::try_from(count.replicas).unwrap_or(i64::MAX));
     }
 
-    const fn needs_our_log(&self) -> bool {
+    pub(crate) const fn needs_local_aof(&self) -> bool {
         matches!(self.place, Place::Log { ours: true })
     }
 }
 
+context! {
+    /// The state that `WAIT` and `WAITAOF` need.
+    pub(crate) struct WaitContext from DataPlane {
+        mut { clients: Clients, primary: Primary, stream: Stream }
+        ref { aof: Aof, config: Config, scripts: Scripting, upstream: Option<Box<PrimaryLink>> }
+    }
+}
+
 /// `WAIT numreplicas timeout`.
-pub(crate) fn wait(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if plane.is_replica() {
-        return plane.clients.error(call.client, ON_REPLICA);
+pub(crate) fn wait(cx: WaitContext<'_>, call: &Call<'_>) -> Flow {
+    if cx.upstream.is_some() {
+        return cx.clients.error(call.client, ON_REPLICA);
     }
     let wanted = call.arg_i64(1).ok_or(NOT_AN_INTEGER);
     match wanted.and_then(|wanted| Ok((wanted, deadline(call, 2)?))) {
@@ -86,25 +114,25 @@ pub(crate) fn wait(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
                 place: Place::Data,
                 deadline,
             };
-            plane.wait_for(call.client, wait)
+            cx.wait_for(call.client, wait)
         }
-        Err(text) => plane.clients.error(call.client, text),
+        Err(text) => cx.clients.error(call.client, text),
     }
 }
 
 /// `WAITAOF numlocal numreplicas timeout`.
-pub(crate) fn waitaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
+pub(crate) fn waitaof(cx: WaitContext<'_>, call: &Call<'_>) -> Flow {
     let wait = match parse_waitaof(call) {
         Ok(wait) => wait,
-        Err(text) => return plane.clients.error(call.client, text),
+        Err(text) => return cx.clients.error(call.client, text),
     };
-    if plane.is_replica() {
-        return plane.clients.error(call.client, LOG_ON_REPLICA);
+    if cx.upstream.is_some() {
+        return cx.clients.error(call.client, LOG_ON_REPLICA);
     }
-    if wait.needs_our_log() && !plane.config.appendonly() {
-        return plane.clients.error(call.client, NO_LOG);
+    if wait.needs_local_aof() && !cx.config.appendonly() {
+        return cx.clients.error(call.client, NO_AOF);
     }
-    plane.wait_for(call.client, wait)
+    cx.wait_for(call.client, wait)
 }
 
 fn parse_waitaof(call: &Call<'_>) -> Result<Wait, &'static str> {
@@ -136,9 +164,9 @@ fn deadline(call: &Call<'_>, index: usize) -> Result<Option<Instant>, &'static s
     Ok((millis > 0).then(|| call.now.instant + Duration::from_millis(millis)))
 }
 
-impl DataPlane {
-    fn wait_for(&mut self, client: ClientId, wait: Wait) -> Flow {
-        let count = self.count_for(client, wait);
+impl WaitContext<'_> {
+    fn wait_for(self, client: ClientId, wait: Wait) -> Flow {
+        let count = wait.count(self.clients.get(client), self.primary, self.aof);
         // Neither a transaction nor a script ever waits.
         let waits =
             !self.clients.flags_of(client).contains(Flags::MULTI) && !self.scripts.is_running();
@@ -150,48 +178,5 @@ impl DataPlane {
         self.primary.request_acks();
         self.stream.note_growth();
         Flow::Stop
-    }
-
-    fn count_for(&self, client: ClientId, wait: Wait) -> Count {
-        let (offset, position) = self
-            .clients
-            .get(client)
-            .map(|session| (session.write_offset, session.write_position))
-            .unwrap_or_default();
-        let replicas = match wait.place {
-            Place::Data => self.primary.count_acked(offset),
-            Place::Log { .. } => self.primary.count_fsynced(offset),
-        };
-        Count {
-            replicas: replicas as u64,
-            ours: self.aof.has_synced(position),
-        }
-    }
-
-    /// A replica or the log has more than before: clients that waited for it go on.
-    pub(crate) fn look_at_waiting(&mut self) {
-        for client in self.clients.waiting().for_acks.clone() {
-            let session = self.clients.get(client);
-            let Some(Blocked::Wait(wait)) = session.and_then(|session| session.blocked) else {
-                continue;
-            };
-            let count = self.count_for(client, wait);
-            if wait.needs_our_log() && !self.config.appendonly() {
-                self.end_wait(client, Some(NO_LOG));
-            } else if wait.is_met(count) {
-                self.clients.unblock(client, self.outbox.now.instant);
-                self.clients.reply_late(client, &mut self.outbox, |writer| {
-                    wait.answer(count, writer)
-                });
-            }
-        }
-    }
-
-    /// Its time is over: it is told how it stands.
-    pub(crate) fn wait_timed_out(&mut self, client: ClientId, wait: Wait) {
-        let count = self.count_for(client, wait);
-        self.clients.reply_late(client, &mut self.outbox, |writer| {
-            wait.answer(count, writer)
-        });
     }
 }

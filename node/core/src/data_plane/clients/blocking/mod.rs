@@ -8,6 +8,7 @@
 //! While no client is blocked (and none watches a key, see `transactions`), one question is all that a command pays.
 
 mod serve;
+mod unblock;
 
 use core::ops::Range;
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use super::blocked::Blocked;
 use crate::data_plane::ClientId;
 use crate::data_plane::execution::owned_request::OwnedRequest;
 
-pub(crate) use serve::ROLE_CHANGED;
+pub(crate) use unblock::{ROLE_CHANGED, Unblocker};
 
 /// A client's command that waits to be executed again, and where the client stands in line for it.
 #[derive(Debug)]

@@ -3,12 +3,13 @@
 //! A short request can produce a reply of any size, for example `MGET` with one key repeated. The
 //! reply writer therefore stops at the size at which the client would be disconnected anyway. An
 //! incomplete reply must never be sent, so every use of a limited writer is followed by
-//! [`DataPlane::enforce_reply_limit`].
+//! [`Clients::enforce_reply_limit`].
 
 use shoal_config::BufferLimit;
+use shoal_keyspace::Keyspace;
 
 use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, Clients, Outbox, Settings};
 
 /// The error that a script receives in place of an oversized reply.
 pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this client: request less \
@@ -43,15 +44,32 @@ impl ReplyLimits {
     pub(crate) fn of_buffer(&self, session: &Session) -> usize {
         session.sent.saturating_add(self.of_reply(session.flags))
     }
+
+    /// Returns the size of the largest reply that a script may receive.
+    ///
+    /// A script may read more than its client could receive and return a summary, so the limit
+    /// leaves room for any reply that does not repeat data.
+    pub(crate) fn of_script_call(&self, flags: Flags, keyspace: &Keyspace) -> usize {
+        match self.of_reply(flags) {
+            usize::MAX => usize::MAX,
+            limit => limit.saturating_add(keyspace.memory_used().saturating_mul(2)),
+        }
+    }
 }
 
-impl DataPlane {
+impl Clients {
     /// Disconnects a client if the reply that begins at `start` may be incomplete.
     ///
     /// A client that has switched replies off stays connected, and the reply is discarded.
-    pub(crate) fn enforce_reply_limit(&mut self, client: ClientId, start: usize) {
-        let limits = &self.settings.reply_limits;
-        let session = self.clients.get_mut(client);
+    pub(crate) fn enforce_reply_limit(
+        &mut self,
+        client: ClientId,
+        start: usize,
+        settings: &Settings,
+        outbox: &mut Outbox,
+    ) {
+        let limits = &settings.reply_limits;
+        let session = self.get_mut(client);
         let Some(session) = session.filter(|it| it.output.len() > limits.of_buffer(it)) else {
             return;
         };
@@ -61,19 +79,7 @@ impl DataPlane {
             return;
         }
         // Logs and counts the limit that was exceeded.
-        self.clients.limit_output(client, &mut self.outbox);
-        self.clients.close_now(client, &mut self.outbox);
-    }
-
-    /// Returns the size of the largest reply that a script of this client may receive.
-    ///
-    /// A script may read more than its client could receive and return a summary, so the limit
-    /// leaves room for any reply that does not repeat data.
-    pub(crate) fn reply_limit_in_script(&self, client: ClientId) -> usize {
-        let flags = self.clients.flags_of(client);
-        match self.settings.reply_limits.of_reply(flags) {
-            usize::MAX => usize::MAX,
-            limit => limit.saturating_add(self.keyspace.memory_used().saturating_mul(2)),
-        }
+        self.limit_output(client, outbox);
+        self.close_now(client, outbox);
     }
 }

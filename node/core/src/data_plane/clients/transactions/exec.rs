@@ -5,7 +5,7 @@
 //! them, and goes on when they are answered.
 
 use shoal_acl::Context;
-use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, Handler, attributes};
+use shoal_keyspace::command::Handler;
 use shoal_slots::ReplOffset;
 
 use super::{Queued, Transaction};
@@ -13,15 +13,14 @@ use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::clients::monitor::Actor;
 use crate::data_plane::clients::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, Flow, parse_database};
-use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::execution::KnownKeys;
+use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::recorder::Recorder;
 use crate::data_plane::execution::routing::Router;
-use crate::data_plane::execution::{KnownKeys, Request};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// `EXEC`.
 pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
@@ -54,80 +53,6 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 impl DataPlane {
-    /// Keeps a command for `EXEC`, if its client has begun a transaction and the command does not concern that.
-    pub(crate) fn queue_command(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        flags: CommandFlags,
-        request: Request<'_>,
-        asking: bool,
-    ) -> Option<Flow> {
-        let session = self.clients.get_mut(client)?;
-        if !session.flags.contains(Flags::MULTI)
-            || attributes(spec).contains(Attributes::NOT_QUEUED)
-        {
-            return None;
-        }
-        let db = session.next_db();
-        let transaction = session.transaction.get_or_insert_default();
-        transaction.asking = asking;
-        // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
-        if attributes(spec).contains(Attributes::SELECTS_DATABASE)
-            && let Ok(selected) = parse_database(&self.settings, request.args)
-        {
-            transaction.selected = Some(selected);
-        }
-        let request = OwnedRequest::new(spec, request.args);
-        let queued = transaction.add(Queued { db, request }, flags);
-        // What is queued is input that was not executed yet.
-        if queued > self.settings.query_buffer_max {
-            self.clients.close_for_query_limit(client, &mut self.outbox);
-            return Some(Flow::Stop);
-        }
-        self.clients.reply(client).simple("QUEUED");
-        Some(Flow::Next)
-    }
-
-    /// Refuses a command. A transaction that it was to be part of fails; one that it was to execute is over.
-    pub(crate) fn reject(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        text: &str,
-    ) -> Flow {
-        self.timing.count_rejected(spec);
-        if Transaction::is_exec(spec) {
-            return self.abort_exec(client, text);
-        }
-        self.clients.fail_transaction(client);
-        self.clients.error(client, text)
-    }
-
-    /// Sends a client to another node, or tells it that there is none.
-    pub(crate) fn redirect(
-        &mut self,
-        client: ClientId,
-        spec: &'static CommandSpec,
-        text: &str,
-    ) -> Flow {
-        self.timing.count_rejected(spec);
-        if Transaction::is_exec(spec) {
-            self.clients.end_transaction(client);
-        } else {
-            self.clients.fail_transaction(client);
-        }
-        self.clients.error(client, text)
-    }
-
-    /// `EXEC` cannot be executed.
-    pub(crate) fn abort_exec(&mut self, client: ClientId, reason: &str) -> Flow {
-        self.clients.end_transaction(client);
-        let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
-        let text = format!("EXECABORT Transaction discarded because of: {reason}");
-        self.clients.error(client, &text)
-    }
-
     /// Executes what is left of a transaction. A command that waits keeps the rest waiting.
     fn execute_queued(&mut self, client: ClientId, mut transaction: Box<Transaction>) -> Flow {
         let offset = self.primary.offset();
@@ -202,7 +127,7 @@ impl DataPlane {
             Handler::Keyspace(run) => {
                 let keys = KnownKeys::default();
                 self.run_on_keyspace(client, spec, run, request.request(), keys);
-                self.track_reads(client, None, spec, args);
+                Notifier::of(self).track_reads(client, None, spec, args);
             }
             _ => {
                 self.run_on_node(client, spec, args);

@@ -5,6 +5,7 @@
 //! which knows exactly what a command laid hands on, wherever that happens: expiry, eviction, a flush, an exchange of
 //! databases, another dataset.
 
+mod admission;
 mod exec;
 mod watch;
 
@@ -15,10 +16,11 @@ use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes}
 use shoal_slots::UnixMillis;
 
 use super::session::{Flags, Session};
-use crate::data_plane::DataPlane;
+use crate::data_plane::Clients;
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::owned_request::OwnedRequest;
 
+pub(crate) use admission::Admission;
 pub(crate) use exec::exec;
 use watch::WatchedKey;
 pub(crate) use watch::{WatchedKeys, unwatch, watch};
@@ -143,27 +145,23 @@ impl Transaction {
 }
 
 /// `MULTI`.
-pub(crate) fn multi(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(session) = plane.clients.get_mut(call.client) else {
+pub(crate) fn multi(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    let Some(session) = clients.get_mut(call.client) else {
         return Flow::Stop;
     };
     if session.flags.contains(Flags::MULTI) {
-        return plane
-            .clients
-            .error(call.client, "ERR MULTI calls can not be nested");
+        return clients.error(call.client, "ERR MULTI calls can not be nested");
     }
     session.flags.insert(Flags::MULTI);
     session.transaction.get_or_insert_default();
-    plane.clients.ok(call.client)
+    clients.ok(call.client)
 }
 
 /// `DISCARD`.
-pub(crate) fn discard(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if !plane.clients.flags_of(call.client).contains(Flags::MULTI) {
-        return plane
-            .clients
-            .error(call.client, "ERR DISCARD without MULTI");
+pub(crate) fn discard(clients: &mut Clients, call: &Call<'_>) -> Flow {
+    if !clients.flags_of(call.client).contains(Flags::MULTI) {
+        return clients.error(call.client, "ERR DISCARD without MULTI");
     }
-    plane.clients.end_transaction(call.client);
-    plane.clients.ok(call.client)
+    clients.end_transaction(call.client);
+    clients.ok(call.client)
 }

@@ -117,39 +117,44 @@ impl WatchedKeys {
     }
 }
 
+context! {
+    /// The state that `WATCH` and `UNWATCH` change.
+    pub(crate) struct WatchContext from DataPlane {
+        mut { clients: Clients, watched_keys: WatchedKeys, keyspace: Keyspace }
+    }
+}
+
 /// `WATCH key [key ...]`.
-pub(crate) fn watch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    let Some(session) = plane.clients.get_mut(call.client) else {
+pub(crate) fn watch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
+    let Some(session) = cx.clients.get_mut(call.client) else {
         return Flow::Stop;
     };
     if session.flags.contains(Flags::MULTI) {
-        return plane
+        return cx
             .clients
             .error(call.client, "ERR WATCH inside MULTI is not allowed");
     }
     if !session.transaction.as_ref().is_some_and(|it| it.touched) {
         for key in call.args.iter().skip(1) {
-            plane
-                .watched_keys
-                .watch(session, key, &mut plane.keyspace, call.now.unix());
+            cx.watched_keys
+                .watch(session, key, cx.keyspace, call.now.unix());
         }
     }
-    plane.clients.ok(call.client)
+    cx.clients.ok(call.client)
 }
 
 /// `UNWATCH`.
-pub(crate) fn unwatch(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
-    if let Some(session) = plane.clients.get_mut(call.client)
+pub(crate) fn unwatch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
+    if let Some(session) = cx.clients.get_mut(call.client)
         && let Some(transaction) = &mut session.transaction
     {
         transaction.touched = false;
-        plane
-            .watched_keys
-            .forget(call.client, transaction, &mut plane.keyspace);
+        cx.watched_keys
+            .forget(call.client, transaction, cx.keyspace);
         // In a transaction UNWATCH is executed by EXEC, which has forgotten everything before.
         if !session.flags.contains(Flags::MULTI) {
             session.transaction = None;
         }
     }
-    plane.clients.ok(call.client)
+    cx.clients.ok(call.client)
 }

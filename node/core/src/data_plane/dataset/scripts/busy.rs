@@ -61,7 +61,8 @@ impl DataPlane {
                 let mut reply = self.clients.reply(client);
                 let start = reply.len();
                 reply.raw(&finished.reply);
-                self.enforce_reply_limit(client, start);
+                self.clients
+                    .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
                 Flow::Next
             }
             None => {
@@ -125,7 +126,8 @@ impl DataPlane {
             let start = self.clients.get(client).map_or(0, |it| it.output.len());
             self.clients
                 .reply_late(client, &mut self.outbox, |reply| reply.raw(&finished.reply));
-            self.enforce_reply_limit(client, start);
+            self.clients
+                .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
             // Before the next script, which could otherwise postpone them indefinitely.
             Scheduler::of(self).begin_due_snapshots();

@@ -29,7 +29,7 @@ use crate::data_plane::execution::slow_path::SlowPath;
 use crate::data_plane::execution::{Request, only_key};
 use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Told;
-use crate::data_plane::{ClientId, DataPlane};
+use crate::data_plane::{ClientId, DataPlane, Notifier};
 
 /// After so many looks at a script (100,000 instructions each) everything else gets its turn.
 const TICKS_PER_SLICE: u32 = 10;
@@ -250,7 +250,11 @@ impl<'a> Host<'a> {
         let untouched = caller.is_some_and(|session| session.flags.contains(Flags::NO_TOUCH))
             && !attributes(spec).contains(Attributes::ALWAYS_TOUCHES);
         plane.keyspace.set_untouched(untouched);
-        let limit = plane.reply_limit_in_script(self.state.client);
+        let flags = plane.clients.flags_of(self.state.client);
+        let limit = plane
+            .settings
+            .reply_limits
+            .of_script_call(flags, &plane.keyspace);
         run(&mut Ctx {
             keyspace: &mut plane.keyspace,
             args: call.args,
@@ -282,7 +286,7 @@ impl<'a> Host<'a> {
             raw: Some(call.encoded),
         };
         plane.after_handler(self.state.client, spec, request, self.state.db);
-        plane.track_reads(self.state.client, Some(self.state.db), spec, call.args);
+        Notifier::of(plane).track_reads(self.state.client, Some(self.state.db), spec, call.args);
         plane.stream.tell(Told::default());
         let failed = reply.first() == Some(&b'-');
         if let Some(began) = began {

@@ -5,7 +5,7 @@ use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::persistence::aof::{LogAtEnd, Surroundings};
 use crate::data_plane::persistence::snapshots::{Purpose, Scheduler};
 use crate::data_plane::replication::{client_of, replica_address, replica_name};
-use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest};
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, ShutdownRequest, Unblocker};
 
 impl DataPlane {
     /// Starts the shutdown, unless it is in progress.
@@ -113,7 +113,7 @@ impl DataPlane {
                     let session = self.clients.get(client);
                     if session.is_some_and(|session| session.blocked == Some(Blocked::Shutdown)) {
                         let text = "ERR Errors trying to SHUTDOWN. Check logs.";
-                        self.end_wait(client, Some(text));
+                        Unblocker::of(self).end_wait(client, Some(text));
                     }
                 }
             }

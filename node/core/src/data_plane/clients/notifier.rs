@@ -1,0 +1,86 @@
+//! Notifies clients of changes to keys.
+
+use shoal_keyspace::command::CommandSpec;
+use shoal_keyspace::{KeyEvent, Keyspace};
+use shoal_resp::Args;
+
+use super::pubsub::PubSub;
+use super::tracking::{Tracking, limit_remembered_keys, remember_keys};
+use super::transactions::WatchedKeys;
+use crate::data_plane::replication::migration::Migrations;
+use crate::data_plane::{ClientId, Clients, DataPlane, Outbox, Settings};
+
+context! {
+    /// Drives keyspace notifications, client tracking and `WATCH`.
+    pub(crate) struct Notifier from DataPlane {
+        mut {
+            clients: Clients, keyspace: Keyspace, tracking: Tracking, watched_keys: WatchedKeys,
+            migrations: Migrations, outbox: Outbox,
+        }
+        ref { pubsub: PubSub, settings: Settings }
+    }
+}
+
+impl Notifier<'_> {
+    /// Reports the keys that were touched to `WATCH`, client tracking and migrations.
+    ///
+    /// `changed` is whether the current command changed data, and `author` is its client.
+    pub(crate) fn touched_keys(self, changed: bool, author: Option<ClientId>) {
+        let flushed = self.keyspace.take_flushed();
+        if flushed {
+            self.tracking
+                .invalidate_everything(self.clients, self.keyspace, self.outbox);
+            let text = "Data was flushed";
+            self.migrations.fail_slots(text, self.outbox);
+        }
+        for name in self.keyspace.take_tended(changed) {
+            if !flushed {
+                self.migrations.touch(name.db, &name.key);
+            }
+        }
+        for name in self.keyspace.take_touched(changed) {
+            if !flushed {
+                self.tracking
+                    .invalidate(&name, author, self.clients, self.keyspace, self.outbox);
+                self.migrations.touch(name.db, &name.key);
+            }
+            let now = self.outbox.now.unix();
+            self.watched_keys
+                .touch(&name, self.clients, self.keyspace, now);
+        }
+    }
+
+    /// Publishes keyspace notifications.
+    #[cold]
+    pub(crate) fn publish_events(self, events: &[KeyEvent]) {
+        let notifications = self.settings.notifications;
+        for event in events {
+            notifications.publish(event, self.pubsub, self.clients, self.outbox);
+        }
+    }
+
+    /// Records the keys that a command has read, if its client tracks keys.
+    ///
+    /// `selected` is the database of a script, which may differ from that of the client.
+    #[inline]
+    pub(crate) fn track_reads(
+        self,
+        client: ClientId,
+        selected: Option<usize>,
+        spec: &CommandSpec,
+        args: Args<'_>,
+    ) {
+        let session = self.clients.get(client);
+        if let Some(session) = session.filter(|session| session.remembers_keys_of(spec)) {
+            let db = selected.unwrap_or(session.db);
+            remember_keys(client, db, spec, args, self.keyspace);
+            self.limit_tracking_table();
+        }
+    }
+
+    /// Invalidates tracked keys in excess of `tracking-table-max-keys`.
+    pub(crate) fn limit_tracking_table(self) {
+        let max = self.settings.tracking_keys_max;
+        limit_remembered_keys(max, self.clients, self.keyspace, self.outbox);
+    }
+}

@@ -1,0 +1,85 @@
+//! Commands that are not executed: queued for `EXEC`, rejected or redirected.
+
+use shoal_keyspace::command::{Attributes, CommandFlags, CommandSpec, attributes};
+
+use super::{Queued, Transaction};
+use crate::data_plane::execution::Request;
+use crate::data_plane::execution::call::{Flow, parse_database};
+use crate::data_plane::execution::owned_request::OwnedRequest;
+use crate::data_plane::stats::timing::Timing;
+use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
+
+context! {
+    /// Answers a command in place of its handler, and updates the client's transaction.
+    pub(crate) struct Admission from DataPlane {
+        mut { clients: Clients, timing: Timing, outbox: Outbox }
+        ref { settings: Settings }
+    }
+}
+
+impl Admission<'_> {
+    /// Queues a command if its client is in `MULTI`. Returns `None` if it is to be executed now.
+    pub(crate) fn queue_command(
+        self,
+        client: ClientId,
+        spec: &'static CommandSpec,
+        flags: CommandFlags,
+        request: Request<'_>,
+        asking: bool,
+    ) -> Option<Flow> {
+        let session = self.clients.get_mut(client)?;
+        if !session.flags.contains(Flags::MULTI)
+            || attributes(spec).contains(Attributes::NOT_QUEUED)
+        {
+            return None;
+        }
+        let db = session.next_db();
+        let transaction = session.transaction.get_or_insert_default();
+        transaction.asking = asking;
+        // An invalid SELECT is queued too. It fails in EXEC and leaves the database unchanged.
+        if attributes(spec).contains(Attributes::SELECTS_DATABASE)
+            && let Ok(selected) = parse_database(self.settings, request.args)
+        {
+            transaction.selected = Some(selected);
+        }
+        let request = OwnedRequest::new(spec, request.args);
+        let queued = transaction.add(Queued { db, request }, flags);
+        // What is queued is input that was not executed yet.
+        if queued > self.settings.query_buffer_max {
+            self.clients.close_for_query_limit(client, self.outbox);
+            return Some(Flow::Stop);
+        }
+        self.clients.reply(client).simple("QUEUED");
+        Some(Flow::Next)
+    }
+
+    /// Rejects a command. This makes an open transaction fail, or discards it if the command is
+    /// `EXEC`.
+    pub(crate) fn reject(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            return self.abort_exec(client, text);
+        }
+        self.clients.fail_transaction(client);
+        self.clients.error(client, text)
+    }
+
+    /// Like [`Self::reject`] for a routing error, which `EXEC` returns unchanged.
+    pub(crate) fn redirect(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
+        self.timing.count_rejected(spec);
+        if Transaction::is_exec(spec) {
+            self.clients.end_transaction(client);
+        } else {
+            self.clients.fail_transaction(client);
+        }
+        self.clients.error(client, text)
+    }
+
+    /// Discards the transaction and replies with `EXECABORT`.
+    pub(crate) fn abort_exec(self, client: ClientId, reason: &str) -> Flow {
+        self.clients.end_transaction(client);
+        let reason = reason.strip_prefix("ERR ").unwrap_or(reason);
+        let text = format!("EXECABORT Transaction discarded because of: {reason}");
+        self.clients.error(client, &text)
+    }
+}
