@@ -38,6 +38,7 @@ mod persistence;
 mod process;
 mod readiness;
 mod redis_cli;
+mod releases;
 mod replication_matrix;
 mod restart;
 mod restore;
