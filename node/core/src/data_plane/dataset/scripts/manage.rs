@@ -5,75 +5,62 @@ use shoal_script::sha1_hex;
 
 use super::{ScriptsContext, sha_of};
 use crate::data_plane::execution::call::{Call, Flow};
+use crate::data_plane::execution::reply::{Outcome, Reply};
 
+/// `SCRIPT LOAD script`.
 pub(crate) fn load(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     let text = call.arg(2).unwrap_or_default();
     let sha = sha1_hex(text);
+    let mut reply = cx.clients.reply(call.client);
     match cx.scripts.scripts.load(sha, text) {
-        Ok(()) => cx.clients.reply(call.client).bulk(&sha),
-        Err(error) => {
-            let text = [b"ERR ", &error.0[..]].concat();
-            cx.clients.reply(call.client).error_bytes(&text);
-        }
+        Ok(()) => reply.bulk(&sha),
+        Err(error) => reply.error_bytes(&[b"ERR ", &error.0[..]].concat()),
     }
     Flow::Next
 }
 
-pub(crate) fn show(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+/// `SCRIPT SHOW sha1`.
+pub(crate) fn show(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     let sha = call.arg(2).and_then(sha_of);
-    let mut reply = cx.clients.reply(call.client);
-    match sha.and_then(|sha| cx.scripts.scripts.text(&sha)) {
-        Some(text) => reply.bulk(text),
-        None => reply.error("NOSCRIPT No matching script."),
-    }
-    Flow::Next
+    let text = sha.and_then(|sha| cx.scripts.scripts.text(&sha));
+    let text = text.ok_or("NOSCRIPT No matching script.")?;
+    Ok(Reply::Bulk(text.to_vec()))
 }
 
+/// `SCRIPT EXISTS sha1 [sha1 ...]`.
 pub(crate) fn exists(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let known: Vec<bool> = call
-        .args
-        .iter()
-        .skip(2)
-        .map(|sha| sha_of(sha).is_some_and(|sha| cx.scripts.scripts.flags(&sha).is_some()))
-        .collect();
+    let names = call.args.slice(2..);
     let mut reply = cx.clients.reply(call.client);
-    reply.array(known.len());
-    for known in known {
-        reply.integer(i64::from(known));
+    reply.array(names.len());
+    for name in names {
+        let flags = sha_of(name).and_then(|sha| cx.scripts.scripts.flags(&sha));
+        reply.integer(i64::from(flags.is_some()));
     }
     Flow::Next
 }
 
-pub(crate) fn flush(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    let said = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
-    if call.args.len() > 3 || call.args.len() == 3 && !said {
-        return cx.clients.error(
-            call.client,
-            "ERR SCRIPT FLUSH only support SYNC|ASYNC option",
-        );
+/// `SCRIPT FLUSH [ASYNC|SYNC]`.
+pub(crate) fn flush(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
+    let has_mode = call.arg_is(2, "SYNC") || call.arg_is(2, "ASYNC");
+    if call.args.len() > 2 + usize::from(has_mode) {
+        return Err("ERR SCRIPT FLUSH only support SYNC|ASYNC option".into());
     }
     cx.scripts.scripts.flush();
-    cx.clients.ok(call.client)
+    Ok(Reply::Ok)
 }
 
-/// There is no debugger here: to switch it off is all that can be done.
-pub(crate) fn debug(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
-    if call.arg_is(2, "NO") {
-        cx.clients.reply(call.client).ok();
-        return Flow::Next;
+/// `SCRIPT DEBUG YES|SYNC|NO`. Shoal has no Lua debugger, so only `NO` succeeds.
+pub(crate) fn debug(_: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
+    match call.arg_choice(2, &[("NO", false), ("YES", true), ("SYNC", true)]) {
+        Some(false) => Ok(Reply::Ok),
+        Some(true) => Err("ERR The Lua debugger is not supported".into()),
+        None => Err("ERR Use SCRIPT DEBUG YES/SYNC/NO".into()),
     }
-    let text = match call.arg_is(2, "YES") || call.arg_is(2, "SYNC") {
-        true => "ERR The Lua debugger is not supported",
-        false => "ERR Use SCRIPT DEBUG YES/SYNC/NO",
-    };
-    cx.clients.error(call.client, text)
 }
 
 /// `SCRIPT KILL`, `FUNCTION KILL`.
-pub(crate) fn kill(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
+pub(crate) fn kill(cx: ScriptsContext<'_>, call: &Call<'_>) -> Outcome {
     let is_eval = !attributes(call.spec).contains(Attributes::MANAGES_FUNCTIONS);
-    if let Err(text) = cx.scripts.kill(is_eval) {
-        return cx.clients.error(call.client, text);
-    }
-    cx.clients.ok(call.client)
+    cx.scripts.kill(is_eval)?;
+    Ok(Reply::Ok)
 }
