@@ -459,3 +459,39 @@ fn an_error_at_any_step_of_the_first_start_ends_it_and_the_next_one_succeeds() {
     }
     assert!(steps > 10, "{steps}");
 }
+
+#[test]
+fn message_that_reveals_a_write_waits_for_its_sync() {
+    let script = "EVAL redis.call('SET','k',1);redis.call('PUBLISH','c','k') 0";
+    for commands in [
+        &["CONFIG SET notify-keyspace-events E$", "SET k 1"][..],
+        &["MULTI", "SET k 1", "PUBLISH c k", "EXEC"],
+        &[script],
+    ] {
+        let (mut rig, [writer, subscriber]) = fresh("appendfsync always").with_clients();
+        rig.ask(subscriber, "PSUBSCRIBE *");
+        rig.disk_stalls = true;
+        for command in commands {
+            rig.ask(writer, command);
+        }
+        assert_eq!(rig.read(subscriber), "", "{commands:?}");
+        rig.resume_disk();
+        assert!(rig.read(subscriber).ends_with("\nk\r\n"), "{commands:?}");
+    }
+}
+
+#[test]
+fn transaction_abandoned_during_a_script_does_not_stop_the_aof() {
+    let (mut rig, [gone, writer]) = fresh("appendfsync always").with_clients();
+    for command in ["MULTI", "SET a 1", "EVAL for\ti=1,3e6\tdo\tend 0", "EXEC"] {
+        rig.ask(gone, command);
+    }
+    assert_eq!(rig.ask(writer, "SET b 1"), "", "the script is suspended");
+    rig.disconnect(gone);
+    rig.advance_ms(1000);
+    rig.settle();
+    assert_eq!(rig.read(writer), "+OK\r\n");
+    rig.disk.crash();
+    let (mut restarted, [client]) = start("", rig.disk).with_clients();
+    assert_eq!(restarted.ask(client, "EXISTS a b"), ":2\r\n");
+}

@@ -372,3 +372,21 @@ fn client_list_shows_last_received_command() {
     rig.ask(client, "CLIENT INFO");
     assert!(rig.ask(client, "EXEC").contains(" cmd=exec "));
 }
+
+#[test]
+fn killed_clients_are_forgotten_before_the_next_queued_command() {
+    let (mut rig, [client, subscriber, blocked]) = Rig::standalone("").with_clients();
+    rig.ask(subscriber, "SUBSCRIBE c");
+    rig.block(blocked, "BLPOP list 0");
+    for command in [
+        "MULTI",
+        "CLIENT KILL SKIPME yes",
+        "PUBSUB NUMSUB c",
+        "RPUSH list x",
+    ] {
+        rig.ask(client, command);
+    }
+    let replies = "*3\r\n:2\r\n*2\r\n$1\r\nc\r\n:0\r\n:1\r\n";
+    assert_eq!(rig.ask(client, "EXEC"), replies);
+    assert_eq!(rig.ask(client, "LLEN list"), ":1\r\n");
+}
