@@ -9,7 +9,7 @@ use shoal_slots::Instant;
 use super::dataset::{MemoryUsers, expire::Portion, large_payloads::LargePayloads};
 use super::persistence::snapshots::{BacklogGauge, Scheduler};
 use super::persistence::{aof::Surroundings, loading::FullResync};
-use super::replication::{StatusReporter, slot_changes::SlotReplicator};
+use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
 use super::stats::hot_keys::Totals;
 use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
@@ -94,7 +94,7 @@ timers! { |plane, now|
     },
     plane.shutdown.due() => plane.poll_shutdown(),
     plane.handover.due() => if plane.handover.is_waiting() {
-        plane.handover.advance(&plane.primary, &plane.clients, &mut plane.outbox);
+        plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
     // The end of every call handles these two.

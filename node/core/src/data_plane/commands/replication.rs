@@ -12,7 +12,7 @@ use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
 use crate::data_plane::execution::call::{Call, Flow, is_word, parse_i64};
 use crate::data_plane::persistence::{lost_data::LostData, shutdown::appoint};
-use crate::data_plane::replication::handover::{Handover, Patience, Target};
+use crate::data_plane::replication::handover::{Handover, Patience, Target, synced_replicas};
 use crate::data_plane::replication::slot_changes::SlotReplicator;
 use crate::data_plane::replication::{key_of, offset, replica_address, replica_name};
 use crate::data_plane::{
@@ -129,9 +129,10 @@ pub(crate) fn replconf(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         ReplconfReply::Acked => {
             Unblocker::of(plane).poll_waits();
             SlotReplicator::of(plane).poll();
-            plane
-                .handover
-                .advance(&plane.primary, &plane.clients, &mut plane.outbox);
+            plane.handover.advance(
+                synced_replicas(&plane.primary, &plane.clients),
+                &mut plane.outbox,
+            );
             plane.follow_up();
             plane.poll_shutdown();
         }
@@ -313,9 +314,10 @@ pub(crate) fn failover(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     // The pause takes effect before a replica that has already caught up is offered the role.
     plane.follow_up();
-    plane
-        .handover
-        .advance(&plane.primary, &plane.clients, &mut plane.outbox);
+    plane.handover.advance(
+        synced_replicas(&plane.primary, &plane.clients),
+        &mut plane.outbox,
+    );
     plane.follow_up();
     plane.clients.ok(call.client)
 }

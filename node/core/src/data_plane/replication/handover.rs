@@ -101,20 +101,17 @@ impl Handover {
         outbox.then(Followup::HoldWrites(true));
     }
 
-    /// Offers the role to a replica that has caught up, or handles the timeout.
-    pub(crate) fn advance(&mut self, primary: &Primary, clients: &Clients, outbox: &mut Outbox) {
+    /// Offers the role to one of the [`synced_replicas`], or handles the timeout.
+    pub(crate) fn advance(
+        &mut self,
+        synced: impl IntoIterator<Item = Target>,
+        outbox: &mut Outbox,
+    ) {
         let Self::Waiting { target, patience } = self else {
             return;
         };
         let wanted = |synced: &Target| target.as_ref().is_none_or(|target| target == synced);
-        let mut synced = primary
-            .replicas()
-            .filter(|info| info.stage == ReplicaStage::Online && info.acked == primary.offset())
-            .map(|info| Target {
-                host: replica_address(clients, &info),
-                port: info.port,
-            });
-        if let Some(synced) = synced.find(wanted) {
+        if let Some(synced) = synced.into_iter().find(wanted) {
             let text = format!("Failover target {synced} is synced, failing over.");
             return self.offer(synced, text, outbox);
         }
@@ -165,6 +162,20 @@ impl Handover {
         *self = Self::None;
         outbox.then(Followup::HoldWrites(false));
     }
+}
+
+/// Returns the addresses of the replicas that have acknowledged the whole stream.
+pub(crate) fn synced_replicas(
+    primary: &Primary,
+    clients: &Clients,
+) -> impl Iterator<Item = Target> {
+    primary
+        .replicas()
+        .filter(|info| info.stage == ReplicaStage::Online && info.acked == primary.offset())
+        .map(|info| Target {
+            host: replica_address(clients, &info),
+            port: info.port,
+        })
 }
 
 #[cfg(test)]
