@@ -248,19 +248,14 @@ impl DataPlane {
     /// follows that primary from the first `handle_timeout` on.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Now) -> Self {
-        let mut plane = Self::make(config, seed, now);
-        plane.follow_configured();
-        plane
+        Self::make(config, seed, now, false)
     }
 
     /// A node that first loads what it finds on its disk. It may be talked to meanwhile.
     #[must_use]
     pub fn from_disk(config: Config, seed: u64, now: Now) -> Self {
-        let mut plane = Self::make(config, seed, now);
-        let in_cluster = plane.settings.cluster_enabled;
-        plane.loading.begin_start(in_cluster);
-        plane.follow_configured();
-        if in_cluster {
+        let mut plane = Self::make(config, seed, now, true);
+        if plane.settings.cluster_enabled {
             // What to do with what is found, or is missing, depends on the role of this node.
             plane.outbox.tell_control(ToControl::Starting);
         } else {
@@ -273,7 +268,7 @@ impl DataPlane {
     #[deprecated = "rules cannot be switched off any more"]
     pub const fn set_rules(&mut self, _: shoal_slots::Rules) {}
 
-    fn make(config: Config, seed: u64, now: Now) -> Self {
+    fn make(config: Config, seed: u64, now: Now, from_disk: bool) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let settings = Settings::of(&config);
         let log = aof::Aof::new(config.append_only(), config.dir());
@@ -343,15 +338,15 @@ impl DataPlane {
         plane.timing.follow(&plane.settings);
         plane.clients.follow(&plane.settings);
         plane.slot_stats.switch(plane.settings.slot_stats);
-        plane
-    }
-
-    /// Outside of a cluster the configuration says whom to follow.
-    fn follow_configured(&mut self) {
-        let primary = self.config.replicaof();
-        if let Some((host, port)) = primary.filter(|_| !self.settings.cluster_enabled) {
-            self.follow(&host, port);
+        let in_cluster = plane.settings.cluster_enabled;
+        if from_disk {
+            plane.loading.begin_start(in_cluster);
         }
+        // In a cluster, the control plane assigns the primary.
+        if !in_cluster && let Some((host, port)) = plane.config.replicaof() {
+            plane.follow(&host, port);
+        }
+        plane
     }
 
     /// Makes the configured users, before any client is let in. `file` is what can be read in [`Self::acl_path`], or why
