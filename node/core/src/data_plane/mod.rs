@@ -1,35 +1,25 @@
-//! The data plane: sessions, commands, the keyspace and the replication stream, as one state machine.
+//! The data plane: clients, commands, the keyspace and replication as one state machine.
 //!
-//! One call in, drain the polls, wait, repeat. Every call gets the time and does a bounded amount of
-//! work; nothing here touches a socket, a file or a clock. The face is in this file, and what it promises:
+//! This file holds the state and the public interface. Every input is one *turn*
+//! (`pending_work.rs`): it records the time, does a bounded amount of work, and then resumes
+//! unblocked clients and propagates new writes. A blocked client's input stays unparsed, so its
+//! replies keep their order.
 //!
-//! - `handle_input` executes every complete request of the bytes it gets, in order, and appends the replies
-//!   to the session's output; the shell writes that once per readiness.
-//! - A session that waits (for the control plane, for replicas, for the end of a pause) keeps the rest of its
-//!   input unparsed, so replies never overtake each other.
-//! - What concerns other sessions than the one that spoke is said by [`DataEvent`]s, in order.
-//!
-//! # A call from outside
-//!
-//! 1. `turn` (`pending_work.rs`) notes the time, and why commands have to take the slow path, if they have (`slow_path.rs`).
-//! 2. The part works that the call is about. Commands go from `input.rs` through `execution` to their handlers: those on keys
-//!    are in `shoal_keyspace`, the others in `commands`, or with the part that they are about. What they change goes through
-//!    `stream.rs` to replicas and to the log. Messages of the control plane come in by `control.rs`, commands of our primary by
-//!    `primary_link.rs` and `apply.rs`. What is due stands in the list of timers in `cron.rs`.
-//! 3. `turn` then handles requests between components, resumes unblocked
-//!    clients, and propagates new writes to the replicas and the AOF.
-//!
-//! # Parts
-//!
-//! Each owns its state, and is lent what it needs of others; this plane says in which order they are asked.
-//!
-//! | about | parts |
+//! | Module | Contents |
 //! | --- | --- |
-//! | clients | `clients`, `acl`, `pubsub`, `tracking`, `blocking`, `transactions`, `monitor`, `pause` |
-//! | data | the keyspace, `scripts`; `dataset` keeps it within its bounds with `expire`, `evict`, `memory`, `own_keys` |
-//! | the disk | `aof`, `snapshots`, `loading`, `lost_data`, `shutdown` |
-//! | other servers | `stream`, `replication`, `primary_link`, `handover`, `migration`, `slot_changes` |
-//! | figures | `stats`, `timing`, `slot_stats`, `hot_keys` |
+//! | `execution` | parsing input, checks, routing, and calling a command's handler |
+//! | `commands` | the dispatch table and handlers of commands that are not about keys |
+//! | `clients` | sessions, the reply barrier, ACL, Pub/Sub, tracking, blocking, transactions |
+//! | `dataset` | expiry, eviction, memory accounting, scripts |
+//! | `persistence` | the AOF, snapshots, loading, shutdown |
+//! | `replication` | roles, the replication stream, both ends of a link, migrations |
+//! | `stats` | counters, latency, the slow log, hot keys |
+//! | `control`, `cron` | messages from the control plane; timers |
+//!
+//! A component owns its state and borrows its collaborators. Code that coordinates several
+//! components borrows them as a context (`context.rs`). To reach a higher layer, it queues a
+//! followup in the outbox (`followup.rs`). Only code that executes commands or orders the other
+//! components is a method of [`DataPlane`].
 
 #[macro_use]
 mod context;

@@ -10,6 +10,7 @@ mod incoming;
 mod prefetch;
 mod probe;
 mod rdb;
+mod replay;
 mod resync;
 mod startup;
 

@@ -61,7 +61,7 @@ impl DataPlane {
                     .map_err(LoadEnd::Damaged)
             }
             Content::Log(loader) => self
-                .load_log_piece(loader, &bytes, budget)
+                .replay_chunk(loader, &bytes, budget)
                 .map_err(LoadEnd::Log),
         };
         let (saving, outbox) = (&self.settings.saving, &mut self.outbox);
@@ -83,7 +83,7 @@ impl DataPlane {
             }
             Ok(Content::Log(mut loader)) => {
                 loader.begin_commands();
-                let replayed = self.redo_commands(&mut loader, usize::MAX);
+                let replayed = self.replay_commands(&mut loader, usize::MAX);
                 LoadEnd::Log(replayed.map_or_else(Into::into, |_| loader.finish()))
             }
             Err(end) => end,

@@ -1,0 +1,115 @@
+//! Replays the AOF.
+
+use shoal_keyspace::command::{Attributes, CommandError, Handler, attributes};
+use shoal_resp::Args;
+
+use crate::data_plane::execution::MAY_WRITE;
+use crate::data_plane::persistence::aof::{Aof, LogDamage, LogEnd, LogLoader, Logged};
+use crate::data_plane::replication::unapplied::{OnError, Unapplied};
+use crate::data_plane::{DataEvent, DataPlane, LogLevel, Outbox};
+
+/// The number of failed commands that are logged individually.
+const UNAPPLIED_SHOWN: u64 = 10;
+
+impl DataPlane {
+    /// Feeds `bytes` to `loader`, and loads about `budget` commands or keys. Returns whether more
+    /// of the input remains.
+    ///
+    /// # Errors
+    /// Returns the reason why the rest of the file must not be read.
+    pub(super) fn replay_chunk(
+        &mut self,
+        loader: &mut LogLoader,
+        bytes: &[u8],
+        budget: usize,
+    ) -> Result<bool, LogEnd> {
+        loader.feed(bytes, &mut self.outbox);
+        if let Some(rdb) = loader.snapshot() {
+            let (keyspace, functions) = (&mut self.keyspace, &mut self.scripts.functions);
+            let loaded = rdb.load(keyspace, functions, budget, &mut self.outbox);
+            let more = loaded.map_err(LogDamage::Snapshot)?;
+            if !rdb.has_ended() {
+                return Ok(more);
+            }
+            rdb.finish().map_err(LogDamage::Snapshot)?;
+            rdb.log_lines(&mut self.outbox);
+            loader.end_snapshot(&mut self.outbox);
+        }
+        Ok(self.replay_commands(loader, budget)?)
+    }
+
+    /// Replays up to `budget` commands. Returns whether more of the input may remain.
+    pub(super) fn replay_commands(
+        &mut self,
+        loader: &mut LogLoader,
+        budget: usize,
+    ) -> Result<bool, LogDamage> {
+        for _ in 0..budget {
+            if self.scripts.is_suspended() {
+                return Ok(true);
+            }
+            match loader.next()? {
+                Logged::Command { db, args, offset } => self.replay(db, args, offset)?,
+                Logged::Nothing => {}
+                Logged::End => return Ok(false),
+            }
+        }
+        Ok(true)
+    }
+
+    /// Applies one command. Fails if the command is unknown, or may write but cannot be replayed.
+    fn replay(&mut self, db: usize, args: Args<'_>, offset: u64) -> Result<(), LogDamage> {
+        let commands = self.stats.commands;
+        let essential = match self.names.resolve(args) {
+            Ok(spec) => {
+                let scripting = Attributes::REPLAYED | Attributes::MANAGES_FUNCTIONS;
+                spec.flags.intersects(MAY_WRITE)
+                    && !matches!(spec.handler, Handler::Keyspace(_))
+                    && !attributes(spec).intersects(scripting)
+            }
+            Err(error) => matches!(*error, CommandError::Unknown { .. }),
+        };
+        let applied = self.apply(db, args);
+        // Replayed commands do not count towards `total_commands_processed`.
+        self.stats.commands = commands;
+        let Err(error) = applied else {
+            return Ok(());
+        };
+        let name = args.first().unwrap_or_default().escape_ascii().to_string();
+        if essential {
+            return Err(LogDamage::Unknown { name, offset });
+        }
+        let (aof, outbox) = (&mut self.aof, &mut self.outbox);
+        report_unapplied(&name, &error, offset, self.settings.on_error, aof, outbox);
+        Ok(())
+    }
+}
+
+/// Logs that a command from the AOF failed, and applies `propagation-error-behavior`.
+fn report_unapplied(
+    name: &str,
+    error: &Unapplied,
+    offset: u64,
+    on_error: OnError,
+    aof: &mut Aof,
+    outbox: &mut Outbox,
+) {
+    if !error.spoils_data() {
+        let text = format!("The command '{name}' of the append only file failed again: {error}");
+        return outbox.log(LogLevel::Debug, text);
+    }
+    let (file, count) = aof.count_unapplied();
+    if count <= UNAPPLIED_SHOWN {
+        let text = format!(
+            "== CRITICAL == This server is sending an error to its AOF-loading-client: '{error}' after processing the \
+             command '{name}' at offset {offset} of {file}"
+        );
+        outbox.log(LogLevel::Warning, text);
+    }
+    if on_error == OnError::Panic {
+        let reason = format!(
+            "This server panicked sending an error to its AOF-loading-client after processing the command '{name}'"
+        );
+        outbox.push(DataEvent::Crash { reason });
+    }
+}
