@@ -2,3 +2,8 @@
 #![forbid(unsafe_code)]
 
 pub mod cluster;
+
+/// Runs the example in the top-level README as a doctest.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+struct Readme;
