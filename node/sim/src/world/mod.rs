@@ -36,7 +36,11 @@ use schedule::Schedule;
 /// When the simulated world begins, in microseconds of Unix time.
 const BEGINNING: u64 = 1_700_000_000_000_000;
 
-/// See the module.
+/// A simulated cluster: nodes, network, disks and clients in virtual time.
+///
+/// A `World` can be moved to, used on and dropped on any thread. A move changes a run only if the
+/// run uses Lua: it resets the variables of function libraries and aborts a script that is paused.
+/// See [the thread rules of the data plane](shoal_core#threads).
 pub struct World {
     seed: u64,
     options: Options,

@@ -1,5 +1,7 @@
 //! The client connections and the fault controls of the simulator itself.
 
+use shoal_sim::World;
+
 use crate::support::*;
 
 #[test]
@@ -43,4 +45,22 @@ fn suspended_data_plane_gets_its_input_on_resume() {
     world.resume_data_plane(D).unwrap();
     assert_eq!(world.read(client), "+PONG\r\n");
     assert_eq!(world.digest_of(D), world.digest_of(A));
+}
+
+#[test]
+fn world_moved_to_another_thread_runs_scripts_and_is_dropped_there() {
+    let mut world = cluster(&[A]);
+    let eval = |world: &mut World| {
+        let reply = world.command(
+            A,
+            &["EVAL", "return redis.call('incr', KEYS[1])", "1", "la2"],
+        );
+        world.advance_ms(100);
+        assert_eq!(world.digest_of(D), world.digest_of(A));
+        reply.unwrap()
+    };
+    assert_eq!(eval(&mut world), b":1\r\n");
+    let moved = move || eval(&mut { world });
+    let reply = std::thread::scope(|scope| scope.spawn(moved).join().unwrap());
+    assert_eq!(reply, b":2\r\n");
 }

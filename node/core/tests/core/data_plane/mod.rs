@@ -42,6 +42,7 @@ mod scripts;
 mod shell;
 mod shutdown;
 mod slow_replica;
+mod threads;
 mod timing;
 mod tracking;
 mod transactions;
