@@ -2,9 +2,6 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
-use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
-
 use crate::harness::{Client, Server, free_ports, redis_cli, shoal, tool};
 
 /// Three primaries with all slots between them, met and serving.
@@ -128,72 +125,22 @@ fn a_planned_failover_loses_nothing() {
     primary.wait_until(&["ROLE"], |role| role.starts_with("slave"));
 }
 
-/// `shoal local` as a person runs it.
-struct Local {
-    child: Child,
-    lines: std::io::Lines<BufReader<std::process::ChildStdout>>,
-}
-
-impl Local {
-    fn start(words: &[&str]) -> Self {
-        let mut child = Command::new(shoal())
-            .arg("local")
-            .args(words)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, lines }
-    }
-
-    fn read_until(&mut self, word: &str) -> String {
-        let mut all = String::new();
-        for line in self.lines.by_ref() {
-            let line = line.unwrap();
-            all += &line;
-            all.push('\n');
-            if line.contains(word) {
-                return all;
-            }
-        }
-        panic!("it never said {word}: {all}");
-    }
-
-    fn interrupt(mut self) {
-        let status = Command::new("kill")
-            .args(["-INT", &self.child.id().to_string()])
-            .status()
-            .unwrap();
-        assert!(status.success());
-        assert!(self.child.wait().unwrap().success());
-    }
-}
-
-impl Drop for Local {
-    fn drop(&mut self) {
-        if let Ok(None) = self.child.try_wait() {
-            // Politely, since it has to stop its nodes.
-            let _ = Command::new("kill")
-                .arg(self.child.id().to_string())
-                .status();
-            let _ = self.child.wait();
-        }
-    }
-}
-
 #[test]
 fn a_local_cluster_serves_stops_and_comes_back() {
     let directory = tempfile::tempdir().unwrap();
     let base = free_ports(6);
-    let port = base.to_string();
-    let words = [
-        "--base-port",
-        &port,
-        "--dir",
-        directory.path().to_str().unwrap(),
-    ];
-    let mut local = Local::start(&words);
-    let said = local.read_until("Ctrl-C stops");
+    let start = || {
+        let (local, lines) = crate::local::start(base, directory.path());
+        let mut said = String::new();
+        for line in lines {
+            said += &(line.unwrap() + "\n");
+            if said.contains("Ctrl-C stops") {
+                return (local, said);
+            }
+        }
+        panic!("the cluster did not start: {said}");
+    };
+    let (local, said) = start();
     assert_eq!(said.matches("  replica  ").count(), 3, "{said}");
     assert_eq!(said.matches("  primary  ").count(), 3, "{said}");
     for offset in 0..6 {
@@ -209,8 +156,7 @@ fn a_local_cluster_serves_stops_and_comes_back() {
         .text(&["CLUSTER", "MYID"]);
     local.interrupt();
     assert!(Client::try_connect(base).is_none(), "a node stayed behind");
-    let mut local = Local::start(&words);
-    let said = local.read_until("Ctrl-C stops");
+    let (local, said) = start();
     assert!(said.contains("was here before"), "{said}");
     assert_eq!(
         Client::try_connect(base)

@@ -28,10 +28,6 @@ fn slots_of(shard: usize) -> RangeInclusive<u16> {
     edge(shard)..=edge(shard + 1) - 1
 }
 
-fn addresses(cluster: &Cluster) -> Vec<String> {
-    cluster.nodes.iter().map(Node::address).collect()
-}
-
 fn assert_only_expected_errors(seen: &Seen) {
     assert_eq!(seen.wrong, Vec::<String>::new());
     assert_eq!(seen.strange, Vec::<String>::new());
@@ -40,7 +36,7 @@ fn assert_only_expected_errors(seen: &Seen) {
 /// Starts a load on one shard and waits until it flows.
 fn flowing_load(cluster: &Cluster, shard: usize, prefix: &str, kept: Kept) -> Load {
     let keys = keys_in(prefix, slots_of(shard), KEYS);
-    let load = Load::start(addresses(cluster), keys, kept);
+    let load = Load::start(cluster.addresses(), keys, kept);
     let primary = cluster.nodes[cluster.shard_of(shard).0].address();
     wait_long("the load to flow", || {
         (load.acknowledged_by(&primary) > 1000).then_some(())
@@ -165,7 +161,7 @@ fn swap_roles(cluster: &Cluster, load: &Load) {
 }
 
 fn assert_acknowledged_writes_are_kept(cluster: &Cluster, seen: &Seen) {
-    let mut client = ClusterClient::new(addresses(cluster));
+    let mut client = ClusterClient::new(cluster.addresses());
     for (key, written) in &seen.keys {
         let Outcome::Answer(answer, _) = client.ask(key, &["GET", key]) else {
             panic!("no answer about {key}");

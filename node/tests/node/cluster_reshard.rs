@@ -78,13 +78,9 @@ fn answer(client: &mut ClusterClient, key: &str, words: &[String]) -> String {
     }
 }
 
-fn addresses(cluster: &Cluster) -> Vec<String> {
-    cluster.nodes.iter().map(Node::address).collect()
-}
-
 /// Makes the keys and returns what is read of them.
 fn paint(cluster: &Cluster) -> Vec<String> {
-    let mut client = ClusterClient::new(addresses(cluster));
+    let mut client = ClusterClient::new(cluster.addresses());
     for (key, make, _) in still_life() {
         answer(&mut client, &key, &make);
         let expire = ["PEXPIRE".to_owned(), key.clone(), FAR.to_string()];
@@ -95,7 +91,7 @@ fn paint(cluster: &Cluster) -> Vec<String> {
 
 /// What is read of all keys; none of them has lost its time to live.
 fn look(cluster: &Cluster) -> Vec<String> {
-    let mut client = ClusterClient::new(addresses(cluster));
+    let mut client = ClusterClient::new(cluster.addresses());
     let mut seen = Vec::new();
     for (key, _, read) in still_life() {
         let pttl = ["PTTL".to_owned(), key.clone()];
@@ -128,7 +124,7 @@ fn move_under_load(cli: &Path, cluster: &Cluster) {
     let painted = paint(cluster);
     let first = cluster.nodes[0].address();
     let keys = keys_in("load", 0..=SLOTS - 1, 200);
-    let load = Load::start(addresses(cluster), keys, Kept::All);
+    let load = Load::start(cluster.addresses(), keys, Kept::All);
     let slots = SLOTS.to_string();
     for (from, to) in [(0, 1), (1, 2)] {
         let (from, to) = (cluster.nodes[from].id(), cluster.nodes[to].id());
@@ -164,7 +160,7 @@ fn slots_move_as_one_while_clients_write() {
     let cluster = Cluster::start(&LINES);
     let painted = paint(&cluster);
     let keys = keys_in("load", 0..=SLOTS - 1, 200);
-    let load = Load::start(addresses(&cluster), keys, Kept::All);
+    let load = Load::start(cluster.addresses(), keys, Kept::All);
     let last = (SLOTS - 1).to_string();
     for (from, to) in [(0, 1), (1, 2), (2, 0)] {
         let (source, target) = (&cluster.nodes[from], cluster.nodes[to].id());
@@ -228,7 +224,7 @@ fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
     let key = "half:1";
     let slot = Slot::of_key(key.as_bytes()).get();
     let names: Vec<String> = (0..20).map(|n| format!("{{{key}}}:{n}")).collect();
-    let mut client = ClusterClient::new(addresses(cluster));
+    let mut client = ClusterClient::new(cluster.addresses());
     for name in &names {
         let set = ["SET".to_owned(), name.clone(), name.clone()];
         assert_eq!(answer(&mut client, name, &set), "OK");

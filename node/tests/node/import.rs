@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 
 use crate::harness::dataset::fill;
 use crate::harness::peers::peers;
-use crate::harness::{Client, Server, shoal, wait_for};
+use crate::harness::{Client, Server, output_text, send_signal, shoal, wait_for};
 
 /// Two nodes that share the slots.
 struct Cluster([Server; 2]);
@@ -75,13 +75,9 @@ fn import(source: &str, cluster: &Cluster, home: &Path, words: &[&str]) -> Outpu
 }
 
 fn succeeded(output: &Output) -> String {
-    let text = said(output);
+    let text = output_text(output);
     assert!(output.status.success(), "{text}");
     text
-}
-
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
 /// Many small keys, half of them in database 3.
@@ -114,7 +110,7 @@ fn keys_of_every_server_arrive_and_are_compared() {
         let address = format!("127.0.0.1:{}", source.port);
 
         let refused = import(&address, &cluster, home.path(), &[]);
-        let text = said(&refused);
+        let text = output_text(&refused);
         assert!(!refused.status.success(), "{}: {text}", peer.name);
         assert!(
             text.contains("10,001 in database 3") && text.contains("--databases"),
@@ -139,7 +135,7 @@ fn keys_of_every_server_arrive_and_are_compared() {
 
         // Nothing is overwritten by accident; whoever wants it gets what has changed.
         client.text(&["SET", "many:19998", "changed"]);
-        let refused = said(&import(&address, &cluster, home.path(), &[]));
+        let refused = output_text(&import(&address, &cluster, home.path(), &[]));
         assert!(refused.contains("--replace overwrites"), "{refused}");
         let text = succeeded(&import(&address, &cluster, home.path(), &["--replace"]));
         assert!(
@@ -197,7 +193,7 @@ fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
         &home.path().join("other"),
         &["--replace"],
     );
-    assert!(!refused.status.success() && said(&refused).contains("damaged.rdb: "));
+    assert!(!refused.status.success() && output_text(&refused).contains("damaged.rdb: "));
 }
 
 #[test]
@@ -217,16 +213,9 @@ fn what_was_interrupted_goes_on() {
         .spawn()
         .unwrap();
     wait_for("the first keys", || state.exists().then_some(()));
-    let pid = child.id().to_string();
-    assert!(
-        Command::new("kill")
-            .args(["-INT", &pid])
-            .status()
-            .unwrap()
-            .success()
-    );
+    send_signal(child.id(), "-INT");
     let stopped = child.wait_with_output().unwrap();
-    assert!(!stopped.status.success() && said(&stopped).contains("Stopped"));
+    assert!(!stopped.status.success() && output_text(&stopped).contains("Stopped"));
     assert!(cluster.size() < 200_000);
 
     let text = succeeded(&import(&address, &cluster, home.path(), &[]));
@@ -259,6 +248,6 @@ fn databases_stay_what_they_are_where_the_cluster_has_them() {
     client.text(&["SET", "a", "b"]);
     let words = ["--replace", "--databases", "same"];
     let home = tempfile::tempdir().unwrap();
-    let refused = said(&import(&address, &cluster, home.path(), &words));
+    let refused = output_text(&import(&address, &cluster, home.path(), &words));
     assert!(refused.contains("has 4 databases"), "{refused}");
 }

@@ -9,7 +9,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Client, PATIENCE, free_ports, redis_cli, shoal, wait_for};
+use crate::harness::{Client, PATIENCE, free_ports, redis_cli, send_signal, shoal, wait_for};
 
 /// The promise is three seconds for the released binary on an idle machine. Here the binary is barely optimised
 /// and other builds and tests share the processors, so the test only catches what is out of proportion.
@@ -19,9 +19,11 @@ const READY_MAX: Duration = Duration::from_secs(if cfg!(debug_assertions) { 12 }
 pub(crate) struct Local(Child);
 
 impl Local {
-    fn interrupt(&self) {
-        let pid = self.0.id().to_string();
-        let _ = Command::new("kill").args(["-INT", &pid]).status();
+    /// Presses Ctrl-C, and expects a successful exit.
+    pub(crate) fn interrupt(mut self) {
+        send_signal(self.0.id(), "-INT");
+        let status = wait_for("the end", || self.0.try_wait().unwrap());
+        assert!(status.success(), "{status}");
     }
 }
 
@@ -29,7 +31,7 @@ impl Drop for Local {
     fn drop(&mut self) {
         if let Ok(None) = self.0.try_wait() {
             // Killing it would leave its nodes behind.
-            self.interrupt();
+            send_signal(self.0.id(), "-TERM");
             let _ = self.0.wait();
         }
     }
@@ -62,7 +64,7 @@ pub(crate) fn start(first: u16, home: &Path) -> (Local, Lines<BufReader<ChildStd
 fn six_nodes_serve_soon_and_end_with_ctrl_c() {
     let (first, home) = (free_ports(6), tempfile::tempdir().unwrap());
     let started = Instant::now();
-    let (mut local, mut lines) = start(first, home.path());
+    let (local, mut lines) = start(first, home.path());
 
     let ports = first..first + 6;
     for port in ports.clone() {
@@ -92,8 +94,6 @@ fn six_nodes_serve_soon_and_end_with_ctrl_c() {
     }
 
     local.interrupt();
-    let status = wait_for("the end", || local.0.try_wait().unwrap());
-    assert!(status.success(), "{status}");
     for port in ports {
         assert!(Client::try_connect(port).is_none(), "{port} still accepts");
     }

@@ -6,16 +6,14 @@ use std::process::{Command, Stdio};
 
 use crate::harness::cluster::{Cluster, Node};
 use crate::harness::peers::peers;
-use crate::harness::{Server, free_port, shoal, wait_for};
+use crate::harness::{Server, free_port, output_text, shoal, wait_for};
 
 /// Runs a subcommand: its exit code, and all it wrote.
 fn run(words: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(shoal());
     command.args(words).env_remove("REDISCLI_AUTH");
     let output = command.stdin(Stdio::null()).output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
-    (output.status.code(), text)
+    (output.status.code(), output_text(&output))
 }
 
 #[test]

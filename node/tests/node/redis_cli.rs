@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::Cluster;
-use crate::harness::{Server, shoal, skip, tool, wait_for};
+use crate::harness::{Server, output_text, shoal, skip, tool, wait_for};
 
 /// A way to call redis-cli, and what of its output has to be the same.
 struct Mode {
@@ -145,8 +145,7 @@ fn run(program: &Path, port: u16, mode: &Mode) -> String {
     input.write_all(mode.input.as_bytes()).unwrap();
     drop(input);
     let output = child.wait_with_output().unwrap();
-    let text = [&output.stdout[..], &output.stderr].concat();
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = output_text(&output);
     format!("{:?}\n{}", output.status.code(), (mode.compared)(&text))
 }
 

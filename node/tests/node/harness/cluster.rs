@@ -9,7 +9,7 @@ use shoal_observer::Info;
 use tempfile::TempDir;
 
 use super::netns::Place;
-use super::{Client, free_port, shoal, wait_for};
+use super::{Client, free_port, output_text, send_signal, shoal, wait_for};
 
 /// How long clusters may take to agree: a failover with all its delays, on a slow machine.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(60);
@@ -97,14 +97,7 @@ impl Node {
 
     /// Sends a signal to the process.
     pub(crate) fn signal(&self, signal: &str) {
-        let pid = self
-            .child
-            .as_ref()
-            .expect("a running node")
-            .id()
-            .to_string();
-        let status = Command::new("kill").args([signal, &pid]).status().unwrap();
-        assert!(status.success());
+        send_signal(self.child.as_ref().expect("a running node").id(), signal);
     }
 
     /// A file of its folder.
@@ -301,6 +294,10 @@ impl Cluster {
         self.nodes.iter().collect()
     }
 
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.nodes.iter().map(Node::address).collect()
+    }
+
     fn wait_until_all_know_all(&self) {
         let count = self.nodes.len();
         wait_long("all nodes to know each other", || {
@@ -353,9 +350,5 @@ impl Cluster {
 /// Runs a program with nothing to read and returns whether it succeeded and all it wrote.
 pub(crate) fn run_to_end(mut command: Command) -> (bool, String) {
     let output = command.stdin(Stdio::null()).output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (
-        output.status.success(),
-        String::from_utf8_lossy(&text).into_owned(),
-    )
+    (output.status.success(), output_text(&output))
 }

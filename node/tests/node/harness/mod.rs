@@ -246,11 +246,7 @@ impl Server {
 
     /// Sends a signal to the process.
     pub(crate) fn signal(&self, signal: &str) {
-        let status = Command::new("kill")
-            .args([format!("-{signal}"), self.pid().to_string()])
-            .status()
-            .unwrap();
-        assert!(status.success());
+        send_signal(self.pid(), &format!("-{signal}"));
     }
 
     /// Ends it at once.
@@ -392,6 +388,17 @@ impl Client {
     }
 }
 
+/// Returns the standard output of a process, followed by its standard error.
+pub(crate) fn output_text(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
+}
+
+/// Sends a signal such as `-TERM` to a process.
+pub(crate) fn send_signal(pid: u32, signal: &str) {
+    let output = run(Path::new("kill"), &[signal, &pid.to_string()]);
+    assert!(output.status.success(), "{}", output_text(&output));
+}
+
 /// Encodes one command.
 pub(crate) fn request(words: &[impl AsRef<[u8]>]) -> Vec<u8> {
     let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
@@ -420,12 +427,6 @@ pub(crate) fn text_of(frame: &Frame) -> String {
 /// Runs redis-cli; `None` if it is not installed.
 pub(crate) fn redis_cli(port: u16, words: &[&str]) -> Option<String> {
     let cli = tool("redis-cli")?;
-    let output = Command::new(cli)
-        .args(["-p", &port.to_string()])
-        .args(words)
-        .stdin(Stdio::null())
-        .output()
-        .unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    Some(String::from_utf8_lossy(&text).trim_end().to_owned())
+    let output = run(&cli, &[&["-p", &port.to_string()], words].concat());
+    Some(output_text(&output).trim_end().to_owned())
 }

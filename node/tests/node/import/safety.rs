@@ -5,9 +5,9 @@ use std::process::Output;
 use shoal_rdb::{Attributes, Writer, WriterConfig};
 use tempfile::TempDir;
 
-use super::{Cluster, import, said, succeeded};
+use super::{Cluster, import, succeeded};
 use crate::harness::peers::peers;
-use crate::harness::{Client, Server, free_port, shoal};
+use crate::harness::{Client, Server, free_port, output_text, shoal};
 
 /// A source, a target and a directory for the state file.
 struct Setup {
@@ -48,7 +48,7 @@ impl Setup {
 
 #[track_caller]
 fn assert_fails(output: &Output, reason: &str) {
-    let text = said(output);
+    let text = output_text(output);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains(reason), "{text}");
 }
