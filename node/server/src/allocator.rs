@@ -80,7 +80,8 @@ impl Probe {
 mod jemalloc {
     use shoal_core::MemoryFacts;
     use tikv_jemalloc_ctl::{
-        Access, AsName, arenas, background_thread, epoch, epoch_mib, stats, stats_print, version,
+        Access, AsName, Name, arenas, background_thread, epoch, epoch_mib, stats, stats_print,
+        version,
     };
 
     /// What the caches of threads hold, which counts as allocated. Arena 4096 stands for all.
@@ -177,24 +178,15 @@ mod jemalloc {
         let name = std::str::from_utf8(&name)
             .map_err(|_| "No such file or directory".to_owned())?
             .name();
-        let wide: Result<u64, _> = name.read();
-        let narrow: Result<u32, _> = name.read();
-        let before = match (wide, narrow) {
-            (Ok(number), _) => {
-                if let Some(value) = value {
-                    Access::<u64>::write(name, value as u64).map_err(|error| error.to_string())?;
-                }
-                number as i64
-            }
-            (_, Ok(number)) => {
-                if let Some(value) = value {
-                    Access::<u32>::write(name, value as u32).map_err(|error| error.to_string())?;
-                }
-                number.into()
-            }
-            (_, Err(_)) => switch(name, value)?,
+        // A read fails unless its type has the size of the value.
+        let swapped = if Access::<u64>::read(name).is_ok() {
+            swap(name, value.map(i64::cast_unsigned)).map(u64::cast_signed)
+        } else if Access::<u32>::read(name).is_ok() {
+            swap(name, value.map(|value| value as u32)).map(i64::from)
+        } else {
+            swap(name, value.map(|value| value != 0)).map(i64::from)
         };
-        Ok(before)
+        swapped.map_err(|error| error.to_string())
     }
 
     /// Texts of which it is known that they are texts, and that always exist.
@@ -219,11 +211,13 @@ mod jemalloc {
         Ok(text.strip_suffix(b"\0").unwrap_or(text).to_vec())
     }
 
-    fn switch(name: &tikv_jemalloc_ctl::Name, value: Option<i64>) -> Result<i64, String> {
-        let before: bool = name.read().map_err(|error| error.to_string())?;
-        if let Some(value) = value {
-            Access::<bool>::write(name, value != 0).map_err(|error| error.to_string())?;
-        }
-        Ok(before.into())
+    /// Returns the current value, and replaces it if there is a new one.
+    fn swap<T>(name: &Name, new: Option<T>) -> tikv_jemalloc_ctl::Result<T>
+    where
+        Name: Access<T>,
+    {
+        let old = name.read()?;
+        new.map_or(Ok(()), |new| name.write(new))?;
+        Ok(old)
     }
 }

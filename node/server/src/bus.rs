@@ -16,7 +16,6 @@ use shoal_core::LogLevel;
 use shoal_gossip::wire::{Dialect, Framer};
 use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_platform::gate::{Gate, Permit, SHORT_GRACE, pool_size};
-use shoal_platform::system_text;
 use shoal_platform::tls::{Stream, is_hang_up};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinHandle};
@@ -242,20 +241,10 @@ impl Bus {
 /// Accepts peers for as long as the node lives.
 pub(crate) async fn accept(control: Rc<Control>, listener: TcpListener) {
     loop {
-        match listener.accept().await {
-            Ok((stream, peer)) => {
-                let bus = &control.shell.bus;
-                let permit = bus.gate.admit(bus.unknown_max(&control)).await;
-                bus.welcome(&control, stream, peer.ip(), permit);
-            }
-            Err(error) => {
-                log::warning(&format!(
-                    "Error accepting cluster node: {}",
-                    system_text(&error)
-                ));
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
+        let (stream, peer) = socket::accept("cluster node", || listener.accept()).await;
+        let bus = &control.shell.bus;
+        let permit = bus.gate.admit(bus.unknown_max(&control)).await;
+        bus.welcome(&control, stream, peer.ip(), permit);
     }
 }
 

@@ -1,11 +1,28 @@
-//! Connections over TCP: dialled, and set up.
+//! Connections over TCP: accepting, dialing and socket options.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use shoal_platform::system_text;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
+
+use crate::log;
+
+/// Delay after a failed `accept`, which usually means that descriptors are exhausted.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Calls `accept` until it succeeds, and logs each failure to accept a `peer`.
+pub(crate) async fn accept<T>(peer: &str, accept: impl AsyncFn() -> io::Result<T>) -> T {
+    loop {
+        match accept().await {
+            Ok(connection) => return connection,
+            Err(error) => log::warning(&format!("Error accepting {peer}: {}", system_text(&error))),
+        }
+        tokio::time::sleep(ACCEPT_PAUSE).await;
+    }
+}
 
 /// Connects to a host, from an address of ours if one is given (`bind-source-addr`) and can be used.
 ///

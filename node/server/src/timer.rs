@@ -60,14 +60,10 @@ mod kernel {
     }
 
     pub(super) fn set(fd: &OwnedFd, wait: Duration) {
-        let never = Timespec {
-            tv_sec: 0,
-            tv_nsec: 0,
-        };
         // No time at all would stop it.
         let wait = wait.max(Duration::from_nanos(1));
         let once = Itimerspec {
-            it_interval: never,
+            it_interval: Timespec::default(),
             it_value: Timespec {
                 tv_sec: wait.as_secs().cast_signed(),
                 tv_nsec: wait.subsec_nanos().into(),

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex};
 
 use shoal_config::Config;
 use shoal_core::LogLevel;
@@ -27,7 +27,7 @@ pub(crate) enum Purpose {
 
 /// What TLS connections are made of, if there are any.
 #[derive(Clone, Default)]
-pub(crate) struct Tls(Arc<RwLock<State>>);
+pub(crate) struct Tls(Arc<Mutex<State>>);
 
 #[derive(Clone, Default)]
 struct State {
@@ -55,15 +55,12 @@ impl Tls {
             cluster,
             source: config.bind_source_addr().and_then(|text| text.parse().ok()),
         };
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = state;
+        *context::lock(&self.0) = state;
         Ok(())
     }
 
     fn state(&self) -> State {
-        self.0
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        context::lock(&self.0).clone()
     }
 
     /// Agrees on keys with a client. `Err` was logged.

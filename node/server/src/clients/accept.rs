@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use shoal_core::{ClientId, PeerInfo, Rejected};
 use shoal_platform::gate::{Gate, pool_size};
-use shoal_platform::system_text;
 use shoal_platform::tls::HANDSHAKE_MAX;
 use tokio::io::{AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream, UnixListener};
@@ -15,13 +14,13 @@ use tokio::net::{TcpListener, TcpStream, UnixListener};
 use super::ClientStream;
 use crate::context::spawn_local;
 use crate::data::Data;
-use crate::{log, neighbours, socket};
+use crate::{neighbours, socket};
 
 /// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
 /// real clients that connect in a burst do not evict each other.
 const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
-/// How long to wait when the system has no more descriptors for us.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The peer in the log line of a failed `accept`.
+const CLIENT: &str = "a client connection";
 
 /// Asks the plane whether a connection is served. If not, the client is told why.
 pub(crate) fn admit<S: AsyncWrite + Unpin + 'static>(
@@ -105,16 +104,10 @@ pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
 }
 
 async fn next_client(data: &Data, listener: &TcpListener) -> TcpStream {
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                let keepalive = data.plane.lock().config().tcp_keepalive();
-                socket::tune(&stream, keepalive);
-                return stream;
-            }
-            Err(error) => pause_after(&error).await,
-        }
-    }
+    let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;
+    let keepalive = data.plane.lock().config().tcp_keepalive();
+    socket::tune(&stream, keepalive);
+    stream
 }
 
 /// Both ends of a connection, in the words of `CLIENT LIST`.
@@ -138,30 +131,15 @@ pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
 /// Accepts clients over the Unix socket.
 pub(crate) async fn accept_unix(data: Rc<Data>, listener: UnixListener, path: String) {
     loop {
-        match listener.accept().await {
-            Ok((stream, _)) => {
-                let addr = format!("{path}:0");
-                serve(
-                    &data,
-                    stream,
-                    PeerInfo {
-                        local_addr: addr.clone(),
-                        addr,
-                        unix: true,
-                        tls: false,
-                        outside: false,
-                    },
-                );
-            }
-            Err(error) => pause_after(&error).await,
-        }
+        let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;
+        let addr = format!("{path}:0");
+        let peer = PeerInfo {
+            local_addr: addr.clone(),
+            addr,
+            unix: true,
+            tls: false,
+            outside: false,
+        };
+        serve(&data, stream, peer);
     }
-}
-
-async fn pause_after(error: &io::Error) {
-    log::warning(&format!(
-        "Error accepting a client connection: {}",
-        system_text(error)
-    ));
-    tokio::time::sleep(ACCEPT_PAUSE).await;
 }
