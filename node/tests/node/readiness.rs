@@ -57,7 +57,7 @@ fn replica_writing_its_first_aof_is_not_ready() {
     for key in 0..1000 {
         writer.text(&["SET", &key.to_string(), "value"]);
     }
-    let replica = Server::start(&["--appendonly", "yes", "--rdb-key-save-delay", "200000"]);
+    let mut replica = Server::start(&["--appendonly", "yes", "--rdb-key-save-delay", "200000"]);
     let mut client = replica.client();
     client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
     client.wait_until(&["INFO"], |info| info.contains("master_link_status:up"));
@@ -66,7 +66,9 @@ fn replica_writing_its_first_aof_is_not_ready() {
 
     client.text(&["CONFIG", "SET", "rdb-key-save-delay", "0"]);
     assert!(ping(replica.port, &["--wait", "60"]).0);
-    assert!(!client.text(&["INFO"]).contains("aof_rewrite_in_progress:1"));
+    replica.kill();
+    replica.restart();
+    assert_eq!(replica.client().number(&["DBSIZE"]), 1000);
 }
 
 #[test]
