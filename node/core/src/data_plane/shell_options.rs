@@ -104,7 +104,8 @@ pub(crate) fn names(changes: &[Update]) -> Vec<&'static str> {
 }
 
 impl DataPlane {
-    /// The shell follows [`DataEvent::OptionsChanged`](super::DataEvent::OptionsChanged), or could not and left everything as it was before.
+    /// Reports the result of [`DataEvent::OptionsChanged`](super::DataEvent::OptionsChanged). After
+    /// an error, the driver must have left its own state unchanged; the options are reverted.
     pub fn options_applied(&mut self, now: Now, ticket: Ticket, result: Result<(), NotApplied>) {
         self.turn(now, |plane| {
             let changes = plane.unsettled_options.remove(&ticket).unwrap_or_default();

@@ -7,14 +7,12 @@ use shoal_slots::Instant;
 
 use super::line::{ClientType, flag_letters};
 use super::session::{Flags, Session};
-use crate::data_plane::execution::call::{Call, is_word};
+use crate::data_plane::execution::call::{Call, SYNTAX, is_word};
 
 /// All letters that the flags of a client can have, here or in Valkey.
 const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";
 /// The letters of `CLIENT CAPA`: redirect.
 const CAPABILITIES: &str = "r";
-
-const SYNTAX: &str = "ERR syntax error";
 
 /// Conditions that must all hold.
 #[derive(Debug, Default)]

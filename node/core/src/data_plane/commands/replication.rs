@@ -10,7 +10,7 @@ use shoal_replication::{
 
 use crate::data_plane::clients::session::Flags;
 use crate::data_plane::event::LogLevel;
-use crate::data_plane::execution::call::{Call, Flow, is_word, parse_i64};
+use crate::data_plane::execution::call::{Call, Flow, SYNTAX, is_word, parse_i64};
 use crate::data_plane::persistence::{lost_data::LostData, shutdown::appoint};
 use crate::data_plane::replication::handover::{Handover, Patience, Target, synced_replicas};
 use crate::data_plane::replication::slot_changes::SlotReplicator;
@@ -21,7 +21,6 @@ use crate::data_plane::{
 
 const NOT_A_NUMBER: &str = "ERR value is not an integer or out of range";
 const PENDING_OUTPUT: &str = "ERR SYNC and PSYNC are invalid with pending output";
-const SYNTAX: &str = "ERR syntax error";
 
 context! {
     /// The state of the replication commands that do not change the role of this node.

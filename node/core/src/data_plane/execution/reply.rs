@@ -43,8 +43,17 @@ impl From<Flow> for Outcome {
 
 impl Clients {
     /// Writes the result of a handler to the output of `client`.
+    #[inline]
     pub(crate) fn respond(&mut self, client: ClientId, outcome: impl Into<Outcome>) -> Flow {
+        // For a handler that returns `Flow`, this match is resolved at compile time.
         match outcome.into() {
+            Ok(Reply::Handled(flow)) => flow,
+            outcome => self.write_outcome(client, outcome),
+        }
+    }
+
+    fn write_outcome(&mut self, client: ClientId, outcome: Outcome) -> Flow {
+        match outcome {
             Ok(Reply::Ok) => self.reply(client).ok(),
             Ok(Reply::Null) => self.reply(client).null(),
             Ok(Reply::Integer(number)) => self.reply(client).integer(number),
@@ -60,7 +69,7 @@ impl Clients {
 
     /// Writes a reply, and closes the connection once that has been sent.
     pub(crate) fn respond_and_close(&mut self, client: ClientId, reply: Reply) -> Flow {
-        self.respond(client, Ok(reply));
+        self.write_outcome(client, Ok(reply));
         self.close_after_reply(client);
         Flow::Stop
     }

@@ -68,7 +68,7 @@ impl<'a> Permissions<'a> {
         Some(denied.reply(&user, spec, self.access.users.policy()))
     }
 
-    /// Checks a command. If it is denied, adds it to the ACL log and returns the user and the reason.
+    /// Checks a command. Adds a denial to the ACL log, and returns it with the user.
     pub(crate) fn denied(
         &mut self,
         client: ClientId,

@@ -6,10 +6,8 @@ use core::time::Duration;
 use shoal_resp::Args;
 use shoal_slots::{ClusterView, NodeId, Role, Slot, SlotSet, ViewNode};
 
-use crate::data_plane::execution::call::{is_word, parse_i64};
+use crate::data_plane::execution::call::{NOT_AN_INTEGER, SYNTAX, is_word, parse_i64};
 
-const SYNTAX: &str = "ERR syntax error";
-const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 const TWO_PLACES: &str =
     "ERR When using MIGRATE KEYS option, the key argument must be set to the empty string";
 /// What a timeout of zero and less means.
