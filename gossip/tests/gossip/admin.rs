@@ -1,18 +1,11 @@
 //! The operator's commands: what they refuse, in the reference server's words, and that a refusal changes
 //! nothing.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
-use common::Cluster;
 use shoal_gossip::{Event, Gossip, SetSlot};
 use shoal_simnet::Faults;
 use shoal_slots::{Now, Slot};
+
+use crate::common::Cluster;
 
 const NOBODY: &str = "5555555555555555555555555555555555555555";
 

@@ -1,19 +1,12 @@
 //! `cluster-auth`: with `require` nobody without the secret can change anything.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
-use common::{Cluster, T, config};
 use proptest::prelude::*;
 use shoal_gossip::wire::{Dialect, Message};
 use shoal_gossip::{Auth, ClusterAuth, Config, Event, Gossip, LinkChange, LinkId, Output};
 use shoal_simnet::{Faults, HostId, Transport};
-use shoal_slots::{ClusterState, Epoch, NodeId, SlotSet};
+use shoal_slots::{Epoch, NodeId, SlotSet};
+
+use crate::common::{Cluster, T, config};
 
 fn with(mode: ClusterAuth, secrets: &[&str]) -> Config {
     let mut config = config();
@@ -42,14 +35,10 @@ fn cluster_of(configs: Vec<Config>) -> Cluster {
     cluster
 }
 
-fn is_formed(cluster: &Cluster) -> bool {
-    cluster.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
-}
-
 #[test]
 fn nodes_with_the_secret_live_as_always() {
     let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
-    cluster.run_until("formed", is_formed);
+    cluster.run_until("formed", Cluster::is_formed);
     cluster.kill(1);
     let dead = cluster.id(1);
     cluster.run_until("failed", |c| {
@@ -85,14 +74,14 @@ fn with_prefer_everybody_is_a_member() {
         with(ClusterAuth::Prefer, &["other"]),
         with(ClusterAuth::Prefer, &["s"]),
     ]);
-    cluster.run_until("formed", is_formed);
+    cluster.run_until("formed", Cluster::is_formed);
 }
 
 /// Nobody may be doubted while it is switched on, and while the secret changes.
 #[test]
 fn it_can_be_switched_on_and_changed_node_by_node() {
     let mut cluster = cluster_of(vec![config(); 4]);
-    cluster.run_until("formed", is_formed);
+    cluster.run_until("formed", Cluster::is_formed);
     let steps = [
         auth(ClusterAuth::Prefer, &["a"]),
         auth(ClusterAuth::Require, &["a"]),
@@ -104,7 +93,7 @@ fn it_can_be_switched_on_and_changed_node_by_node() {
         for n in 0..4 {
             cluster.nodes[n].gossip.config_mut().auth = step.clone();
             cluster.run_for(T * 3);
-            assert!(is_formed(&cluster), "{step:?}, node {n}");
+            assert!(cluster.is_formed(), "{step:?}, node {n}");
             let doubted = |c: &Cluster, n| c.gossip(n).nodes().any(|node| !node.is_alive());
             assert!(cluster.all(|c, n| !doubted(c, n)), "{step:?}, node {n}");
         }
@@ -119,7 +108,7 @@ fn a_machine_in_between_becomes_no_address() {
         // Behind it is another member, or the dead one, which has moved.
         for moved in [false, true] {
             let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
-            cluster.run_until("formed", is_formed);
+            cluster.run_until("formed", Cluster::is_formed);
             cluster.run_for(T + T / 10 * seed);
             let old = cluster.nodes[3].host;
             cluster.kill(3);
@@ -148,7 +137,7 @@ fn a_machine_in_between_becomes_no_address() {
             }
             let id = cluster.id(3);
             if moved {
-                assert!(is_formed(&cluster));
+                assert!(cluster.is_formed());
                 let ip = behind.to_string();
                 assert!(cluster.all(|c, n| c.gossip(n).node(&id).unwrap().address.ip == ip));
             }
@@ -253,7 +242,7 @@ fn connection(gossip: &mut Gossip, now: shoal_slots::Now, waits: bool) -> LinkId
 fn no_byte_of_a_stranger_changes_anything() {
     let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
     cluster.record(0);
-    cluster.run_until("formed", is_formed);
+    cluster.run_until("formed", Cluster::is_formed);
     cluster.kill(3);
     cluster.run_for(T * 3);
     let heard: Vec<Vec<u8>> = cluster

@@ -1,15 +1,11 @@
 //! Extensions that nobody honest sends. Each must be refused with the right reason, or survived.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
-use crate::crafted;
-
 use bytes::Bytes;
 use shoal_gossip::wire::{Dialect, Extension, HEADER_LEN, IpText, Name, Packet, PacketError};
 
 use shoal_slots::ShardId;
 
-use crafted::*;
+use crate::crafted::*;
 
 #[test]
 fn row_03_extension_length_wraps() {

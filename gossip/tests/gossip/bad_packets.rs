@@ -1,9 +1,5 @@
 //! Packets that nobody honest sends. Each must be refused with the right reason, or survived.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
-use crate::crafted;
-
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
 use shoal_gossip::wire::{
@@ -12,7 +8,7 @@ use shoal_gossip::wire::{
 };
 use shoal_slots::{Epoch, ShardId, SlotSet};
 
-use crafted::*;
+use crate::crafted::*;
 
 #[test]
 fn row_01_counts_beyond_the_end() {

@@ -1,8 +1,6 @@
 //! Packets of live clusters: every field is read as the captures say, and every packet is written back as
 //! the same bytes.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

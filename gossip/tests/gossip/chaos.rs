@@ -1,11 +1,5 @@
 //! Random operations, seeded: the same driver as the fuzz target `bus_machine`.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
 #[path = "common/chaos.rs"]
 #[allow(unreachable_pub, reason = "shared with the fuzz target")]
 mod driver;

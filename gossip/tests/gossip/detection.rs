@@ -1,11 +1,5 @@
 //! From silence to FAIL, and back.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
 use crate::common;
 
 use std::collections::BTreeSet;

@@ -1,20 +1,13 @@
 //! The logical clock of the cluster.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use common::{Cluster, lossy};
 use shoal_gossip::{Bump, Event};
 use shoal_simnet::{Faults, Transport};
 use shoal_slots::Epoch;
+
+use crate::common::{Cluster, lossy};
 
 #[test]
 fn collisions_end_with_distinct_epochs_and_the_greatest_id_never_moves() {

@@ -1,16 +1,9 @@
 //! Faults on request: packets that are not heard, connections that are cut.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
-use common::Cluster;
 use shoal_gossip::{LinkDirection, LinkInfo};
 use shoal_simnet::Faults;
+
+use crate::common::Cluster;
 
 /// The type of a MEET.
 const MEET: u16 = 2;

@@ -1,16 +1,7 @@
 //! MEET, and how everybody comes to know everybody.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
 use std::time::Duration;
 
-use common::{Cluster, config, lossy};
 use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{
     Abilities, Body, Dialect, Extension, Heartbeat, MessageFlags, Name, Packet,
@@ -18,6 +9,8 @@ use shoal_gossip::wire::{
 use shoal_gossip::{ClusterAuth, Config, Event, Gossip, LinkChange, LinkId, Notice, Output};
 use shoal_simnet::{Faults, HostId, Transport};
 use shoal_slots::{ClusterState, Instant, Now, ShardId};
+
+use crate::common::{Cluster, config, lossy};
 
 #[test]
 fn six_nodes_form_a_cluster_from_five_meets() {

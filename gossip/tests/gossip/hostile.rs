@@ -1,22 +1,15 @@
 //! Packets that are well formed and mean harm (or come from a broken peer). Rows as in the list of bad input
 //! that the codec's tests name too; malformed bytes are the codec's business.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
-use common::{Cluster, T};
 use shoal_gossip::wire::{
-    Abilities, Body, ClusterTag, Extension, Framer, GossipEntry, Header, Heartbeat, IpText,
-    MessageFlags, NodeFlags, Packet, Update,
+    Body, Extension, Framer, GossipEntry, Header, Heartbeat, IpText, NodeFlags, Packet, Update,
 };
 use shoal_gossip::{ClusterAuth, Event, LinkChange, LinkId, Notice, Output, Prefetch};
 use shoal_simnet::Faults;
 use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, Role, Slot, SlotSet};
+
+use crate::common::{Cluster, T};
+use crate::crafted::{self, encode};
 
 const LINK: LinkId = LinkId::inbound(1 << 50);
 
@@ -28,21 +21,14 @@ fn stranger() -> NodeId {
 fn header(cluster: &Cluster, n: usize) -> Header {
     let gossip = cluster.gossip(n);
     Header {
-        port: 6379,
-        pport: 0,
-        cport: 16379,
         current_epoch: gossip.current_epoch(),
         config_epoch: gossip.config_epoch(),
         offset: ReplOffset(0),
         sender: gossip.my_id(),
         slots: gossip.slots_of(&gossip.my_id()).into(),
         primary: gossip.myself().primary,
-        ip: IpText::EMPTY,
         flags: gossip.myself().flags() | NodeFlags::MYSELF,
-        state: ClusterState::Ok,
-        mflags: MessageFlags::EXT_DATA,
-        cluster: ClusterTag::default(),
-        abilities: Abilities::default(),
+        ..crafted::header()
     }
 }
 
@@ -60,13 +46,9 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
     };
     gossip.handle_link(now, LINK, change);
     gossip
-        .handle_packet(now, LINK, &Packet { header, body }.encode())
+        .handle_packet(now, LINK, &encode(header, body))
         .unwrap();
-    let mut outputs = Vec::new();
-    while let Some(output) = gossip.poll_output() {
-        outputs.push(output);
-    }
-    outputs
+    std::iter::from_fn(|| gossip.poll_output()).collect()
 }
 
 #[test]
@@ -245,23 +227,15 @@ fn row_11_any_message_on_any_link_is_survived() {
         Body::Fail(cluster.id(2)),
         Body::AuthAck,
     ] {
-        let packet = Packet {
-            header: header(&cluster, 1),
-            body,
-        }
-        .encode();
-        cluster.nodes[0]
-            .gossip
-            .handle_packet(now, outbound, &packet)
-            .unwrap();
+        let packet = encode(header(&cluster, 1), body);
+        let gossip = &mut cluster.nodes[0].gossip;
+        gossip.handle_packet(now, outbound, &packet).unwrap();
         // The link may be gone by now; then the packet is late.
-        cluster.nodes[0]
-            .gossip
-            .handle_packet(now, LinkId(u64::MAX >> 1), &packet)
-            .unwrap();
+        let unknown = LinkId(u64::MAX >> 1);
+        gossip.handle_packet(now, unknown, &packet).unwrap();
     }
     cluster.run_for(5 * T);
-    assert!(cluster.all(|c, n| c.knows_all(n) && c.state(n) == ClusterState::Ok));
+    assert!(cluster.is_formed());
 }
 
 #[test]
@@ -278,11 +252,7 @@ fn row_12_our_own_id_is_reported_once_per_connection_and_changes_nothing() {
         })]
     );
     let now = cluster.clock();
-    let packet = Packet {
-        header: forged,
-        body: ping(),
-    }
-    .encode();
+    let packet = encode(forged, ping());
     cluster.nodes[0]
         .gossip
         .handle_packet(now, LINK, &packet)
@@ -409,11 +379,7 @@ fn a_flood_of_meets_is_bounded() {
         };
         let gossip = &mut cluster.nodes[0].gossip;
         gossip.handle_link(now, link, change);
-        let packet = Packet {
-            header: meet,
-            body: Body::Meet(Heartbeat::new()),
-        }
-        .encode();
+        let packet = encode(meet, Body::Meet(Heartbeat::new()));
         gossip.handle_packet(now, link, &packet).unwrap();
     }
     assert_eq!(cluster.gossip(0).nodes().len(), 13);

@@ -1,20 +1,13 @@
 //! Slots that are taken as a whole: with one epoch, known to everybody at once, and never from somebody who does not
 //! have them.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
 use std::time::Duration;
 
-use common::{Cluster, slots_of_share};
 use shoal_gossip::ImportError;
 use shoal_simnet::Faults;
 use shoal_slots::{Epoch, Slot, SlotSet};
+
+use crate::common::{Cluster, slots_of_share};
 
 fn some() -> SlotSet {
     slots_of_share(1, 3).iter().take(100).collect()

@@ -1,7 +1,5 @@
 //! Failure detection for members without an address (NOADDR).
 
-#![allow(clippy::unwrap_used, reason = "a test that fails panics")]
-
 use core::time::Duration;
 
 use shoal_gossip::Event;

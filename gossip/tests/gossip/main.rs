@@ -2,6 +2,8 @@
 //!
 //! One program for all files: linking a program costs more than most tests take.
 
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
 mod common;
 mod crafted;
 

@@ -1,15 +1,12 @@
 //! Slots on the move with SETSLOT, and what nodes make of it who have not heard everything.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails panics")]
-
 use core::time::Duration;
 
-use crate::common;
-
-use common::{Cluster, T};
 use shoal_gossip::{Event, Output, SetSlot};
 use shoal_simnet::Faults;
 use shoal_slots::Slot;
+
+use crate::common::{Cluster, T};
 
 /// Our primary may know of a failover that we have not heard of.
 #[test]

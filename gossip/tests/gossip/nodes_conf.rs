@@ -1,7 +1,5 @@
 //! nodes.conf files of live clusters come back as the same bytes, and damaged ones are refused.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::fs;
 use std::path::{Path, PathBuf};
 

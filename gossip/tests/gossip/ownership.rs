@@ -1,11 +1,5 @@
 //! Who owns which slot: claims, UPDATE, resharding, FORGET and RESET.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
 use crate::common;
 
 use std::time::Duration;
@@ -13,7 +7,7 @@ use std::time::Duration;
 use common::{Cluster, T, lossy, slots_of_share};
 use shoal_gossip::{Event, SetSlot};
 use shoal_simnet::Faults;
-use shoal_slots::{ClusterState, Epoch, NodeId, Role, Slot, SlotSet};
+use shoal_slots::{Epoch, NodeId, Role, Slot, SlotSet};
 
 fn slot(n: u16) -> Slot {
     Slot::new(n).unwrap()
@@ -264,9 +258,7 @@ fn losing_the_last_slot_by_resharding_makes_a_replica() {
             .unwrap();
         cluster.meet(n, 0);
     }
-    cluster.run_until("ok", |c| {
-        c.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
-    });
+    cluster.run_until("ok", Cluster::is_formed);
     mark(&mut cluster, 0, 0, 1);
     give(&mut cluster, 0, 1, 1);
     cluster.run_until("followed", |c| {
@@ -457,9 +449,7 @@ fn a_restarted_node_remembers() {
                 (line.config_epoch, line.aux.shard_id)
             );
         }
-        cluster.run_until("ok", |c| {
-            c.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
-        });
+        cluster.run_until("ok", Cluster::is_formed);
     }
 }
 

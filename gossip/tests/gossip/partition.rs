@@ -1,18 +1,11 @@
 //! Minorities stop, majorities go on, and afterwards everybody agrees.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
-use crate::common;
-
 use std::time::Duration;
 
-use common::{Cluster, T, lossy};
 use shoal_simnet::{Faults, HostId};
 use shoal_slots::ClusterState::{Fail, Ok as Fine};
+
+use crate::common::{Cluster, T, lossy};
 
 fn hosts(range: std::ops::Range<u32>) -> Vec<HostId> {
     range.map(HostId).collect()

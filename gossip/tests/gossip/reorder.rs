@@ -4,13 +4,12 @@
 //! packets exchanged, and with every packet repeated at the end of time. Whatever happened in between, one more
 //! honest heartbeat of each peer leaves the table that the true order left.
 
-use crate::common;
-
 use bytes::Bytes;
-use common::{Cluster, T};
 use shoal_gossip::{Gossip, LinkId, Output};
 use shoal_simnet::Faults;
 use shoal_slots::{NodeId, Now, Role, Slot};
+
+use crate::common::{Cluster, T};
 
 /// What a copy is told.
 type Packets = [(LinkId, Bytes)];

@@ -1,13 +1,10 @@
 //! Nodes that tell each other whom they have heard of ask less, and know as much.
 
-#![allow(clippy::unwrap_used, reason = "a test that fails panics")]
-
 use core::time::Duration;
 
 use crate::common::{Cluster, T, config};
 use shoal_gossip::Event;
 use shoal_simnet::{Faults, Transport};
-use shoal_slots::ClusterState;
 
 /// Packets that all nodes have sent.
 fn sent(cluster: &Cluster) -> u64 {
@@ -83,9 +80,7 @@ fn patient_cluster(seed: u64, size: u32) -> Cluster {
     for n in 1..size as usize {
         cluster.meet(n, 0);
     }
-    cluster.run_until("formed", |c| {
-        c.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
-    });
+    cluster.run_until("formed", Cluster::is_formed);
     cluster.run_for(2 * T);
     cluster
 }

@@ -1,11 +1,5 @@
 //! Two clusters with names do not become one because somebody sent MEET to a wrong address.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-
 use crate::common;
 
 use std::time::Duration;

@@ -14,7 +14,7 @@ use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use hashbrown::HashMap;
-use server::{Server, million};
+use server::{Server, million, scattered};
 
 const BATCH: usize = 1000;
 const VALUE: &[u8] = b"value-of-16-byte";
@@ -23,11 +23,6 @@ type PlainMap = HashMap<Box<[u8]>, Box<[u8]>, foldhash::fast::FixedState>;
 
 fn field(n: u64) -> Vec<u8> {
     format!("field:{n:02}").into_bytes()
-}
-
-/// A scattered order that visits all numbers below `count`, if that is odd or a power of ten.
-fn scattered(i: usize, count: u64) -> u64 {
-    (i as u64).wrapping_mul(2_654_435_761) % count
 }
 
 fn small(c: &mut Criterion) {
@@ -49,7 +44,7 @@ fn small(c: &mut Criterion) {
         let mut run = |server: &mut Server, command: &[u8], value: &[&[u8]]| {
             for _ in 0..BATCH {
                 i += 1;
-                let key = &keys[scattered(i, key_count as u64) as usize];
+                let key = &keys[scattered(i, key_count)];
                 let args = [&[command, key, &fields[i % fields.len()]], value].concat();
                 server.run(&args);
                 black_box(&server.out);
@@ -82,18 +77,13 @@ fn large(c: &mut Criterion) {
     for field in &fields {
         server.run(&[b"HSET", b"large", field, VALUE]);
     }
-    let mut plain: PlainMap = fields
-        .iter()
-        .map(|field| (field[..].into(), VALUE.into()))
-        .collect();
-    let mut tree: BTreeMap<Box<[u8]>, Box<[u8]>> = fields
-        .iter()
-        .map(|field| (field[..].into(), VALUE.into()))
-        .collect();
+    let pairs = || fields.iter().map(|field| (field[..].into(), VALUE.into()));
+    let mut plain: PlainMap = pairs().collect();
+    let mut tree: BTreeMap<Box<[u8]>, Box<[u8]>> = pairs().collect();
     let mut i = 0;
     let mut next = || {
         i += 1;
-        &fields[scattered(i, fields.len() as u64) as usize][..]
+        &fields[scattered(i, fields.len())][..]
     };
     group.bench_function("HGET", |b| {
         b.iter(|| {

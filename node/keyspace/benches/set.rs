@@ -14,7 +14,7 @@ use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use hashbrown::HashSet;
-use server::{Server, million};
+use server::{Server, million, scattered};
 
 const BATCH: usize = 1000;
 
@@ -22,11 +22,6 @@ type PlainSet = HashSet<Box<[u8]>, foldhash::fast::FixedState>;
 
 fn member(n: u64) -> Vec<u8> {
     format!("member:{n:09}").into_bytes()
-}
-
-/// A scattered order that visits all numbers below `count`, if that is odd or a power of ten.
-fn scattered(i: usize, count: u64) -> u64 {
-    (i as u64).wrapping_mul(2_654_435_761) % count
 }
 
 /// Names of the shapes, and the members of a set of each.
@@ -57,7 +52,7 @@ fn small(c: &mut Criterion) {
         let mut run = |server: &mut Server, command: &[u8]| {
             for _ in 0..BATCH {
                 i += 1;
-                let key = &keys[scattered(i, key_count as u64) as usize];
+                let key = &keys[scattered(i, key_count)];
                 server.run(&[command, key, &members[i % members.len()]]);
                 black_box(&server.out);
             }
@@ -89,7 +84,7 @@ fn large(c: &mut Criterion) {
     let mut i = 0;
     let mut next = || {
         i += 1;
-        &members[scattered(i, members.len() as u64) as usize][..]
+        &members[scattered(i, members.len())][..]
     };
     group.bench_function("SISMEMBER", |b| {
         b.iter(|| {

@@ -9,7 +9,7 @@ mod server;
 use std::hint::black_box;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use server::{NOW, Server, million};
+use server::{NOW, Server, million, scattered};
 use shoal_keyspace::{CommandWriter, SnapshotOptions, SnapshotWriter};
 use shoal_rdb::{Writer, WriterConfig};
 
@@ -19,11 +19,6 @@ const PIECE: usize = 64 * 1024;
 
 fn key(n: usize) -> Vec<u8> {
     format!("key:{n:012}").into_bytes()
-}
-
-/// A scattered order that visits every key.
-const fn scattered(i: usize, count: usize) -> usize {
-    i.wrapping_mul(2_654_435_761) % count
 }
 
 fn filled() -> Server {

@@ -70,32 +70,15 @@ fn ranges(c: &mut Criterion) {
     group.throughput(Throughput::Elements(100));
     let mut server = filled();
     let middle = (million() as u64 / 2).to_string();
-    group.bench_function("XRANGE", |b| {
-        b.iter(|| {
-            server.run(&[
-                b"XRANGE",
-                b"stream",
-                middle.as_bytes(),
-                b"+",
-                b"COUNT",
-                b"100",
-            ]);
-            black_box(&server.out);
+    for (name, end) in [("XRANGE", b"+"), ("XREVRANGE", b"-")] {
+        let (command, start) = (name.as_bytes(), middle.as_bytes());
+        group.bench_function(name, |b| {
+            b.iter(|| {
+                server.run(&[command, b"stream", start, end, b"COUNT", b"100"]);
+                black_box(&server.out);
+            });
         });
-    });
-    group.bench_function("XREVRANGE", |b| {
-        b.iter(|| {
-            server.run(&[
-                b"XREVRANGE",
-                b"stream",
-                middle.as_bytes(),
-                b"-",
-                b"COUNT",
-                b"100",
-            ]);
-            black_box(&server.out);
-        });
-    });
+    }
     let map = filled_map();
     group.bench_function("map", |b| {
         let mut out = Vec::new();

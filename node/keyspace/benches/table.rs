@@ -15,7 +15,7 @@ use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use hashbrown::HashMap;
-use server::{Server, million};
+use server::{Server, million, scattered};
 use shoal_keyspace::KeyspaceConfig;
 use shoal_slots::Slot;
 
@@ -30,11 +30,6 @@ fn key(n: u64) -> [u8; 16] {
     key
 }
 
-/// A scattered order that visits every key.
-const fn scattered(i: u64, count: u64) -> u64 {
-    i.wrapping_mul(2_654_435_761) % count
-}
-
 fn filled(config: KeyspaceConfig, count: u64) -> Server {
     let mut server = Server::with(config);
     for n in 0..count {
@@ -44,8 +39,10 @@ fn filled(config: KeyspaceConfig, count: u64) -> Server {
 }
 
 /// All keys in a scattered order.
-fn scattered_keys(count: u64) -> Vec<[u8; 16]> {
-    (0..count).map(|i| key(scattered(i, count))).collect()
+fn scattered_keys(count: usize) -> Vec<[u8; 16]> {
+    (0..count)
+        .map(|i| key(scattered(i, count) as u64))
+        .collect()
 }
 
 fn keyspace(c: &mut Criterion) {
@@ -61,7 +58,7 @@ fn keyspace(c: &mut Criterion) {
             "{name}: {} bytes per key by our own count",
             server.keyspace.memory_used() / count
         );
-        let keys = scattered_keys(million() as u64);
+        let keys = scattered_keys(million());
         let slots: Vec<_> = keys.iter().map(|key| Slot::of_key(key)).collect();
         let mut i = 0;
         group.bench_function("get", |b| {
@@ -102,7 +99,7 @@ fn keyspace(c: &mut Criterion) {
 fn maps(c: &mut Criterion) {
     let mut group = c.benchmark_group("maps");
     group.throughput(Throughput::Elements(BATCH));
-    let keys = scattered_keys(million() as u64);
+    let keys = scattered_keys(million());
     let pairs = || {
         keys.iter()
             .map(|key| (Box::from(&key[..]), Box::from(&b"0123456789abcdeX"[..])))

@@ -1,10 +1,5 @@
 //! Row 30 of the list of bad inputs: a hostile primary. Whatever it sends, the replica neither panics nor reserves
 //! what has not arrived; it leaves, says why, and does not ask for the same bytes again.
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 use std::time::Duration;
 
@@ -13,16 +8,11 @@ use shoal_replication::{
     DisconnectReason, EofMark, History, LineError, LinkState, PayloadHeader, PsyncReply, Replica,
     ReplicaConfig, ReplicaEvent, StreamError,
 };
-use shoal_slots::{Instant, Now, ReplId, ReplOffset};
+use shoal_slots::{ReplId, ReplOffset};
+
+use crate::support::at;
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
-
-fn at(millis: u64) -> Now {
-    Now {
-        instant: Instant::from_micros(millis * 1000),
-        unix_micros: 0,
-    }
-}
 
 fn history() -> History {
     History {

@@ -1,7 +1,5 @@
 //! A replica in a cluster identifies the server at its primary's address before it sends PSYNC.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use bytes::BytesMut;
 use shoal_replication::{
     Credentials, DisconnectReason, History, Replica, ReplicaConfig, ReplicaEvent,

@@ -1,5 +1,7 @@
 //! A primary and a replica, alone and as a pair.
 
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
 mod support;
 
 mod backlog;

@@ -1,24 +1,14 @@
 //! `CLUSTER FAILOVER` in its three forms, votes and their refusals in order, and replica migration: small machines,
 //! stepped by hand.
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 use std::time::Duration;
 
 use shoal_replication::*;
-use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset, Slot};
+use shoal_slots::{Epoch, Instant, NodeId, ReplOffset, Slot};
+
+use crate::support::at;
 
 const T: Duration = Duration::from_millis(2000);
-
-fn at(millis: u64) -> Now {
-    Now {
-        instant: Instant::from_micros(millis * 1000),
-        unix_micros: 0,
-    }
-}
 
 fn id(letter: char) -> NodeId {
     letter.to_string().repeat(40).parse().unwrap()
@@ -299,72 +289,33 @@ fn who_may_not_stand_learns_why() {
     let down = |millis| PrimaryLink::Down {
         since: at(millis).instant,
     };
-    let refusal = |now, facts: ElectionFacts| {
+    let refusal = |now, change: &dyn Fn(&mut ElectionFacts)| {
+        let mut facts = election_facts();
+        change(&mut facts);
         let mut election = Election::new(timing, 1);
         election.primary_failed(at(now), &facts);
         assert_eq!(election.poll_action(), None);
         election.last_refusal().unwrap()
     };
-    let facts = election_facts;
-    assert_eq!(
-        refusal(
-            0,
-            ElectionFacts {
-                primary: None,
-                ..facts()
-            }
-        ),
-        ElectionRefusal::NotAReplica
-    );
-    assert_eq!(
-        refusal(
-            0,
-            ElectionFacts {
-                primary_failed: false,
-                ..facts()
-            }
-        ),
-        ElectionRefusal::PrimaryAlive
-    );
-    assert_eq!(
-        refusal(
-            0,
-            ElectionFacts {
-                no_failover: true,
-                ..facts()
-            }
-        ),
-        ElectionRefusal::NoFailover
-    );
-    let empty = ElectionFacts {
-        primary_has_slots: false,
-        ..facts()
-    };
-    assert_eq!(refusal(0, empty), ElectionRefusal::PrimaryWithoutSlots);
-    assert_eq!(
-        refusal(
-            0,
-            ElectionFacts {
-                link: PrimaryLink::Never,
-                ..facts()
-            }
-        ),
-        ElectionRefusal::NeverSynced
-    );
-    let stored = ElectionFacts {
-        link: PrimaryLink::Unknown,
-        ..facts()
-    };
-    assert_eq!(refusal(0, stored), ElectionRefusal::DataOfUnknownAge);
+    let reason = refusal(0, &|facts| facts.primary = None);
+    assert_eq!(reason, ElectionRefusal::NotAReplica);
+    let reason = refusal(0, &|facts| facts.primary_failed = false);
+    assert_eq!(reason, ElectionRefusal::PrimaryAlive);
+    let reason = refusal(0, &|facts| facts.no_failover = true);
+    assert_eq!(reason, ElectionRefusal::NoFailover);
+    let reason = refusal(0, &|facts| facts.primary_has_slots = false);
+    assert_eq!(reason, ElectionRefusal::PrimaryWithoutSlots);
+    let reason = refusal(0, &|facts| facts.link = PrimaryLink::Never);
+    assert_eq!(reason, ElectionRefusal::NeverSynced);
+    let reason = refusal(0, &|facts| facts.link = PrimaryLink::Unknown);
+    assert_eq!(reason, ElectionRefusal::DataOfUnknownAge);
     let (age, max) = (Duration::from_secs(31), Duration::from_secs(30));
     let old = ElectionFacts {
         link: down(0),
-        ..facts()
+        ..election_facts()
     };
-    assert_eq!(
-        refusal(33_000, old.clone()),
-        ElectionRefusal::DataTooOld { age, max }
-    );
+    let reason = refusal(33_000, &|facts| facts.link = old.link);
+    assert_eq!(reason, ElectionRefusal::DataTooOld { age, max });
     // A second earlier it stands.
     let mut election = Election::new(timing, 1);
     election.primary_failed(at(32_000), &old);
@@ -477,26 +428,33 @@ fn an_attempt_that_failed_is_repeated_after_twice_its_timeout() {
     );
 }
 
-#[test]
-fn votes_are_refused_in_order_and_given_once_per_epoch() {
-    let mut voter = Voter::new(Timing::redis(T), Epoch(3));
-    let candidate = Candidate {
-        is_replica: true,
-        primary: Some(id('p')),
-        primary_failed: true,
-    };
-    let good = VoterFacts {
-        voting_primary: true,
-        current_epoch: Epoch(5),
-        candidate: Some(candidate),
-        newer_owner: None,
-    };
+/// Returns a vote request in `epoch` from a replica of `p`, and the state of a voter that has
+/// marked `p` FAIL.
+fn candidacy(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
     let request = VoteRequest {
-        from: id('r'),
-        current_epoch: Epoch(5),
+        from: id(from),
+        current_epoch: Epoch(epoch),
         config_epoch: Epoch(1),
         force: false,
     };
+    let facts = VoterFacts {
+        voting_primary: true,
+        current_epoch: Epoch(epoch),
+        candidate: Some(Candidate {
+            is_replica: true,
+            primary: Some(id('p')),
+            primary_failed: true,
+        }),
+        newer_owner: None,
+    };
+    (request, facts)
+}
+
+#[test]
+fn votes_are_refused_in_order_and_given_once_per_epoch() {
+    let mut voter = Voter::new(Timing::redis(T), Epoch(3));
+    let (request, good) = candidacy('r', 5);
+    let candidate = good.candidate.unwrap();
     let (slot, owner, epoch) = (Slot::new(9).unwrap(), id('o'), Epoch(4));
     let newer = Some((slot, owner, epoch));
     // Everything is wrong at first; with each step the first fault is mended and the next one is named.
@@ -544,14 +502,7 @@ fn votes_are_refused_in_order_and_given_once_per_epoch() {
     );
     assert_eq!(ask(&good), Ok(()));
     assert_eq!(ask(&good), Err(VoteRefusal::AlreadyVoted(Epoch(5))));
-    let again = VoterFacts {
-        current_epoch: Epoch(6),
-        ..good
-    };
-    let next = VoteRequest {
-        current_epoch: Epoch(6),
-        ..request
-    };
+    let (next, again) = candidacy('r', 6);
     let ago = Duration::from_millis(3999);
     assert_eq!(
         voter.consider(at(3999), &next, &again),
@@ -599,22 +550,7 @@ fn votes_are_refused_in_order_and_given_once_per_epoch() {
 #[test]
 fn a_vote_is_repeated_for_who_has_it_and_for_nobody_else() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
-    let facts = VoterFacts {
-        voting_primary: true,
-        current_epoch: Epoch(5),
-        candidate: Some(Candidate {
-            is_replica: true,
-            primary: Some(id('p')),
-            primary_failed: true,
-        }),
-        newer_owner: None,
-    };
-    let request = VoteRequest {
-        from: id('r'),
-        current_epoch: Epoch(5),
-        config_epoch: Epoch(1),
-        force: false,
-    };
+    let (request, facts) = candidacy('r', 5);
     let vote = Some(VoterAction::SendVote {
         to: id('r'),
         epoch: Epoch(5),
@@ -635,10 +571,7 @@ fn a_vote_is_repeated_for_who_has_it_and_for_nobody_else() {
     assert_eq!(voter.consider(at(2), &request, &facts), Ok(()));
     assert_eq!(voter.poll_action(), vote);
     assert_eq!(voter.poll_action(), None);
-    let sibling = VoteRequest {
-        from: id('s'),
-        ..request
-    };
+    let (sibling, _) = candidacy('s', 5);
     assert_eq!(voter.consider(at(3), &sibling, &facts), refused);
 }
 
@@ -646,22 +579,9 @@ fn a_vote_is_repeated_for_who_has_it_and_for_nobody_else() {
 fn a_vote_of_the_past_is_no_reason_against_a_primary_that_was_elected_since() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
-        let request = VoteRequest {
-            from: id('r'),
-            current_epoch: Epoch(epoch),
-            config_epoch: Epoch(config_epoch),
-            force: true,
-        };
-        let facts = VoterFacts {
-            voting_primary: true,
-            current_epoch: Epoch(epoch),
-            candidate: Some(Candidate {
-                is_replica: true,
-                primary: Some(id('p')),
-                primary_failed: false,
-            }),
-            newer_owner: None,
-        };
+        let (mut request, mut facts) = candidacy('r', epoch);
+        (request.config_epoch, request.force) = (Epoch(config_epoch), true);
+        facts.candidate.as_mut().unwrap().primary_failed = false;
         voter.consider(at(millis), &request, &facts)
     };
     assert_eq!(ask(0, 5, 1), Ok(()));
@@ -676,22 +596,7 @@ fn a_vote_of_the_past_is_no_reason_against_a_primary_that_was_elected_since() {
 fn who_had_a_vote_in_vain_gets_another_and_its_siblings_wait() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
-        let request = VoteRequest {
-            from: id(from),
-            current_epoch: Epoch(epoch),
-            config_epoch: Epoch(1),
-            force: false,
-        };
-        let facts = VoterFacts {
-            voting_primary: true,
-            current_epoch: Epoch(epoch),
-            candidate: Some(Candidate {
-                is_replica: true,
-                primary: Some(id('p')),
-                primary_failed: true,
-            }),
-            newer_owner: None,
-        };
+        let (request, facts) = candidacy(from, epoch);
         voter.consider(at(millis), &request, &facts)
     };
     let refused = |millis| {

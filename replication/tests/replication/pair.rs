@@ -1,9 +1,4 @@
 //! Primaries and replicas talking over pipes that cut their words anywhere.
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 use std::time::Duration;
 

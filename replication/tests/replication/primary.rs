@@ -1,9 +1,4 @@
 //! What a primary sends, and when: newlines, headers, payloads and the stream behind them.
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test fails by panicking"
-)]
 
 use bytes::Bytes;
 use shoal_replication::{
@@ -12,19 +7,14 @@ use shoal_replication::{
     SnapshotReader, Upstream,
 };
 use shoal_resp::Args;
-use shoal_slots::{Instant, Now, ReplId, ReplOffset};
+use shoal_slots::{Now, ReplId, ReplOffset};
+
+use crate::support::at;
 
 const SET: &[u8] = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n";
 const SELECT: &[u8] = b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n";
 const A: ReplicaKey = ReplicaKey(1);
 const B: ReplicaKey = ReplicaKey(2);
-
-fn at(millis: u64) -> Now {
-    Now {
-        instant: Instant::from_micros(millis * 1000),
-        unix_micros: 0,
-    }
-}
 
 fn primary(diskless: bool) -> Primary {
     let mut config = PrimaryConfig::new();
@@ -66,6 +56,17 @@ fn stage(primary: &Primary, key: ReplicaKey) -> Option<ReplicaStage> {
 
 fn events(primary: &mut Primary) -> Vec<PrimaryEvent> {
     std::iter::from_fn(|| primary.poll_event()).collect()
+}
+
+/// Returns a primary whose replica `A` completed a full resync at five seconds.
+fn with_online_replica() -> Primary {
+    let mut primary = primary(true);
+    attach(&mut primary, at(0), A, None);
+    primary.full_sync_started(at(5000)).unwrap();
+    primary.snapshot_done(at(5000));
+    output(&mut primary, at(5000), A);
+    replconf(&mut primary, A, &["ack", "0"]);
+    primary
 }
 
 /// Calls the timers at every full second.
@@ -361,12 +362,7 @@ fn replicas_that_come_later_do_not_make_the_first_one_wait_longer() {
 
 #[test]
 fn lags_are_whole_seconds() {
-    let mut primary = primary(true);
-    attach(&mut primary, at(0), A, None);
-    primary.full_sync_started(at(5000)).unwrap();
-    primary.snapshot_done(at(5000));
-    output(&mut primary, at(5000), A);
-    replconf(&mut primary, A, &["ack", "0"]);
+    let primary = with_online_replica();
     assert_eq!(stage(&primary, A), Some(ReplicaStage::Online));
     // Replicas acknowledge once in a second and a little.
     let second = std::time::Duration::from_secs(1);
@@ -376,12 +372,7 @@ fn lags_are_whole_seconds() {
 
 #[test]
 fn what_a_replica_has_read_is_not_kept_until_the_next_command() {
-    let mut primary = primary(true);
-    attach(&mut primary, at(0), A, None);
-    primary.full_sync_started(at(5000)).unwrap();
-    primary.snapshot_done(at(5000));
-    output(&mut primary, at(5000), A);
-    replconf(&mut primary, A, &["ack", "0"]);
+    let mut primary = with_online_replica();
     primary.feed(0, &vec![b'x'; 32 << 20]);
     let held = |primary: &Primary| primary.backlog().unwrap().memory();
     assert!(held(&primary) > 32 << 20);

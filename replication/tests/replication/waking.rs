@@ -1,5 +1,4 @@
 //! An election never asks to be woken at a time that has passed: its driver would keep a core busy.
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::time::Duration;
 

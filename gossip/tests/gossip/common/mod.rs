@@ -5,11 +5,6 @@
 //! simplest rule that is safe, since the election machines live in another crate.
 
 #![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that fails panics"
-)]
-#![allow(
     dead_code,
     unreachable_pub,
     reason = "every test file uses another part of it"
@@ -116,9 +111,7 @@ impl Cluster {
         for n in 1..count as usize {
             cluster.meet(n, 0);
         }
-        cluster.run_until("formed", |c| {
-            c.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
-        });
+        cluster.run_until("formed", Self::is_formed);
         cluster.run_for(T);
         *cluster.net.faults_mut() = faults;
         cluster
@@ -202,6 +195,11 @@ impl Cluster {
         (0..self.nodes.len())
             .filter(|&n| self.nodes[n].alive)
             .all(|n| check(self, n))
+    }
+
+    /// Whether every live node is connected to all others and reports `cluster_state:ok`.
+    pub fn is_formed(&self) -> bool {
+        self.all(|c, n| c.state(n) == ClusterState::Ok && c.knows_all(n))
     }
 
     pub fn knows_all(&self, n: usize) -> bool {

@@ -1,7 +1,6 @@
 //! Packets to be damaged, and the bytes to damage them with.
 
 #![allow(dead_code, reason = "each test file uses a part of this")]
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
 
 use shoal_gossip::wire::{
     Abilities, Body, ClusterTag, Dialect, Extension, GossipEntry, Header, Heartbeat, IpText,
@@ -53,13 +52,12 @@ pub(crate) fn entry(digit: char) -> GossipEntry {
     }
 }
 
+pub(crate) fn encode(header: Header, body: Body) -> Vec<u8> {
+    Packet { header, body }.encode().to_vec()
+}
+
 pub(crate) fn packet(body: Body) -> Vec<u8> {
-    Packet {
-        header: header(),
-        body,
-    }
-    .encode()
-    .to_vec()
+    encode(header(), body)
 }
 
 pub(crate) fn ping(gossip: Vec<GossipEntry>, extensions: Vec<Extension>) -> Vec<u8> {

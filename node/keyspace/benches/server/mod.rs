@@ -16,6 +16,12 @@ pub(crate) fn million() -> usize {
     }
 }
 
+/// Returns the `i`-th number of a scattered order that visits all numbers below `count`, if `count`
+/// is odd or a power of ten.
+pub(crate) const fn scattered(i: usize, count: usize) -> usize {
+    i.wrapping_mul(2_654_435_761) % count
+}
+
 pub(crate) struct Server {
     pub(crate) keyspace: Keyspace,
     effects: Effects,

@@ -1,5 +1,4 @@
 //! What a pipeline is about to ask for is sent for before; that changes nothing, whatever is there.
-#![allow(clippy::unwrap_used, reason = "a test helper that fails the test")]
 
 use crate::common::Node;
 use shoal_keyspace::command::lookup;

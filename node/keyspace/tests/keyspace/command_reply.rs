@@ -1,7 +1,5 @@
 //! COMMAND and its subcommands, compared with what Redis 7.2.6 answers.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use serde_json::Value;
 use shoal_keyspace::command::{commands, find_by_full_name, reply, resolve};
 use shoal_resp::{Args, ReplyWriter, Version};

@@ -1,8 +1,6 @@
 //! Eviction by every policy: the memory ends below its limit, persistent keys survive the volatile policies, and
 //! what goes is mostly what should.
 
-#![allow(clippy::panic, reason = "a test that finds the wrong outcome fails")]
-
 use std::collections::BTreeSet;
 
 use crate::common::Node;

@@ -1,8 +1,6 @@
 //! Fields of hashes with times to live: replies as recorded from Valkey 9.1.2, random commands beside a simple model, and replicas
 //! that are told what their primary did.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::collections::BTreeMap;
 
 use rand_core::{Rng, SeedableRng};

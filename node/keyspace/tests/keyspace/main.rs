@@ -1,5 +1,7 @@
 //! Commands, beside a simpler model or beside what is written down of Redis.
 
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
 #[path = "../common/mod.rs"]
 mod common;
 

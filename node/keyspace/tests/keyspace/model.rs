@@ -3,8 +3,6 @@
 //! The model says what is stored; that every reply is Redis' own is checked in `differential.rs`. Here time
 //! passes, keys expire, slots are dropped, and the books (counts, memory) must balance all the time.
 
-#![allow(clippy::panic, reason = "a test that finds a wrong type fails")]
-
 use std::collections::BTreeMap;
 
 use crate::common::Node;

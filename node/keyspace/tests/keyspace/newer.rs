@@ -1,8 +1,6 @@
 //! Commands that came after Redis 7.2: what Redis 8.6.3 answers, or Valkey 9.1.2 where only that has them; and whether a replica that
 //! knows none of them ends with the same data.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use shoal_keyspace::{Keyspace, KeyspaceConfig, Propagation};
 use shoal_resp::Version;
 

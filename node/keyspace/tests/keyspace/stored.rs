@@ -1,6 +1,6 @@
 //! Files of real servers, loaded into a keyspace and saved again, hold the same; so does a keyspace that reloads
 //! itself.
-#![allow(clippy::unwrap_used, clippy::disallowed_methods)]
+#![allow(clippy::disallowed_methods)]
 
 use crate::common::Node;
 use crate::common::files::{NOW, content, files, load};

@@ -1,5 +1,4 @@
 //! Damaged and hostile streams and payloads, named after the rows of the project's list of bad input.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use shoal_rdb::listpack::{Listpack, ListpackError, ListpackRef};
 use shoal_rdb::lzf::LzfError;
@@ -7,6 +6,8 @@ use shoal_rdb::{
     Attributes, Checksum, Item, Limits, RdbError, RdbErrorKind, Reader, Value, Writer,
     WriterConfig, ZiplistError, ZipmapError, dump,
 };
+
+use crate::common::{listpack, read};
 
 fn items(stream: &[u8]) -> Result<Vec<Item>, RdbError> {
     let mut reader = Reader::new(Limits::default());
@@ -25,6 +26,12 @@ fn kind(stream: &[u8]) -> RdbErrorKind {
 /// A stream of version 10 with this body and no end.
 fn with_body(body: &[u8]) -> Vec<u8> {
     [b"REDIS0010", body].concat()
+}
+
+/// Reads a version 10 payload whose value is one short string in a compact encoding.
+fn read_compact(value_type: u8, bytes: &[u8]) -> Result<Value, RdbErrorKind> {
+    let head = [value_type, u8::try_from(bytes.len()).unwrap()];
+    read(&dump::seal([&head, bytes].concat(), 10))
 }
 
 fn sample() -> Vec<u8> {
@@ -90,13 +97,9 @@ fn row_27_every_flipped_bit_is_noticed() {
 
 #[test]
 fn row_27_payloads_with_every_byte_changed() {
-    let mut list = Listpack::new();
-    for text in [&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]] {
-        list.push(text).unwrap();
-    }
-    let body = dump::open(&dump::hash_listpack(list.as_bytes(), 11, false))
-        .unwrap()
-        .to_vec();
+    let list = listpack(&[&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]]);
+    let payload = dump::hash_listpack(&list, 11, false);
+    let body = dump::open(&payload).unwrap().to_vec();
     let mut refused = 0;
     for place in 0..body.len() {
         for change in 1..=255 {
@@ -114,10 +117,7 @@ fn row_27_payloads_with_every_byte_changed() {
 
 #[test]
 fn row_27_listpack_sizes_counts_and_back_lengths() {
-    let mut good = Listpack::new();
-    good.push(b"ab").unwrap();
-    good.push(b"7").unwrap();
-    let good = good.into_bytes();
+    let good = listpack(&["ab", "7"]);
     assert_eq!(ListpackRef::parse(&good).unwrap().len(), 2);
     let with = |place: usize, byte: u8| {
         let mut bytes = good.clone();
@@ -150,11 +150,7 @@ fn row_27_listpack_sizes_counts_and_back_lengths() {
 fn row_27_ziplist_tail_and_previous_lengths() {
     // Two entries, "f" and the integer 5.
     let good = [16, 0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 1, b'f', 3, 0xf6, 0xff];
-    let read = |bytes: &[u8]| {
-        let mut body = vec![13, u8::try_from(bytes.len()).unwrap()];
-        body.extend_from_slice(bytes);
-        dump::read(&dump::seal(body, 10), &Limits::default())
-    };
+    let read = |bytes: &[u8]| read_compact(13, bytes);
     assert_eq!(read(&good), Ok(Value::Hash(vec![("f".into(), "5".into())])));
     let cases = [
         (0, 17, ZiplistError::WrongSize),
@@ -172,7 +168,7 @@ fn row_27_ziplist_tail_and_previous_lengths() {
     for (place, byte, error) in cases {
         let mut bytes = good;
         bytes[place] = byte;
-        let expected = dump::DumpError::BadFormat(RdbErrorKind::Ziplist(error));
+        let expected = RdbErrorKind::Ziplist(error);
         assert_eq!(read(&bytes), Err(expected), "byte {place} = {byte:#x}");
     }
 }
@@ -180,11 +176,7 @@ fn row_27_ziplist_tail_and_previous_lengths() {
 #[test]
 fn row_27_zipmap_lengths() {
     let good = b"\x01\x01f\x02\x01vw.\xff";
-    let read = |bytes: &[u8]| {
-        let mut body = vec![9, u8::try_from(bytes.len()).unwrap()];
-        body.extend_from_slice(bytes);
-        dump::read(&dump::seal(body, 10), &Limits::default())
-    };
+    let read = |bytes: &[u8]| read_compact(9, bytes);
     assert_eq!(read(good), Ok(Value::Hash(vec![("f".into(), "vw".into())])));
     let cases = [
         (0, 2, ZipmapError::WrongCount),
@@ -198,7 +190,7 @@ fn row_27_zipmap_lengths() {
     for (place, byte, error) in cases {
         let mut bytes = *good;
         bytes[place] = byte;
-        let expected = dump::DumpError::BadFormat(RdbErrorKind::Zipmap(error));
+        let expected = RdbErrorKind::Zipmap(error);
         assert_eq!(read(&bytes), Err(expected), "byte {place} = {byte:#x}");
     }
     assert!(read(&good[..8]).is_err());
@@ -206,48 +198,26 @@ fn row_27_zipmap_lengths() {
 
 #[test]
 fn row_28_duplicate_fields_in_every_compact_form() {
-    let listpack = |texts: &[&[u8]]| {
-        let mut list = Listpack::new();
-        texts.iter().for_each(|text| list.push(text).unwrap());
-        dump::read(
-            &dump::hash_listpack(list.as_bytes(), 10, true),
-            &Limits::default(),
-        )
-    };
-    let duplicate = Err(dump::DumpError::BadFormat(RdbErrorKind::DuplicateField));
+    let listpack = |texts: &[&[u8]]| read(&dump::hash_listpack(&listpack(texts), 10, true));
+    let duplicate = Err(RdbErrorKind::DuplicateField);
     assert!(listpack(&[b"a", b"1", b"b", b"1"]).is_ok());
     assert_eq!(listpack(&[b"a", b"1", b"a", b"2"]), duplicate);
     assert_eq!(listpack(&[b"7", b"1", b"7", b"2"]), duplicate);
-    assert_eq!(
-        listpack(&[b"a", b"1", b"b"]),
-        Err(dump::DumpError::BadFormat(RdbErrorKind::OddHash))
-    );
+    assert_eq!(listpack(&[b"a", b"1", b"b"]), Err(RdbErrorKind::OddHash));
     // The same digits once as a string, once as an integer.
     let mixed = [16, 14, 14, 0, 0, 0, 4, 0, 7, 1, 1, 1, 0x81, b'7', 2, 1];
     let mut body = mixed.to_vec();
     body.extend_from_slice(&[1, 0xff]);
     body[1] = u8::try_from(body.len() - 2).unwrap();
     body[2] = body[1];
-    assert_eq!(
-        dump::read(&dump::seal(body, 10), &Limits::default()),
-        duplicate
-    );
+    assert_eq!(read(&dump::seal(body, 10)), duplicate);
 
     let pair: (&[u8], &[u8]) = (b"a", b"1");
-    assert_eq!(
-        dump::read(&dump::hash([pair, pair], 10, true), &Limits::default()),
-        duplicate
-    );
+    assert_eq!(read(&dump::hash([pair, pair], 10, true)), duplicate);
     let ziplist = b"\x0d\x15\x15\0\0\0\x12\0\0\0\x04\0\0\x01f\x03\xf1\x02\x01f\x03\xf1\xff";
-    assert_eq!(
-        dump::read(&dump::seal(ziplist.to_vec(), 10), &Limits::default()),
-        duplicate
-    );
+    assert_eq!(read(&dump::seal(ziplist.to_vec(), 10)), duplicate);
     let zipmap = b"\x09\x0c\x02\x01f\x01\0v\x01f\x01\0v\xff";
-    assert_eq!(
-        dump::read(&dump::seal(zipmap.to_vec(), 10), &Limits::default()),
-        duplicate
-    );
+    assert_eq!(read(&dump::seal(zipmap.to_vec(), 10)), duplicate);
 }
 
 #[test]
@@ -300,26 +270,15 @@ fn row_32_length_encodings() {
 #[test]
 fn row_32_lzf_lies() {
     let lzf = |tail: &[u8]| kind(&with_body(&[&b"\0\x01k\xc3"[..], tail].concat()));
-    assert_eq!(
-        lzf(b"\x02\x7f\xff\0a"),
-        RdbErrorKind::Lzf(LzfError::WrongLength)
-    );
-    assert_eq!(
-        lzf(b"\x02\x80\x1f\xff\xff\xff\0a"),
-        RdbErrorKind::Lzf(LzfError::WrongLength)
-    );
-    assert_eq!(
-        lzf(b"\x02\x00\0a"),
-        RdbErrorKind::Lzf(LzfError::WrongLength)
-    );
-    assert_eq!(
-        lzf(b"\x02\x03\x20\x00"),
-        RdbErrorKind::Lzf(LzfError::BadReference)
-    );
-    assert_eq!(
-        lzf(b"\x02\x04\x03a"),
-        RdbErrorKind::Lzf(LzfError::Truncated)
-    );
+    for (tail, error) in [
+        (&b"\x02\x7f\xff\0a"[..], LzfError::WrongLength),
+        (b"\x02\x80\x1f\xff\xff\xff\0a", LzfError::WrongLength),
+        (b"\x02\x00\0a", LzfError::WrongLength),
+        (b"\x02\x03\x20\x00", LzfError::BadReference),
+        (b"\x02\x04\x03a", LzfError::Truncated),
+    ] {
+        assert_eq!(lzf(tail), RdbErrorKind::Lzf(error), "{tail:02x?}");
+    }
     let too_long = RdbErrorKind::StringTooLong {
         len: u64::MAX,
         max: 512 << 20,
@@ -441,16 +400,10 @@ fn empty_hashes_are_left_out_of_files_and_refused_in_payloads() {
     }
     assert!(matches!(reader.next(), Ok(Some(Item::Entry { key, .. })) if key == "c"));
     assert_eq!(reader.skipped_empty(), 2);
-    let refused = Err(dump::DumpError::BadFormat(RdbErrorKind::EmptyAggregate));
+    let refused = Err(RdbErrorKind::EmptyAggregate);
+    assert_eq!(read(&dump::hash([], 10, true)), refused);
     assert_eq!(
-        dump::read(&dump::hash([], 10, true), &Limits::default()),
-        refused
-    );
-    assert_eq!(
-        dump::read(
-            &dump::hash_listpack(Listpack::new().as_bytes(), 10, true),
-            &Limits::default()
-        ),
+        read(&dump::hash_listpack(Listpack::new().as_bytes(), 10, true)),
         refused
     );
 }
@@ -459,11 +412,8 @@ fn empty_hashes_are_left_out_of_files_and_refused_in_payloads() {
 fn what_stands_behind_a_payload_or_a_stream() {
     let mut body = dump::open(&dump::string(b"v", 10, true)).unwrap().to_vec();
     body.push(0);
-    let refused = Err(dump::DumpError::BadFormat(RdbErrorKind::TrailingBytes));
-    assert_eq!(
-        dump::read(&dump::seal(body, 10), &Limits::default()),
-        refused
-    );
+    let refused = Err(RdbErrorKind::TrailingBytes);
+    assert_eq!(read(&dump::seal(body, 10)), refused);
 
     let mut reader = Reader::new(Limits::default());
     reader.feed(&sample());

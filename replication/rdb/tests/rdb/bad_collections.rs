@@ -1,5 +1,4 @@
 //! Damaged and hostile lists, sets and sorted sets, named after the rows of the project's list of bad input.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::sync::{Arc, Mutex};
 

@@ -1,5 +1,4 @@
 //! Damaged and hostile streams, named after the rows of the project's list of bad input.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use crate::common::{listpack, read, read_body};
 use shoal_rdb::stream_node::{StreamNodeError, StreamNodeRef};

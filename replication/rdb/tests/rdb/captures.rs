@@ -1,6 +1,5 @@
 //! Files and payloads of real servers decode to what the servers said they hold, are written as they were, and
 //! the pieces a stream arrives in never matter.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

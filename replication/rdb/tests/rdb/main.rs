@@ -1,5 +1,7 @@
 //! Snapshots and payloads, good ones and bad ones.
 
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
 mod common;
 
 mod bad;

@@ -1,6 +1,5 @@
 //! Files of servers that are younger than version 11 of the format: what they have in common with it is read whatever its
 //! number, and what nothing here can hold is refused by its name. `newer/` beside this folder was recorded from these servers.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,6 +1,5 @@
 //! A real redis-server loads what the writer writes and saves it again, restores our payloads, and dumps ones
 //! that we read.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use crate::common::entries;
 use crate::common::server::Server;

@@ -1,7 +1,6 @@
 //! Payloads of every type and encoding go both ways between us and a real server, which compares with
 //! DEBUG DIGEST-VALUE: its own ones after we read and wrote them, and those of other versions after we made them
 //! readable for it.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::fmt::Write as _;
 use std::fs;

@@ -1,5 +1,4 @@
 //! Whatever is written is read again, in any pieces; listpacks do what a list of strings does.
-#![allow(clippy::unwrap_used, clippy::panic)]
 
 use bytes::Bytes;
 use proptest::prelude::*;

@@ -1,5 +1,4 @@
 //! Whatever version is requested, the reader accepts the writer's output.
-#![allow(clippy::unwrap_used)]
 
 use shoal_rdb::{
     Attributes, Family, Header, Item, Limits, TimedField, Value, Writer, WriterConfig, dump,

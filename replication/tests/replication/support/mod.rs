@@ -2,7 +2,7 @@
 //! wherever the seed says.
 //!
 //! The data set of a node is the list of commands it has applied, so "the same data" means "the same history".
-#![allow(dead_code, unreachable_pub, clippy::unwrap_used, clippy::panic)]
+#![allow(dead_code, unreachable_pub)]
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -216,11 +216,12 @@ impl World {
 
     /// One turn of everybody's loop.
     pub fn turn(&mut self) {
+        let now = self.now();
         for index in 0..self.nodes.len() {
-            self.nodes[index].timeouts(self_now(self.now));
+            self.nodes[index].timeouts(now);
             self.serve_primary_events(index);
             self.serve_replica(index);
-            self.nodes[index].send_snapshot(self_now(self.now));
+            self.nodes[index].send_snapshot(now);
         }
         let ids: Vec<u64> = self.links.keys().copied().collect();
         for id in ids {
@@ -355,13 +356,6 @@ impl World {
     }
 }
 
-fn self_now(now: u64) -> Now {
-    Now {
-        instant: Instant::from_micros(now),
-        unix_micros: now,
-    }
-}
-
 impl Node {
     /// What was processed goes to the sub-replicas, unchanged.
     fn drain_stream(&mut self, replica: &mut Replica) {
@@ -449,19 +443,8 @@ impl Node {
     }
 
     pub fn execute(&mut self, now: Now, key: ReplicaKey, args: Args<'_>) -> String {
-        execute(
-            &mut self.primary,
-            now,
-            key,
-            self.replica.as_ref().map_or(Upstream::None, |replica| {
-                if replica.link() == LinkState::Up {
-                    Upstream::Up
-                } else {
-                    Upstream::Down
-                }
-            }),
-            args,
-        )
+        let upstream = self.upstream();
+        execute(&mut self.primary, now, key, upstream, args)
     }
 }
 
@@ -532,4 +515,12 @@ pub fn quick_config() -> PrimaryConfig {
 
 pub fn offset(offset: u64) -> ReplOffset {
     ReplOffset(offset)
+}
+
+/// Returns the time `millis` milliseconds after the origin.
+pub fn at(millis: u64) -> Now {
+    Now {
+        instant: Instant::from_micros(millis * 1000),
+        unix_micros: 0,
+    }
 }

@@ -1,5 +1,5 @@
 //! What the tests share: payloads to try on the reader, files read as a whole, a real server.
-#![allow(dead_code, clippy::unwrap_used, clippy::panic)]
+#![allow(dead_code)]
 
 pub(crate) mod server;
 
