@@ -87,20 +87,6 @@ impl Rules {
     /// All rules.
     pub const ALL: Self = Self {};
 
-    /// All rules.
-    #[deprecated = "rules cannot be switched off any more"]
-    #[must_use]
-    pub const fn without(_: Rule) -> Self {
-        Self::ALL
-    }
-
-    /// All rules.
-    #[deprecated = "rules cannot be switched off any more"]
-    #[must_use]
-    pub const fn nor(self, _: Rule) -> Self {
-        self
-    }
-
     /// Always true.
     #[must_use]
     pub const fn hold(self, _: Rule) -> bool {

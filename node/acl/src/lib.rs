@@ -2,6 +2,7 @@
 #![forbid(unsafe_code)]
 
 mod commands;
+mod compat;
 mod databases;
 mod denied;
 mod error;

@@ -278,13 +278,6 @@ impl User {
         Err(worst)
     }
 
-    /// Whether this user may make this request and read every key besides, where there is only one database.
-    #[deprecated(note = "say which database: `may_read_all_keys_in`")]
-    #[must_use]
-    pub fn may_read_all_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> bool {
-        self.may_read_all_keys_in(Databases::default(), spec, args)
-    }
-
     /// Whether this user may make this request and read every key besides: what SORT needs for its patterns.
     #[must_use]
     pub fn may_read_all_keys_in(

@@ -293,13 +293,6 @@ impl Keyspace {
         table.map_or(0, crate::table::Table::len)
     }
 
-    /// Some keys of a slot in the first database, at most `max` (cluster mode).
-    #[deprecated(note = "a slot has keys in every database: `keys_of`")]
-    #[must_use]
-    pub fn keys_in_slot(&self, slot: Slot, max: usize) -> Vec<Vec<u8>> {
-        self.keys_of(0, slot, max)
-    }
-
     /// Some keys of a slot in one database, at most `max` (cluster mode).
     #[must_use]
     pub fn keys_of(&self, db: usize, slot: Slot, max: usize) -> Vec<Vec<u8>> {

@@ -9,6 +9,7 @@ mod census;
 pub mod command;
 mod commands;
 mod compaction;
+mod compat;
 mod copies;
 mod ctx;
 mod database;

@@ -75,10 +75,6 @@ pub enum LogLevel {
     Warning,
 }
 
-/// Its old name.
-#[deprecated = "it is called `LogLevel`"]
-pub type ScriptLogLevel = LogLevel;
-
 /// What a running script is to do next.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Tick {

@@ -4,6 +4,7 @@
 mod answer;
 mod api;
 mod arguments;
+mod compat;
 mod entry;
 mod execution;
 mod host;
@@ -26,9 +27,9 @@ mod vm;
 mod words;
 
 pub use api::sha1_hex;
-pub use execution::{Execution, Finished, ParkedExecution, StartError};
 #[expect(deprecated, reason = "it still works")]
-pub use host::ScriptLogLevel;
+pub use compat::ScriptLogLevel;
+pub use execution::{Execution, Finished, ParkedExecution, StartError};
 pub use host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 pub use libraries::{Function, Libraries, Library, LoadLibraryError};
 pub use run::{Outcome, Run};

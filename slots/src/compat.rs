@@ -1,0 +1,19 @@
+//! Deprecated items, kept so that existing programs compile.
+
+use crate::{Rule, Rules};
+
+impl Rules {
+    /// All rules.
+    #[deprecated = "rules cannot be switched off any more"]
+    #[must_use]
+    pub const fn without(_: Rule) -> Self {
+        Self::ALL
+    }
+
+    /// All rules.
+    #[deprecated = "rules cannot be switched off any more"]
+    #[must_use]
+    pub const fn nor(self, _: Rule) -> Self {
+        self
+    }
+}
