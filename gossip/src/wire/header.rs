@@ -8,6 +8,7 @@ use shoal_slots::{ClusterState, Epoch, NodeId, ReplOffset, SlotSet};
 use super::error::PacketError;
 use super::field::Field;
 use super::flags::{Abilities, MessageFlags, NodeFlags};
+use super::light::checked_header;
 use super::tag::ClusterTag;
 use super::text::IpText;
 
@@ -137,27 +138,7 @@ impl Header {
 
     /// Reads the header of a whole packet and checks everything that does not depend on the type.
     pub(crate) fn parse(packet: &[u8]) -> Result<(Self, Envelope), PacketError> {
-        let Some(raw) = packet.first_chunk::<HEADER_LEN>() else {
-            let got = u32::try_from(packet.len()).unwrap_or(u32::MAX);
-            return Err(PacketError::TooShort {
-                got,
-                min: HEADER_LEN as u32,
-            });
-        };
-        if SIG.read(raw) != SIGNATURE {
-            return Err(PacketError::Signature { got: SIG.read(raw) });
-        }
-        let claimed = TOTAL_LEN.get(raw);
-        if claimed as usize != packet.len() {
-            return Err(PacketError::Truncated {
-                claimed,
-                have: packet.len(),
-            });
-        }
-        let version = VER.get(raw);
-        if version != VERSION {
-            return Err(PacketError::Version { got: version });
-        }
+        let raw = checked_header(packet)?;
         let envelope = Envelope {
             kind: KIND.get(raw),
             count: COUNT.get(raw),

@@ -45,27 +45,7 @@ pub enum LightMessage {
 
 impl LightMessage {
     pub(crate) fn parse(input: Input<'_>) -> Result<Self, PacketError> {
-        let packet = input.bytes();
-        let Some(raw) = packet.first_chunk::<LIGHT_HEADER_LEN>() else {
-            let got = u32::try_from(packet.len()).unwrap_or(u32::MAX);
-            return Err(PacketError::TooShort {
-                got,
-                min: LIGHT_HEADER_LEN as u32,
-            });
-        };
-        if SIG.read(raw) != SIGNATURE {
-            return Err(PacketError::Signature { got: SIG.read(raw) });
-        }
-        let claimed = TOTAL_LEN.get(raw);
-        if claimed as usize != packet.len() {
-            return Err(PacketError::Truncated {
-                claimed,
-                have: packet.len(),
-            });
-        }
-        if VER.get(raw) != VERSION {
-            return Err(PacketError::Version { got: VER.get(raw) });
-        }
+        let raw = checked_header(input.bytes())?;
         let number = KIND.get(raw) & !LIGHT_BIT;
         match number {
             kind::PUBLISH => Publication::parse(input, LIGHT_HEADER_LEN, number).map(Self::Publish),
@@ -94,4 +74,25 @@ impl LightMessage {
         publication.write(&mut out);
         out.freeze()
     }
+}
+
+/// Returns the `LEN`-byte header of a whole packet, after checking the signature, total length and
+/// version. Full and light headers have these fields at the same offsets.
+pub(super) fn checked_header<const LEN: usize>(packet: &[u8]) -> Result<&[u8; LEN], PacketError> {
+    let (Some(header), Some(raw)) = (packet.first_chunk(), packet.first_chunk()) else {
+        let got = u32::try_from(packet.len()).unwrap_or(u32::MAX);
+        let min = LEN as u32;
+        return Err(PacketError::TooShort { got, min });
+    };
+    if SIG.read(raw) != SIGNATURE {
+        return Err(PacketError::Signature { got: SIG.read(raw) });
+    }
+    let (claimed, have) = (TOTAL_LEN.get(raw), packet.len());
+    if claimed as usize != have {
+        return Err(PacketError::Truncated { claimed, have });
+    }
+    if VER.get(raw) != VERSION {
+        return Err(PacketError::Version { got: VER.get(raw) });
+    }
+    Ok(header)
 }
