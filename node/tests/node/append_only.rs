@@ -1,10 +1,8 @@
 //! The append-only log of a real process: exchanged with redis-server, cut in the middle, kept by a replica.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::path::Path;
 
-use crate::harness::{Client, Server, shoal, tool, wait_for};
+use crate::harness::{Client, Server, shoal, tool};
 
 const LOGGED: &[&str] = &[
     "--appendonly",
@@ -107,12 +105,8 @@ fn a_log_that_was_cut_is_repaired_or_refused() {
     for n in 0..50 {
         client.text(&["SET", &format!("key:{n}"), "value"]);
     }
-    server.signal("TERM");
-    assert!(server.wait_for_end().success());
-    let file = server
-        .home
-        .path()
-        .join("appendonlydir/appendonly.aof.1.incr.aof");
+    server.terminate();
+    let file = server.file("appendonlydir/appendonly.aof.1.incr.aof");
     let whole = std::fs::read(&file).unwrap();
     for len in (0..whole.len()).step_by(whole.len() / 12) {
         std::fs::write(&file, &whole[..len]).unwrap();
@@ -129,11 +123,8 @@ fn a_log_that_was_cut_is_repaired_or_refused() {
     let mut refused = Server::start_silently_on(&shoal(), LOGGED, server.home.path());
     assert!(!refused.wait_for_end().success());
     let log = refused.log();
-    assert!(
-        log.contains("Bad file format reading the append only file"),
-        "{log}"
-    );
-    assert!(log.contains(&format!("at offset {}", whole.len())), "{log}");
+    assert_contains!(log, "Bad file format reading the append only file");
+    assert_contains!(log, &format!("at offset {}", whole.len()));
 }
 
 #[test]
@@ -144,12 +135,7 @@ fn a_replica_keeps_a_log_of_what_it_copies() {
     let port = primary.port.to_string();
     let words = [LOGGED, &["--replicaof", "127.0.0.1", &port]].concat();
     let mut replica = Server::start(&words);
-    wait_for("the replica's log", || {
-        replica
-            .log()
-            .contains("Background AOF rewrite finished successfully")
-            .then_some(())
-    });
+    replica.wait_for_log("Background AOF rewrite finished successfully");
     client.text(&["SET", "during", "the stream"]);
     client.text(&["PUBLISH", "channel", "message"]);
     for words in [&["MULTI"][..], &["INCR", "a"], &["INCR", "b"], &["EXEC"]] {
@@ -158,14 +144,8 @@ fn a_replica_keeps_a_log_of_what_it_copies() {
     let digest = client.text(&["DEBUG", "DIGEST"]);
     let mut copy = replica.client();
     copy.wait_until(&["DEBUG", "DIGEST"], |theirs| theirs == digest);
-    replica.signal("TERM");
-    assert!(replica.wait_for_end().success());
-    let log = std::fs::read(
-        replica
-            .home
-            .path()
-            .join("appendonlydir/appendonly.aof.2.incr.aof"),
-    );
+    replica.terminate();
+    let log = std::fs::read(replica.file("appendonlydir/appendonly.aof.2.incr.aof"));
     let log = String::from_utf8_lossy(&log.unwrap()).into_owned();
     assert!(log.contains("MULTI") && !log.contains("PUBLISH"), "{log}");
     let alone = Server::start_on(&shoal(), LOGGED, replica.home.path());

@@ -1,7 +1,5 @@
 //! Every row of `fuzz/bad-input.md` has a test or an entry of a fuzz corpus that bears its number.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,5 @@
 //! `shoal check-aof` on directories that real servers wrote, and beside `redis-check-aof` on the same bytes.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
@@ -63,7 +61,7 @@ fn sound_logs_are_valid() {
             "Start checking Multi Part AOF",
             "All AOF files and manifest are valid",
         ] {
-            assert!(text.contains(part), "{text}");
+            assert_contains!(text, part);
         }
     }
 }
@@ -148,9 +146,12 @@ fn both_tools_find_the_same_place() {
     let sound = std::fs::read(capture("02-writes").join("appendonly.aof.1.incr.aof")).unwrap();
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("appendonly.aof");
+    // The tools count lines differently, so `ok_up_to_line` is not compared.
     let place = |text: &str| {
-        let line = text.lines().find(|line| line.starts_with("AOF analyzed:"));
-        line.map(str::to_owned)
+        let line = text
+            .lines()
+            .find(|line| line.starts_with("AOF analyzed:"))?;
+        line.split(", ok_up_to_line").next().map(str::to_owned)
     };
     for tail in [
         &b"!!!"[..],
@@ -167,20 +168,7 @@ fn both_tools_find_the_same_place() {
             let real_text = String::from_utf8_lossy(&real.stdout).into_owned();
             let (ours, text) = check(&[], &path, "");
             assert_eq!(ours, real.status.success(), "{text}\n{real_text}");
-            let strip = |line: Option<String>| {
-                // The line is counted by items here, and by what was read there.
-                line.map(|line| {
-                    line.split(", ok_up_to_line")
-                        .next()
-                        .unwrap_or("")
-                        .to_owned()
-                })
-            };
-            assert_eq!(
-                strip(place(&text)),
-                strip(place(&real_text)),
-                "{text}\n{real_text}"
-            );
+            assert_eq!(place(&text), place(&real_text), "{text}\n{real_text}");
         }
     }
 }

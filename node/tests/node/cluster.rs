@@ -1,8 +1,8 @@
 //! Whole clusters of real processes.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+use crate::harness::{Client, NODE_OPTIONS, Server, free_ports, redis_cli, shoal, tool};
 
-use crate::harness::{Client, Server, free_ports, redis_cli, shoal, tool};
+const NO_SYNC_DELAY: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
 
 /// Three primaries with all slots between them, met and serving.
 fn three_primaries() -> Vec<Server> {
@@ -10,21 +10,12 @@ fn three_primaries() -> Vec<Server> {
     let ranges = [("0", "5460"), ("5461", "10922"), ("10923", "16383")];
     for ((index, node), (first, last)) in nodes.iter().enumerate().zip(ranges) {
         let mut client = node.client();
-        assert_eq!(
-            client.text(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()]),
-            "OK"
-        );
-        assert_eq!(
-            client.text(&["CLUSTER", "ADDSLOTSRANGE", first, last]),
-            "OK"
-        );
+        client.ok(&["CLUSTER", "SET-CONFIG-EPOCH", &(index + 1).to_string()]);
+        client.ok(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
     }
     let mut first = nodes[0].client();
     for node in &nodes[1..] {
-        assert_eq!(
-            first.text(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()]),
-            "OK"
-        );
+        first.ok(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()]);
     }
     wait_until_ok(&nodes, 3);
     nodes
@@ -39,19 +30,14 @@ fn wait_until_ok(nodes: &[Server], known: usize) {
 }
 
 fn add_replica(of: &Server, known: usize) -> Server {
-    let replica = Server::start_node(&["--repl-diskless-sync-delay", "0"]);
+    let replica = Server::start_node(&NO_SYNC_DELAY);
     let mut client = replica.client();
     let id = of.client().text(&["CLUSTER", "MYID"]);
-    assert_eq!(
-        client.text(&["CLUSTER", "MEET", "127.0.0.1", &of.port.to_string()]),
-        "OK"
-    );
+    client.ok(&["CLUSTER", "MEET", "127.0.0.1", &of.port.to_string()]);
     let known = format!("cluster_known_nodes:{known}\r\n");
-    client.wait_until(&["CLUSTER", "INFO"], |info| info.contains(&known));
-    client.wait_until(&["CLUSTER", "REPLICATE", &id], |answer| answer == "OK");
-    client.wait_until(&["INFO", "replication"], |info| {
-        info.contains("master_link_status:up")
-    });
+    client.wait_for_text(&["CLUSTER", "INFO"], &known);
+    client.wait_for_reply(&["CLUSTER", "REPLICATE", &id], "OK");
+    client.wait_for_text(&["INFO", "replication"], "master_link_status:up");
     replica
 }
 
@@ -61,7 +47,7 @@ fn clients_are_sent_to_the_owner() {
     // user:1 hashes to slot 10778, which the second node owns.
     let moved = format!("-MOVED 10778 127.0.0.1:{}", nodes[1].port);
     assert_eq!(nodes[0].client().text(&["SET", "user:1", "Alice"]), moved);
-    assert_eq!(nodes[1].client().text(&["SET", "user:1", "Alice"]), "OK");
+    nodes[1].client().ok(&["SET", "user:1", "Alice"]);
     assert_eq!(nodes[2].client().text(&["GET", "user:1"]), moved);
     if let Some(answer) = redis_cli(nodes[0].port, &["-c", "GET", "user:1"]) {
         assert_eq!(answer, "Alice");
@@ -74,7 +60,7 @@ fn clients_are_sent_to_the_owner() {
             &format!("127.0.0.1:{}", nodes[0].port),
         ],
     ) {
-        assert!(answer.contains("[OK] All 16384 slots covered."), "{answer}");
+        assert_contains!(answer, "[OK] All 16384 slots covered.");
     }
 }
 
@@ -82,27 +68,25 @@ fn clients_are_sent_to_the_owner() {
 fn a_replica_has_the_data_and_takes_over_when_its_primary_dies() {
     let mut nodes = three_primaries();
     // key2 is in slot 4998, the first node's.
-    assert_eq!(nodes[0].client().text(&["SET", "key2", "kept"]), "OK");
+    nodes[0].client().ok(&["SET", "key2", "kept"]);
     let replica = add_replica(&nodes[0], 4);
     let mut client = replica.client();
-    assert_eq!(client.text(&["READONLY"]), "OK");
-    client.wait_until(&["GET", "key2"], |answer| answer == "kept");
-    assert_eq!(nodes[0].client().text(&["SET", "key3", "streamed"]), "OK");
+    client.ok(&["READONLY"]);
+    client.wait_for_reply(&["GET", "key2"], "kept");
+    nodes[0].client().ok(&["SET", "key3", "streamed"]);
     client.wait_until(&["GET", "key3"], |answer| {
         answer == "streamed" || answer.starts_with("-MOVED")
     });
     nodes[0].kill();
     client.wait_until(&["ROLE"], |role| role.starts_with("master"));
-    client.wait_until(&["CLUSTER", "INFO"], |info| {
-        info.contains("cluster_state:ok")
-    });
-    assert_eq!(client.text(&["SET", "key2", "again"]), "OK");
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
+    client.ok(&["SET", "key2", "again"]);
     // The old primary comes back as a replica of the new one.
     nodes[0].restart();
     let mut old = nodes[0].client();
     old.wait_until(&["ROLE"], |role| role.starts_with("slave"));
     old.text(&["READONLY"]);
-    old.wait_until(&["GET", "key2"], |answer| answer == "again");
+    old.wait_for_reply(&["GET", "key2"], "again");
 }
 
 #[test]
@@ -111,16 +95,13 @@ fn a_planned_failover_loses_nothing() {
     let replica = add_replica(&nodes[0], 4);
     let mut primary = nodes[0].client();
     for number in 0..100 {
-        let answer = primary.text(&["SET", &format!("{{key2}}{number}"), "v"]);
-        assert_eq!(answer, "OK");
+        primary.ok(&["SET", &format!("{{key2}}{number}"), "v"]);
     }
     let mut client = replica.client();
-    assert_eq!(client.text(&["CLUSTER", "FAILOVER"]), "OK");
+    client.ok(&["CLUSTER", "FAILOVER"]);
     client.wait_until(&["ROLE"], |role| role.starts_with("master"));
     for number in 0..100 {
-        client.wait_until(&["GET", &format!("{{key2}}{number}")], |answer| {
-            answer == "v"
-        });
+        client.wait_for_reply(&["GET", &format!("{{key2}}{number}")], "v");
     }
     primary.wait_until(&["ROLE"], |role| role.starts_with("slave"));
 }
@@ -145,25 +126,19 @@ fn a_local_cluster_serves_stops_and_comes_back() {
     assert_eq!(said.matches("  primary  ").count(), 3, "{said}");
     for offset in 0..6 {
         let mut client = Client::try_connect(base + offset).unwrap();
-        assert!(
-            client
-                .text(&["CLUSTER", "INFO"])
-                .contains("cluster_state:ok")
-        );
+        let info = client.text(&["CLUSTER", "INFO"]);
+        assert_contains!(info, "cluster_state:ok");
     }
-    let id = Client::try_connect(base)
-        .unwrap()
-        .text(&["CLUSTER", "MYID"]);
+    let first_id = || {
+        let mut client = Client::try_connect(base).unwrap();
+        client.text(&["CLUSTER", "MYID"])
+    };
+    let id = first_id();
     local.interrupt();
     assert!(Client::try_connect(base).is_none(), "a node stayed behind");
     let (local, said) = start();
-    assert!(said.contains("was here before"), "{said}");
-    assert_eq!(
-        Client::try_connect(base)
-            .unwrap()
-            .text(&["CLUSTER", "MYID"]),
-        id
-    );
+    assert_contains!(said, "was here before");
+    assert_eq!(first_id(), id);
     local.interrupt();
 }
 
@@ -184,15 +159,13 @@ fn a_local_cluster_does_not_take_a_foreign_port() {
     let output = crate::harness::run(&shoal(), &words);
     assert!(!output.status.success());
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(said.contains("Address already in use"), "{said}");
+    assert_contains!(said, "Address already in use");
 }
 
 #[test]
 fn redis_cli_creates_a_cluster() {
     let Some(cli) = tool("redis-cli") else { return };
-    let nodes: Vec<Server> = (0..6)
-        .map(|_| Server::start_node(&["--repl-diskless-sync-delay", "0"]))
-        .collect();
+    let nodes: Vec<Server> = (0..6).map(|_| Server::start_node(&NO_SYNC_DELAY)).collect();
     let addresses: Vec<String> = nodes
         .iter()
         .map(|node| format!("127.0.0.1:{}", node.port))
@@ -202,7 +175,7 @@ fn redis_cli_creates_a_cluster() {
     words.extend(["--cluster-replicas", "1", "--cluster-yes"]);
     let output = crate::harness::run(&cli, &words);
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(said.contains("[OK] All 16384 slots covered."), "{said}");
+    assert_contains!(said, "[OK] All 16384 slots covered.");
     wait_until_ok(&nodes, 6);
 }
 
@@ -211,29 +184,12 @@ fn a_mixed_cluster_with_redis_server_serves() {
     let Some(real) = tool("redis-server") else {
         return;
     };
-    let ours = Server::start_node(&["--repl-diskless-sync-delay", "0"]);
-    let words = [
-        "--cluster-enabled",
-        "yes",
-        "--cluster-node-timeout",
-        "1000",
-        "--repl-diskless-sync-delay",
-        "0",
-    ];
-    let theirs = Server::start_program(&real, &words);
+    let ours = Server::start_node(&NO_SYNC_DELAY);
+    let theirs = Server::start_program(&real, &[&NODE_OPTIONS[..], &NO_SYNC_DELAY].concat());
     let (mut our_client, mut their_client) = (ours.client(), theirs.client());
-    assert_eq!(
-        our_client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "8191"]),
-        "OK"
-    );
-    assert_eq!(
-        their_client.text(&["CLUSTER", "ADDSLOTSRANGE", "8192", "16383"]),
-        "OK"
-    );
-    assert_eq!(
-        our_client.text(&["CLUSTER", "MEET", "127.0.0.1", &theirs.port.to_string()]),
-        "OK"
-    );
+    our_client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "8191"]);
+    their_client.ok(&["CLUSTER", "ADDSLOTSRANGE", "8192", "16383"]);
+    our_client.ok(&["CLUSTER", "MEET", "127.0.0.1", &theirs.port.to_string()]);
     let nodes = [ours, theirs];
     wait_until_ok(&nodes, 2);
     // user:1 is in slot 10778, key2 in slot 4998.
@@ -297,7 +253,7 @@ fn an_idle_node_does_little() {
     let (before, began) = ((habits(data), habits(control)), Instant::now());
     wait_for("turns of the cron", || {
         let sleeps = habits(data).sleeps - before.0.sleeps;
-        (sleeps >= TURNS).then_some(())
+        sleeps >= TURNS
     });
     let after = (habits(data), habits(control));
     let seconds = began.elapsed().as_secs_f64();

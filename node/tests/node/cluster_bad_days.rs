@@ -1,7 +1,5 @@
 //! What happens to clusters besides clean deaths: stuck nodes, stopped nodes, and everybody gone at once.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Node, wait_for_agreement, wait_long};
@@ -23,7 +21,7 @@ fn a_slow_command_does_not_cost_a_primary_its_role() {
     let mut client = primary.client();
     let slow = std::thread::spawn(move || {
         let started = Instant::now();
-        assert_eq!(client.text(&["DEBUG", "SLEEP", "2.5"]), "OK");
+        client.ok(&["DEBUG", "SLEEP", "2.5"]);
         started.elapsed()
     });
     while !slow.is_finished() {
@@ -53,9 +51,7 @@ fn a_primary_that_serves_nobody_for_long_is_replaced() {
     });
     assert!(!slow.is_finished());
     assert_eq!(slow.join().unwrap(), "OK");
-    wait_long("the stuck node to return as a replica", || {
-        primary.is_synced_replica().then_some(())
-    });
+    primary.wait_until_synced();
 }
 
 #[test]
@@ -63,19 +59,17 @@ fn a_stopped_primary_is_replaced_and_returns_as_a_replica() {
     let cluster = Cluster::start(&LINES);
     let (primary, replica) = cluster.shard_of(0);
     let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
-    let seeds = cluster.nodes.iter().map(Node::address).collect();
+    let seeds = cluster.addresses();
     let load = Load::start(seeds, keys_in("k", 0..=5460, 100), Kept::Most);
     wait_long("the load to flow", || {
-        (load.acknowledged_by(&primary.address()) > 500).then_some(())
+        load.acknowledged_by(&primary.address()) > 500
     });
     primary.signal("-STOP");
     wait_long("writes at the replica", || {
-        (load.acknowledged_by(&replica.address()) > 500).then_some(())
+        load.acknowledged_by(&replica.address()) > 500
     });
     primary.signal("-CONT");
-    wait_long("the stopped node to return as a replica", || {
-        primary.is_synced_replica().then_some(())
-    });
+    primary.wait_until_synced();
     let seen = load.stop();
     assert_eq!(seen.wrong, Vec::<String>::new());
     assert_eq!(seen.strange, Vec::<String>::new());
@@ -86,9 +80,7 @@ fn a_stopped_primary_is_replaced_and_returns_as_a_replica() {
         let value = |key: &String| text_of(&client.ask(&["GET", key]));
         seen.keys.keys().map(value).collect::<Vec<_>>()
     };
-    wait_long("equal contents", || {
-        (values(primary) == values(replica)).then_some(())
-    });
+    wait_long("equal contents", || values(primary) == values(replica));
 }
 
 #[test]

@@ -1,15 +1,13 @@
 //! Everything that redis-cli --cluster can do, to a cluster of our nodes and to one that redis-server nodes are part of,
 //! started from plain redis.conf files. After each step all data is still where clients find it.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::harness::cluster::{Cluster, Node, View, run_to_end, wait_long};
-use crate::harness::load::{ClusterClient, Outcome};
-use crate::harness::{Server, run, shoal, text_of, tool};
+use crate::harness::cli::{cluster_command, create, reshard, try_cluster_command};
+use crate::harness::cluster::{Cluster, Node, View, alternating, run_to_end, wait_long};
+use crate::harness::{Server, run, shoal, tool};
 
 const LINES: [&str; 3] = [
     // Nobody dies here; a machine that stands still for a while must not look like it.
@@ -24,13 +22,6 @@ struct Operation {
     cli: PathBuf,
     cluster: Cluster,
     keys: Vec<String>,
-}
-
-/// Runs redis-cli --cluster; what it said, and whether it was content.
-fn try_command(cli: &Path, words: &[&str]) -> (bool, String) {
-    let mut command = Command::new(cli);
-    command.arg("--cluster").args(words);
-    run_to_end(command)
 }
 
 /// Repairs, and says yes to the question that `--cluster-yes` does not answer.
@@ -48,18 +39,7 @@ fn fix(cli: &Path, address: &str) -> (bool, String) {
 impl Operation {
     /// Six nodes, formed by redis-cli.
     fn create(cli: PathBuf, programs: [PathBuf; 2]) -> Self {
-        let programs = programs.iter().cycle().take(6);
-        let nodes: Vec<Node> = programs
-            .map(|program| Node::start(program.clone(), &LINES))
-            .collect();
-        let addresses: Vec<String> = nodes.iter().map(Node::address).collect();
-        let mut words = vec!["create"];
-        words.extend(addresses.iter().map(String::as_str));
-        words.extend(["--cluster-replicas", "1", "--cluster-yes"]);
-        let (succeeded, said) = try_command(&cli, &words);
-        assert!(succeeded, "{said}");
-        assert!(said.contains("[OK] All 16384 slots covered."), "{said}");
-        let cluster = Cluster { nodes };
+        let cluster = create(&cli, alternating(programs, &LINES));
         let view = cluster.wait_until_healthy();
         assert_eq!(view.0.values().filter(|line| line.is_primary()).count(), 3);
         let operation = Self {
@@ -67,16 +47,11 @@ impl Operation {
             cluster,
             keys: (0..KEYS).map(|n| format!("key:{n}")).collect(),
         };
-        let mut client = operation.client();
+        let mut client = operation.cluster.client();
         for key in &operation.keys {
-            let answer = client.ask(key, &["SET", key, key]);
-            assert!(matches!(answer, Outcome::Answer(..)), "{answer:?}");
+            client.text(&["SET", key, key]);
         }
         operation
-    }
-
-    fn client(&self) -> ClusterClient {
-        ClusterClient::new(self.cluster.nodes.iter().map(Node::address).collect())
     }
 
     fn first(&self) -> String {
@@ -84,21 +59,15 @@ impl Operation {
     }
 
     fn command(&self, words: &[&str]) -> String {
-        let (succeeded, said) = try_command(&self.cli, words);
-        let content = succeeded && !said.contains("[ERR]");
-        assert!(content, "redis-cli --cluster {words:?}:\n{said}");
-        said
+        cluster_command(&self.cli, words)
     }
 
     /// All nodes agree about a whole cluster, and every key is found and has its value.
     fn judge(&self) -> View {
         let view = self.cluster.wait_until_healthy();
-        let mut client = self.client();
+        let mut client = self.cluster.client();
         for key in &self.keys {
-            match client.ask(key, &["GET", key]) {
-                Outcome::Answer(answer, _) => assert_eq!(text_of(&answer), *key),
-                other => panic!("{key}: {other:?}"),
-            }
+            assert_eq!(client.text(&["GET", key]), *key);
         }
         view
     }
@@ -120,34 +89,31 @@ impl Operation {
             "[OK] All nodes agree about slots configuration.",
             "[OK] All 16384 slots covered.",
         ] {
-            assert!(checked.contains(line), "{checked}");
+            assert_contains!(checked, line);
         }
         assert!(!checked.contains("[WARNING]"), "{checked}");
         let info = self.command(&["info", &first]);
         let total = format!("[OK] {} keys in 3 masters.", self.keys.len());
-        assert!(info.contains(&total), "{info}");
+        assert_contains!(info, &total);
         let called = self.command(&["call", &first, "PING"]);
         assert_eq!(called.matches(": PONG").count(), 6, "{called}");
         let called = self.command(&["call", &first, "PING", "--cluster-only-masters"]);
         assert_eq!(called.matches(": PONG").count(), 3, "{called}");
         let timeouts = self.command(&["set-timeout", &first, "25000"]);
-        assert!(timeouts.contains("6 OK, 0 ERR"), "{timeouts}");
+        assert_contains!(timeouts, "6 OK, 0 ERR");
         // It ends as if something had failed.
-        let (_, help) = try_command(&self.cli, &["help"]);
-        assert!(help.contains("set-timeout"), "{help}");
+        let (_, help) = try_cluster_command(&self.cli, &["help"]);
+        assert_contains!(help, "set-timeout");
     }
 
     fn moves_slots(&self) {
         let first = self.first();
-        let (from, to) = (self.cluster.nodes[0].id(), self.cluster.nodes[1].id());
-        let mut words = vec!["reshard", &first, "--cluster-from", &from];
-        words.extend(["--cluster-to", &to, "--cluster-slots", "100"]);
-        words.extend(["--cluster-yes"]);
-        self.command(&words);
+        let nodes = &self.cluster.nodes;
+        reshard(&self.cli, &nodes[0], &nodes[1], 100);
         assert_eq!((self.slots_of(0), self.slots_of(1)), (5361, 5562));
         let level = ["rebalance", &first, "--cluster-threshold", "1"];
         let simulated = self.command(&[&level[..], &["--cluster-simulate"]].concat());
-        assert!(simulated.contains("Moving "), "{simulated}");
+        assert_contains!(simulated, "Moving ");
         assert_eq!(self.slots_of(0), 5361, "it was a simulation");
         self.command(&level);
         let counts: Vec<usize> = (0..3).map(|node| self.slots_of(node)).collect();
@@ -169,11 +135,10 @@ impl Operation {
         self.command(&["add-node", &addresses[0], &first]);
         let slave = ["--cluster-slave", "--cluster-master-id", &primary];
         wait_long("the new node to be known everywhere", || {
-            let known = self.cluster.nodes[..7].iter().all(|node| {
+            self.cluster.nodes[..7].iter().all(|node| {
                 node.view()
                     .is_some_and(|view| view.0.contains_key(&primary))
-            });
-            known.then_some(())
+            })
         });
         self.command(&[&["add-node", &addresses[1], &first][..], &slave].concat());
         assert_eq!(self.slots_of(6), 0);
@@ -196,7 +161,7 @@ impl Operation {
             }
             wait_long("everybody to have forgotten them", || {
                 let view = self.cluster.wait_until_healthy();
-                (view.0.len() == 6).then_some(())
+                view.0.len() == 6
             });
         }
         self.judge();
@@ -212,17 +177,14 @@ impl Operation {
             let assigned = |node: &Node| node.fact(&["CLUSTER", "INFO"], "cluster_slots_assigned");
             let all = self.cluster.nodes.iter();
             let mut all = all.map(|node| assigned(node).as_deref() == Some("16383"));
-            all.all(|without| without).then_some(())
+            all.all(|without| without)
         });
         // It complains of the uncovered slot before it covers it.
         let (succeeded, said) = fix(&self.cli, &first);
         assert!(succeeded, "{said}");
         self.judge();
         let checked = self.command(&["check", &first]);
-        assert!(
-            checked.contains("[OK] All 16384 slots covered."),
-            "{checked}"
-        );
+        assert_contains!(checked, "[OK] All 16384 slots covered.");
     }
 
     fn imports(&mut self, program: &Path) {

@@ -1,45 +1,40 @@
 //! Client libraries use a cluster of our nodes, and are told about slots in redis-server's own words.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::Command;
 
-use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
+use crate::harness::cluster::{Cluster, Node, run_to_end};
 use crate::harness::javascript::javascript;
 use crate::harness::load::keys_in;
-use crate::harness::{shoal, skip, tool};
+use crate::harness::{python, shoal, tool};
 
 const LINES: [&str; 2] = ["cluster-node-timeout 5000", "appendonly no"];
-
-fn script(name: &str) -> PathBuf {
-    let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    root.join("tests/clients").join(name)
-}
 
 fn succeed(command: Command) {
     let (succeeded, text) = run_to_end(command);
     assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
 }
 
-#[test]
-fn redis_py_uses_the_cluster_in_both_protocols() {
-    let Some(python) = tool("python3") else {
-        return;
-    };
-    let mut import = Command::new(&python);
-    import.args(["-c", "import redis"]);
-    if !run_to_end(import).0 {
-        return skip("redis-py");
-    }
-    let cluster = Cluster::start(&LINES);
+/// Runs a script of `tests/clients` with RESP2 and with RESP3.
+pub(crate) fn run_in_both_protocols(python: &Path, script: &str, port: u16) {
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients");
     for protocol in ["2", "3"] {
-        let mut command = Command::new(&python);
-        command.arg(script("redis_py.py"));
-        command.args([&cluster.nodes[0].port.to_string(), protocol]);
+        let mut command = Command::new(python);
+        command.arg(scripts.join(script));
+        command.args([&port.to_string(), protocol]);
         succeed(command);
     }
+}
+
+#[test]
+fn redis_py_uses_the_cluster_in_both_protocols() {
+    let Some(python) = python("redis") else {
+        return;
+    };
+    let cluster = Cluster::start(&LINES);
+    run_in_both_protocols(&python, "redis_py.py", cluster.nodes[0].port);
 }
 
 #[test]
@@ -60,9 +55,8 @@ struct Scene {
 }
 
 impl Scene {
-    fn new(program: PathBuf) -> Self {
-        let nodes = (0..6).map(|_| Node::start(program.clone(), &LINES));
-        let cluster = Cluster::form(nodes.collect());
+    fn new(program: &Path) -> Self {
+        let cluster = Cluster::start_program(program, &LINES);
         let ids = cluster.nodes.iter().map(Node::id).collect();
         Self {
             cluster,
@@ -165,11 +159,7 @@ impl Scene {
             self.cluster.nodes[node].text(&["CLUSTER", "DELSLOTS", &slot]);
         }
         for node in 0..3 {
-            let node = &self.cluster.nodes[node];
-            wait_long("the cluster to be down", || {
-                let state = node.fact(&["CLUSTER", "INFO"], "cluster_state")?;
-                (state == "fail").then_some(())
-            });
+            self.cluster.nodes[node].wait_for_state("fail");
         }
         for node in 0..3 {
             self.ask(node, &["GET", "user:1"]);
@@ -183,8 +173,8 @@ fn refusals_and_redirections_are_redis_servers_own() {
     let Some(server) = tool("redis-server") else {
         return;
     };
-    let theirs = Scene::new(server).play();
-    let ours = Scene::new(shoal()).play();
+    let theirs = Scene::new(&server).play();
+    let ours = Scene::new(&shoal()).play();
     let differences: Vec<_> = ours.iter().zip(&theirs).filter(|(a, b)| a != b).collect();
     assert!(differences.is_empty(), "ours, theirs: {differences:#?}");
     assert_eq!(ours.len(), theirs.len());

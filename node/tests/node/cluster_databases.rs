@@ -1,10 +1,9 @@
 //! A cluster with several databases: they move, fail over and are copied together.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::harness::cli::try_cluster_command;
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
 use crate::harness::load::keys_in;
 use crate::harness::{Client, free_port, shoal, tool};
@@ -22,7 +21,7 @@ const LAST: u16 = 39;
 /// A client of a server on this machine that has selected a database.
 fn client(port: u16, db: usize) -> Client {
     let mut client = Client::try_connect(port).unwrap();
-    assert_eq!(client.text(&["SELECT", &db.to_string()]), "OK");
+    client.ok(&["SELECT", &db.to_string()]);
     client
 }
 
@@ -69,7 +68,7 @@ fn databases_move_and_fail_over_together() {
     for db in 0..DATABASES {
         let mut client = client(cluster.nodes[0].port, db);
         for key in keys.iter().skip(db * 500) {
-            assert_eq!(client.text(&["SET", key, &value]), "OK");
+            client.ok(&["SET", key, &value]);
         }
     }
     let before = contents(&cluster.nodes[0]);
@@ -86,15 +85,12 @@ fn databases_move_and_fail_over_together() {
             scope.spawn(move || count(port, db, key, stop))
         });
         let writers: Vec<_> = writers.collect();
-        let (source, target) = (&cluster.nodes[0], cluster.nodes[1].id());
-        let last = LAST.to_string();
-        let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", &last];
-        words.extend(["NODE", &target]);
-        assert_eq!(source.text(&words), "OK");
+        let (source, target) = (&cluster.nodes[0], &cluster.nodes[1]);
+        assert_eq!(source.migrate_slots("0", &LAST.to_string(), target), "OK");
         wait_long("the slots to be there", || {
             let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
             assert!(!text.contains("failed"), "{text}");
-            text.contains("success").then_some(())
+            text.contains("success")
         });
         cluster.wait_until_healthy();
         stop.store(true, Ordering::Relaxed);
@@ -108,7 +104,7 @@ fn databases_move_and_fail_over_together() {
     for index in [0, 3] {
         wait_long("the keys to be gone", || {
             let left = contents(&cluster.nodes[index]);
-            left.iter().all(|(_, count)| *count == 0).then_some(())
+            left.iter().all(|(_, count)| *count == 0)
         });
     }
     let there = contents(&cluster.nodes[1]);
@@ -116,17 +112,11 @@ fn databases_move_and_fail_over_together() {
     assert_eq!(now, [3001, 2501, 2001]);
 
     wait_long("the replica to have everything", || {
-        (contents(&cluster.nodes[4]) == there).then_some(())
+        contents(&cluster.nodes[4]) == there
     });
     cluster.nodes[1].kill();
-    wait_long("the replica to take over", || {
-        let role = cluster.nodes[4].fact(&["INFO", "replication"], "role")?;
-        (role == "master").then_some(())
-    });
-    wait_long("it to serve", || {
-        let state = cluster.nodes[4].fact(&["CLUSTER", "INFO"], "cluster_state")?;
-        (state == "ok").then_some(())
-    });
+    cluster.nodes[4].wait_until_promoted();
+    cluster.nodes[4].wait_for_state("ok");
     for (db, key) in counters.iter().enumerate() {
         let mut client = client(cluster.nodes[4].port, db);
         assert_eq!(client.number(&["GET", key]), counted[db], "database {db}");
@@ -144,27 +134,16 @@ fn redis_cli_moves_what_it_knows_of_and_loses_nothing() {
     let cluster = Cluster::start(&LINES);
     let keys = keys_in("key", 0..=LAST, 100);
     for key in &keys {
-        assert_eq!(
-            client(cluster.nodes[0].port, 0).text(&["SET", key, "x"]),
-            "OK"
-        );
+        client(cluster.nodes[0].port, 0).ok(&["SET", key, "x"]);
     }
     let (first, ids) = (
         cluster.nodes[0].address(),
         [0, 1].map(|index| cluster.nodes[index].id()),
     );
     let reshard = |from: &str, to: &str| {
-        let mut command = Command::new(&cli);
-        command.args(["--cluster", "reshard", &first, "--cluster-yes"]);
-        command.args([
-            "--cluster-from",
-            from,
-            "--cluster-to",
-            to,
-            "--cluster-slots",
-            "40",
-        ]);
-        run_to_end(command)
+        let mut words = vec!["reshard", &first, "--cluster-yes", "--cluster-slots", "40"];
+        words.extend(["--cluster-from", from, "--cluster-to", to]);
+        try_cluster_command(&cli, &words)
     };
     let (succeeded, text) = reshard(&ids[0], &ids[1]);
     assert!(succeeded && !text.contains("ERR"), "{text}");
@@ -173,15 +152,14 @@ fn redis_cli_moves_what_it_knows_of_and_loses_nothing() {
     for db in 1..DATABASES {
         let mut client = client(cluster.nodes[1].port, db);
         for key in &keys {
-            assert_eq!(client.text(&["SET", key, "x"]), "OK");
+            client.ok(&["SET", key, "x"]);
         }
     }
     let (_, text) = reshard(&ids[1], &ids[0]);
-    assert!(text.contains("has keys in other databases"), "{text}");
+    assert_contains!(text, "has keys in other databases");
     for slot in 0..=LAST {
         for index in [0, 1] {
-            let words = ["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"];
-            assert_eq!(cluster.nodes[index].text(&words), "OK");
+            cluster.nodes[index].ok(&["CLUSTER", "SETSLOT", &slot.to_string(), "STABLE"]);
         }
     }
     cluster.wait_until_healthy();
@@ -199,13 +177,12 @@ fn a_log_with_more_databases_is_loaded_whole_or_not_at_all() {
         "appendfsync always",
     ];
     let mut node = Node::start(shoal(), &lines);
-    let all = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];
-    assert_eq!(node.text(&all), "OK");
+    node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     let mut writer = client(node.port, 2);
-    writer.wait_until(&["SET", "a", "b"], |answer| answer == "OK");
+    writer.wait_for_reply(&["SET", "a", "b"], "OK");
     node.kill();
     node.restart();
-    client(node.port, 2).wait_until(&["GET", "a"], |answer| answer == "b");
+    client(node.port, 2).wait_for_reply(&["GET", "a"], "b");
     node.kill();
 
     let file = node.file("redis.conf");

@@ -2,18 +2,17 @@
 //!
 //! `SHOAL_FAILOVER_RUNS=10` measures with more runs than an ordinary test needs.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use crate::harness::cluster::{Cluster, Node, View, wait_for_agreement, wait_long};
-use crate::harness::load::{ClusterClient, Kept, Load, Outcome, Seen, keys_in};
+use crate::harness::load::{Kept, Load, Seen, keys_in};
 use crate::harness::netns::Place;
 use crate::harness::peers::peers;
-use crate::harness::{shoal, text_of};
+use crate::harness::shoal;
 
 const LINES: [&str; 2] = ["cluster-node-timeout 2000", "appendonly no"];
 /// The aim is a median of 3.5 seconds on a quiet machine; a test among others must not fail for a busy one.
@@ -38,9 +37,7 @@ fn flowing_load(cluster: &Cluster, shard: usize, prefix: &str, kept: Kept) -> Lo
     let keys = keys_in(prefix, slots_of(shard), KEYS);
     let load = Load::start(cluster.addresses(), keys, kept);
     let primary = cluster.nodes[cluster.shard_of(shard).0].address();
-    wait_long("the load to flow", || {
-        (load.acknowledged_by(&primary) > 1000).then_some(())
-    });
+    wait_long("the load to flow", || load.acknowledged_by(&primary) > 1000);
     load
 }
 
@@ -55,7 +52,7 @@ fn time_until_acknowledged(load: &Load, node: &Node, since: Instant) -> Duration
 /// Every key that the load wrote, as this node holds it.
 fn contents(node: &Node, seen: &Seen) -> Vec<String> {
     let mut client = node.client();
-    assert_eq!(client.text(&["READONLY"]), "OK");
+    client.ok(&["READONLY"]);
     seen.keys
         .keys()
         .map(|key| client.text(&["GET", key]))
@@ -64,7 +61,7 @@ fn contents(node: &Node, seen: &Seen) -> Vec<String> {
 
 fn wait_for_equal_contents(primary: &Node, replica: &Node, seen: &Seen) {
     wait_long("the replica to hold what its primary holds", || {
-        (contents(primary, seen) == contents(replica, seen)).then_some(())
+        contents(primary, seen) == contents(replica, seen)
     });
 }
 
@@ -79,10 +76,7 @@ fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration
     let killed = Instant::now();
     let took = time_until_acknowledged(&load, &cluster.nodes[replica], killed);
 
-    let survivors: Vec<&Node> = (0..cluster.nodes.len())
-        .filter(|index| *index != primary)
-        .map(|index| &cluster.nodes[index])
-        .collect();
+    let survivors = cluster.all_except(primary);
     let view = agreement_after_failover(&survivors, &cluster.nodes[replica]);
     let promoted = view.of(&cluster.nodes[replica]).unwrap();
     assert!(
@@ -94,9 +88,7 @@ fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration
 
     cluster.nodes[primary].restart();
     let returned = &cluster.nodes[primary];
-    wait_long("the killed node to return as a replica", || {
-        returned.is_synced_replica().then_some(())
-    });
+    returned.wait_until_synced();
     let seen = load.stop();
     assert_only_expected_errors(&seen);
     wait_for_equal_contents(&cluster.nodes[replica], returned, &seen);
@@ -106,16 +98,11 @@ fn kill_and_measure(cluster: &mut Cluster, shard: usize, run: usize) -> Duration
 
 /// Waits until the survivors agree that this node has taken over.
 fn agreement_after_failover(survivors: &[&Node], promoted: &Node) -> View {
-    wait_long("the survivors to see the new primary", || {
-        let sees = |node: &&Node| {
-            let view = node.view()?;
-            view.of(promoted)?.is_primary().then_some(())
-        };
-        survivors
-            .iter()
-            .all(|node| sees(node).is_some())
-            .then_some(())
-    });
+    for node in survivors {
+        wait_long("the survivors to see the new primary", || {
+            node.view()?.of(promoted)?.is_primary().then_some(())
+        });
+    }
     wait_for_agreement(survivors, crate::harness::cluster::AGREEMENT)
 }
 
@@ -149,24 +136,19 @@ fn swap_roles(cluster: &Cluster, load: &Load) {
     wait_long("writes at the new primary", || {
         // An attempt that fails for whatever reason ends by itself, and the operator tries again.
         if asked.is_none_or(|asked: Instant| asked.elapsed() > ATTEMPT_MAX) {
-            assert_eq!(replica.text(&["CLUSTER", "FAILOVER"]), "OK");
+            replica.ok(&["CLUSTER", "FAILOVER"]);
             asked = Some(Instant::now());
         }
-        (load.acknowledged_by(&replica.address()) > before).then_some(())
+        load.acknowledged_by(&replica.address()) > before
     });
     println!("writes at the new primary after {:?}", started.elapsed());
-    wait_long("the old primary to follow", || {
-        primary.is_synced_replica().then_some(())
-    });
+    primary.wait_until_synced();
 }
 
 fn assert_acknowledged_writes_are_kept(cluster: &Cluster, seen: &Seen) {
-    let mut client = ClusterClient::new(cluster.addresses());
+    let mut client = cluster.client();
     for (key, written) in &seen.keys {
-        let Outcome::Answer(answer, _) = client.ask(key, &["GET", key]) else {
-            panic!("no answer about {key}");
-        };
-        let read: u64 = text_of(&answer).parse().unwrap_or(0);
+        let read: u64 = client.text(&["GET", key]).parse().unwrap_or(0);
         assert!(read >= written.acknowledged, "{key}: {read} {written:?}");
     }
 }
@@ -196,16 +178,10 @@ fn end_and_measure(cluster: &mut Cluster, load: &Load) -> Duration {
     let asked = Instant::now();
     let took = time_until_acknowledged(load, &cluster.nodes[replica], asked);
     let log = cluster.nodes[replica].log();
-    assert!(
-        log.contains("Forced failover primary request accepted"),
-        "{log}"
-    );
+    assert_contains!(log, "Forced failover primary request accepted");
     cluster.nodes[primary].wait_for_end();
     cluster.nodes[primary].restart();
-    let returned = &cluster.nodes[primary];
-    wait_long("the node to return as a replica", || {
-        returned.is_synced_replica().then_some(())
-    });
+    cluster.nodes[primary].wait_until_synced();
     took
 }
 
@@ -229,13 +205,9 @@ fn take_over_with(word: &str) {
     let cluster = Cluster::start(&LINES);
     let (primary, replica) = cluster.shard_of(1);
     let node = &cluster.nodes[replica];
-    assert_eq!(node.text(&["CLUSTER", "FAILOVER", word]), "OK");
-    wait_long("the replica to be promoted", || {
-        (!node.is_replica()).then_some(())
-    });
-    wait_long("the old primary to follow", || {
-        cluster.nodes[primary].is_synced_replica().then_some(())
-    });
+    node.ok(&["CLUSTER", "FAILOVER", word]);
+    node.wait_until_promoted();
+    cluster.nodes[primary].wait_until_synced();
     let view = cluster.wait_until_healthy();
     let promoted = view.of(node).unwrap();
     assert_eq!(promoted.slots, ["5461-10921"]);
@@ -262,20 +234,14 @@ fn a_takeover_works_when_most_primaries_are_gone() {
         cluster.nodes[primary].kill();
     }
     let survivor = &cluster.nodes[cluster.shard_of(2).0];
-    wait_long("the cluster to be down", || {
-        let state = survivor.fact(&["CLUSTER", "INFO"], "cluster_state")?;
-        (state == "fail").then_some(())
-    });
+    survivor.wait_for_state("fail");
     for replica in replicas {
         let node = &cluster.nodes[replica];
-        assert_eq!(node.text(&["CLUSTER", "FAILOVER", "TAKEOVER"]), "OK");
+        node.ok(&["CLUSTER", "FAILOVER", "TAKEOVER"]);
     }
     for node in &cluster.nodes {
         if node.try_client().is_some() {
-            wait_long("the cluster to be ok", || {
-                let state = node.fact(&["CLUSTER", "INFO"], "cluster_state")?;
-                (state == "ok").then_some(())
-            });
+            node.wait_for_state("ok");
         }
     }
 }
@@ -288,9 +254,9 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
     let nodes = (0..6).map(|n| Node::start(programs[n / 3].clone(), &lines));
     let mut nodes = Cluster::form(nodes.collect()).nodes;
     // The key is in slot 0.
-    assert_eq!(nodes[0].text(&["SET", "{06S}", "kept"]), "OK");
+    nodes[0].ok(&["SET", "{06S}", "kept"]);
     wait_long("the key to be replicated", || {
-        (nodes[3].text(&["DBSIZE"]) == "1").then_some(())
+        nodes[3].text(&["DBSIZE"]) == "1"
     });
 
     nodes[0].kill();
@@ -301,7 +267,7 @@ fn assert_replaced_primary_fails_over(program: &Path, lines: &[&str], extra_line
         // Ask a Shoal node, because Redis does redirect to `:0`.
         let reply = nodes[4].text(&["GET", "{06S}"]);
         assert!(!reply.ends_with(":0"), "{reply}");
-        reply.ends_with(&redirection).then_some(())
+        reply.ends_with(&redirection)
     });
     let value = wait_long("the new primary to serve", || {
         Some(nodes[3].text(&["GET", "{06S}"])).filter(|reply| !reply.contains("CLUSTERDOWN"))

@@ -2,75 +2,44 @@
 //!
 //! `SHOAL_SOAK=1` watches the gossip for a minute instead of ten seconds.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
+use crate::harness::cli::create;
 use crate::harness::cluster::{
-    Cluster, Line, Node, View, run_to_end, wait_for_agreement, wait_long,
+    Cluster, Line, Node, View, alternating, wait_for_agreement, wait_long,
 };
-use crate::harness::load::{ClusterClient, Outcome};
 use crate::harness::{shoal, text_of, tool};
 
 const LINES: [&str; 3] = ["cluster-node-timeout 5000", "appendonly no", "save \"\""];
 const KEYS: usize = 600;
 
-/// Three primaries (ours, theirs, ours) and three replicas (theirs, ours, theirs).
-fn form(cli: PathBuf, server: PathBuf) -> Cluster {
-    let programs = [
-        shoal(),
-        server.clone(),
-        shoal(),
-        server.clone(),
-        shoal(),
-        server,
-    ];
-    let nodes: Vec<Node> = programs
-        .into_iter()
-        .map(|program| Node::start(program, &LINES))
-        .collect();
-    let mut command = Command::new(cli);
-    command.args(["--cluster", "create"]);
-    command.args(nodes.iter().map(Node::address));
-    command.args(["--cluster-replicas", "1", "--cluster-yes"]);
-    let (succeeded, text) = run_to_end(command);
-    assert!(
-        succeeded && text.contains("[OK] All 16384 slots covered."),
-        "{text}"
-    );
-    let cluster = Cluster { nodes };
+/// Starts three primaries (Shoal, Redis, Shoal) with keys, each with a synced replica of the other
+/// kind. Returns `None` if Redis is not installed.
+fn mixed_cluster() -> Option<Cluster> {
+    let (cli, server) = (tool("redis-cli")?, tool("redis-server")?);
+    let cluster = create(&cli, alternating([shoal(), server], &LINES));
     cluster.wait_until_healthy();
-    cluster
+    write_all(&cluster);
+    pair_crosswise(&cluster);
+    assert_copies_are_equal(&cluster);
+    Some(cluster)
 }
 
 fn write_all(cluster: &Cluster) {
-    let mut client = ClusterClient::new(cluster.nodes.iter().map(Node::address).collect());
+    let mut client = cluster.client();
     for n in 0..KEYS {
         let (key, hash) = (format!("s:{n}"), format!("h:{n}"));
-        let commands: [(&str, &[&str]); 3] = [
-            (&key, &["SET", &key, &format!("value {n}")]),
-            (
-                &hash,
-                &["HSET", &hash, "field", &n.to_string(), "other", "text"],
-            ),
-            (&hash, &["PEXPIRE", &hash, "10000000"]),
-        ];
-        for (key, words) in commands {
-            let outcome = client.ask(key, words);
-            assert!(
-                matches!(outcome, Outcome::Answer(..)),
-                "{words:?}: {outcome:?}"
-            );
-        }
+        client.text(&["SET", &key, &format!("value {n}")]);
+        client.text(&["HSET", &hash, "field", &n.to_string(), "other", "text"]);
+        client.text(&["PEXPIRE", &hash, "10000000"]);
     }
 }
 
 /// All string keys and hashes of a node, in order.
 fn contents(node: &Node) -> Vec<String> {
     let mut client = node.client();
-    assert_eq!(client.text(&["READONLY"]), "OK");
+    client.ok(&["READONLY"]);
     let keys = client.ask(&["KEYS", "*"]);
     let mut keys: Vec<String> = keys.as_items().unwrap().iter().map(text_of).collect();
     keys.sort();
@@ -91,8 +60,7 @@ fn contents(node: &Node) -> Vec<String> {
 fn pair_crosswise(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let id = cluster.nodes[primary].id();
-        let answer = cluster.nodes[replica].text(&["CLUSTER", "REPLICATE", &id]);
-        assert_eq!(answer, "OK");
+        cluster.nodes[replica].ok(&["CLUSTER", "REPLICATE", &id]);
         wait_long("the replica to follow its new primary", || {
             let followed = cluster.nodes[replica].view()?.0;
             let own = cluster.nodes[replica].id();
@@ -106,7 +74,7 @@ fn assert_copies_are_equal(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let (primary, replica) = (&cluster.nodes[primary], &cluster.nodes[replica]);
         wait_long("the copy to be equal", || {
-            (contents(primary) == contents(replica)).then_some(())
+            contents(primary) == contents(replica)
         });
         assert!(contents(primary).len() > KEYS / 3);
     }
@@ -141,13 +109,9 @@ fn assert_nobody_complains(cluster: &Cluster) {
 
 #[test]
 fn ours_and_theirs_form_one_cluster() {
-    let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
+    let Some(cluster) = mixed_cluster() else {
         return;
     };
-    let cluster = form(cli, server);
-    write_all(&cluster);
-    pair_crosswise(&cluster);
-    assert_copies_are_equal(&cluster);
     let view = cluster.wait_until_healthy();
     assert_eq!(
         view.0
@@ -158,11 +122,9 @@ fn ours_and_theirs_form_one_cluster() {
     );
     watch(&cluster, &view);
     // The stream, after the copies.
-    let mut client = ClusterClient::new(cluster.nodes.iter().map(Node::address).collect());
+    let mut client = cluster.client();
     for n in 0..KEYS {
-        let key = format!("s:{n}");
-        let outcome = client.ask(&key, &["APPEND", &key, " and more"]);
-        assert!(matches!(outcome, Outcome::Answer(..)), "{outcome:?}");
+        client.text(&["APPEND", &format!("s:{n}"), " and more"]);
     }
     assert_copies_are_equal(&cluster);
     assert_nobody_complains(&cluster);
@@ -172,25 +134,14 @@ fn ours_and_theirs_form_one_cluster() {
 fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
     cluster.nodes[primary].kill();
     let heir = &cluster.nodes[replica];
-    wait_long("the replica to take over", || {
-        (!heir.is_replica()).then_some(())
-    });
-    let survivors: Vec<&Node> = (0..6)
-        .filter(|index| *index != primary)
-        .map(|index| &cluster.nodes[index])
-        .collect();
-    wait_long("the cluster to be ok again", || {
-        let ok = |node: &&Node| {
-            node.fact(&["CLUSTER", "INFO"], "cluster_state").as_deref() == Some("ok")
-        };
-        survivors.iter().all(ok).then_some(())
-    });
+    heir.wait_until_promoted();
+    for survivor in cluster.all_except(primary) {
+        survivor.wait_for_state("ok");
+    }
     let before = contents(heir);
     cluster.nodes[primary].restart();
     let returned = &cluster.nodes[primary];
-    wait_long("the killed node to return as a replica", || {
-        returned.is_synced_replica().then_some(())
-    });
+    returned.wait_until_synced();
     wait_long("the copy to be equal", || {
         (contents(returned) == before).then_some(())
     });
@@ -199,27 +150,18 @@ fn fail_over(cluster: &mut Cluster, primary: usize, replica: usize) {
 
 #[test]
 fn each_kind_takes_over_from_the_other() {
-    let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
+    let Some(mut cluster) = mixed_cluster() else {
         return;
     };
-    let mut cluster = form(cli, server);
-    write_all(&cluster);
-    pair_crosswise(&cluster);
-    assert_copies_are_equal(&cluster);
     // Theirs takes over from ours, and ours from theirs; the others vote, whatever they are.
     fail_over(&mut cluster, 0, 3);
     fail_over(&mut cluster, 1, 4);
     // Back again, by request.
     for (primary, replica) in [(3, 0), (4, 1)] {
         let node = &cluster.nodes[replica];
-        assert_eq!(node.text(&["CLUSTER", "FAILOVER"]), "OK");
-        wait_long("the replica to be promoted", || {
-            (!node.is_replica()).then_some(())
-        });
-        let old = &cluster.nodes[primary];
-        wait_long("the old primary to follow", || {
-            old.is_synced_replica().then_some(())
-        });
+        node.ok(&["CLUSTER", "FAILOVER"]);
+        node.wait_until_promoted();
+        cluster.nodes[primary].wait_until_synced();
     }
     cluster.wait_until_healthy();
     assert_copies_are_equal(&cluster);
@@ -228,23 +170,15 @@ fn each_kind_takes_over_from_the_other() {
 /// Ours is back at once, but without its keys. Its replica, a redis-server, would copy that.
 #[test]
 fn a_primary_that_lost_its_data_gives_way() {
-    let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
+    let Some(mut cluster) = mixed_cluster() else {
         return;
     };
-    let mut cluster = form(cli, server);
-    write_all(&cluster);
-    pair_crosswise(&cluster);
-    assert_copies_are_equal(&cluster);
     let before = contents(&cluster.nodes[3]);
     cluster.nodes[0].kill();
     cluster.nodes[0].restart();
     let [returned, heir] = [0, 3].map(|index| &cluster.nodes[index]);
-    wait_long("the replica to take over", || {
-        (!heir.is_replica()).then_some(())
-    });
-    wait_long("the empty node to copy from it", || {
-        returned.is_synced_replica().then_some(())
-    });
+    heir.wait_until_promoted();
+    returned.wait_until_synced();
     assert_eq!(contents(heir), before);
     assert_eq!(contents(returned), before);
     cluster.wait_until_healthy();
@@ -256,23 +190,19 @@ fn ask_too_early(primary: PathBuf, replica: PathBuf) {
     const WORDS: [&str; 7] = ["MSET", "{t}1", "1", "{t}2", "2", "{t}3", "3"];
     let lines = [LINES[0], LINES[1], LINES[2], "repl-diskless-sync-delay 1"];
     let (old, new) = (Node::start(primary, &lines), Node::start(replica, &LINES));
-    assert_eq!(old.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]), "OK");
-    wait_long("the slots to be served", || {
-        (old.text(&WORDS) == "OK").then_some(())
-    });
+    old.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    wait_long("the slots to be served", || old.text(&WORDS) == "OK");
     let port = old.port.to_string();
-    assert_eq!(new.text(&["CLUSTER", "MEET", "127.0.0.1", &port]), "OK");
+    new.ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
     let id = old.id();
     for words in [&["CLUSTER", "REPLICATE", &id][..], &["CLUSTER", "FAILOVER"]] {
-        wait_long("the command to be accepted", || {
-            (new.text(words) == "OK").then_some(())
-        });
+        wait_long("the command to be accepted", || new.text(words) == "OK");
     }
     wait_long("both to have the keys", || {
         let synchronised = new.is_synced_replica() || old.is_synced_replica();
         let sizes = [&old, &new].map(|node| node.text(&["DBSIZE"]));
         assert!(sizes[0] != "0" || sizes[1] != "0", "nobody has them");
-        (synchronised && sizes == ["3", "3"]).then_some(())
+        synchronised && sizes == ["3", "3"]
     });
 }
 

@@ -1,7 +1,6 @@
 //! A network that fails: nodes in network namespaces, one of which is cut off.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +29,7 @@ fn a_cut_off_primary_refuses_writes_and_returns_as_a_replica() {
 
     // The client sits on the side of the node that is cut off: it is who must not be fooled.
     let mut client = cluster.nodes[alone].client();
-    assert_eq!(client.text(&["SET", &key, "before"]), "OK");
+    client.ok(&["SET", &key, "before"]);
     spaces.cut(alone);
     let cut = Instant::now();
     let refusal = wait_long("writes to be refused", || {
@@ -44,7 +43,7 @@ fn a_cut_off_primary_refuses_writes_and_returns_as_a_replica() {
 
     let heir = &cluster.nodes[heir];
     wait_long("the other side to elect a primary", || {
-        (heir.text(&["SET", &key, "after"]) == "OK").then_some(())
+        heir.text(&["SET", &key, "after"]) == "OK"
     });
     println!("the other side writes after {:?}", cut.elapsed());
     // Still refused, now that there are two who were primary.
@@ -59,7 +58,7 @@ fn a_cut_off_primary_refuses_writes_and_returns_as_a_replica() {
     let view = wait_for_agreement(&cluster.all(), HEALING_MAX);
     wait_long("agreement without failures", || {
         let view = wait_for_agreement(&cluster.all(), HEALING_MAX);
-        view.0.values().all(|line| !line.is_failed()).then_some(())
+        view.0.values().all(|line| !line.is_failed())
     });
     let took = healed.elapsed();
     println!("agreement after {took:?}");
@@ -68,10 +67,8 @@ fn a_cut_off_primary_refuses_writes_and_returns_as_a_replica() {
     let returned = &view.0[&cluster.nodes[alone].id()];
     assert_eq!(returned.primary, heir.id(), "{view:#?}");
     let alone = &cluster.nodes[alone];
-    wait_long("the copy to be complete", || {
-        alone.is_synced_replica().then_some(())
-    });
+    alone.wait_until_synced();
     let mut reader = alone.client();
-    assert_eq!(reader.text(&["READONLY"]), "OK");
+    reader.ok(&["READONLY"]);
     assert_eq!(reader.text(&["GET", &key]), "after");
 }

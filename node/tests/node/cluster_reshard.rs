@@ -1,13 +1,11 @@
 //! Slots on the move while clients write: redis-cli moves them, between our nodes and between ours and redis-server's,
 //! and nothing is lost, wrong, or seen by a client that it does not expect.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::path::Path;
-use std::process::Command;
 
-use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
-use crate::harness::load::{ClusterClient, Kept, Load, Outcome, Seen, keys_in};
+use crate::harness::cli::{cluster_command, reshard, try_cluster_command};
+use crate::harness::cluster::{Cluster, alternating, wait_long};
+use crate::harness::load::{Kept, Load, Seen, keys_in};
 use crate::harness::{shoal, text_of, tool};
 use shoal_slots::Slot;
 
@@ -24,17 +22,6 @@ const SLOTS: u16 = 40;
 const KEYS: usize = 60;
 /// A time to live that is still there at the end.
 const FAR: i64 = 10_000_000;
-
-fn cluster_command(cli: &Path, words: &[&str]) -> String {
-    let mut command = Command::new(cli);
-    command.arg("--cluster").args(words);
-    let (succeeded, text) = run_to_end(command);
-    assert!(
-        succeeded && !text.contains("[ERR]"),
-        "redis-cli --cluster {words:?}:\n{text}"
-    );
-    text
-}
 
 /// Keys that nobody writes to, how they are made, and how they are read.
 fn still_life() -> Vec<(String, Vec<String>, Vec<String>)> {
@@ -70,34 +57,24 @@ fn still_life() -> Vec<(String, Vec<String>, Vec<String>)> {
     all
 }
 
-fn answer(client: &mut ClusterClient, key: &str, words: &[String]) -> String {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    match client.ask(key, &words) {
-        Outcome::Answer(frame, _) => text_of(&frame),
-        other => panic!("{words:?}: {other:?}"),
-    }
-}
-
 /// Makes the keys and returns what is read of them.
 fn paint(cluster: &Cluster) -> Vec<String> {
-    let mut client = ClusterClient::new(cluster.addresses());
+    let mut client = cluster.client();
     for (key, make, _) in still_life() {
-        answer(&mut client, &key, &make);
-        let expire = ["PEXPIRE".to_owned(), key.clone(), FAR.to_string()];
-        assert_eq!(answer(&mut client, &key, &expire), "1");
+        client.text(&make);
+        assert_eq!(client.text(&["PEXPIRE", &key, &FAR.to_string()]), "1");
     }
     look(cluster)
 }
 
 /// What is read of all keys; none of them has lost its time to live.
 fn look(cluster: &Cluster) -> Vec<String> {
-    let mut client = ClusterClient::new(cluster.addresses());
+    let mut client = cluster.client();
     let mut seen = Vec::new();
     for (key, _, read) in still_life() {
-        let pttl = ["PTTL".to_owned(), key.clone()];
-        let left: i64 = answer(&mut client, &key, &pttl).parse().unwrap();
+        let left: i64 = client.text(&["PTTL", &key]).parse().unwrap();
         assert!((FAR / 2..=FAR).contains(&left), "{key}: {left}");
-        seen.push(answer(&mut client, &key, &read));
+        seen.push(client.text(&read));
     }
     seen
 }
@@ -114,7 +91,7 @@ fn assert_copies_are_equal(cluster: &Cluster) {
     for (primary, replica) in [(0, 3), (1, 4), (2, 5)] {
         let size = |index: usize| cluster.nodes[index].text(&["DBSIZE"]);
         wait_long("the replica to have as many keys", || {
-            (size(primary) == size(replica)).then_some(())
+            size(primary) == size(replica)
         });
     }
 }
@@ -163,16 +140,13 @@ fn slots_move_as_one_while_clients_write() {
     let load = Load::start(cluster.addresses(), keys, Kept::All);
     let last = (SLOTS - 1).to_string();
     for (from, to) in [(0, 1), (1, 2), (2, 0)] {
-        let (source, target) = (&cluster.nodes[from], cluster.nodes[to].id());
-        let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", &last];
-        words.extend(["NODE", &target]);
-        assert_eq!(source.text(&words), "OK");
+        let (source, target) = (&cluster.nodes[from], &cluster.nodes[to]);
+        assert_eq!(source.migrate_slots("0", &last, target), "OK");
         wait_long("the slots to be there", || {
             let text = source.text(&["CLUSTER", "GETSLOTMIGRATIONS"]);
             assert!(!text.contains("failed"), "{text}");
             let running = ["connecting", "snapshotting", "failover"];
-            let ended = !running.iter().any(|state| text.contains(state));
-            ended.then_some(())
+            !running.iter().any(|state| text.contains(state))
         });
         cluster.wait_until_healthy();
     }
@@ -186,16 +160,7 @@ fn slots_move_between_both_kinds_while_clients_write() {
     let (Some(cli), Some(server)) = (tool("redis-cli"), tool("redis-server")) else {
         return;
     };
-    let programs = [
-        shoal(),
-        server.clone(),
-        shoal(),
-        server.clone(),
-        shoal(),
-        server,
-    ];
-    let nodes = programs.into_iter().map(|kind| Node::start(kind, &LINES));
-    let cluster = Cluster::form(nodes.collect());
+    let cluster = Cluster::form(alternating([shoal(), server], &LINES));
     move_under_load(&cli, &cluster);
     what_only_ours_can_take_stays(&cluster);
 }
@@ -206,10 +171,7 @@ fn what_only_ours_can_take_stays(cluster: &Cluster) {
     let view = cluster.wait_until_healthy();
     let slots = &view.of(source).unwrap().slots;
     let slot = slots[0].split('-').next().unwrap();
-    let mut words = vec!["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot];
-    let target = target.id();
-    words.extend(["NODE", &target]);
-    let refusal = source.text(&words);
+    let refusal = source.migrate_slots(slot, slot, target);
     assert!(
         refusal.ends_with("Move its slots with redis-cli --cluster reshard."),
         "{refusal}"
@@ -224,10 +186,9 @@ fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
     let key = "half:1";
     let slot = Slot::of_key(key.as_bytes()).get();
     let names: Vec<String> = (0..20).map(|n| format!("{{{key}}}:{n}")).collect();
-    let mut client = ClusterClient::new(cluster.addresses());
+    let mut client = cluster.client();
     for name in &names {
-        let set = ["SET".to_owned(), name.clone(), name.clone()];
-        assert_eq!(answer(&mut client, name, &set), "OK");
+        assert_eq!(client.text(&["SET", name, name]), "OK");
     }
     let source = (0..3)
         .find(|index| {
@@ -243,26 +204,20 @@ fn what_is_left_half_done_is_fixed(cli: &Path, cluster: &Cluster) {
     let (ip, port) = (target.place.ip(), target.port.to_string());
     let mut words = vec!["MIGRATE", &ip, &port, "", "0", "5000", "KEYS"];
     words.extend(names.iter().take(8).map(String::as_str));
-    assert_eq!(source.text(&words), "OK");
+    source.ok(&words);
     let moved = format!("-ASK {slot} {}", target.address());
     assert_eq!(source.text(&["GET", &names[0]]), moved);
     let several = source.text(&["MGET", &names[0], &names[19]]);
     assert!(several.starts_with("-TRYAGAIN "), "{several}");
     assert_eq!(source.text(&["CLUSTER", "COUNTKEYSINSLOT", &slot]), "12");
     // It complains of the open slot before it closes it.
-    let mut command = Command::new(cli);
-    command.args(["--cluster", "fix", &first]);
-    let (succeeded, text) = run_to_end(command);
+    let (succeeded, text) = try_cluster_command(cli, &["fix", &first]);
     assert!(succeeded, "{text}");
     cluster.wait_until_healthy();
     let checked = cluster_command(cli, &["check", &first]);
-    assert!(
-        checked.contains("[OK] All 16384 slots covered."),
-        "{checked}"
-    );
+    assert_contains!(checked, "[OK] All 16384 slots covered.");
     for name in &names {
-        let get = ["GET".to_owned(), name.clone()];
-        assert_eq!(answer(&mut client, name, &get), *name);
+        assert_eq!(client.text(&["GET", name]), *name);
     }
 }
 
@@ -282,12 +237,7 @@ fn who_waits_in_a_slot_is_told_that_it_left(cli: &Path, cluster: &Cluster) {
         let count = source.fact(&["INFO", "clients"], "blocked_clients")?;
         (count == "1").then_some(())
     });
-    let (from, to) = (source.id(), target.id());
-    let mut words = vec!["reshard", "", "--cluster-from", &from, "--cluster-to", &to];
-    let address = source.address();
-    words[1] = &address;
-    words.extend(["--cluster-slots", "1", "--cluster-yes"]);
-    cluster_command(cli, &words);
+    reshard(cli, source, target, 1);
     let moved = format!("-MOVED {slot} {}", target.address());
     assert_eq!(text_of(&blocked.receive()), moved);
     let told = text_of(&subscriber.receive());

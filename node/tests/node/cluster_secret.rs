@@ -1,7 +1,5 @@
 //! A cluster whose nodes share a secret: a node without it stays outside, and it can be changed while all go on.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
@@ -28,11 +26,10 @@ fn nobody_joins_without_the_secret() {
         cluster.nodes[0].place.ip(),
         cluster.nodes[0].port.to_string(),
     );
-    assert_eq!(stranger.text(&["CLUSTER", "MEET", &ip, &port]), "OK");
+    stranger.ok(&["CLUSTER", "MEET", &ip, &port]);
     wait_long("the log to tell of it", || {
         let log = cluster.nodes[0].log();
         log.contains("is not sealed with the cluster's secret")
-            .then_some(())
     });
     set_everywhere(&cluster, &["cluster-auth-other-secret", "second"]);
     let swap = [
@@ -77,7 +74,7 @@ fn strangers_cannot_fill_the_memory() {
             read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
         };
         many.retain_mut(stays);
-        (many.len() <= 34).then_some(())
+        many.len() <= 34
     });
 }
 
@@ -95,8 +92,6 @@ fn inbound_links_are_probed() {
             .lines()
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
         // The kind of timer stands in the sixth column; 2 is that of probes.
-        links
-            .any(|link| link[1] == end && link[3] == "01" && link[5].starts_with("02:"))
-            .then_some(())
+        links.any(|link| link[1] == end && link[3] == "01" && link[5].starts_with("02:"))
     });
 }

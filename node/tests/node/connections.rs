@@ -1,7 +1,5 @@
 //! Many connections that are ready in the same turn, with every way of reading and writing them.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::net::{Shutdown, TcpStream};
 
 use crate::harness::{Client, Server, request, wait_for};
@@ -79,12 +77,8 @@ fn a_subscriber_over_its_limit_is_closed_though_it_never_reads() {
         stuck.ask(&["SUBSCRIBE", "news"]);
         let message = "x".repeat(1 << 19);
         while publisher.number(&["PUBLISH", "news", &message]) == 1 {}
-        publisher.wait_until(&["INFO", "clients"], |it| {
-            it.contains("connected_clients:1\r")
-        });
-        wait_for("its socket to be closed", || {
-            (!stuck.try_send(b"\r\n")).then_some(())
-        });
+        publisher.wait_for_text(&["INFO", "clients"], "connected_clients:1\r");
+        wait_for("its socket to be closed", || !stuck.try_send(b"\r\n"));
     }
 }
 
@@ -104,10 +98,8 @@ fn io_uring_is_switched_while_clients_stay() {
     let server = Server::start(&["--io-uring", "no", "--io-threads", "3"]);
     let mut clients: Vec<Client> = (0..8).map(|_| server.client()).collect();
     for (round, (value, wanted)) in (1..).zip([("yes", 3 * allowed), ("no", 0)].repeat(2)) {
-        assert_eq!(clients[0].text(&["CONFIG", "SET", "io-uring", value]), "OK");
-        wait_for("every thread to follow", || {
-            (rings(&server) == wanted).then_some(())
-        });
+        clients[0].ok(&["CONFIG", "SET", "io-uring", value]);
+        wait_for("every thread to follow", || rings(&server) == wanted);
         for (number, client) in clients.iter_mut().enumerate() {
             assert_eq!(client.number(&["INCR", &number.to_string()]), round);
         }

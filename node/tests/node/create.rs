@@ -1,7 +1,5 @@
 //! `shoal create` and `shoal ping`: what scripts need of a client.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::process::{Command, Stdio};
 
 use crate::harness::cluster::{Cluster, Node, run_to_end, wait_long};
@@ -35,7 +33,7 @@ fn six_nodes_become_a_cluster_and_take_a_seventh() {
     let six = addresses(&nodes);
     let (done, said) = create(&six, &[]);
     assert!(done, "{said}");
-    assert!(said.contains("6 nodes, 3 of them primaries"), "{said}");
+    assert_contains!(said, "6 nodes, 3 of them primaries");
     let cluster = Cluster { nodes };
     let view = cluster.wait_until_healthy();
     let replicas = view.0.values().filter(|line| !line.is_primary()).count();
@@ -103,8 +101,8 @@ fn a_closed_bus_is_named_at_once() {
     let _ = creating.wait();
     let cause = cause.expect("a cause");
     let expected = format!("no process listens at port {wrong} of 127.0.0.1, its bus port");
-    assert!(cause.contains(&expected), "{cause}");
-    assert!(cause.contains(&nodes[2].address()), "{cause}");
+    assert_contains!(cause, &expected);
+    assert_contains!(cause, &nodes[2].address());
 }
 
 #[test]
@@ -132,15 +130,12 @@ fn nodes_that_can_be_no_members_are_named_with_the_cause() {
 
     // A cluster of one node takes another one, as long as that has no keys.
     for node in &nodes {
-        let slots = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];
-        assert_eq!(node.text(&slots), "OK");
-        wait_long("a write", || {
-            (node.text(&["SET", "k", "v"]) == "OK").then_some(())
-        });
+        node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+        wait_long("a write", || node.text(&["SET", "k", "v"]) == "OK");
     }
     refused(&["create", first, second], "different clusters");
-    assert_eq!(nodes[1].text(&["FLUSHALL"]), "OK");
-    assert_eq!(nodes[1].text(&["CLUSTER", "RESET"]), "OK");
+    nodes[1].ok(&["FLUSHALL"]);
+    nodes[1].ok(&["CLUSTER", "RESET"]);
     let (done, said) = run(&["create", first, second]);
     assert!(done && said.contains("Adding 1 nodes"), "{said}");
 }
@@ -184,6 +179,6 @@ fn ping_tells_scripts_whether_a_node_serves() {
     assert!(!serves && said.contains("cluster_state:fail"), "{said}");
     let words = ["ping", "--cluster", "--wait", "60", &address];
     let mut waiting = Command::new(shoal()).args(words).spawn().unwrap();
-    assert_eq!(node.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]), "OK");
+    node.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     assert!(waiting.wait().unwrap().success());
 }

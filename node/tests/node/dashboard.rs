@@ -1,7 +1,5 @@
 //! `shoal dashboard`: what a browser gets, what it may do, and what pages of other sites may not.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -124,7 +122,7 @@ fn a_browser_sees_the_cluster_and_what_happens_to_it() {
         "script-src 'sha256-",
         "referrer-policy: no-referrer",
     ] {
-        assert!(head.contains(header), "{head}");
+        assert_contains!(head, header);
     }
 
     // Nodes are asked one after the other, so that nothing is said of the order.
@@ -170,7 +168,7 @@ fn operators_act_from_the_page() {
 
     let answer = dashboard.act(&format!(r#"{{"do":"hand-over","node":"{first}"}}"#));
     assert_eq!(status(&answer), 200, "{answer}");
-    assert!(answer.contains(&cluster.nodes[3].address()), "{answer}");
+    assert_contains!(answer, &cluster.nodes[3].address());
     cluster.wait_until_healthy();
     assert!(cluster.nodes[0].is_replica());
 
@@ -189,10 +187,10 @@ fn operators_act_from_the_page() {
     let add = format!(r#"{{"do":"add-replica","address":"{address}","primary":"{second}"}}"#);
     let answer = dashboard.act(&add);
     assert_eq!(status(&answer), 200, "{answer}");
-    wait_long("the new replica", || new.is_synced_replica().then_some(()));
+    new.wait_until_synced();
     let again = dashboard.act(&add);
     assert_eq!(status(&again), 409, "{again}");
-    assert!(again.contains("belongs to a cluster already"), "{again}");
+    assert_contains!(again, "belongs to a cluster already");
 
     for (body, expected) in [
         ("{}", 400),
@@ -206,8 +204,7 @@ fn operators_act_from_the_page() {
 #[test]
 fn slots_move_key_by_key_between_others() {
     for peer in peers() {
-        let start = || Node::start(peer.program.clone(), &["cluster-node-timeout 5000"]);
-        let cluster = Cluster::form((0..6).map(|_| start()).collect());
+        let cluster = Cluster::start_program(&peer.program, &["cluster-node-timeout 5000"]);
         let [first, second] = [cluster.nodes[0].id(), cluster.nodes[1].id()];
         // One of the last slots of the first third.
         let tag = (0..).find(|number: &u32| {
@@ -218,7 +215,7 @@ fn slots_move_key_by_key_between_others() {
             .map(|n| format!("{{{}}}{n}", tag.unwrap()))
             .collect();
         for key in &keys {
-            assert_eq!(cluster.nodes[0].text(&["SET", key, "v"]), "OK");
+            cluster.nodes[0].ok(&["SET", key, "v"]);
         }
         let dashboard = Dashboard::start(&[&cluster.nodes[2].address()]);
         let moves = format!(r#"{{"do":"move-slots","from":"{first}","to":"{second}","slots":10}}"#);
@@ -250,9 +247,9 @@ fn cluster_with_databases(programs: [&Path; 2], databases: [u8; 2]) -> (Cluster,
         .collect();
     let mut client = cluster.nodes[0].client();
     for db in ["0", "2"] {
-        assert_eq!(client.text(&["SELECT", db]), "OK");
+        client.ok(&["SELECT", db]);
         for key in &keys {
-            assert_eq!(client.text(&["SET", key, db]), "OK");
+            client.ok(&["SET", key, db]);
         }
     }
     (cluster, keys)
@@ -274,7 +271,7 @@ fn move_last_slots(cluster: &Cluster) -> String {
 fn assert_has_both_databases(node: &Node, keys: &[String]) {
     let mut client = node.client();
     for db in ["0", "2"] {
-        assert_eq!(client.text(&["SELECT", db]), "OK");
+        client.ok(&["SELECT", db]);
         for key in keys {
             assert_eq!(client.text(&["GET", key]), db);
         }
@@ -293,7 +290,7 @@ fn slot_move_between_shoal_and_valkey_keeps_all_databases() {
     for programs in [[valkey, &shoal], [&shoal, valkey]] {
         let (cluster, keys) = cluster_with_databases(programs, [4, 4]);
         let report = move_last_slots(&cluster);
-        assert!(report.contains("Slots 8189-8191 moved"), "{report}");
+        assert_contains!(report, "Slots 8189-8191 moved");
         assert_has_both_databases(&cluster.nodes[1], &keys);
     }
 }
@@ -303,7 +300,7 @@ fn slot_move_to_node_with_fewer_databases_is_refused() {
     let Some(valkey) = valkey() else { return };
     let (cluster, keys) = cluster_with_databases([valkey, &shoal()], [4, 2]);
     let report = move_last_slots(&cluster);
-    assert!(report.contains("has keys in database 2"), "{report}");
+    assert_contains!(report, "has keys in database 2");
     assert_has_both_databases(&cluster.nodes[0], &keys);
 }
 

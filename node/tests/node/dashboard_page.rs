@@ -1,7 +1,6 @@
 //! What a newcomer does first: `shoal local`, its page in a browser, and a primary that is killed from another terminal.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
 use crate::harness::cluster::run_to_end;
 use crate::harness::javascript::javascript;

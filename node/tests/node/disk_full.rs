@@ -1,12 +1,7 @@
 //! A disk that is full, for real: a small file system in memory, which only root can make. What cannot be saved or logged is
 //! refused, and goes on as soon as there is room.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::print_stderr,
-    reason = "a test may fail, or say why it is skipped"
-)]
+#![allow(clippy::print_stderr, reason = "reports skipped tests")]
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -92,6 +87,12 @@ fn set_large(client: &mut Client, key: &str, seed: u64) -> String {
     client.text(&["SET", key, &noise.collect::<String>()])
 }
 
+fn wait_for_fsync(client: &mut Client) {
+    client.wait_until(&["INFO", "persistence"], |info| {
+        info.contains("aof_buffer_length:0") && info.contains("aof_pending_bio_fsync:0")
+    });
+}
+
 #[test]
 fn writes_are_refused_while_no_snapshot_can_be_saved() {
     let Some(disk) = SmallDisk::mount() else {
@@ -99,17 +100,15 @@ fn writes_are_refused_while_no_snapshot_can_be_saved() {
     };
     let server = start(&disk, &["--save", "3600 100000"]);
     let mut client = server.client();
-    assert_eq!(client.text(&["SET", "old", "value"]), "OK");
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&["SET", "old", "value"]);
+    client.ok(&["SAVE"]);
     for key in 0..4 {
         assert_eq!(set_large(&mut client, &format!("key:{key}"), key), "OK");
     }
     disk.fill(256);
     let file = fs::read(disk.path.join("dump.rdb")).unwrap();
     assert_eq!(client.text(&["BGSAVE"]), "Background saving started");
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("rdb_last_bgsave_status:err")
-    });
+    client.wait_for_text(&["INFO", "persistence"], "rdb_last_bgsave_status:err");
     let refused = client.text(&["SET", "a", "1"]);
     assert!(refused.starts_with("-MISCONF "), "{refused}");
     assert_eq!(client.text(&["GET", "old"]), "value");
@@ -118,14 +117,12 @@ fn writes_are_refused_while_no_snapshot_can_be_saved() {
     wait_for("the end of half a snapshot", || {
         let mut names = fs::read_dir(&disk.path).unwrap();
         let is_left = |name: &str| name.starts_with("temp-");
-        (!names.any(|it| is_left(&it.unwrap().file_name().to_string_lossy()))).then_some(())
+        !names.any(|it| is_left(&it.unwrap().file_name().to_string_lossy()))
     });
     disk.make_room();
     assert_eq!(client.text(&["BGSAVE"]), "Background saving started");
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("rdb_last_bgsave_status:ok")
-    });
-    assert_eq!(client.text(&["SET", "a", "1"]), "OK");
+    client.wait_for_text(&["INFO", "persistence"], "rdb_last_bgsave_status:ok");
+    client.ok(&["SET", "a", "1"]);
 }
 
 #[test]
@@ -136,7 +133,7 @@ fn writes_are_refused_while_the_log_cannot_be_written() {
     let words = ["--appendonly", "yes", "--save", ""];
     let mut server = start(&disk, &words);
     let mut client = server.client();
-    assert_eq!(client.text(&["SET", "old", "value"]), "OK");
+    client.ok(&["SET", "old", "value"]);
     disk.fill(768);
     let mut key = 0;
     let refused = loop {
@@ -153,16 +150,12 @@ fn writes_are_refused_while_the_log_cannot_be_written() {
     );
     assert_eq!(client.text(&["GET", "old"]), "value");
     let info = client.text(&["INFO", "persistence"]);
-    assert!(info.contains("aof_last_write_status:err"), "{info}");
+    assert_contains!(info, "aof_last_write_status:err");
     disk.make_room();
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("aof_last_write_status:ok")
-    });
-    assert_eq!(client.text(&["SET", "new", "value"]), "OK");
+    client.wait_for_text(&["INFO", "persistence"], "aof_last_write_status:ok");
+    client.ok(&["SET", "new", "value"]);
     let before = digest(&mut client);
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("aof_buffer_length:0") && info.contains("aof_pending_bio_fsync:0")
-    });
+    wait_for_fsync(&mut client);
     server.kill();
     server.restart();
     assert_eq!(digest(&mut server.client()), before);
@@ -179,20 +172,14 @@ fn a_rewrite_that_finds_no_room_leaves_the_log_as_it_was() {
     for key in 0..3 {
         assert_eq!(set_large(&mut client, &format!("key:{key}"), key), "OK");
     }
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("aof_buffer_length:0") && info.contains("aof_pending_bio_fsync:0")
-    });
+    wait_for_fsync(&mut client);
     disk.fill(512);
     assert!(!client.text(&["BGREWRITEAOF"]).starts_with('-'));
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("aof_last_bgrewrite_status:err")
-    });
-    assert_eq!(client.text(&["SET", "small", "value"]), "OK");
+    client.wait_for_text(&["INFO", "persistence"], "aof_last_bgrewrite_status:err");
+    client.ok(&["SET", "small", "value"]);
     assert!(!disk.holds("appendonlydir/appendonly.aof.2.base.rdb"));
     let before = digest(&mut client);
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("aof_buffer_length:0") && info.contains("aof_pending_bio_fsync:0")
-    });
+    wait_for_fsync(&mut client);
     server.kill();
     server.restart();
     let mut client = server.client();
@@ -225,7 +212,7 @@ fn what_must_be_written_at_the_start_must_be_writable() {
         let output = run(&shoal(), &["--port", &port, "--dir", &dir, option, "yes"]);
         let log = String::from_utf8_lossy(&output.stdout);
         assert!(!output.status.success());
-        assert!(log.contains(reason), "{log}");
+        assert_contains!(log, reason);
     }
     // A snapshot is due later, if ever: so it serves, and says what will happen.
     let mut server = Command::new(shoal())

@@ -1,7 +1,5 @@
 //! `FAILOVER` between redis-server and us, in both directions, and what redis-cli reads as if it were a replica.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use crate::harness::{Client, Server, redis_cli, shoal, tool};
 
 const WORDS: [&str; 4] = ["--save", "", "--repl-diskless-sync-delay", "0"];
@@ -16,8 +14,7 @@ fn wait_for_role(client: &mut Client, role: &str) {
 
 fn hand_over(from: &mut Client, to: &mut Client, port: u16) {
     let port = port.to_string();
-    let words = ["FAILOVER", "TO", "127.0.0.1", &port, "TIMEOUT", "20000"];
-    assert_eq!(from.text(&words), "OK");
+    from.ok(&["FAILOVER", "TO", "127.0.0.1", &port, "TIMEOUT", "20000"]);
     wait_for_role(to, "master");
     wait_for_role(from, "slave");
 }
@@ -36,11 +33,11 @@ fn the_role_goes_to_redis_server_and_back() {
     wait_for_role(&mut them, "slave");
     for turn in ["one", "two"] {
         hand_over(&mut us, &mut them, theirs.port);
-        assert_eq!(them.text(&["SET", turn, "theirs"]), "OK");
+        them.ok(&["SET", turn, "theirs"]);
         hand_over(&mut them, &mut us, ours.port);
         assert_eq!(us.text(&["APPEND", turn, " ours"]), "11");
     }
-    them.wait_until(&["GET", "two"], |value| value == "theirs ours");
+    them.wait_for_reply(&["GET", "two"], "theirs ours");
     assert_eq!(them.text(&["DBSIZE"]), us.text(&["DBSIZE"]));
     let all = us.info_number("sync_full") + them.info_number("sync_full");
     assert_eq!(all, 1, "only the first copy was a whole one");
@@ -57,7 +54,7 @@ fn redis_cli_takes_snapshots_of_all_and_of_functions() {
         ("--rdb", "register_function", "nothing"),
         ("--functions-rdb", "register_function", "value"),
     ] {
-        let file = server.home.path().join("taken.rdb");
+        let file = server.file("taken.rdb");
         let path = file.to_string_lossy();
         let Some(_) = redis_cli(server.port, &[option, &path]) else {
             return;
@@ -67,7 +64,5 @@ fn redis_cli_takes_snapshots_of_all_and_of_functions() {
         assert!(text.starts_with("REDIS0"), "{option}");
         assert!(text.contains(holds) && !text.contains(lacks), "{option}");
     }
-    client.wait_until(&["INFO", "replication"], |info| {
-        info.contains("connected_slaves:0\r\n")
-    });
+    client.wait_for_text(&["INFO", "replication"], "connected_slaves:0\r\n");
 }

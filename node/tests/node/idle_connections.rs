@@ -1,7 +1,5 @@
 //! Idle connections must neither exhaust file descriptors nor lock out probes and cluster members.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -47,7 +45,7 @@ pub(crate) fn wait_until_open_at_most(streams: &mut Vec<TcpStream>, max: usize) 
             let read = stream.read_to_end(&mut Vec::new());
             read.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
         });
-        (streams.len() <= max).then_some(())
+        streams.len() <= max
     });
 }
 
@@ -63,18 +61,14 @@ fn node_flooded_on_bus_and_metrics_ports_keeps_working() {
     wait_until_open_at_most(&mut http, POOL);
     wait_until_open_at_most(&mut bus, POOL);
     let mut client = node.client();
-    assert_eq!(client.text(&["SAVE"]), "OK");
-    assert_eq!(
-        client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]),
-        "OK"
-    );
+    client.ok(&["SAVE"]);
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
 
     let member = Server::start(&["--cluster-enabled", "yes"]);
-    let meet = ["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()];
-    assert_eq!(member.client().text(&meet), "OK");
-    let links = client.wait_until(&["CLUSTER", "LINKS"], |links| {
-        links.contains("direction from")
-    });
+    member
+        .client()
+        .ok(&["CLUSTER", "MEET", "127.0.0.1", &node.port.to_string()]);
+    let links = client.wait_for_text(&["CLUSTER", "LINKS"], "direction from");
 
     let mut idle = flood(node.port + 10_000, LIMIT, &["", "RCmb"]);
     idle.extend(http.into_iter().chain(bus));
@@ -117,17 +111,17 @@ fn nodes_conf_without_free_descriptors_is_saved() {
     let _clients = flood(node.port, 100, &[""]);
     wait_for("descriptors to run out", || {
         let open = std::fs::read_dir(format!("/proc/{}/fd", node.pid())).unwrap();
-        (open.count() >= 64).then_some(())
+        open.count() >= 64
     });
-    assert_eq!(client.text(&["CLUSTER", "ADDSLOTS", "7"]), "OK");
-    assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
-    let saved = || std::fs::read_to_string(node.home.path().join("nodes.conf")).unwrap();
+    client.ok(&["CLUSTER", "ADDSLOTS", "7"]);
+    client.ok(&["CLUSTER", "SAVECONFIG"]);
+    let saved = || std::fs::read_to_string(node.file("nodes.conf")).unwrap();
     assert!(saved().contains(" connected 7\n"), "{}", saved());
 
     // Under this limit even the reserve is of no use. The new content is shorter than the old.
     prlimit(pid, Resource::Nofile, limit(3)).unwrap();
-    assert_eq!(client.text(&["CLUSTER", "DELSLOTS", "7"]), "OK");
-    assert_eq!(client.text(&["CLUSTER", "SAVECONFIG"]), "OK");
+    client.ok(&["CLUSTER", "DELSLOTS", "7"]);
+    client.ok(&["CLUSTER", "SAVECONFIG"]);
     assert!(saved().contains(" connected\n"), "{}", saved());
     assert!(!saved().ends_with("\n\n"), "{}", saved());
 }
@@ -164,7 +158,7 @@ fn tls_port_flooded_with_stalled_handshakes_accepts_clients() {
             !idle.is_empty(),
             "older handshakes are evicted before newer ones time out"
         );
-        assert_eq!(server.client().text(&["SAVE"]), "OK");
+        server.client().ok(&["SAVE"]);
         let address = format!(":{port}");
         let ping = ["ping", "--wait", "20", "--tls", "--cacert", &cert, &address];
         assert!(run(&shoal(), &ping).status.success());

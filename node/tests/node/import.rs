@@ -1,7 +1,5 @@
 //! `shoal import` from servers of others, from a cluster and from a file.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 mod safety;
 
 use std::path::Path;
@@ -28,14 +26,11 @@ impl Cluster {
         let nodes = [(); 2].map(|()| Server::start_program(program, &options));
         let [one, other] = &nodes;
         for (node, slots) in [(one, ["0", "8191"]), (other, ["8192", "16383"])] {
-            let words = ["CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1]];
-            assert_eq!(node.client().text(&words), "OK");
+            node.client()
+                .ok(&["CLUSTER", "ADDSLOTSRANGE", slots[0], slots[1]]);
         }
         let port = other.port.to_string();
-        assert_eq!(
-            one.client().text(&["CLUSTER", "MEET", "127.0.0.1", &port]),
-            "OK"
-        );
+        one.client().ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
         for node in &nodes {
             node.client().wait_until(&["CLUSTER", "INFO"], |info| {
                 info.contains("cluster_state:ok") && info.contains("cluster_slots_ok:16384")
@@ -83,7 +78,7 @@ fn succeeded(output: &Output) -> String {
 /// Many small keys, half of them in database 3.
 fn add_many(client: &mut Client, count: u32) {
     for (database, first) in [("3", 0), ("0", count / 2)] {
-        assert_eq!(client.text(&["SELECT", database]), "OK");
+        client.ok(&["SELECT", database]);
         let mut request = Vec::new();
         for number in first..first + count / 2 {
             let (key, value) = (format!("many:{number}"), format!("value {number}"));
@@ -125,7 +120,7 @@ fn keys_of_every_server_arrive_and_are_compared() {
         ));
         let all = client.number(&["DBSIZE"]) + 10_001;
         assert_eq!(cluster.size(), all, "{}: {text}", peer.name);
-        assert!(text.contains(" keys compared and equal in "), "{text}");
+        assert_contains!(text, " keys compared and equal in ");
         assert_eq!(cluster.text(&["GET", "many:19999"]), "value 19999");
         assert_eq!(cluster.text(&["GET", "db3:many:0"]), "value 0");
         assert_eq!(cluster.text(&["GET", "db3:elsewhere"]), "1");
@@ -136,12 +131,9 @@ fn keys_of_every_server_arrive_and_are_compared() {
         // Nothing is overwritten by accident; whoever wants it gets what has changed.
         client.text(&["SET", "many:19998", "changed"]);
         let refused = output_text(&import(&address, &cluster, home.path(), &[]));
-        assert!(refused.contains("--replace overwrites"), "{refused}");
+        assert_contains!(refused, "--replace overwrites");
         let text = succeeded(&import(&address, &cluster, home.path(), &["--replace"]));
-        assert!(
-            text.contains("1 had changed, and were copied again"),
-            "{text}"
-        );
+        assert_contains!(text, "1 had changed, and were copied again");
         assert_eq!(cluster.text(&["GET", "many:19998"]), "changed");
     }
 }
@@ -166,8 +158,8 @@ fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
     // The same name in another database.
     client.text(&["SELECT", "3"]);
     client.text(&["SET", "key:7", "newest"]);
-    assert_eq!(client.text(&["SAVE"]), "OK");
-    let file = server.home.path().join("dump.rdb");
+    client.ok(&["SAVE"]);
+    let file = server.file("dump.rdb");
     let file = file.to_str().unwrap();
     let text = succeeded(&import(
         file,
@@ -175,10 +167,7 @@ fn a_cluster_and_a_file_are_sources_and_names_that_are_taken_stay() {
         home.path(),
         &["--keep", "--databases", "merge"],
     ));
-    assert!(
-        text.contains("2 have another value in the cluster"),
-        "{text}"
-    );
+    assert_contains!(text, "2 have another value in the cluster");
     assert_eq!(cluster.text(&["GET", "key:7"]), "old");
     assert_eq!(cluster.size(), 6000);
 
@@ -212,7 +201,7 @@ fn what_was_interrupted_goes_on() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    wait_for("the first keys", || state.exists().then_some(()));
+    wait_for("the first keys", || state.exists());
     send_signal(child.id(), "-INT");
     let stopped = child.wait_with_output().unwrap();
     assert!(!stopped.status.success() && output_text(&stopped).contains("Stopped"));
@@ -233,7 +222,7 @@ fn databases_stay_what_they_are_where_the_cluster_has_them() {
     let (cluster, home) = (Cluster::start_with("4"), tempfile::tempdir().unwrap());
     let address = format!("127.0.0.1:{}", source.port);
     let text = succeeded(&import(&address, &cluster, home.path(), &[]));
-    assert!(text.contains("2,001 keys compared and equal"), "{text}");
+    assert_contains!(text, "2,001 keys compared and equal");
     let mut found = Vec::new();
     for node in &cluster.0 {
         let mut client = node.client();
@@ -249,5 +238,5 @@ fn databases_stay_what_they_are_where_the_cluster_has_them() {
     let words = ["--replace", "--databases", "same"];
     let home = tempfile::tempdir().unwrap();
     let refused = output_text(&import(&address, &cluster, home.path(), &words));
-    assert!(refused.contains("has 4 databases"), "{refused}");
+    assert_contains!(refused, "has 4 databases");
 }

@@ -1,11 +1,9 @@
 //! `io-threads`: clients do not notice which thread reads and writes for them.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
-use crate::harness::{Client, Server, wait_for};
+use crate::harness::{Client, Server, request, wait_for};
 
 /// So many threads, and the one that executes.
-const THREADS: &[&str] = &[
+pub(crate) const THREADS: &[&str] = &[
     "--io-threads",
     "4",
     "--io-threads-always-active",
@@ -14,13 +12,6 @@ const THREADS: &[&str] = &[
     "",
 ];
 
-/// A client that does not know RESP by heart.
-fn request(words: &[&[u8]]) -> Vec<u8> {
-    let mut request = Vec::new();
-    shoal_resp::write_command(&mut request, words);
-    request
-}
-
 #[test]
 fn replies_keep_the_order_of_requests_on_every_connection() {
     let server = Server::start(THREADS);
@@ -28,9 +19,9 @@ fn replies_keep_the_order_of_requests_on_every_connection() {
     for round in 0..20 {
         for (number, client) in clients.iter_mut().enumerate() {
             let key = format!("key:{number}");
-            let mut pipeline = request(&[b"SET", key.as_bytes(), b"0"]);
+            let mut pipeline = request(&["SET", &key, "0"]);
             for _ in 0..50 {
-                pipeline.extend(request(&[b"INCR", key.as_bytes()]));
+                pipeline.extend(request(&["INCR", &key]));
             }
             // Cut anywhere, also in the middle of a word.
             let (start, rest) = pipeline.split_at(pipeline.len() * (round + 1) / 21);
@@ -59,12 +50,12 @@ fn replies_keep_the_order_of_requests_on_every_connection() {
 fn a_client_that_does_not_read_gets_everything_later() {
     let server = Server::start(THREADS);
     let (mut slow, mut other) = (server.client(), server.client());
-    let value = vec![b'x'; 3 << 20];
-    slow.send(&request(&[b"SET", b"large", &value]));
+    let value = "x".repeat(3 << 20);
+    slow.send(&request(&["SET", "large", &value]));
     slow.receive();
     // More than the system and the window between the threads hold.
     for _ in 0..20 {
-        slow.send(&request(&[b"GET", b"large"]));
+        slow.send(&request(&["GET", "large"]));
     }
     assert_eq!(other.text(&["PING"]), "PONG");
     for _ in 0..20 {
@@ -83,10 +74,8 @@ fn clients_hear_what_others_cause() {
         listener.ask(&["SUBSCRIBE", "news"]);
     }
     let (mut waiting, mut speaker) = (server.client(), server.client());
-    waiting.send(&request(&[b"BLPOP", b"list", b"0"]));
-    speaker.wait_until(&["INFO", "clients"], |text| {
-        text.contains("blocked_clients:1")
-    });
+    waiting.send(&request(&["BLPOP", "list", "0"]));
+    speaker.wait_for_text(&["INFO", "clients"], "blocked_clients:1");
     assert_eq!(speaker.text(&["PUBLISH", "news", "hello"]), "30");
     speaker.ask(&["RPUSH", "list", "a"]);
     assert!(waiting.receive().as_items().is_some());
@@ -100,7 +89,7 @@ fn clients_hear_what_others_cause() {
     drop(listeners);
     wait_for("the others to be gone", || {
         let text = speaker.text(&["INFO", "clients"]);
-        text.contains("connected_clients:1\r\n").then_some(())
+        text.contains("connected_clients:1\r\n")
     });
 }
 
@@ -109,7 +98,7 @@ fn their_number_changes_while_the_node_runs() {
     let server = Server::start(&["--save", ""]);
     let mut old = server.client();
     for count in ["3", "1", "auto", "2"] {
-        assert_eq!(old.text(&["CONFIG", "SET", "io-threads", count]), "OK");
+        old.ok(&["CONFIG", "SET", "io-threads", count]);
         let mut new = server.client();
         assert_eq!(
             new.text(&["INCR", "counter"]),
@@ -126,13 +115,8 @@ fn replies_of_visits_never_overtake_those_of_the_data_thread() {
         for number in 0..6 {
             let (mut client, key) = (server.client(), number.to_string());
             scope.spawn(move || {
-                let plain = request(&[b"INCR", key.as_bytes()]);
-                let script = request(&[
-                    b"EVAL",
-                    b"return redis.call('INCR', KEYS[1])",
-                    b"1",
-                    key.as_bytes(),
-                ]);
+                let plain = request(&["INCR", &key]);
+                let script = request(&["EVAL", "return redis.call('INCR', KEYS[1])", "1", &key]);
                 for round in 0..300 {
                     for request in [&script, &plain, &plain] {
                         client.send(request);
@@ -172,8 +156,8 @@ fn connections_move_between_threads_and_lose_nothing() {
         wait_for("the connections to move", || {
             count += 2;
             for (number, client) in clients.iter_mut().enumerate() {
-                let incr = request(&[b"INCR", number.to_string().as_bytes()]);
-                let get = request(&[b"GET", b"large"]);
+                let incr = request(&["INCR", &number.to_string()]);
+                let get = request(&["GET", "large"]);
                 client.send(&[&incr, &get.repeat(4), &incr[..9]].concat());
                 if number == CLIENTS / 2 {
                     operator.ask(&["CONFIG", "SET", "io-threads", threads]);
@@ -187,7 +171,7 @@ fn connections_move_between_threads_and_lose_nothing() {
                 }
                 assert_eq!(client.receive().as_integer(), Some(count));
             }
-            ((most_watched(&server) >= CLIENTS) == is_gathered).then_some(())
+            (most_watched(&server) >= CLIENTS) == is_gathered
         });
     }
 }
@@ -209,9 +193,9 @@ fn output_that_waits_in_a_thread_counts_for_its_client() {
     wait_for("output to be counted twice", || {
         other.ask(&["PUBLISH", "news", &message]);
         published += 1;
-        sent += request(&[b"message", b"news", message.as_bytes()]).len();
+        sent += request(&["message", "news", &message]).len();
         let line = other.text(&list);
-        (field(&line, " tot-net-out=") + field(&line, " omem=") > sent).then_some(())
+        field(&line, " tot-net-out=") + field(&line, " omem=") > sent
     });
     for _ in 0..published {
         slow.receive();

@@ -1,22 +1,13 @@
 //! With `io-threads`, `kill -9` loses no write that was acknowledged.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::harness::{Client, Server, wait_for};
+use crate::harness::{Client, Server, request, wait_for};
+use crate::io_threads::THREADS;
 
 const KILLS: u64 = 30;
 const WRITERS: usize = 6;
 const PIPELINE: usize = 16;
-const THREADS: [&str; 6] = [
-    "--io-threads",
-    "4",
-    "--io-threads-always-active",
-    "yes",
-    "--save",
-    "",
-];
 
 fn key(writer: usize) -> String {
     format!("counter:{writer}")
@@ -24,9 +15,7 @@ fn key(writer: usize) -> String {
 
 /// Increments a counter in pipelines until the connection closes. Returns the last reply.
 fn increment(mut client: Client, writer: usize, replies: &AtomicU64) -> u64 {
-    let mut request = Vec::new();
-    shoal_resp::write_command(&mut request, &[b"INCR", key(writer).as_bytes()]);
-    let request = request.repeat(PIPELINE);
+    let request = request(&["INCR", &key(writer)]).repeat(PIPELINE);
     let mut acknowledged = 0;
     while client.try_send(&request) {
         for _ in 0..PIPELINE {
@@ -51,9 +40,7 @@ fn kill_under_load(server: &mut Server, round: u64) -> Vec<u64> {
             })
             .collect();
         let enough = 500 + 37 * round;
-        wait_for("writes", || {
-            (replies.load(Ordering::Relaxed) > enough).then_some(())
-        });
+        wait_for("writes", || replies.load(Ordering::Relaxed) > enough);
         server.kill();
         writers.into_iter().map(|it| it.join().unwrap()).collect()
     })
@@ -73,7 +60,7 @@ fn assert_nothing_lost(server: &Server, acknowledged: &[u64], round: u64) {
 #[test]
 fn kill_with_io_threads_loses_nothing_from_the_aof() {
     let aof = ["--appendonly", "yes", "--appendfsync", "no"];
-    let mut server = Server::start(&[&THREADS[..], &aof].concat());
+    let mut server = Server::start(&[THREADS, &aof].concat());
     for round in 0..KILLS {
         let acknowledged = kill_under_load(&mut server, round);
         server.restart();
@@ -83,7 +70,7 @@ fn kill_with_io_threads_loses_nothing_from_the_aof() {
 
 #[test]
 fn kill_with_io_threads_loses_nothing_on_the_promoted_replica() {
-    let options = [&THREADS[..], &["--repl-diskless-sync-delay", "0"]].concat();
+    let options = [THREADS, &["--repl-diskless-sync-delay", "0"]].concat();
     let (mut primary, mut replica) = (Server::start(&options), Server::start(&options));
     for round in 0..KILLS {
         let mut client = replica.client();
@@ -94,9 +81,7 @@ fn kill_with_io_threads_loses_nothing_on_the_promoted_replica() {
         assert_eq!(writer.patient().number(&["WAIT", "1", "0"]), 1);
 
         let acknowledged = kill_under_load(&mut primary, round);
-        client.wait_until(&["INFO", "replication"], |info| {
-            info.contains("master_link_status:down")
-        });
+        client.wait_for_text(&["INFO", "replication"], "master_link_status:down");
         client.text(&["REPLICAOF", "NO", "ONE"]);
         assert_nothing_lost(&replica, &acknowledged, round);
         primary.restart();

@@ -3,8 +3,6 @@
 //!
 //! A hundred kills by default; `SHOAL_KILL_RUNS=1000` shares so many among the same kinds.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -68,7 +66,7 @@ impl Writers {
 
     fn wait_for(&self, more: usize) {
         let goal = self.progress() + more;
-        wait_for("writes", || (self.progress() >= goal).then_some(()));
+        wait_for("writes", || self.progress() >= goal);
     }
 
     /// They end with the server.
@@ -164,7 +162,7 @@ fn always_loses_nothing_that_was_acknowledged() {
 #[test]
 fn a_rewrite_and_its_manifest_may_be_interrupted_anywhere() {
     let (mut server, counts) = (logged("always"), counts());
-    let directory = server.home.path().join("appendonlydir");
+    let directory = server.file("appendonlydir");
     for round in 0..rounds(25) {
         let writers = Writers::start(&server, &counts);
         writers.wait_for(5);
@@ -174,9 +172,7 @@ fn a_rewrite_and_its_manifest_may_be_interrupted_anywhere() {
             // Right away, during the rewrite, and as soon as the directory changes: that is when the files are exchanged.
             0 => {}
             1 => writers.wait_for(1 + (round % 11) as usize),
-            _ => wait_for("another set of files", || {
-                (files_in(&directory) != before).then_some(())
-            }),
+            _ => wait_for("another set of files", || files_in(&directory) != before),
         }
         let killed = kill(&mut server, writers);
         check(&server, &counts, killed, &format!("round {round}"));
@@ -229,7 +225,7 @@ fn a_snapshot_that_is_interrupted_leaves_the_one_before() {
     for n in 0..2000 {
         client.text(&["SET", &format!("bulk:{n}"), "value"]);
     }
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&["SAVE"]);
     let mut saved = Instant::now();
     for round in 0..rounds(20) {
         let writers = Writers::start(&server, &counts);
@@ -240,9 +236,7 @@ fn a_snapshot_that_is_interrupted_leaves_the_one_before() {
             // This one is the one before for those that follow.
             let begun = Instant::now();
             client.text(&["BGSAVE"]);
-            client.wait_until(&["INFO", "persistence"], |info| {
-                info.contains("rdb_bgsave_in_progress:0")
-            });
+            client.wait_for_text(&["INFO", "persistence"], "rdb_bgsave_in_progress:0");
             saved = begun;
         } else {
             client.text(&["CONFIG", "SET", "rdb-key-save-delay", "100"]);
@@ -292,9 +286,7 @@ fn add_slots(server: &mut Server, from: u64, until_killed: u64) -> (u64, u64) {
             shared.lock().unwrap().0 = slot + 1;
         }
     });
-    wait_for("slots", || {
-        (reached.lock().unwrap().0 >= from + until_killed).then_some(())
-    });
+    wait_for("slots", || reached.lock().unwrap().0 >= from + until_killed);
     server.kill();
     thread.join().unwrap();
     *reached.lock().unwrap()

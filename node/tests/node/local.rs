@@ -1,7 +1,6 @@
 //! `shoal local`: the first thing anybody tries.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
@@ -122,7 +121,7 @@ fn what_happens_is_told_and_nodes_come_back() {
     writeln!(typed, "k {first}").unwrap();
     wait(&format!("{first} ended: "));
     let told = wait(&format!(" took over from {first} after "));
-    assert!(told.contains("; slots 0-5460 were away for "), "{told}");
+    assert_contains!(told, "; slots 0-5460 were away for ");
 
     let conf = home.path().join(first.to_string()).join("redis.conf");
     let _by_hand = Killed(Command::new(shoal()).arg(conf).spawn().unwrap());

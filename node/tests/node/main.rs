@@ -1,5 +1,14 @@
 //! Real processes, started, used and ended. One program for all of them: they wait more than they work, so they run side by side.
 
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
+
+/// Asserts that a text contains a part, and prints the text if it does not.
+macro_rules! assert_contains {
+    ($text:expr, $part:expr) => {
+        assert!($text.contains($part), "{:?} is not in: {}", $part, $text)
+    };
+}
+
 mod harness;
 
 mod append_only;

@@ -1,7 +1,5 @@
 //! What the pages name exists: files and headings, subcommands and their options, commands, options of redis.conf, lines of the log.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

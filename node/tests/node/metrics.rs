@@ -1,7 +1,5 @@
 //! `metrics-port`: what Prometheus and probes are told.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -121,7 +119,7 @@ fn a_cluster_is_in_the_metrics_and_passwords_do_not_matter() {
     let mut client = server.client();
     client.ask(&["AUTH", "secret"]);
     // No other client may come now, and metrics are all the more wanted.
-    assert_eq!(client.text(&["CONFIG", "SET", "maxclients", "1"]), "OK");
+    client.ok(&["CONFIG", "SET", "maxclients", "1"]);
     let (status, page) = get(port, "/metrics");
     assert_eq!(status, 200);
     for sample in [
@@ -141,10 +139,7 @@ fn probes_tell_a_node_that_loads_from_one_that_serves() {
     let port = free_port();
     let server = Server::start(&["--enable-debug-command", "yes"]);
     let mut client = server.client();
-    assert_eq!(
-        client.text(&["CONFIG", "SET", "metrics-port", &port.to_string()]),
-        "OK"
-    );
+    client.ok(&["CONFIG", "SET", "metrics-port", &port.to_string()]);
     assert_eq!(get(port, "/health"), (200, "ok\n".into()));
     assert_eq!(get(port, "/ready"), (200, "ok\n".into()));
     assert_eq!(get(port, "/other").0, 404);
@@ -162,7 +157,7 @@ fn probes_tell_a_node_that_loads_from_one_that_serves() {
     assert_eq!(client.patient().receive().as_bytes(), Some(&b"OK"[..]));
 
     let mut client = server.client();
-    assert_eq!(client.text(&["CONFIG", "SET", "metrics-port", "0"]), "OK");
+    client.ok(&["CONFIG", "SET", "metrics-port", "0"]);
     assert!(TcpStream::connect(("127.0.0.1", port)).is_err());
 }
 
@@ -232,25 +227,14 @@ fn metrics_after_failover_migration_and_script_error_are_valid() {
         "latency-tracking-info-percentiles 50 50 99",
     ]);
     let nodes = &cluster.nodes;
-    assert_eq!(nodes[3].text(&["CLUSTER", "FAILOVER"]), "OK");
-    wait_long("the failover", || nodes[0].is_replica().then_some(()));
+    nodes[3].ok(&["CLUSTER", "FAILOVER"]);
+    wait_long("the failover", || nodes[0].is_replica());
     cluster.wait_until_healthy();
 
-    let (key, slot, target) = ("foo", "12182", nodes[1].id());
-    assert_eq!(nodes[2].text(&["SET", key, "1"]), "OK");
-    let migrate = [
-        "CLUSTER",
-        "MIGRATESLOTS",
-        "SLOTSRANGE",
-        slot,
-        slot,
-        "NODE",
-        &target,
-    ];
-    assert_eq!(nodes[2].text(&migrate), "OK");
-    wait_long("the migration", || {
-        (nodes[1].text(&["GET", key]) == "1").then_some(())
-    });
+    let (key, slot) = ("foo", "12182");
+    nodes[2].ok(&["SET", key, "1"]);
+    assert_eq!(nodes[2].migrate_slots(slot, slot, &nodes[1]), "OK");
+    wait_long("the migration", || nodes[1].text(&["GET", key]) == "1");
 
     let mut pages = String::new();
     for node in nodes {
@@ -259,15 +243,11 @@ fn metrics_after_failover_migration_and_script_error_are_valid() {
             assert!(node.text(&["EVAL", &script, "0"]).ends_with(" text"));
         }
         let port = free_port();
-        let enable = ["CONFIG", "SET", "metrics-port", &port.to_string()];
-        assert_eq!(node.text(&enable), "OK");
+        node.ok(&["CONFIG", "SET", "metrics-port", &port.to_string()]);
         let (status, page) = get(port, "/metrics");
         assert_eq!(status, 200);
         assert_valid(&page);
-        assert!(
-            page.contains("\nredis_errors_total{err=\"a_b_c\"} 1\n"),
-            "{page}"
-        );
+        assert_contains!(page, "\nredis_errors_total{err=\"a_b_c\"} 1\n");
         pages += &page;
     }
     assert!(pages.contains("\nredis_cluster_stats_messages_auth_req_sent "));
@@ -297,15 +277,15 @@ fn metrics_port_ignores_renames_pauses_and_busy_scripts() {
     let mut script = server.client();
     script.send(b"EVAL \"while true do end\" 0\r\n");
     wait_for("the script to become busy", || {
-        get(port, "/ready").1.starts_with("BUSY ").then_some(())
+        get(port, "/ready").1.starts_with("BUSY ")
     });
     assert_complete();
     let mut client = server.client();
-    assert_eq!(client.text(&["SCRIPT", "KILL"]), "OK");
+    client.ok(&["SCRIPT", "KILL"]);
     script.receive();
 
-    assert_eq!(client.text(&["CONFIG", "RESETSTAT"]), "OK");
-    assert_eq!(client.text(&["CLIENT", "PAUSE", "600000", "ALL"]), "OK");
+    client.ok(&["CONFIG", "RESETSTAT"]);
+    client.ok(&["CLIENT", "PAUSE", "600000", "ALL"]);
     assert_eq!(get(port, "/ready").0, 200);
     assert_complete();
 }

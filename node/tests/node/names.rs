@@ -1,7 +1,5 @@
 //! Nodes that have moved while nobody ran find each other by names.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use crate::harness::cluster::{Cluster, Node};
 use crate::harness::shoal;
 
@@ -14,7 +12,7 @@ fn move_all(cluster: &mut Cluster) {
         node.kill();
         let path = node.file("nodes.conf");
         let text = std::fs::read_to_string(&path).unwrap();
-        assert!(text.contains("127.0.0.1:"), "{text}");
+        assert_contains!(text, "127.0.0.1:");
         std::fs::write(&path, text.replace("127.0.0.1:", &format!("{ELSEWHERE}:"))).unwrap();
     }
     for node in &mut cluster.nodes {
@@ -41,10 +39,8 @@ fn seeds_and_meet_take_names() {
     let lines = ["bind 127.0.0.1", "cluster-node-timeout 5000"];
     let nodes: Vec<Node> = (0..2).map(|_| Node::start(shoal(), &lines)).collect();
     let port = nodes[1].port.to_string();
-    let met = nodes[0].text(&["CLUSTER", "MEET", "localhost", &port]);
-    assert_eq!(met, "OK");
-    let slots = nodes[0].text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    assert_eq!(slots, "OK");
+    nodes[0].ok(&["CLUSTER", "MEET", "localhost", &port]);
+    nodes[0].ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     let mut cluster = Cluster { nodes };
     cluster.wait_until_healthy();
 
@@ -54,11 +50,10 @@ fn seeds_and_meet_take_names() {
         .map(|node| format!("localhost:{}", node.port))
         .collect();
     for node in &cluster.nodes {
-        let set = node.text(&["CONFIG", "SET", "cluster-seeds", &seeds.join(" ")]);
-        assert_eq!(set, "OK");
-        assert_eq!(node.text(&["CONFIG", "REWRITE"]), "OK");
+        node.ok(&["CONFIG", "SET", "cluster-seeds", &seeds.join(" ")]);
+        node.ok(&["CONFIG", "REWRITE"]);
         let refused = node.text(&["CONFIG", "SET", "cluster-seeds", "a:b"]);
-        assert!(refused.contains("'a:b' is no host"), "{refused}");
+        assert_contains!(refused, "'a:b' is no host");
     }
     move_all(&mut cluster);
     let view = cluster.wait_until_healthy();

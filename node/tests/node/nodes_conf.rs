@@ -2,8 +2,6 @@
 //!
 //! Every seventh byte is tried, and the ends of the lines; `SHOAL_EVERY_BYTE=1` tries all of them.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::fs;
 use std::path::Path;
 
@@ -23,18 +21,18 @@ fn lived() -> Server {
     let mut server = Server::start_node(&WORDS);
     let mut client = server.client();
     client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_until(&["SET", "key", "value"], |answer| answer == "OK");
+    client.wait_for_reply(&["SET", "key", "value"], "OK");
     client.send(b"SHUTDOWN\r\n");
     server.wait_for_end();
     server
 }
 
-/// What it says when it refuses to start there.
-fn start_fails(home: &Path) -> String {
+/// Starts a cluster node that must refuse to run in `home`, and returns its log.
+pub(crate) fn failed_node_start(home: &Path, options: &[&str]) -> String {
     let port = free_port().to_string();
     let home = home.to_str().unwrap();
     let node = ["--dir", home, "--port", &port, "--cluster-enabled", "yes"];
-    let output = run(&shoal(), &[&node[..], &WORDS].concat());
+    let output = run(&shoal(), &[&node[..], options].concat());
     assert!(!output.status.success());
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -48,11 +46,11 @@ fn is_tried(whole: &[u8], len: usize) -> bool {
 #[test]
 fn is_refused_wherever_it_is_cut() {
     let mut server = lived();
-    let path = server.home.path().join("nodes.conf");
+    let path = server.file("nodes.conf");
     let whole = fs::read(&path).unwrap();
     for len in (1..whole.len()).filter(|len| is_tried(&whole, *len)) {
         fs::write(&path, &whole[..len]).unwrap();
-        let said = start_fails(server.home.path());
+        let said = failed_node_start(server.home.path(), &WORDS);
         let line = 1 + whole[..len - 1]
             .iter()
             .filter(|byte| **byte == b'\n')
@@ -65,20 +63,17 @@ fn is_refused_wherever_it_is_cut() {
     fs::write(&path, &whole).unwrap();
     server.restart();
     let mut client = server.client();
-    client.wait_until(&["GET", "key"], |answer| answer == "value");
+    client.wait_for_reply(&["GET", "key"], "value");
 }
 
 /// As with redis-server: a first start that was interrupted leaves such a file.
 #[test]
 fn without_a_byte_it_belongs_to_a_new_node_which_keeps_its_data() {
     let mut server = lived();
-    fs::write(server.home.path().join("nodes.conf"), "").unwrap();
+    fs::write(server.file("nodes.conf"), "").unwrap();
     server.restart();
     let log = server.log();
-    assert!(
-        log.contains("nodes.conf is empty: starting as a new node"),
-        "{log}"
-    );
+    assert_contains!(log, "nodes.conf is empty: starting as a new node");
     let mut client = server.client();
-    client.wait_until(&["GET", "key"], |answer| answer == "value");
+    client.wait_for_reply(&["GET", "key"], "value");
 }

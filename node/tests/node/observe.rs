@@ -1,10 +1,8 @@
 //! Looking at a cluster: `shoal doctor`, `shoal top`.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::process::{Command, Stdio};
 
-use crate::harness::cluster::{Cluster, Node};
+use crate::harness::cluster::Cluster;
 use crate::harness::peers::peers;
 use crate::harness::{Server, free_port, output_text, shoal, wait_for};
 
@@ -22,7 +20,7 @@ fn the_doctor_says_what_is_wrong_and_when_it_is_over() {
     let (first, address) = (cluster.nodes[0].address(), cluster.nodes[5].address());
     let (code, said) = run(&["doctor", &first]);
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("Nothing is wrong"), "{said}");
+    assert_contains!(said, "Nothing is wrong");
 
     let bare = cluster.nodes[2].address();
     cluster.nodes[5].kill();
@@ -30,11 +28,8 @@ fn the_doctor_says_what_is_wrong_and_when_it_is_over() {
         let (code, said) = run(&["doctor", &first]);
         (code == Some(1) && said.contains("majority")).then_some(said)
     });
-    assert!(said.contains(&address), "{said}");
-    assert!(
-        said.contains(&format!("No replica could take over from {bare}")),
-        "{said}"
-    );
+    assert_contains!(said, &address);
+    assert_contains!(said, &format!("No replica could take over from {bare}"));
 }
 
 #[test]
@@ -42,30 +37,29 @@ fn the_doctor_says_why_it_cannot_ask() {
     let nobody = format!("127.0.0.1:{}", free_port());
     let (code, said) = run(&["doctor", &nobody]);
     assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains(&format!("{nobody}: ")), "{said}");
+    assert_contains!(said, &format!("{nobody}: "));
 
     let single = Server::start(&[]);
     let (code, said) = run(&["doctor", &format!(":{}", single.port)]);
     assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("cluster-enabled yes"), "{said}");
+    assert_contains!(said, "cluster-enabled yes");
 
     let closed = Server::start_node(&["--requirepass", "secret"]);
     let (code, said) = run(&["doctor", &format!(":{}", closed.port)]);
     assert_eq!(code, Some(2), "{said}");
-    assert!(said.contains("REDISCLI_AUTH"), "{said}");
+    assert_contains!(said, "REDISCLI_AUTH");
     let (code, said) = run(&["doctor", &format!(":{}", closed.port), "-a", "secret"]);
     assert_eq!(code, Some(1), "{said}");
-    assert!(said.contains("16384 slots have no owner"), "{said}");
+    assert_contains!(said, "16384 slots have no owner");
 }
 
 #[test]
 fn top_prints_every_family() {
     for peer in peers() {
-        let start = || Node::start(peer.program.clone(), &["cluster-node-timeout 2000"]);
-        let cluster = Cluster::form((0..6).map(|_| start()).collect());
+        let cluster = Cluster::start_program(&peer.program, &["cluster-node-timeout 2000"]);
         let (code, said) = run(&["top", &cluster.nodes[0].address()]);
         assert_eq!(code, Some(0), "{}: {said}", peer.name);
-        assert!(said.contains("6 nodes, 16384 of 16384 slots"), "{said}");
+        assert_contains!(said, "6 nodes, 16384 of 16384 slots");
         for node in &cluster.nodes {
             let row = said
                 .lines()

@@ -1,20 +1,15 @@
 //! Data moves between ours and every peer, both ways: in files and logs, by replication, key by key, and within one cluster.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::print_stdout,
-    reason = "a test may fail, and says how far it came"
-)]
+#![allow(clippy::print_stdout, reason = "prints its progress")]
 
 mod older_replicas;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::harness::cluster::{Cluster, Line, Node, run_to_end, wait_long};
+use crate::harness::cli::reshard;
+use crate::harness::cluster::{Cluster, Line, Node, wait_long};
 use crate::harness::dataset::{change, change_timed, contents, fill, fill_timed};
-use crate::harness::load::{ClusterClient, Outcome, keys_in};
+use crate::harness::load::keys_in;
 use crate::harness::peers::{Peer, peers};
 use crate::harness::{Server, shoal, text_of, tool, wait_for_long};
 
@@ -44,20 +39,18 @@ const WAYS: [(&str, Way); 4] = [
 fn assert_equal(from: &Server, to: &Server) {
     let (mut from, mut to) = (from.client().patient(), to.client().patient());
     // Fields of hashes may still be about to go.
-    wait_for_long("the same data", || {
-        (contents(&mut to) == contents(&mut from)).then_some(())
-    });
+    wait_for_long("the same data", || contents(&mut to) == contents(&mut from));
 }
 
 fn by_snapshot(from: &Server, to: &Path) {
-    assert_eq!(from.client().patient().text(&["SAVE"]), "OK");
+    from.client().patient().ok(&["SAVE"]);
     assert_equal(from, &Server::start_on(to, &WORDS, from.home.path()));
 }
 
 /// A base in the form of a snapshot, and commands behind it.
 fn by_log(from: &Server, to: &Path) {
     let mut client = from.client().patient();
-    assert_eq!(client.text(&["CONFIG", "SET", "appendonly", "yes"]), "OK");
+    client.ok(&["CONFIG", "SET", "appendonly", "yes"]);
     let idle = [
         "aof_enabled:1",
         "aof_rewrite_in_progress:0",
@@ -65,23 +58,23 @@ fn by_log(from: &Server, to: &Path) {
     ];
     wait_for_long("the base of the log", || {
         let info = client.text(&["INFO", "persistence"]);
-        idle.iter().all(|line| info.contains(line)).then_some(())
+        idle.iter().all(|line| info.contains(line))
     });
     change(&mut client, "log");
     change_timed(&mut client, "log");
     let words = [&WORDS[..], &["--appendonly", "yes"]].concat();
     assert_equal(from, &Server::start_on(to, &words, from.home.path()));
-    assert_eq!(client.text(&["CONFIG", "SET", "appendonly", "no"]), "OK");
+    client.ok(&["CONFIG", "SET", "appendonly", "no"]);
 }
 
 /// A copy, and the stream behind it.
 fn by_replication(from: &Server, to: &Path) {
     let copy = Server::start_program(to, &WORDS);
     let (mut client, port) = (copy.client().patient(), from.port.to_string());
-    assert_eq!(client.text(&["REPLICAOF", "127.0.0.1", &port]), "OK");
+    client.ok(&["REPLICAOF", "127.0.0.1", &port]);
     wait_for_long("the copy", || {
         let info = client.text(&["INFO", "replication"]);
-        info.contains("master_link_status:up").then_some(())
+        info.contains("master_link_status:up")
     });
     change(&mut from.client().patient(), "stream");
     change_timed(&mut from.client().patient(), "stream");
@@ -92,7 +85,7 @@ fn by_migration(from: &Server, to: &Path) {
     let target = Server::start_program(to, &WORDS);
     let mut client = from.client().patient();
     for words in [&["SELECT", "3"][..], &["FLUSHDB"], &["SELECT", "0"]] {
-        assert_eq!(client.text(words), "OK");
+        client.ok(words);
     }
     // Ours is to find out by itself what the other server reads.
     client.text(&["CONFIG", "SET", "encoding-version", "7.2"]);
@@ -110,7 +103,7 @@ fn by_migration(from: &Server, to: &Path) {
         "KEYS",
     ];
     words.extend(keys.iter().map(String::as_str));
-    assert_eq!(client.text(&words), "OK");
+    client.ok(&words);
     assert_equal(from, &target);
 }
 
@@ -127,13 +120,13 @@ fn there_and_back(peer: &Peer) {
     let theirs = Server::start_program(&peer.program, &WORDS);
     fill(&mut theirs.client().patient());
     fill_timed(&mut theirs.client().patient());
-    assert_eq!(theirs.client().patient().text(&["SAVE"]), "OK");
+    theirs.client().patient().ok(&["SAVE"]);
     let copy = Server::start_on(&ours, &WORDS, theirs.home.path());
     assert_equal(&theirs, &copy);
     if is_valkey(peer) {
         // Whom files are for nobody can know.
-        let words = ["CONFIG", "SET", "encoding-version", "9.0"];
-        assert_eq!(copy.client().text(&words), "OK");
+        copy.client()
+            .ok(&["CONFIG", "SET", "encoding-version", "9.0"]);
     }
     std::thread::scope(|scope| {
         scope.spawn(|| all_ways(&format!("{} to ours", peer.name), &theirs, &ours));
@@ -184,26 +177,18 @@ fn still_life(peer: &Peer) -> Vec<[Vec<String>; 2]> {
     all
 }
 
-fn ask(client: &mut ClusterClient, words: &[String]) -> String {
-    let text: Vec<&str> = words.iter().map(String::as_str).collect();
-    match client.ask(&words[1], &text) {
-        Outcome::Answer(frame, _) => text_of(&frame),
-        other => panic!("{words:?}: {other:?}"),
-    }
-}
-
 /// Two primaries, ours and theirs, each with a replica of the other kind.
 fn one_cluster(peer: &Peer, cli: &Path) {
     let programs = [shoal(), peer.program.clone(), peer.program.clone(), shoal()];
     let nodes = programs.map(|program: PathBuf| Node::start(program, &LINES));
     let mut cluster = Cluster::form(nodes.into());
-    let mut client = ClusterClient::new(cluster.nodes.iter().map(Node::address).collect());
+    let mut client = cluster.client();
     let picture = still_life(peer);
     for [make, _] in &picture {
-        assert!(!ask(&mut client, make).starts_with('-'), "{make:?}");
+        assert!(!client.text(make).starts_with('-'), "{make:?}");
     }
     let mut look = || -> Vec<String> {
-        let answers = picture.iter().map(|[_, read]| ask(&mut client, read));
+        let answers = picture.iter().map(|[_, read]| client.text(read));
         answers.collect()
     };
     let before = look();
@@ -212,9 +197,9 @@ fn one_cluster(peer: &Peer, cli: &Path) {
         println!("one cluster with {}: {replica} takes over", peer.name);
         let [old, new] = [primary, replica].map(|index: usize| &cluster.nodes[index]);
         assert_copied(old, new);
-        assert_eq!(new.text(&["CLUSTER", "FAILOVER"]), "OK");
+        new.ok(&["CLUSTER", "FAILOVER"]);
         wait_long("the old primary to follow", || {
-            (!new.is_replica() && old.is_synced_replica()).then_some(())
+            !new.is_replica() && old.is_synced_replica()
         });
     }
     cluster.wait_until_healthy();
@@ -234,15 +219,6 @@ fn one_cluster(peer: &Peer, cli: &Path) {
     }
 }
 
-fn reshard(cli: &Path, from: &Node, to: &Node, slots: u16) {
-    let mut command = Command::new(cli);
-    command.args(["--cluster", "reshard", &from.address(), "--cluster-yes"]);
-    command.args(["--cluster-from", &from.id(), "--cluster-to", &to.id()]);
-    command.args(["--cluster-slots", &slots.to_string()]);
-    let (succeeded, text) = run_to_end(command);
-    assert!(succeeded && !text.contains("[ERR]"), "{text}");
-}
-
 /// A primary that ends names ours as its successor. The others elect it, so there have to be three primaries: the second node
 /// becomes one, with a slot.
 fn hand_over_at_the_end(cluster: &mut Cluster, cli: &Path) {
@@ -250,8 +226,8 @@ fn hand_over_at_the_end(cluster: &mut Cluster, cli: &Path) {
         panic!("there are four nodes");
     };
     let port = other.port.to_string();
-    assert_eq!(third.text(&["CLUSTER", "RESET"]), "OK");
-    assert_eq!(third.text(&["CLUSTER", "MEET", "127.0.0.1", &port]), "OK");
+    third.ok(&["CLUSTER", "RESET"]);
+    third.ok(&["CLUSTER", "MEET", "127.0.0.1", &port]);
     // They may differ about its epoch until it has a slot.
     let slots = |node: &Node| {
         let view = node.view()?;
@@ -262,22 +238,20 @@ fn hand_over_at_the_end(cluster: &mut Cluster, cli: &Path) {
     wait_long("all to know the third primary", || {
         let seen = slots(third).filter(|seen| seen.len() == 4);
         let mut nodes = cluster.nodes.iter();
-        (seen.is_some() && nodes.all(|node| slots(node) == seen)).then_some(())
+        seen.is_some() && nodes.all(|node| slots(node) == seen)
     });
     reshard(cli, other, third, 1);
     cluster.wait_until_healthy();
     old.client().send(b"SHUTDOWN FAILOVER\r\n");
-    wait_long("ours to take over", || (!heir.is_replica()).then_some(()));
+    heir.wait_until_promoted();
     cluster.nodes[2].wait_for_end();
     let log = cluster.nodes[2].log();
-    assert!(log.contains("Perform auto failover to replica"), "{log}");
+    assert_contains!(log, "Perform auto failover to replica");
 }
 
 fn assert_copied(primary: &Node, replica: &Node) {
     let look = |node: &Node| contents(&mut node.client());
-    wait_long("the copy to be equal", || {
-        (look(primary) == look(replica)).then_some(())
-    });
+    wait_long("the copy to be equal", || look(primary) == look(replica));
 }
 
 #[test]

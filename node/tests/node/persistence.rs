@@ -1,8 +1,6 @@
 //! Snapshots in files, with real processes: they survive a kill, are read by redis-server and written by it, and what is
 //! damaged is never taken for empty.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::path::Path;
 
 use crate::harness::dataset::{digest, fill};
@@ -16,9 +14,7 @@ fn start(words: &[&str]) -> Server {
 
 fn save_in_background(client: &mut Client) {
     assert_eq!(client.text(&["BGSAVE"]), "Background saving started");
-    client.wait_until(&["INFO", "persistence"], |info| {
-        info.contains("rdb_bgsave_in_progress:0")
-    });
+    client.wait_for_text(&["INFO", "persistence"], "rdb_bgsave_in_progress:0");
 }
 
 #[test]
@@ -29,7 +25,7 @@ fn what_is_saved_survives_a_kill() {
     let before = digest(&mut client);
     for save in [true, false] {
         match save {
-            true => assert_eq!(client.text(&["SAVE"]), "OK"),
+            true => client.ok(&["SAVE"]),
             false => save_in_background(&mut client),
         }
         server.kill();
@@ -58,17 +54,17 @@ fn files_go_to_redis_server_and_back() {
     let mut their_client = theirs.client();
     fill(&mut their_client);
     let expected = digest(&mut their_client);
-    assert_eq!(their_client.text(&["SAVE"]), "OK");
+    their_client.ok(&["SAVE"]);
     let mut ours = start(&[]);
-    load(&mut ours, &theirs.home.path().join("dump.rdb"));
+    load(&mut ours, &theirs.file("dump.rdb"));
     let mut our_client = ours.client();
     assert_eq!(digest(&mut our_client), expected);
     for option in ["rdbcompression", "rdbchecksum"] {
         // One of them cannot be changed while the server runs; then it stays as it is.
         our_client.text(&["CONFIG", "SET", option, "no"]);
-        assert_eq!(our_client.text(&["SAVE"]), "OK");
+        our_client.ok(&["SAVE"]);
         let mut back = Server::start_program(&redis, &DEBUG);
-        load(&mut back, &ours.home.path().join("dump.rdb"));
+        load(&mut back, &ours.file("dump.rdb"));
         assert_eq!(digest(&mut back.client()), expected);
     }
 }
@@ -76,7 +72,7 @@ fn files_go_to_redis_server_and_back() {
 /// Starts a server again with another file.
 fn load(server: &mut Server, file: &Path) {
     server.kill();
-    std::fs::copy(file, server.home.path().join("dump.rdb")).unwrap();
+    std::fs::copy(file, server.file("dump.rdb")).unwrap();
     server.restart();
 }
 
@@ -85,7 +81,7 @@ fn a_kill_in_the_middle_of_saving_leaves_the_old_file() {
     let mut server = start(&[]);
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "5000", "key", "200"]);
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&["SAVE"]);
     let saved = digest(&mut client);
     client.text(&["SET", "new", "value"]);
     client.text(&["CONFIG", "SET", "rdb-key-save-delay", "1000"]);
@@ -109,16 +105,16 @@ fn a_damaged_file_is_named_and_ends_the_start() {
     let mut server = start(&[]);
     let mut client = server.client();
     fill(&mut client);
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&["SAVE"]);
     server.kill();
-    let path = server.home.path().join("dump.rdb");
+    let path = server.file("dump.rdb");
     let whole = std::fs::read(&path).unwrap();
     for len in [0, 5, 100, whole.len() / 2, whole.len() - 1] {
         std::fs::write(&path, &whole[..len]).unwrap();
         let mut damaged =
             Server::start_silently(&shoal(), &["--dir", &server.home.path().to_string_lossy()]);
         assert_eq!(damaged.wait_for_end().code(), Some(1), "{len}");
-        let log = std::fs::read_to_string(server.home.path().join("log.txt")).unwrap();
+        let log = std::fs::read_to_string(server.file("log.txt")).unwrap();
         let last: Vec<&str> = log.lines().rev().take(3).collect();
         assert!(
             last[0].contains("Terminating server after rdb file reading failure."),
@@ -137,25 +133,21 @@ fn a_damaged_file_is_named_and_ends_the_start() {
 fn a_signal_saves_and_does_not_end_what_cannot_be_saved() {
     let mut server = start(&["--save", "3600 1", "--enable-protected-configs", "yes"]);
     let mut client = server.client();
-    assert_eq!(client.text(&["SET", "a", "b"]), "OK");
+    client.ok(&["SET", "a", "b"]);
     let before = digest(&mut client);
-    server.signal("TERM");
-    assert!(server.wait_for_end().success());
+    server.terminate();
     server.restart();
     client = server.client();
     assert_eq!(digest(&mut client), before);
-    let gone = server.home.path().join("gone");
+    let gone = server.file("gone");
     std::fs::create_dir(&gone).unwrap();
-    let log = server.home.path().join("log.txt");
-    assert_eq!(
-        client.text(&["CONFIG", "SET", "dir", &gone.to_string_lossy()]),
-        "OK"
-    );
+    let log = server.file("log.txt");
+    client.ok(&["CONFIG", "SET", "dir", &gone.to_string_lossy()]);
     std::fs::remove_dir_all(&gone).unwrap();
     assert_eq!(client.text(&["SAVE"]), "-ERR");
     server.signal("TERM");
     // The log of a directory that is gone is gone too, so the server is asked.
-    client.wait_until(&["SET", "still", "here"], |reply| reply == "OK");
+    client.wait_for_reply(&["SET", "still", "here"], "OK");
     assert!(log.exists());
     // Whoever asks while the signal's attempt is still failing is refused together with it.
     while client.try_send(b"SHUTDOWN NOSAVE\r\n") && client.try_receive().is_some() {}
@@ -178,9 +170,9 @@ fn a_full_disk_is_survived() {
     let reply = client.text(&["SET", "a", "b"]);
     assert!(reply.starts_with("-MISCONF "), "{reply}");
     client.text(&["CONFIG", "SET", "stop-writes-on-bgsave-error", "no"]);
-    assert_eq!(client.text(&["FLUSHALL"]), "OK");
+    client.ok(&["FLUSHALL"]);
     client.text(&["CONFIG", "SET", "stop-writes-on-bgsave-error", "yes"]);
-    client.wait_until(&["SET", "a", "b"], |reply| reply == "OK");
+    client.wait_for_reply(&["SET", "a", "b"], "OK");
     save_in_background(&mut client);
     assert_eq!(client.info("rdb_last_bgsave_status"), "ok");
     server.kill();
@@ -206,7 +198,7 @@ fn clients_are_answered_while_data_is_loaded() {
     let mut server = start(&["--key-load-delay", "1000"]);
     let mut client = server.client();
     client.text(&["DEBUG", "POPULATE", "3000", "key", "100"]);
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&["SAVE"]);
     server.kill();
     server.restart_silently();
     let mut client = wait_for("the server to accept", || Client::try_connect(server.port));
@@ -217,9 +209,7 @@ fn clients_are_answered_while_data_is_loaded() {
     assert_eq!(client.info("loading"), "1");
     assert_ne!(client.info("loading_total_bytes"), "");
     // A pause for each key: on a busy machine they take longer than they are.
-    wait_for_long("the end of the load", || {
-        (client.text(&["PING"]) == "PONG").then_some(())
-    });
+    wait_for_long("the end of the load", || client.text(&["PING"]) == "PONG");
     assert_eq!(client.text(&["DBSIZE"]), "3000");
     assert_eq!(client.info("rdb_last_load_keys_loaded"), "3000");
 }
@@ -240,7 +230,7 @@ fn check_rdb_names_what_cannot_be_loaded() {
         "[info] 1 keys read",
         "'rdb-skip-unknown yes' loads the others",
     ] {
-        assert!(text.contains(part), "{text}");
+        assert_contains!(text, part);
     }
 }
 
@@ -249,14 +239,14 @@ fn check_rdb_tells_sound_from_damaged() {
     let server = start(&[]);
     let mut client = server.client();
     fill(&mut client);
-    assert_eq!(client.text(&["SAVE"]), "OK");
-    let path = server.home.path().join("dump.rdb");
+    client.ok(&["SAVE"]);
+    let path = server.file("dump.rdb");
     let check = |path: &Path| run(&shoal(), &["check-rdb", &path.to_string_lossy()]);
     let sound = check(&path);
     let text = String::from_utf8_lossy(&sound.stdout).into_owned();
     assert!(sound.status.success(), "{text}");
-    assert!(text.contains("RDB looks OK!"), "{text}");
-    assert!(text.contains("[info] 2 of type stream"), "{text}");
+    assert_contains!(text, "RDB looks OK!");
+    assert_contains!(text, "[info] 2 of type stream");
     let mut bytes = std::fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes.truncate(middle);
@@ -264,8 +254,5 @@ fn check_rdb_tells_sound_from_damaged() {
     let damaged = check(&path);
     let text = String::from_utf8_lossy(&damaged.stdout).into_owned();
     assert_eq!(damaged.status.code(), Some(1));
-    assert!(
-        text.contains("--- RDB ERROR DETECTED ---\n[offset "),
-        "{text}"
-    );
+    assert_contains!(text, "--- RDB ERROR DETECTED ---\n[offset ");
 }

@@ -1,7 +1,6 @@
 //! The process and the system it runs on: what that shows of it, beside redis-server, what it may lack, and the end.
 
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
 
 use std::fs::File;
 use std::path::Path;
@@ -136,13 +135,10 @@ fn directories_that_cannot_be_synced_are_good_enough() {
     ] {
         assert_eq!(client.text(words), answer, "{words:?}");
     }
-    client.wait_until(&["SET", "k", "v"], |answer| answer == "OK");
-    server.signal("TERM");
-    assert!(server.wait_for_end().success());
+    client.wait_for_reply(&["SET", "k", "v"], "OK");
+    server.terminate();
     server.restart();
-    server
-        .client()
-        .wait_until(&["GET", "k"], |answer| answer == "v");
+    server.client().wait_for_reply(&["GET", "k"], "v");
 }
 
 #[test]
@@ -175,12 +171,11 @@ fn a_node_ends_while_a_name_is_looked_up() {
     server.wait_until_ready();
     let mut client = server.client();
     client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
-    client.wait_until(&["SET", "k", "v"], |answer| answer == "OK");
+    client.wait_for_reply(&["SET", "k", "v"], "OK");
     client.send(b"MIGRATE slow.test 6379 k 0 60000\r\n");
-    let began = server.home.path().join("looking-up");
-    wait_for("the name to be looked up", || began.exists().then_some(()));
-    server.signal("TERM");
-    assert!(server.wait_for_end().success());
+    let began = server.file("looking-up");
+    wait_for("the name to be looked up", || began.exists());
+    server.terminate();
 }
 
 #[test]
@@ -188,9 +183,7 @@ fn who_starts_after_the_last_word_finds_everything_free() {
     let mut server = Server::start_node(&[]);
     let id = server.client().text(&["CLUSTER", "MYID"]);
     server.signal("TERM");
-    wait_for("the last word", || {
-        server.log().contains("bye bye").then_some(())
-    });
+    server.wait_for_log("bye bye");
     server.restart();
     assert_eq!(server.client().text(&["CLUSTER", "MYID"]), id);
 }
@@ -199,12 +192,10 @@ fn who_starts_after_the_last_word_finds_everything_free() {
 fn a_lock_that_is_about_to_go_is_waited_for() {
     let mut server = Server::start_node(&[]);
     server.kill();
-    let nodes = File::open(server.home.path().join("nodes.conf")).unwrap();
+    let nodes = File::open(server.file("nodes.conf")).unwrap();
     nodes.lock().unwrap();
     server.restart_silently();
-    wait_for("the node to wait", || {
-        server.log().contains("waiting up to 5 s").then_some(())
-    });
+    server.wait_for_log("waiting up to 5 s");
     drop(nodes);
     server.wait_until_ready();
 }
@@ -219,7 +210,7 @@ fn there_is_no_sentinel_and_that_is_said() {
         let output = run(&shoal(), words);
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1));
-        assert!(said.contains("Run the redis-sentinel of Redis"), "{said}");
+        assert_contains!(said, "Run the redis-sentinel of Redis");
     }
 }
 

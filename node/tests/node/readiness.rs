@@ -1,7 +1,5 @@
 //! `shoal ping` and `/ready` succeed only when it is safe to stop the next node.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
@@ -38,15 +36,14 @@ fn replica_without_data_or_link_is_not_ready() {
     };
     assert_only_alive();
 
-    let no_delay = ["CONFIG", "SET", "repl-diskless-sync-delay", "0"];
-    assert_eq!(primary.client().text(&no_delay), "OK");
+    primary
+        .client()
+        .ok(&["CONFIG", "SET", "repl-diskless-sync-delay", "0"]);
     assert!(ping(replica.port, &["--wait", "60"]).0);
     assert_eq!(get(metrics, "/ready").0, 200);
 
     primary.kill();
-    wait_for("the link to fail", || {
-        (get(metrics, "/ready").0 == 503).then_some(())
-    });
+    wait_for("the link to fail", || get(metrics, "/ready").0 == 503);
     assert_only_alive();
 }
 
@@ -60,7 +57,7 @@ fn replica_writing_its_first_aof_is_not_ready() {
     let mut replica = Server::start(&["--appendonly", "yes", "--rdb-key-save-delay", "200000"]);
     let mut client = replica.client();
     client.text(&["REPLICAOF", "127.0.0.1", &primary.port.to_string()]);
-    client.wait_until(&["INFO"], |info| info.contains("master_link_status:up"));
+    client.wait_for_text(&["INFO"], "master_link_status:up");
     let (is_ready, output) = ping(replica.port, &[]);
     assert!(!is_ready && output.contains("the AOF"), "{output}");
 
@@ -82,16 +79,11 @@ fn node_answering_clusterdown_passes_only_ping_before_creation() {
     assert_eq!(check(), (true, false, 503));
 
     let mut client = node.client();
-    assert_eq!(client.text(&["CLUSTER", "ADDSLOTS", "0"]), "OK");
+    client.ok(&["CLUSTER", "ADDSLOTS", "0"]);
     assert_eq!(check(), (false, false, 503));
 
-    assert_eq!(
-        client.text(&["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]),
-        "OK"
-    );
-    client.wait_until(&["CLUSTER", "INFO"], |info| {
-        info.contains("cluster_state:ok")
-    });
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "1", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     assert_eq!(check(), (true, true, 200));
 }
 
@@ -108,9 +100,9 @@ fn node_shutting_down_is_not_ready() {
     assert!(ping(replica.port, &["--wait", "60"]).0);
     replica.signal("STOP");
     let mut client = primary.client();
-    assert_eq!(client.text(&["SET", "unacknowledged", "1"]), "OK");
+    client.ok(&["SET", "unacknowledged", "1"]);
     primary.signal("TERM");
-    client.wait_until(&["INFO"], |info| info.contains("shutdown_in_milliseconds"));
+    client.wait_for_text(&["INFO"], "shutdown_in_milliseconds");
     let (ready, reason) = ping(primary.port, &[]);
     assert!(!ready && reason.contains("shutting down"), "{reason}");
 }
@@ -118,8 +110,9 @@ fn node_shutting_down_is_not_ready() {
 #[test]
 fn ping_as_user_without_info_passes_with_warning() {
     let server = Server::start(&[]);
-    let user = ["ACL", "SETUSER", "probe", "on", ">secret", "+ping"];
-    assert_eq!(server.client().text(&user), "OK");
+    server
+        .client()
+        .ok(&["ACL", "SETUSER", "probe", "on", ">secret", "+ping"]);
     let (ready, output) = ping(server.port, &["--user", "probe", "-a", "secret"]);
     assert!(ready && output.contains("not fully checked"), "{output}");
 }
@@ -133,11 +126,9 @@ fn rolling_restart_gated_on_readiness_causes_no_clusterdown() {
         // Keeps a restarted replica without its data for longer than the restart takes.
         "repl-diskless-sync-delay 1",
     ]);
-    let seeds: Vec<String> = cluster.nodes.iter().map(Node::address).collect();
+    let seeds: Vec<String> = cluster.addresses();
     let load = Load::start(seeds, keys_in("key", 0..=16_383, 60), Kept::All);
-    wait_long("every key to be written", || {
-        (load.seen().keys.len() == 60).then_some(())
-    });
+    wait_long("every key to be written", || load.seen().keys.len() == 60);
     // Both nodes of a shard in a row, so that each restart depends on the previous one.
     for index in [3, 0, 1, 4, 5, 2] {
         let node = &mut cluster.nodes[index];
@@ -198,5 +189,5 @@ fn debian_upgrade_starts_stopped_units_and_restarts_none() {
         .filter_map(|line| line.strip_prefix("systemctl "));
     let expected = ["daemon-reload", "start shoal@7001.service"];
     assert_eq!(calls.collect::<Vec<_>>(), expected);
-    assert!(output.contains("shoal@7000.service still runs"), "{output}");
+    assert_contains!(output, "shoal@7000.service still runs");
 }

@@ -1,8 +1,6 @@
 //! Every mode of redis-cli and every test of redis-benchmark, against this server and against redis-server: they say the same. What
 //! differs from run to run (times, sizes, counts of turns) is not compared.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -260,11 +258,7 @@ fn redis_cli_fetches_a_snapshot_and_follows_the_stream() {
     let words = ["--rdb", file.to_str().unwrap()];
     let output = cli(&program, ours.port, &words).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(
-        copy.client()
-            .text(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]),
-        "OK"
-    );
+    copy.client().ok(&["DEBUG", "RELOAD", "NOSAVE", "NOFLUSH"]);
     assert_eq!(copy.client().text(&["DEBUG", "DIGEST"]), digest);
 
     let mut follower = cli(&program, ours.port, &["--replica"]).spawn().unwrap();
@@ -274,7 +268,6 @@ fn redis_cli_fetches_a_snapshot_and_follows_the_stream() {
         client
             .text(&["INFO", "replication"])
             .contains("state=online")
-            .then_some(())
     });
     client.text(&["SET", "followed", "yes"]);
     let seen = stream

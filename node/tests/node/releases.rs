@@ -24,7 +24,7 @@ fn files_of_each_release_load_completely() {
             let args = ["redis.conf", "--appendonly", appendonly];
             let server = Server::start_on(&shoal(), &args, &files);
             let mut client = server.client();
-            let info = client.wait_until(&["CLUSTER", "INFO"], |it| it.contains("state:ok"));
+            let info = client.wait_for_text(&["CLUSTER", "INFO"], "state:ok");
             assert!(info.contains("cluster_my_epoch:7"), "{release}: {info}");
             let mut expect = |command: &str, reply: &str| {
                 let args: Vec<_> = command.split(' ').collect();

@@ -4,12 +4,7 @@
 //! `SHOAL_MATRIX_KEYS=1000000` makes the datasets big; `SHOAL_PEERS=/path/a:/path/b` names further servers to stand in
 //! for redis-server, such as another version of it or valkey-server.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::print_stdout,
-    reason = "a test may fail, and says how far it came"
-)]
+#![allow(clippy::print_stdout, reason = "prints its progress")]
 
 use std::path::PathBuf;
 
@@ -59,15 +54,11 @@ fn files_of(peer: &std::path::Path) -> TempDir {
     let mut client = server.client().patient();
     fill(&mut client);
     let populate = ["DEBUG", "POPULATE", &keys(), "bulk", "32"];
-    assert_eq!(client.text(&populate), "OK");
-    assert_eq!(client.text(&["SAVE"]), "OK");
+    client.ok(&populate);
+    client.ok(&["SAVE"]);
     server.kill();
     let files = tempfile::tempdir().unwrap();
-    std::fs::copy(
-        server.home.path().join("dump.rdb"),
-        files.path().join("dump.rdb"),
-    )
-    .unwrap();
+    std::fs::copy(server.file("dump.rdb"), files.path().join("dump.rdb")).unwrap();
     files
 }
 
@@ -97,7 +88,7 @@ impl Chain {
             wait_for_long(&what, || {
                 let up = copy.info("master_link_status") == "up";
                 let offset = |client: &mut Client| client.info("master_repl_offset");
-                (up && offset(&mut copy) == offset(&mut first)).then_some(())
+                up && offset(&mut copy) == offset(&mut first)
             });
             assert_eq!(digest(&mut copy), digest(&mut first), "{what}");
         }
@@ -136,12 +127,12 @@ fn chain(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) -> Chain {
     for place in [1, 2] {
         let mut client = chain.client(place);
         wait_for_long("a link to come up", || {
-            (client.info("master_link_status") == "up").then_some(())
+            client.info("master_link_status") == "up"
         });
     }
     let before = load.acknowledged_by(&address);
     wait_for_long("writes after the copies", || {
-        (load.acknowledged_by(&address) > before + 100).then_some(())
+        load.acknowledged_by(&address) > before + 100
     });
     let seen = load.stop();
     assert!(seen.wrong.is_empty() && seen.strange.is_empty(), "{seen:?}");
@@ -176,7 +167,7 @@ fn lives_through(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
 
     // The one in the middle takes over; the old primary and the one behind it go on with what they have.
     let before = chain.syncs(1);
-    assert_eq!(chain.client(1).text(&["REPLICAOF", "NO", "ONE"]), "OK");
+    chain.client(1).ok(&["REPLICAOF", "NO", "ONE"]);
     change(&mut chain.client(1), "promoted");
     chain.follow(0, 1);
     chain.agree(&[1, 0, 2]);
@@ -185,7 +176,7 @@ fn lives_through(programs: [&PathBuf; 3], files: &TempDir, diskless: bool) {
     assert!(after.1 > before.1, "{}", chain.what);
 
     // The last of the chain takes over in turn; the others change their place behind it.
-    assert_eq!(chain.client(2).text(&["REPLICAOF", "NO", "ONE"]), "OK");
+    chain.client(2).ok(&["REPLICAOF", "NO", "ONE"]);
     chain.follow(1, 2);
     change(&mut chain.client(2), "again");
     chain.agree(&[2, 1, 0]);

@@ -1,7 +1,5 @@
 //! `DEBUG RESTART` and `DEBUG CRASH-AND-RECOVER`: the same process begins anew.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::fs::hard_link;
 
 use shoal_observer::Info;

@@ -1,7 +1,5 @@
 //! The manual's recipe for restoring one shard in place, run as it is written.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::path::Path;
 use std::process::Command;
 
@@ -41,13 +39,13 @@ fn restore_in_both_orders(appendonly: bool) {
     ]);
     let directory = tempfile::tempdir().unwrap();
     let backup = directory.path().join("shard-1.rdb");
-    assert_eq!(cluster.nodes[0].text(&["SET", KEY, "saved"]), "OK");
-    assert_eq!(cluster.nodes[0].text(&["SAVE"]), "OK");
+    cluster.nodes[0].ok(&["SET", KEY, "saved"]);
+    cluster.nodes[0].ok(&["SAVE"]);
     std::fs::copy(cluster.nodes[0].file("dump.rdb"), &backup).unwrap();
 
     for primary_first in [true, false] {
         let (primary, replica) = cluster.shard_of(0);
-        assert_eq!(cluster.nodes[primary].text(&["SET", KEY, "damaged"]), "OK");
+        cluster.nodes[primary].ok(&["SET", KEY, "damaged"]);
         let order = if primary_first {
             [primary, replica]
         } else {

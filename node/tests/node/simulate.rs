@@ -1,7 +1,5 @@
 //! `shoal simulate --view`: the page shows what the text says, in a browser, too.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use std::path::PathBuf;
 
 use serde_json::Value;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use crate::harness::{
     Client, Server, free_port, redis_cli, request, run, shoal, text_of, wait_for,
 };
+use crate::nodes_conf::failed_node_start;
 
 #[test]
 fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
@@ -18,13 +19,8 @@ fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
         client.text(&["SET", "k", "v"]),
         "-CLUSTERDOWN Hash slot not served"
     );
-    assert_eq!(
-        client.text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]),
-        "OK"
-    );
-    client.wait_until(&["CLUSTER", "INFO"], |info| {
-        info.contains("cluster_state:ok")
-    });
+    client.ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
+    client.wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     for (words, expected) in [
         (&["-c", "SET", "user:1", "Alice"][..], "OK"),
         (&["-c", "GET", "user:1"], "Alice"),
@@ -39,12 +35,12 @@ fn redis_cli_sets_and_gets_on_a_node_with_all_slots() {
 fn a_standalone_server_serves_its_databases() {
     let server = Server::start(&["--databases", "4"]);
     let mut client = server.client();
-    assert_eq!(client.text(&["SELECT", "3"]), "OK");
+    client.ok(&["SELECT", "3"]);
     assert_eq!(
         client.text(&["SELECT", "4"]),
         "-ERR DB index is out of range"
     );
-    assert_eq!(client.text(&["SET", "k", "v"]), "OK");
+    client.ok(&["SET", "k", "v"]);
     assert_eq!(client.text(&["GET", "k"]), "v");
     assert!(
         client
@@ -58,7 +54,7 @@ fn a_standalone_server_serves_its_databases() {
 fn the_log_says_what_test_suites_wait_for() {
     let server = Server::start(&["--always-show-logo", "yes"]);
     let log = server.log();
-    assert!(log.contains(&format!(" PID: {}", server.pid())), "{log}");
+    assert_contains!(log, &format!(" PID: {}", server.pid()));
     let after = log
         .split_once(&format!(" PID: {}", server.pid()))
         .unwrap()
@@ -107,13 +103,13 @@ fn a_pipeline_larger_than_any_buffer_is_answered_in_order() {
 fn a_client_that_does_not_read_does_not_stop_the_others() {
     let server = Server::start(&["--client-output-buffer-limit", "normal", "4mb", "0", "0"]);
     let mut client = server.client();
-    assert_eq!(client.text(&["SET", "big", &"x".repeat(1_000_000)]), "OK");
+    client.ok(&["SET", "big", &"x".repeat(1_000_000)]);
     let mut deaf = server.client();
     deaf.send(&b"*2\r\n$3\r\nGET\r\n$3\r\nbig\r\n".repeat(50));
     assert_eq!(client.text(&["PING"]), "PONG");
     wait_for("the limit to close it", || {
         let list = client.text(&["CLIENT", "LIST"]);
-        (list.lines().count() == 1).then_some(())
+        list.lines().count() == 1
     });
 }
 
@@ -132,7 +128,7 @@ fn a_protocol_error_is_answered_and_ends_the_connection() {
 #[test]
 fn the_unix_socket_serves_too() {
     let server = Server::start(&["--unixsocket", "s.sock", "--unixsocketperm", "700"]);
-    let path = server.home.path().join("s.sock");
+    let path = server.file("s.sock");
     let mut stream = UnixStream::connect(&path).unwrap();
     std::io::Write::write_all(&mut stream, b"PING\r\n").unwrap();
     let mut answer = [0; 7];
@@ -146,15 +142,14 @@ fn the_unix_socket_serves_too() {
 #[test]
 fn sigterm_ends_it_even_after_it_was_stopped() {
     let mut server = Server::start(&["--pidfile", "p.pid"]);
-    let pidfile = server.home.path().join("p.pid");
+    let pidfile = server.file("p.pid");
     assert_eq!(
         std::fs::read_to_string(&pidfile).unwrap().trim(),
         server.pid().to_string()
     );
     server.signal("STOP");
     server.signal("CONT");
-    server.signal("TERM");
-    assert!(server.wait_for_end().success());
+    server.terminate();
     assert!(server.log().contains("bye bye"), "{}", server.log());
     assert!(!pidfile.exists());
 }
@@ -175,35 +170,18 @@ fn a_busy_port_is_said_and_ends_it() {
     );
     assert!(!output.status.success());
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        said.contains(&format!("Failed listening on port {}", first.port)),
-        "{said}"
-    );
-    assert!(said.contains("Address already in use"), "{said}");
+    assert_contains!(said, &format!("Failed listening on port {}", first.port));
+    assert_contains!(said, "Address already in use");
 }
 
 #[test]
 fn two_nodes_cannot_share_a_nodes_conf() {
     let server = Server::start_node(&[]);
     server.client().text(&["CLUSTER", "SAVECONFIG"]);
-    let directory = server.home.path().to_str().unwrap();
-    let port = free_port().to_string();
-    let output = run(
-        &shoal(),
-        &[
-            "--dir",
-            directory,
-            "--port",
-            &port,
-            "--cluster-enabled",
-            "yes",
-        ],
-    );
-    assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        said.contains("Sorry, the cluster configuration file nodes.conf is already used by a different Redis Cluster node."),
-        "{said}"
+    let said = failed_node_start(server.home.path(), &[]);
+    assert_contains!(
+        said,
+        "Sorry, the cluster configuration file nodes.conf is already used by a different Redis Cluster node."
     );
 }
 
@@ -211,18 +189,8 @@ fn two_nodes_cannot_share_a_nodes_conf() {
 fn a_corrupt_nodes_conf_is_refused() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("nodes.conf"), "this is no node\n").unwrap();
-    let port = free_port().to_string();
-    let home = directory.path().to_str().unwrap();
-    let output = run(
-        &shoal(),
-        &["--dir", home, "--port", &port, "--cluster-enabled", "yes"],
-    );
-    assert!(!output.status.success());
-    let said = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(
-        said.contains("Unrecoverable error: corrupted cluster config file"),
-        "{said}"
-    );
+    let said = failed_node_start(directory.path(), &[]);
+    assert_contains!(said, "Unrecoverable error: corrupted cluster config file");
 }
 
 #[test]
@@ -244,10 +212,7 @@ fn config_set_port_moves_the_listener() {
     let server = Server::start(&[]);
     let mut client = server.client();
     let port = free_port();
-    assert_eq!(
-        client.text(&["CONFIG", "SET", "port", &port.to_string()]),
-        "OK"
-    );
+    client.ok(&["CONFIG", "SET", "port", &port.to_string()]);
     let mut moved = wait_for("the new port", || Client::try_connect(port));
     assert_eq!(moved.text(&["PING"]), "PONG");
     assert_eq!(client.text(&["PING"]), "PONG");
@@ -275,16 +240,14 @@ fn the_background_is_a_place_to_run() {
     let mut client = wait_for("the background process", || Client::try_connect(port));
     assert_eq!(client.text(&["PING"]), "PONG");
     client.send(b"SHUTDOWN NOSAVE\r\n");
-    wait_for("its end", || {
-        (!directory.path().join("p.pid").exists()).then_some(())
-    });
+    wait_for("its end", || !directory.path().join("p.pid").exists());
 }
 
 #[test]
 fn without_an_address_only_the_unix_socket_serves() {
     let server = Server::start(&["--unixsocket", "redis.sock"]);
     let ask = |words: &[&str]| {
-        let mut socket = UnixStream::connect(server.home.path().join("redis.sock")).unwrap();
+        let mut socket = UnixStream::connect(server.file("redis.sock")).unwrap();
         socket.write_all(&request(words)).unwrap();
         let mut answer = [0; 5];
         socket.read_exact(&mut answer).unwrap();
@@ -304,9 +267,7 @@ fn a_replica_dials_from_the_address_that_it_is_given() {
     let words = ["--replicaof", &of, "--bind-source-addr", "127.0.0.2"];
     let _replica = Server::start(&words);
     let mut client = primary.client();
-    client.wait_until(&["INFO", "replication"], |info| {
-        info.contains("slave0:ip=127.0.0.2,")
-    });
+    client.wait_for_text(&["INFO", "replication"], "slave0:ip=127.0.0.2,");
 }
 
 #[test]
@@ -333,7 +294,7 @@ fn systemd_hears_when_clients_are_served_and_when_it_ends() {
     assert!(hear().ends_with("\nREADY=1\n"));
     let mut client = Client::try_connect(port).unwrap();
     let info = client.text(&["INFO", "server"]);
-    assert!(info.contains("process_supervised:systemd"), "{info}");
+    assert_contains!(info, "process_supervised:systemd");
     client.send(b"SHUTDOWN NOSAVE\r\n");
     assert_eq!(hear(), "STOPPING=1\n");
     assert!(child.wait().unwrap().success());

@@ -1,32 +1,17 @@
 //! A server without a cluster, as real clients use it: databases, transactions, clients that wait.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::harness::cluster::run_to_end;
-use crate::harness::{Server, redis_cli, skip, tool};
+use crate::cluster_clients::run_in_both_protocols;
+use crate::harness::{Server, python, redis_cli, tool};
 
 #[test]
 fn redis_py_uses_databases_transactions_and_blocking_commands() {
-    let Some(python) = tool("python3") else {
+    let Some(python) = python("redis") else {
         return;
     };
-    let mut import = Command::new(&python);
-    import.args(["-c", "import redis"]);
-    if !run_to_end(import).0 {
-        return skip("redis-py");
-    }
-    let script = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/clients/standalone.py");
     let server = Server::start(&[]);
-    for protocol in ["2", "3"] {
-        let mut command = Command::new(&python);
-        command.arg(&script);
-        command.args([&server.port.to_string(), protocol]);
-        let (succeeded, text) = run_to_end(command);
-        assert!(succeeded && text.trim_end().ends_with("ok"), "{text}");
-    }
+    run_in_both_protocols(&python, "standalone.py", server.port);
 }
 
 #[test]
@@ -41,11 +26,9 @@ fn redis_cli_waits_for_a_list() {
     waiting.args(["-p", &port, "-n", "3", "BRPOP", "jobs", "0"]);
     let waiting = waiting.stdin(Stdio::null()).stdout(Stdio::piped());
     let waiting = waiting.spawn().unwrap();
-    client.wait_until(&["INFO", "clients"], |info| {
-        info.contains("blocked_clients:1\r\n")
-    });
+    client.wait_for_text(&["INFO", "clients"], "blocked_clients:1\r\n");
     assert_eq!(client.text(&["RPUSH", "jobs", "elsewhere"]), "1");
-    assert_eq!(client.text(&["SELECT", "3"]), "OK");
+    client.ok(&["SELECT", "3"]);
     assert_eq!(client.text(&["RPUSH", "jobs", "here"]), "1");
     let output = waiting.wait_with_output().unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "jobs\nhere\n");

@@ -1,7 +1,5 @@
 //! TLS for clients, replication and the bus, judged by redis-cli and redis-server.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail")]
-
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -85,11 +83,8 @@ impl Authority {
     fn start(&self, program: &Path, more: &[&str]) -> (Server, u16) {
         let port = free_port();
         let options = self.options(port);
-        let words: Vec<&str> = options
-            .iter()
-            .map(String::as_str)
-            .chain(more.iter().copied())
-            .collect();
+        let mut words: Vec<&str> = options.iter().map(String::as_str).collect();
+        words.extend(more);
         (Server::start_program(program, &words), port)
     }
 
@@ -187,7 +182,7 @@ fn encrypted_connections_move_between_threads() {
                 stream.read_exact(&mut answer).unwrap();
                 assert_eq!(&answer, b"+PONG\r\n");
             }
-            ((most_watched(&server) >= streams.len()) == is_gathered).then_some(())
+            (most_watched(&server) >= streams.len()) == is_gathered
         });
     }
 }
@@ -209,10 +204,7 @@ fn redis_cli_speaks_tls() {
     let listed = authority
         .cli(port, Some("node"), &["INFO", "server"])
         .unwrap();
-    assert!(
-        listed.contains(&format!("name=tls,bind=127.0.0.1,port={port}")),
-        "{listed}"
-    );
+    assert_contains!(listed, &format!("name=tls,bind=127.0.0.1,port={port}"));
 }
 
 #[test]
@@ -220,16 +212,10 @@ fn clients_are_asked_for_certificates_as_the_option_says() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
     let stranger = Authority::new();
-    std::fs::copy(
-        stranger.file("node", "crt"),
-        authority.file("stranger", "crt"),
-    )
-    .unwrap();
-    std::fs::copy(
-        stranger.file("node", "key"),
-        authority.file("stranger", "key"),
-    )
-    .unwrap();
+    for kind in ["crt", "key"] {
+        let copy = authority.file("stranger", kind);
+        std::fs::copy(stranger.file("node", kind), copy).unwrap();
+    }
     let expected = [
         ("yes", None, false),
         ("yes", Some("node"), true),
@@ -240,10 +226,7 @@ fn clients_are_asked_for_certificates_as_the_option_says() {
     ];
     for (option, certificate, served) in expected {
         let mut admin = server.client();
-        assert_eq!(
-            admin.text(&["CONFIG", "SET", "tls-auth-clients", option]),
-            "OK"
-        );
+        admin.ok(&["CONFIG", "SET", "tls-auth-clients", option]);
         let Some(answer) = authority.cli(port, certificate, &["PING"]) else {
             return;
         };
@@ -304,17 +287,15 @@ fn one_certificate_may_be_everything() {
     let (replica, _) = authority.start(&shoal(), &words);
     let mut client = replica.client();
     let copy = ["REPLICAOF", "127.0.0.1", &port.to_string()];
-    assert_eq!(client.text(&copy), "OK");
-    client.wait_until(&["GET", "k"], |value| value == "v");
+    client.ok(&copy);
+    client.wait_for_reply(&["GET", "k"], "v");
     // Another one that is its own authority is not ours.
     authority = Authority::new();
     let (stranger, _) = authority.start(&shoal(), &words);
-    assert_eq!(stranger.client().text(&copy), "OK");
-    wait_for("the log to say why", || {
-        let reason =
-            "Error condition on socket for SYNC: the certificate of the other side was refused: ";
-        stranger.log().contains(reason).then_some(())
-    });
+    stranger.client().ok(&copy);
+    stranger.wait_for_log(
+        "Error condition on socket for SYNC: the certificate of the other side was refused: ",
+    );
 }
 
 /// A client that closes one direction waits for what comes in the other one.
@@ -359,16 +340,14 @@ fn new_certificates_are_read_and_bad_ones_refused() {
     let authority = Authority::new();
     let (server, port) = authority.start(&shoal(), &[]);
     let mut admin = server.client();
-    let set = |name: &str| ["CONFIG", "SET", "tls-cert-file", name].map(str::to_owned);
-    let missing = set("/nowhere/node.crt");
+    let mut set = |file: &str| admin.text(&["CONFIG", "SET", "tls-cert-file", file]);
     assert_eq!(
-        admin.text(&missing.each_ref().map(String::as_str)),
+        set("/nowhere/node.crt"),
         "-ERR CONFIG SET failed (possibly related to argument 'tls-cert-file') - \
          Unable to update TLS configuration. Check server logs."
     );
     authority.sign("other");
-    let foreign = set(&authority.path("other", "crt"));
-    let refused = admin.text(&foreign.each_ref().map(String::as_str));
+    let refused = set(&authority.path("other", "crt"));
     assert!(refused.starts_with("-ERR CONFIG SET failed"), "{refused}");
     let reason = format!(
         "Failed to load private key: {}: it does not belong to the certificate",
@@ -379,32 +358,23 @@ fn new_certificates_are_read_and_bad_ones_refused() {
         admin.text(&["CONFIG", "GET", "tls-cert-file"]),
         format!("tls-cert-file {}", authority.path("node", "crt"))
     );
-    if authority
-        .cli(port, Some("node"), &["PING"])
-        .is_none_or(|answer| answer == "PONG")
-    {
-        // The same names, another certificate: set together, since the two belong together.
-        authority.sign("node");
-        let (cert, key) = (authority.path("node", "crt"), authority.path("node", "key"));
-        assert_eq!(
-            admin.text(&[
-                "CONFIG",
-                "SET",
-                "tls-cert-file",
-                &cert,
-                "tls-key-file",
-                &key
-            ]),
-            "OK"
-        );
+    let assert_serves = || {
         let answer = authority.cli(port, Some("node"), &["PING"]);
-        assert!(answer.is_none_or(|answer| answer == "PONG"));
-    } else {
-        panic!(
-            "the old certificate should still be in use: {}",
-            server.log()
-        );
-    }
+        assert!(answer.is_none_or(|it| it == "PONG"), "{}", server.log());
+    };
+    assert_serves();
+    // The same names, another certificate: set together, since the two belong together.
+    authority.sign("node");
+    let (cert, key) = (authority.path("node", "crt"), authority.path("node", "key"));
+    admin.ok(&[
+        "CONFIG",
+        "SET",
+        "tls-cert-file",
+        &cert,
+        "tls-key-file",
+        &key,
+    ]);
+    assert_serves();
 }
 
 #[test]
@@ -412,16 +382,13 @@ fn the_tls_port_moves_and_closes() {
     let authority = Authority::new();
     let (server, old) = authority.start(&shoal(), &[]);
     let (mut admin, new) = (server.client(), free_port());
-    assert_eq!(
-        admin.text(&["CONFIG", "SET", "tls-port", &new.to_string()]),
-        "OK"
-    );
+    admin.ok(&["CONFIG", "SET", "tls-port", &new.to_string()]);
     if authority.cli(new, Some("node"), &["PING"]).is_none() {
         return;
     }
     assert_eq!(authority.cli(new, Some("node"), &["PING"]).unwrap(), "PONG");
     assert!(std::net::TcpStream::connect(("127.0.0.1", old)).is_err());
-    assert_eq!(admin.text(&["CONFIG", "SET", "tls-port", "0"]), "OK");
+    admin.ok(&["CONFIG", "SET", "tls-port", "0"]);
     assert!(std::net::TcpStream::connect(("127.0.0.1", new)).is_err());
     assert_eq!(
         admin.text(&["CONFIG", "SET", "tls-port", &server.port.to_string()]),
@@ -442,15 +409,12 @@ fn replication_runs_over_tls_in_both_directions() {
         let (replica, _) = authority.start(&replica, &["--save", "", "--tls-replication", "yes"]);
         primary.client().ask(&["SET", "before", "1"]);
         let mut client = replica.client();
-        assert_eq!(
-            client.text(&["REPLICAOF", "127.0.0.1", &port.to_string()]),
-            "OK"
-        );
-        client.wait_until(&["GET", "before"], |value| value == "1");
+        client.ok(&["REPLICAOF", "127.0.0.1", &port.to_string()]);
+        client.wait_for_reply(&["GET", "before"], "1");
         primary.client().ask(&["SET", "after", "2"]);
-        client.wait_until(&["GET", "after"], |value| value == "2");
+        client.wait_for_reply(&["GET", "after"], "2");
         let role = primary.client().text(&["ROLE"]);
-        assert!(role.contains("127.0.0.1"), "{role}");
+        assert_contains!(role, "127.0.0.1");
     }
 }
 
@@ -473,10 +437,9 @@ fn a_mixed_cluster_meets_over_tls() {
     let nodes = [shoal(), shoal(), theirs].map(|program| authority.start(&program, &words));
     let (first, _) = &nodes[0];
     for (_, port) in &nodes[1..] {
-        let met = first
+        first
             .client()
-            .text(&["CLUSTER", "MEET", "127.0.0.1", &port.to_string()]);
-        assert_eq!(met, "OK");
+            .ok(&["CLUSTER", "MEET", "127.0.0.1", &port.to_string()]);
     }
     for (node, _) in &nodes {
         node.client().wait_until(&["CLUSTER", "NODES"], |text| {
@@ -485,16 +448,12 @@ fn a_mixed_cluster_meets_over_tls() {
                 && !text.contains("handshake")
         });
     }
-    assert_eq!(
-        first
-            .client()
-            .text(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]),
-        "OK"
-    );
+    first
+        .client()
+        .ok(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]);
     let (last, tls) = &nodes[2];
-    last.client().wait_until(&["CLUSTER", "INFO"], |text| {
-        text.contains("cluster_state:ok")
-    });
+    last.client()
+        .wait_for_text(&["CLUSTER", "INFO"], "cluster_state:ok");
     // Whoever comes over TLS is sent to the TLS port.
     let moved = wait_for("a redirection", || {
         authority
@@ -525,22 +484,14 @@ fn a_mixed_cluster_meets_over_tls() {
     plain
         .client()
         .wait_until(&["CLUSTER", "NODES"], |text| text.lines().count() == 1);
-    assert_eq!(
-        plain
-            .client()
-            .text(&["CLUSTER", "INFO"])
-            .matches("cluster_known_nodes:1")
-            .count(),
-        1
-    );
+    let info = plain.client().text(&["CLUSTER", "INFO"]);
+    assert_eq!(info.matches("cluster_known_nodes:1").count(), 1);
     // And our log says why.
     let reason = format!(
         "Cannot connect to the node at 127.0.0.1:{}: the other side ended the connection instead of speaking TLS",
         plain.port + 10_000
     );
-    wait_for("the reason in the log", || {
-        first.log().contains(&reason).then_some(())
-    });
+    first.wait_for_log(&reason);
 }
 
 #[test]

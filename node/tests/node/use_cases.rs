@@ -1,31 +1,18 @@
 //! What people use a cluster for first, with the libraries they use: the programs in `examples/python`, each of which goes
 //! on after the primary of its data was killed.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-#![allow(clippy::print_stdout, reason = "and says what it measured")]
+#![allow(clippy::print_stdout, reason = "prints measurements")]
 
 use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::harness::cluster::{Cluster, run_to_end};
-use crate::harness::{Server, skip, tool};
+use crate::harness::cluster::Cluster;
+use crate::harness::{Server, python};
 
 const LINES: [&str; 1] = ["cluster-node-timeout 1000"];
 /// What a program says when it wants a node to be killed, before and behind the port.
 const WISH: (&str, &str) = ("Kill the node on port ", " (kill -9), then press Enter. ");
-
-/// Python, if it has the libraries.
-fn python(modules: &str) -> Option<PathBuf> {
-    let python = tool("python3")?;
-    let mut import = Command::new(&python);
-    import.args(["-c", &format!("import redis, {modules}")]);
-    if run_to_end(import).0 {
-        return Some(python);
-    }
-    skip(modules);
-    None
-}
 
 /// Runs a program to its end, and does what it asks for. Returns all that it said.
 fn follow(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(u16)) -> String {
@@ -55,7 +42,7 @@ fn follow(python: PathBuf, program: &str, ports: &[u16], kill: impl FnOnce(u16))
 
 /// Runs a program that uses a cluster.
 fn over_a_failover(modules: &str, program: &str) -> Option<String> {
-    let python = python(modules)?;
+    let python = python(&format!("redis, {modules}"))?;
     let mut cluster = Cluster::start(&LINES);
     let port = cluster.nodes[5].port;
     Some(follow(python, program, &[port], |port| {
@@ -96,15 +83,12 @@ fn a_lock_outlives_a_failover() {
         return;
     };
     // A lock that no replica knows is none.
-    assert!(
-        said.contains("until its shard has a replica again"),
-        "{said}"
-    );
+    assert_contains!(said, "until its shard has a replica again");
 }
 
 #[test]
 fn redlock_outlives_one_of_three_servers() {
-    let Some(python) = python("pottery") else {
+    let Some(python) = python("redis, pottery") else {
         return;
     };
     let mut servers = [(); 3].map(|()| Server::start(&[]));

@@ -1,15 +1,16 @@
 //! Clusters of real processes, ours and redis-server, each started from a redis.conf of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use shoal_observer::Info;
 use tempfile::TempDir;
 
+use super::load::ClusterClient;
 use super::netns::Place;
-use super::{Client, free_port, output_text, send_signal, shoal, wait_for};
+use super::{Client, Polled, free_port, output_text, send_signal, shoal, wait_for};
 
 /// How long clusters may take to agree: a failover with all its delays, on a slow machine.
 pub(crate) const AGREEMENT: Duration = Duration::from_secs(60);
@@ -59,14 +60,9 @@ impl Node {
 
     fn spawn(&mut self) {
         let mut command = self.place.command(&self.program);
-        command
-            .arg("redis.conf")
-            .args(super::thread_options(&self.program))
-            .current_dir(self.home.path())
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        self.child = Some(command.spawn().unwrap());
+        command.arg("redis.conf");
+        let options = super::thread_options(&self.program);
+        self.child = Some(super::spawn(command, &options, self.home.path()));
     }
 
     /// Fails the test if the process ended by itself.
@@ -106,7 +102,7 @@ impl Node {
     }
 
     pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.home.path().join("log.txt")).unwrap_or_default()
+        std::fs::read_to_string(self.file("log.txt")).unwrap_or_default()
     }
 
     pub(crate) fn try_client(&self) -> Option<Client> {
@@ -120,6 +116,18 @@ impl Node {
     /// One command over a connection of its own.
     pub(crate) fn text(&self, words: &[&str]) -> String {
         self.client().text(words)
+    }
+
+    /// Sends a command that must be answered with `OK`.
+    #[track_caller]
+    pub(crate) fn ok(&self, words: &[&str]) {
+        self.client().ok(words);
+    }
+
+    /// Starts an atomic migration of the slots `first..=last`, and returns the reply.
+    pub(crate) fn migrate_slots(&self, first: &str, last: &str, target: &Self) -> String {
+        let command = ["CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", first, last];
+        self.text(&[&command[..], &["NODE", &target.id()]].concat())
     }
 
     pub(crate) fn id(&self) -> String {
@@ -149,11 +157,25 @@ impl Node {
 
     /// Whether it is a replica whose copy is complete and being kept up to date.
     pub(crate) fn is_synced_replica(&self) -> bool {
-        self.is_replica()
-            && self
-                .fact(&["INFO", "replication"], "master_link_status")
-                .as_deref()
-                == Some("up")
+        let link = || self.fact(&["INFO", "replication"], "master_link_status");
+        self.is_replica() && link().as_deref() == Some("up")
+    }
+
+    pub(crate) fn wait_until_synced(&self) {
+        wait_long("a synced replica", || self.is_synced_replica());
+    }
+
+    pub(crate) fn wait_until_promoted(&self) {
+        let role = || self.fact(&["INFO", "replication"], "role");
+        wait_long("a promotion", || role().as_deref() == Some("master"));
+    }
+
+    /// Waits until `CLUSTER INFO` reports this `cluster_state`.
+    pub(crate) fn wait_for_state(&self, expected: &str) {
+        let state = || self.fact(&["CLUSTER", "INFO"], "cluster_state");
+        wait_long(&format!("cluster_state:{expected}"), || {
+            state().as_deref() == Some(expected)
+        });
     }
 }
 
@@ -244,8 +266,14 @@ pub(crate) fn wait_for_agreement(nodes: &[&Node], within: Duration) -> View {
 }
 
 /// Waits for anything about a node, longer than [`wait_for`] does.
-pub(crate) fn wait_long<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn wait_long<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
     super::wait_up_to(AGREEMENT, what, condition)
+}
+
+/// Starts six nodes that run the two programs in turn.
+pub(crate) fn alternating(programs: [PathBuf; 2], lines: &[&str]) -> Vec<Node> {
+    let programs = programs.into_iter().cycle().take(6);
+    programs.map(|it| Node::start(it, lines)).collect()
 }
 
 /// Primaries first, then one replica for each, in the same order.
@@ -256,8 +284,12 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Three primaries and three replicas of our own, formed by commands.
     pub(crate) fn start(lines: &[&str]) -> Self {
-        let nodes = (0..6).map(|_| Node::start(shoal(), lines)).collect();
-        Self::form(nodes)
+        Self::start_program(&shoal(), lines)
+    }
+
+    /// As [`Self::start`], with another server program.
+    pub(crate) fn start_program(program: &Path, lines: &[&str]) -> Self {
+        Self::form(alternating([program.into(), program.into()], lines))
     }
 
     /// Makes one cluster of fresh nodes: the first half are primaries, the other half their replicas.
@@ -265,26 +297,23 @@ impl Cluster {
         let primaries = nodes.len() / 2;
         for (index, node) in nodes.iter().enumerate() {
             let epoch = (index + 1).to_string();
-            assert_eq!(node.text(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch]), "OK");
+            node.ok(&["CLUSTER", "SET-CONFIG-EPOCH", &epoch]);
             if index < primaries {
                 let first = (16_384 * index / primaries).to_string();
                 let last = (16_384 * (index + 1) / primaries - 1).to_string();
-                assert_eq!(
-                    node.text(&["CLUSTER", "ADDSLOTSRANGE", &first, &last]),
-                    "OK"
-                );
+                node.ok(&["CLUSTER", "ADDSLOTSRANGE", &first, &last]);
             }
         }
         for other in &nodes[1..] {
             let (ip, port) = (other.place.ip(), other.port.to_string());
-            assert_eq!(nodes[0].text(&["CLUSTER", "MEET", &ip, &port]), "OK");
+            nodes[0].ok(&["CLUSTER", "MEET", &ip, &port]);
         }
         let cluster = Self { nodes };
         cluster.wait_until_all_know_all();
         for index in primaries..cluster.nodes.len() {
             let primary = cluster.nodes[index - primaries].id();
             let replica = &cluster.nodes[index];
-            assert_eq!(replica.text(&["CLUSTER", "REPLICATE", &primary]), "OK");
+            replica.ok(&["CLUSTER", "REPLICATE", &primary]);
         }
         cluster.wait_until_healthy();
         cluster
@@ -298,6 +327,16 @@ impl Cluster {
         self.nodes.iter().map(Node::address).collect()
     }
 
+    pub(crate) fn all_except(&self, index: usize) -> Vec<&Node> {
+        let mut nodes = self.all();
+        nodes.remove(index);
+        nodes
+    }
+
+    pub(crate) fn client(&self) -> ClusterClient {
+        ClusterClient::new(self.addresses())
+    }
+
     fn wait_until_all_know_all(&self) {
         let count = self.nodes.len();
         wait_long("all nodes to know each other", || {
@@ -306,17 +345,14 @@ impl Cluster {
                     view.0.len() == count && view.0.values().all(Line::is_steady)
                 })
             };
-            self.nodes.iter().all(knows).then_some(())
+            self.nodes.iter().all(knows)
         });
     }
 
     /// Waits until every node serves, every replica is in sync, and all agree; returns what they see.
     pub(crate) fn wait_until_healthy(&self) -> View {
         for node in &self.nodes {
-            wait_long("the cluster to be ok", || {
-                let state = node.fact(&["CLUSTER", "INFO"], "cluster_state")?;
-                (state == "ok").then_some(())
-            });
+            node.wait_for_state("ok");
         }
         for node in &self.nodes {
             wait_long("replicas to be in sync", || {

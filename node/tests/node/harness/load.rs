@@ -87,6 +87,15 @@ impl ClusterClient {
         Outcome::Refused("-too many redirections".into())
     }
 
+    /// Sends a command whose first argument is its key, and returns the reply. Panics on an error.
+    pub(crate) fn text(&mut self, words: &[impl AsRef<str>]) -> String {
+        let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
+        match self.ask(words[1], &words) {
+            Outcome::Answer(reply, _) => text_of(&reply),
+            other => panic!("{words:?}: {other:?}"),
+        }
+    }
+
     /// What this node owned may be somebody else's now.
     fn give_up(&mut self, address: String) {
         self.connections.remove(&address);

@@ -3,13 +3,9 @@
 //!
 //! Tests that need a tool which is not installed say so and pass; with `SHOAL_REQUIRE_REAL=1` they fail.
 #![allow(dead_code, reason = "every test file uses another part")]
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::print_stderr,
-    reason = "what a test needs and does not get ends it"
-)]
+#![allow(clippy::print_stderr, reason = "reports skipped tests")]
 
+pub(crate) mod cli;
 pub(crate) mod cluster;
 pub(crate) mod dataset;
 pub(crate) mod faults;
@@ -35,20 +31,37 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// How often it is looked at.
 const POLL: Duration = Duration::from_millis(10);
 
-/// Waits until a condition gives a value.
-pub(crate) fn wait_for<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+/// The result of polling a condition: a `bool`, or an `Option` with the awaited value.
+pub(crate) trait Polled<T> {
+    fn ready(self) -> Option<T>;
+}
+
+impl Polled<()> for bool {
+    fn ready(self) -> Option<()> {
+        self.then_some(())
+    }
+}
+
+impl<T> Polled<T> for Option<T> {
+    fn ready(self) -> Self {
+        self
+    }
+}
+
+/// Waits until a condition is true or returns a value.
+pub(crate) fn wait_for<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
     wait_up_to(PATIENCE, what, condition)
 }
 
 /// As [`wait_for`], for what moves a whole dataset.
-pub(crate) fn wait_for_long<T>(what: &str, condition: impl FnMut() -> Option<T>) -> T {
+pub(crate) fn wait_for_long<T, P: Polled<T>>(what: &str, condition: impl FnMut() -> P) -> T {
     wait_up_to(PATIENCE * 10, what, condition)
 }
 
-fn wait_up_to<T>(limit: Duration, what: &str, mut condition: impl FnMut() -> Option<T>) -> T {
+fn wait_up_to<T, P: Polled<T>>(limit: Duration, what: &str, mut poll: impl FnMut() -> P) -> T {
     let deadline = Instant::now() + limit;
     loop {
-        if let Some(value) = condition() {
+        if let Some(value) = poll().ready() {
             return value;
         }
         assert!(Instant::now() < deadline, "still waiting for: {what}");
@@ -105,6 +118,17 @@ pub(crate) fn skip(name: &str) {
     eprintln!("skipped: {name} is not installed");
 }
 
+/// Returns the path of Python if it can import `modules`. Otherwise calls [`skip`].
+pub(crate) fn python(modules: &str) -> Option<PathBuf> {
+    let python = tool("python3")?;
+    let import = run(&python, &["-c", &format!("import {modules}")]);
+    if !import.status.success() {
+        skip(modules);
+        return None;
+    }
+    Some(python)
+}
+
 /// Our binary.
 pub(crate) fn shoal() -> PathBuf {
     env!("CARGO_BIN_EXE_shoal").into()
@@ -128,6 +152,10 @@ pub(crate) fn run(program: &Path, words: &[&str]) -> Output {
         .unwrap()
 }
 
+/// The options of every cluster node that is started from the command line.
+pub(crate) const NODE_OPTIONS: [&str; 4] =
+    ["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"];
+
 /// A running server, ours or the real one.
 pub(crate) struct Server {
     pub(crate) port: u16,
@@ -145,13 +173,7 @@ impl Server {
 
     /// Starts a node of a cluster.
     pub(crate) fn start_node(words: &[&str]) -> Self {
-        Self::start(
-            &[
-                &["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"],
-                words,
-            ]
-            .concat(),
-        )
+        Self::start(&[&NODE_OPTIONS, words].concat())
     }
 
     /// Starts a server and waits until it accepts commands.
@@ -199,7 +221,7 @@ impl Server {
         ] {
             all.extend([name.to_owned(), value]);
         }
-        let child = spawn(program, &all, home.path());
+        let child = spawn(Command::new(program), &all, home.path());
         Self {
             port,
             home,
@@ -228,12 +250,22 @@ impl Server {
 
     /// As [`Self::restart`], without waiting.
     pub(crate) fn restart_silently(&mut self) {
-        self.child = spawn(&self.program, &self.words, self.home.path());
+        self.child = spawn(Command::new(&self.program), &self.words, self.home.path());
+    }
+
+    /// Returns the path of a file in the server's directory.
+    pub(crate) fn file(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    /// Waits until the log contains `text`.
+    pub(crate) fn wait_for_log(&self, text: &str) {
+        wait_for(text, || self.log().contains(text));
     }
 
     /// What it logged.
     pub(crate) fn log(&self) -> String {
-        std::fs::read_to_string(self.home.path().join("log.txt")).unwrap_or_default()
+        std::fs::read_to_string(self.file("log.txt")).unwrap_or_default()
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -255,14 +287,20 @@ impl Server {
         self.child.wait().unwrap();
     }
 
+    /// Sends SIGTERM, and expects a successful exit.
+    pub(crate) fn terminate(&mut self) {
+        self.signal("TERM");
+        assert!(self.wait_for_end().success());
+    }
+
     /// Waits until the process has ended.
     pub(crate) fn wait_for_end(&mut self) -> ExitStatus {
         wait_for("the process to end", || self.child.try_wait().unwrap())
     }
 }
 
-fn spawn(program: &Path, words: &[String], home: &Path) -> Child {
-    Command::new(program)
+fn spawn(mut command: Command, words: &[String], home: &Path) -> Child {
+    command
         .args(words)
         .current_dir(home)
         .stdin(Stdio::null())
@@ -361,6 +399,12 @@ impl Client {
         text_of(&self.ask(words))
     }
 
+    /// Sends a command that must be answered with `OK`.
+    #[track_caller]
+    pub(crate) fn ok(&mut self, words: &[&str]) {
+        assert_eq!(self.text(words), "OK");
+    }
+
     /// Returns a field of `INFO`, or `""` if it is missing.
     pub(crate) fn info(&mut self, name: &str) -> String {
         let info = Info::from(&self.ask(&["INFO"]));
@@ -370,6 +414,16 @@ impl Client {
     /// Returns a numeric field of `INFO`. Panics if it is missing.
     pub(crate) fn info_number(&mut self, name: &str) -> u64 {
         self.info(name).parse().expect(name)
+    }
+
+    /// Repeats a command until its reply is `expected`.
+    pub(crate) fn wait_for_reply(&mut self, words: &[&str], expected: &str) {
+        self.wait_until(words, |reply| reply == expected);
+    }
+
+    /// Repeats a command until its reply contains `part`, and returns that reply.
+    pub(crate) fn wait_for_text(&mut self, words: &[&str], part: &str) -> String {
+        self.wait_until(words, |reply| reply.contains(part))
     }
 
     /// Waits until a command's answer fits.

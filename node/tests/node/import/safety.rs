@@ -50,7 +50,7 @@ impl Setup {
 fn assert_fails(output: &Output, reason: &str) {
     let text = output_text(output);
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(text.contains(reason), "{text}");
+    assert_contains!(text, reason);
 }
 
 fn library(name: &str, function: &str, result: u32) -> String {
@@ -63,11 +63,15 @@ fn library(name: &str, function: &str, result: u32) -> String {
 fn add_values(client: &mut Client, count: u32, size: usize) {
     let value = "x".repeat(size);
     for number in 0..count {
-        assert_eq!(
-            client.text(&["SET", &format!("{size}:{number}"), &value]),
-            "OK"
-        );
+        client.ok(&["SET", &format!("{size}:{number}"), &value]);
     }
+}
+
+/// Makes a server evict keys once it uses `headroom` bytes more than now.
+fn limit_memory(client: &mut Client, headroom: u64) {
+    let limit = (client.info_number("used_memory") + headroom).to_string();
+    client.ok(&["CONFIG", "SET", "maxmemory-policy", "allkeys-lru"]);
+    client.ok(&["CONFIG", "SET", "maxmemory", &limit]);
 }
 
 #[test]
@@ -86,15 +90,7 @@ fn source_near_maxmemory_evicts_nothing() {
         // A new connection, because the old one has a large query buffer.
         client.text(&["QUIT"]);
         let mut client = setup.source.client();
-        let limit = (client.info_number("used_memory") + (1 << 20)).to_string();
-        setup.run(&[
-            "CONFIG",
-            "SET",
-            "maxmemory-policy",
-            "allkeys-lru",
-            "maxmemory",
-            &limit,
-        ]);
+        limit_memory(&mut client, 1 << 20);
 
         succeeded(&setup.import(&[]));
         assert_eq!(client.info_number("evicted_keys"), 0, "{}", peer.name);
@@ -121,16 +117,7 @@ fn comparison_with_large_kept_values_evicts_nothing() {
         assert_eq!(setup.cluster.text(&["SET", &key, &large]), "OK");
     }
     for node in &setup.cluster.0 {
-        let mut client = node.client();
-        let limit = (client.info_number("used_memory") + (1 << 20)).to_string();
-        client.text(&[
-            "CONFIG",
-            "SET",
-            "maxmemory-policy",
-            "allkeys-lru",
-            "maxmemory",
-            &limit,
-        ]);
+        limit_memory(&mut node.client(), 1 << 20);
     }
     succeeded(&setup.import(&["--keep"]));
     assert_eq!(setup.cluster.size(), 40);
@@ -201,7 +188,7 @@ fn replace_updates_merged_keys_unless_a_lower_database_has_the_name() {
     let mut client = setup.source.client();
     let mut set = |database, key, value| {
         client.text(&["SELECT", database]);
-        assert_eq!(client.text(&["SET", key, value]), "OK");
+        client.ok(&["SET", key, value]);
     };
     set("1", "shared", "lower");
     set("3", "shared", "higher");
@@ -219,16 +206,7 @@ fn evicting_target_fails_import_until_it_has_room() {
     let setup = Setup::new();
     add_values(&mut setup.source.client(), 400, 20_000);
     for node in &setup.cluster.0 {
-        let mut client = node.client();
-        let limit = (client.info_number("used_memory") + (3 << 20)).to_string();
-        client.text(&[
-            "CONFIG",
-            "SET",
-            "maxmemory-policy",
-            "allkeys-lru",
-            "maxmemory",
-            &limit,
-        ]);
+        limit_memory(&mut node.client(), 3 << 20);
     }
     assert_fails(&setup.import(&[]), "The cluster evicted");
     for node in &setup.cluster.0 {
@@ -263,8 +241,9 @@ fn source_cluster_without_slots_or_with_open_slot_fails_import() {
 
     let source = Cluster::start();
     let id = source.0[1].client().text(&["CLUSTER", "MYID"]);
-    let words = ["CLUSTER", "SETSLOT", "0", "MIGRATING", &id];
-    assert_eq!(source.0[0].client().text(&words), "OK");
+    source.0[0]
+        .client()
+        .ok(&["CLUSTER", "SETSLOT", "0", "MIGRATING", &id]);
     let output = import(&source.address(), &setup.cluster, setup.home.path(), &[]);
     assert_fails(&output, "is migrating a slot");
 }

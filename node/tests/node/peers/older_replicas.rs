@@ -3,8 +3,6 @@
 //! Each case runs in its own database on a Shoal primary. Real Redis and Valkey servers must end up
 //! with the same data, both as replicas and after loading the primary's AOF.
 
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
-
 use shoal_keyspace::command::{ArgSpec, CommandFlags, CommandSpec, commands};
 use shoal_observer::Info;
 use shoal_resp::Frame;
@@ -191,7 +189,7 @@ impl Deployment {
         };
         let goal = offset(&self.primary);
         for (peer, replica) in &self.replicas {
-            wait_for_long(peer.name, || (offset(replica) >= goal).then_some(()));
+            wait_for_long(peer.name, || offset(replica) >= goal);
         }
     }
 
@@ -354,7 +352,7 @@ fn xreadgroup_propagates_entries_read_to_all_servers() {
             &format!("{select}; XGROUP CREATE s g $ MKSTREAM"),
         );
         reader.send(format!("XREADGROUP GROUP g c {option} BLOCK 0 STREAMS s >\r\n").as_bytes());
-        writer.wait_until(&["INFO", "clients"], |it| it.contains("blocked_clients:1"));
+        writer.wait_for_text(&["INFO", "clients"], "blocked_clients:1");
         run(&mut writer, "MULTI; XADD s 1 f v; XADD s 2 f v; EXEC");
         assert_eq!(text_of(&reader.receive()), "s 1-0 f v 2-0 f v");
         let groups = writer.text(&["XINFO", "GROUPS", "s"]);
