@@ -1,6 +1,6 @@
 //! A snapshot never starts between two slices of a script.
 
-use shoal_core::{ClientId, MemoryDisk};
+use shoal_core::{ClientId, MemoryDisk, ShutdownRequest};
 
 use crate::support::Rig;
 use crate::support::files::{ask, info};
@@ -53,6 +53,30 @@ fn save_point_reached_during_script_saves_all_its_writes() {
     let client = begin_script(&mut rig);
     finish_script(&mut rig, client);
     assert_eq!(value_after_restart(&rig, ""), "$1\r\n2\r\n");
+}
+
+#[test]
+fn shutdown_requested_during_script_saves_all_its_writes() {
+    for in_transaction in [false, true] {
+        let mut rig = start("", MemoryDisk::default());
+        let client = rig.client();
+        if in_transaction {
+            rig.ask(client, "MULTI");
+        }
+        rig.call(client, &[b"EVAL", SCRIPT.as_bytes(), b"0"]);
+        if in_transaction {
+            rig.ask(client, "INCR n");
+            rig.ask(client, "EXEC");
+        }
+        let request = ShutdownRequest::default();
+        rig.plane.request_shutdown(rig.now, request);
+        rig.advance_ms(300);
+        let expected = if in_transaction { 3 } else { 2 };
+        assert_eq!(
+            value_after_restart(&rig, ""),
+            format!("$1\r\n{expected}\r\n")
+        );
+    }
 }
 
 #[test]

@@ -130,6 +130,11 @@ impl DataPlane {
                 .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
             // Before the next script, which could otherwise postpone them indefinitely.
+            if !self.cron_paused
+                && let Some(request) = self.shutdown.take_wanted()
+            {
+                self.begin_shutdown(request);
+            }
             Scheduler::of(self).begin_due_snapshots();
         }
         self.pause.release(&mut self.clients, &self.outbox);

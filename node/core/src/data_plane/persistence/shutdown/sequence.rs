@@ -17,6 +17,11 @@ impl DataPlane {
             // A partly loaded dataset must not replace the file that it is loaded from.
             request.save = Some(false);
         }
+        let saves = (request.save).unwrap_or(!self.settings.saving.points.is_empty());
+        if saves && (self.scripts.is_suspended() || self.stream.is_open()) {
+            // The snapshot must not capture half a script or transaction.
+            return self.shutdown.want(request);
+        }
         request.failover &= self.settings.cluster_enabled && !self.is_replica();
         let patience = self.settings.saving.shutdown_timeout;
         self.shutdown
