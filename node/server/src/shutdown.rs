@@ -22,13 +22,19 @@ pub(crate) async fn serve_requests(
     while let Some(report) = requests.recv().await {
         let now = data.clock.now();
         data.call(|plane| plane.request_shutdown(now, ShutdownRequest::default()));
+        // Callers that arrive in the meantime wait for the same shutdown.
+        let mut reports = vec![report];
         while data.plane.lock().is_ending() {
             tokio::time::sleep(POLL_INTERVAL).await;
+            reports.retain(|report| !report.is_closed());
+            reports.extend(requests.try_recv());
         }
         if context::current().lifetime.exit().is_some() {
             return;
         }
-        let _ = report.send(ShutdownError);
+        for report in reports {
+            let _ = report.send(ShutdownError);
+        }
     }
 }
 

@@ -30,6 +30,7 @@ mod create;
 mod dashboard;
 mod dashboard_page;
 mod disk_full;
+mod embedded;
 mod handover;
 mod idle_connections;
 mod import;
