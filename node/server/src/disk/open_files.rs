@@ -160,7 +160,11 @@ fn shorten(path: &str) -> io::Result<()> {
 
 /// Reads until there are `len` bytes, or the file ends.
 fn read(file: &File, offset: u64, len: usize) -> io::Result<DiskDone> {
-    let mut bytes = vec![0; len];
+    let (metadata, mut size) = (file.metadata()?, len as u64);
+    if metadata.is_file() {
+        size = size.min(metadata.len().saturating_sub(offset));
+    }
+    let mut bytes = vec![0; size as usize];
     let mut filled = 0;
     while let Some(room) = bytes.get_mut(filled..).filter(|room| !room.is_empty()) {
         match file.read_at(room, offset.saturating_add(filled as u64)) {
