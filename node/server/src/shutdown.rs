@@ -19,21 +19,20 @@ pub(crate) async fn serve_requests(
     data: Rc<Data>,
     mut requests: mpsc::Receiver<oneshot::Sender<ShutdownError>>,
 ) {
-    while let Some(report) = requests.recv().await {
-        let now = data.clock.now();
-        data.call(|plane| plane.request_shutdown(now, ShutdownRequest::default()));
-        // Callers that arrive in the meantime wait for the same shutdown.
-        let mut reports = vec![report];
-        while data.plane.lock().is_ending() {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            reports.retain(|report| !report.is_closed());
-            reports.extend(requests.try_recv());
+    // All callers wait for the same shutdown.
+    let mut reports: Vec<oneshot::Sender<_>> = Vec::new();
+    loop {
+        let request = tokio::select! {
+            Some(report) = requests.recv() => Some(report),
+            () = tokio::time::sleep(POLL_INTERVAL), if !reports.is_empty() => None,
+            else => return,
+        };
+        if !data.plane.lock().is_ending() && context::current().lifetime.exit().is_none() {
+            reports.drain(..).for_each(|it| _ = it.send(ShutdownError));
         }
-        if context::current().lifetime.exit().is_some() {
-            return;
-        }
-        for report in reports {
-            let _ = report.send(ShutdownError);
+        if let Some(report) = request {
+            reports.push(report);
+            data.call(|plane| plane.request_shutdown(data.clock.now(), ShutdownRequest::default()));
         }
     }
 }
