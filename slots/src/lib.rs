@@ -5,9 +5,9 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
+#[cfg(feature = "client")]
 mod address;
 mod builder;
-#[cfg(feature = "client")]
 mod compat;
 mod ids;
 #[cfg(feature = "client")]
