@@ -7,7 +7,7 @@
 
 mod handshake;
 mod payload;
-mod setbacks;
+mod backoff;
 mod stream;
 
 use alloc::boxed::Box;
@@ -24,7 +24,7 @@ use crate::psync::PayloadHeader;
 use crate::replconf::write_ack;
 use handshake::Answer;
 use payload::Payload;
-use setbacks::Setbacks;
+use backoff::Setbacks;
 pub use stream::StreamCommand;
 use stream::{Advance, Stream};
 

@@ -1,20 +1,20 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod cast;
+mod nodes;
 mod digest;
-mod heal;
+mod convergence;
 mod member;
-mod plays;
+mod builtin;
 mod record;
 mod scenario;
 mod search;
 mod state;
-mod story;
-mod verdict;
+mod trace;
+mod invariants;
 mod world;
 
-pub use cast::{A, B, C, D, E, Who};
+pub use nodes::{A, B, C, D, E, Who};
 pub use member::Order;
 pub use scenario::{Limits, Scenario};
 pub use search::{Fault, Report};

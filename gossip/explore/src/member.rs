@@ -8,7 +8,7 @@ use shoal_gossip::{Gossip, LinkChange, LinkId, SetSlot};
 use shoal_replication::{ManualKind, PrimaryLink, Timing};
 use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset, Slot};
 
-use crate::cast::{SIZE, Who, config};
+use crate::nodes::{SIZE, Who, config};
 use crate::record::{Outcome, Record};
 
 /// No client writes, so all copies are equal.

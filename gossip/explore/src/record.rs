@@ -8,7 +8,7 @@ use shoal_gossip::nodes_conf::NodesConf;
 use shoal_gossip::wire::{Body, Dialect, NodeFlags, Packet};
 use shoal_slots::{Epoch, Slot, SlotSet, UnixMillis};
 
-use crate::cast::Who;
+use crate::nodes::Who;
 
 /// What came of one call.
 #[derive(Clone, Debug, Default)]

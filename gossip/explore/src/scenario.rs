@@ -1,6 +1,6 @@
 //! What may happen, and how often.
 
-use crate::cast::Who;
+use crate::nodes::Who;
 use crate::member::Order;
 
 /// A play: what the operator does, who fails, and how much the world may disturb. Within these bounds everything

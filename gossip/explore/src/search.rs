@@ -6,13 +6,13 @@ use core::hash::BuildHasher;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-use crate::cast::Who;
-use crate::heal::Healthy;
+use crate::nodes::Who;
+use crate::convergence::Healthy;
 use crate::member::Order;
 use crate::scenario::Scenario;
 use crate::state::{Action, State};
-use crate::story;
-use crate::verdict;
+use crate::trace;
+use crate::invariants;
 use crate::world::World;
 
 /// How a search ended.
@@ -147,7 +147,7 @@ impl Search {
         }) {
             return Ok(());
         }
-        verdict::one_primary(state.standings(&self.world), self.asked)?;
+        invariants::one_primary(state.standings(&self.world), self.asked)?;
         self.healthy.check(&mut self.world, state, &self.mortal)
     }
 
@@ -180,7 +180,7 @@ impl Search {
         let first = self.reached[0].state;
         Fault {
             what,
-            story: story::tell(&mut self.world, first, &actions),
+            story: trace::tell(&mut self.world, first, &actions),
         }
     }
 }

@@ -1,9 +1,9 @@
 //! The cluster as a whole, and what can happen to it next.
 
-use crate::cast::{SIZE, Who};
+use crate::nodes::{SIZE, Who};
 use crate::member::Member;
 use crate::scenario::Scenario;
-use crate::verdict::Standing;
+use crate::invariants::Standing;
 use crate::world::{Key, MailId, MemberId, PacketId, World};
 
 /// One state of the cluster.
@@ -41,7 +41,7 @@ impl State {
     /// The cluster at the beginning: all nodes have heard each other.
     pub(crate) fn first(world: &mut World, scenario: &Scenario) -> Self {
         let members = Who::all().map(|who| {
-            let conf = crate::cast::first_conf(who);
+            let conf = crate::nodes::first_conf(who);
             world.know(Member::new(who, &conf))
         });
         let members: Vec<MemberId> = members.collect();
@@ -52,7 +52,7 @@ impl State {
             tries: 0,
             crashes: 0,
         };
-        state.members = crate::heal::settled(world, state.members);
+        state.members = crate::convergence::settled(world, state.members);
         for who in &scenario.dead {
             // A crash breaks no promise.
             let _ = state.take(world, *who, Key::Crash);
@@ -71,7 +71,7 @@ impl State {
                 let _ = self.take(world, who, Key::Silence(*about));
             }
         }
-        self.members = crate::heal::settled(world, self.members);
+        self.members = crate::convergence::settled(world, self.members);
     }
 
     /// Everything that can happen now.

@@ -9,11 +9,11 @@ use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::cast::{SIZE, Who};
+use crate::nodes::{SIZE, Who};
 use crate::digest::digest;
 use crate::member::{Happens, Member, Order};
 use crate::record::{Outcome, as_answer};
-use crate::verdict::Standing;
+use crate::invariants::Standing;
 
 /// A node in one of its states.
 pub(crate) type MemberId = u32;

@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod agenda;
+mod queue;
 mod conn;
 mod faults;
 mod host;

@@ -8,7 +8,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_prefetch::prefetch_all;
 use shoal_slots::Instant;
 
-use crate::agenda::Agenda;
+use crate::queue::Agenda;
 use crate::conn::{Conn, ConnId, End, Transport};
 use crate::faults::Faults;
 use crate::host::HostId;

@@ -1,7 +1,7 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod agenda;
+mod schedule;
 mod costs;
 mod doctor;
 mod events;

@@ -8,7 +8,7 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Now};
 
-use crate::agenda::Agenda;
+use crate::schedule::Agenda;
 use crate::costs::{Costs, List};
 use crate::doctor;
 use crate::events;

@@ -7,7 +7,7 @@ use foldhash::quality::FixedState;
 use shoal_gossip::Gossip;
 use shoal_slots::{Epoch, Slot, SlotSet};
 
-use crate::cast::{SIZE, Who};
+use crate::nodes::{SIZE, Who};
 use crate::member::{Member, name};
 use crate::record::Record;
 

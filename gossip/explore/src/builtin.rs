@@ -2,7 +2,7 @@
 
 use shoal_replication::ManualKind;
 
-use crate::cast::{A, B, C, D, E};
+use crate::nodes::{A, B, C, D, E};
 use crate::member::Order;
 use crate::scenario::{Limits, Scenario};
 

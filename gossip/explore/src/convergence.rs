@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 
-use crate::cast::{SIZE, Who};
+use crate::nodes::{SIZE, Who};
 use crate::state::State;
-use crate::verdict;
+use crate::invariants;
 use crate::world::{Key, MemberId, PacketId, World};
 
 /// More rounds than any news needs.
@@ -36,7 +36,7 @@ impl Healthy {
             path.push(now);
             let next = round(world, now)?;
             if next == now {
-                verdict::agreement(now.map(|member| world.standing(member)))?;
+                invariants::agreement(now.map(|member| world.standing(member)))?;
                 break;
             }
             if path.len() > ROUNDS_MAX {

@@ -5,7 +5,7 @@ use shoal_replication::ManualKind;
 
 use crate::member::{Order, name};
 use crate::state::{Action, State};
-use crate::verdict::ranges;
+use crate::invariants::ranges;
 use crate::world::{Key, Letter, World};
 
 /// One line for each event: what happened, and what came of it.
@@ -71,7 +71,7 @@ fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
     let before = world.standing(state.members[who.place()]).owners.clone();
     let (member, outcome) = world.play(state.members[who.place()], key);
     let mut notes = outcome.notes;
-    let after = crate::verdict::Standing::of(&member).owners;
+    let after = crate::invariants::Standing::of(&member).owners;
     if after != before {
         notes.push(format!("{who} now says: {after}"));
     }
