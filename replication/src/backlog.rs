@@ -1,9 +1,9 @@
-//! The recent bytes of the stream, addressed by [`ReplOffset`].
+//! The replication backlog.
 //!
-//! One copy of the stream serves every replica: replicas that come back read from it, and attached replicas
-//! are cursors into it instead of owning output buffers. It is a queue of equal chunks, so that finding an
-//! offset is a division, and so that trimming never waits for one huge command to be gone: with one node
-//! per command, a value larger than every limit made replicas resynchronise for ever (Redis issue 11666).
+//! One copy of the stream serves both partial resyncs and attached replicas, which are cursors into
+//! it and have no output buffers. Chunks have a fixed size, so finding an offset is a division and
+//! a huge command can be trimmed in parts. With one buffer per command, a value larger than every
+//! limit made Redis replicas resync in an endless loop (Redis issue 11666).
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -12,15 +12,14 @@ use shoal_slots::ReplOffset;
 
 use crate::config::BACKLOG_SIZE_MIN;
 
-/// Bytes per chunk.
 const CHUNK_LEN: usize = BACKLOG_SIZE_MIN as usize;
 
-/// A queue with room for more chunks than this is made smaller when most of it is empty.
+/// Queue capacity, in chunks, above which a mostly empty queue is shrunk.
 const SHRINK_FROM: usize = 256;
 
-/// The last bytes of a replication stream.
+/// The most recent bytes of a replication stream, addressed by [`ReplOffset`].
 ///
-/// Offsets count bytes, so "after offset 10" means: the eleventh byte comes next.
+/// Offsets count bytes, so reading at offset 10 starts with the eleventh byte.
 ///
 /// ```
 /// use shoal_replication::Backlog;
@@ -34,20 +33,17 @@ const SHRINK_FROM: usize = 256;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Backlog {
-    /// How much is kept when no replica holds more.
     size: u64,
-    /// Offset after which the first kept byte follows.
     start: u64,
-    /// Offset of the last byte.
     end: u64,
-    /// All but the last are full, and the first begins after `start`.
+    /// Every chunk except the last is full. The first chunk begins at `start`.
     chunks: VecDeque<Vec<u8>>,
-    /// A chunk that was trimmed, kept for the next need.
+    /// A trimmed chunk, kept for reuse.
     spare: Option<Vec<u8>>,
 }
 
 impl Backlog {
-    /// An empty backlog whose first byte will be the one after `offset`.
+    /// Creates an empty backlog that starts at `offset`.
     #[must_use]
     pub fn new(size: u64, offset: ReplOffset) -> Self {
         Self {
@@ -59,56 +55,55 @@ impl Backlog {
         }
     }
 
-    /// How many bytes are kept when no replica holds more (`repl_backlog_size`).
+    /// Returns the number of bytes retained unless a replica needs more (`repl_backlog_size`).
     #[must_use]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Changes [`Backlog::size`]; takes effect with the next [`Backlog::trim`].
+    /// Sets [`Backlog::size`]. Takes effect at the next [`Backlog::trim`].
     pub fn resize(&mut self, size: u64) {
         self.size = size.max(BACKLOG_SIZE_MIN);
     }
 
-    /// The offset after which the first kept byte follows. The byte's own number, which INFO calls
-    /// `repl_backlog_first_byte_offset`, is one more.
+    /// Returns the offset preceding the first stored byte (`repl_backlog_first_byte_offset` - 1).
     #[must_use]
     pub const fn start(&self) -> ReplOffset {
         ReplOffset(self.start)
     }
 
-    /// The offset of the last byte.
+    /// Returns the offset of the last byte.
     #[must_use]
     pub const fn end(&self) -> ReplOffset {
         ReplOffset(self.end)
     }
 
-    /// How many bytes are kept (`repl_backlog_histlen`).
+    /// Returns the number of stored bytes (`repl_backlog_histlen`).
     #[must_use]
     pub const fn len(&self) -> u64 {
         self.end - self.start
     }
 
-    /// Whether nothing is kept.
+    /// Returns `true` if no bytes are stored.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.end == self.start
     }
 
-    /// Bytes of memory held.
+    /// Returns the allocated memory in bytes.
     #[must_use]
     pub fn memory(&self) -> usize {
         let chunks = self.chunks.len() + usize::from(self.spare.is_some());
         chunks * CHUNK_LEN + self.chunks.capacity() * size_of::<Vec<u8>>()
     }
 
-    /// Whether a replica that has everything up to `offset` can go on from here.
+    /// Returns `true` if a replica at `offset` can resume from this backlog.
     #[must_use]
     pub const fn covers(&self, offset: ReplOffset) -> bool {
         self.start <= offset.0 && offset.0 <= self.end
     }
 
-    /// Adds bytes at the end. Nothing is dropped: see [`Backlog::trim`].
+    /// Appends bytes. Only [`Backlog::trim`] drops old data.
     pub fn append(&mut self, mut bytes: &[u8]) {
         self.end = self.end.saturating_add(bytes.len() as u64);
         while !bytes.is_empty() {
@@ -132,8 +127,8 @@ impl Backlog {
         }
     }
 
-    /// Drops whole chunks beyond [`Backlog::size`], but none that a replica that has everything up to
-    /// `slowest` still has to read.
+    /// Drops whole chunks in excess of [`Backlog::size`], but keeps all bytes after `slowest`, the
+    /// offset of the slowest replica.
     pub fn trim(&mut self, slowest: Option<ReplOffset>) {
         let mut dropped = false;
         while let Some(first) = self.chunks.front() {
@@ -144,7 +139,7 @@ impl Backlog {
                 return;
             }
             self.start = first_end;
-            // One takes the place of the next that comes; more of them were for a replica that is gone.
+            // Steady state needs one spare chunk. Free the rest, which a slow replica had pinned.
             let many = core::mem::replace(&mut dropped, true);
             self.spare = self.chunks.pop_front().filter(|_| !many).map(|mut chunk| {
                 chunk.clear();
@@ -158,8 +153,8 @@ impl Backlog {
         }
     }
 
-    /// Bytes that follow `offset`, as many as lie together; empty at the end, `None` if they are not
-    /// (or not yet) here.
+    /// Returns the contiguous bytes after `offset`, or `None` if `offset` is outside the backlog.
+    /// The slice is empty at the end of the backlog.
     #[must_use]
     pub fn read(&self, offset: ReplOffset) -> Option<&[u8]> {
         if !self.covers(offset) {

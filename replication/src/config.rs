@@ -1,5 +1,5 @@
-//! Settings of every machine in this crate. Each `new` gives the reference server's defaults; the
-//! fields are public so that the redis.conf options of the same names can be laid over them.
+//! Configuration of primaries and replicas. The defaults are those of Redis, and the fields are
+//! public so that redis.conf options can override them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,16 +7,16 @@ use core::time::Duration;
 
 use shoal_slots::NodeId;
 
-/// The smallest backlog the reference servers allow, and the size of one chunk of ours.
+/// Minimum backlog size in bytes, as in Redis. Also the size of one backlog chunk.
 pub const BACKLOG_SIZE_MIN: u64 = 16 * 1024;
 
-/// How far a replica may lag behind before it is cut off (`client-output-buffer-limit replica`).
-/// Zero switches a limit off.
+/// Limits on a replica's unsent bytes (`client-output-buffer-limit replica`). Zero disables a
+/// limit.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct LagLimit {
-    /// More unsent bytes than this: cut at once.
+    /// Lag in bytes above which the replica is disconnected immediately.
     pub hard_len: u64,
-    /// More unsent bytes than this for longer than [`LagLimit::soft_for`]: cut.
+    /// Lag in bytes above which the replica is disconnected after [`LagLimit::soft_for`].
     pub soft_len: u64,
     /// How long the soft limit may be exceeded.
     pub soft_for: Duration,
@@ -26,37 +26,41 @@ pub struct LagLimit {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct PrimaryConfig {
-    /// `repl-backlog-size`: how many recent bytes are kept for replicas that come back.
+    /// `repl-backlog-size`: number of recent bytes kept for partial resyncs.
     pub backlog_size: u64,
-    /// `repl-backlog-ttl`: a primary without replicas forgets its history after this; zero = never.
+    /// `repl-backlog-ttl`: time without replicas after which the backlog is freed. Zero: never.
     pub backlog_ttl: Duration,
-    /// `repl-ping-replica-period`: how often a PING is put into the stream.
+    /// `repl-ping-replica-period`: interval between PINGs in the replication stream.
     pub ping_period: Duration,
-    /// `repl-timeout`: a replica silent for longer is closed.
+    /// `repl-timeout`: time of inactivity after which a replica is disconnected.
     pub timeout: Duration,
-    /// `repl-diskless-sync`: whether snapshots may be sent in the `$EOF:` form, whose length neither side
-    /// needs to know beforehand. Off: always `$<length>`.
+    /// `repl-diskless-sync`: whether snapshots may use the `$EOF:` format, which needs no length in
+    /// advance. If `false`, `$<length>` is used.
     pub diskless_sync: bool,
     /// `repl-diskless-sync-delay`: how long to wait for further replicas to share a snapshot.
     pub diskless_sync_delay: Duration,
-    /// `repl-diskless-sync-max-replicas`: start at once when so many wait; zero = no such rule.
+    /// `repl-diskless-sync-max-replicas`: number of waiting replicas that ends the delay early.
+    /// Zero disables this.
     pub diskless_sync_max_replicas: usize,
     /// `client-output-buffer-limit replica`.
     pub lag_limit: LagLimit,
-    /// How long writers wait for a replica that is close to the hard limit and is not heard of; as long as it is
-    /// heard of they wait anyway. Zero: they never wait, and it is cut off when it gets there.
+    /// Maximum time that writes stay paused for an unresponsive replica near the hard limit. While
+    /// the replica responds, the pause has no time limit. Zero disables pausing, so that the
+    /// replica is disconnected at the limit.
     pub writer_patience: Duration,
-    /// How many bytes of a snapshot may be queued for the slowest receiver before
-    /// [`crate::Primary::snapshot_room`] says stop.
+    /// Snapshot bytes that may be queued for the slowest receiver before
+    /// [`crate::Primary::snapshot_room`] returns zero.
     pub snapshot_queue_len: usize,
-    /// Accept `REPLCONF version`, as Valkey 8 does: it tells what a replica can read. Off: refused as by Redis 7.2.
+    /// Whether to accept `REPLCONF version`, as Valkey 8 does. The version determines which
+    /// snapshots a replica can load. Redis 7.2 rejects this option.
     pub accept_version: bool,
-    /// Accept `REPLCONF set-cluster-node-id`, as Valkey 9 does in a cluster. Off: refused as by Redis 7.2.
+    /// Whether to accept `REPLCONF set-cluster-node-id`, as Valkey 9 does in cluster mode. Redis
+    /// 7.2 rejects this option.
     pub accept_node_id: bool,
 }
 
 impl PrimaryConfig {
-    /// The defaults of Redis 7.2.
+    /// Returns the defaults of Redis 7.2.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -86,7 +90,7 @@ impl Default for PrimaryConfig {
     }
 }
 
-/// What a replica shows its primary as proof.
+/// The credentials with which a replica authenticates to its primary.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Credentials {
     /// `masteruser`, if set.
@@ -99,36 +103,36 @@ pub struct Credentials {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct ReplicaConfig {
-    /// The port clients reach us at (`replica-announce-port`, else the TLS or plain port).
+    /// This node's client port (`replica-announce-port`, or else the TLS or plaintext port).
     pub listening_port: u16,
     /// `replica-announce-ip`, if set.
     pub announce_ip: Option<String>,
     /// `masteruser` and `masterauth`, if set.
     pub credentials: Option<Credentials>,
-    /// Sent as `REPLCONF version` when set, as Valkey 8 does. Others answer with an error that is ignored.
+    /// Sent as `REPLCONF version` if set, as in Valkey 8. An error reply is ignored.
     pub announce_version: Option<String>,
-    /// Sent as `REPLCONF set-cluster-node-id` when set, as Valkey 9 does: a primary that ends can then name us as its
-    /// successor. Others answer with an error that is ignored.
+    /// Sent as `REPLCONF set-cluster-node-id` if set, as in Valkey 9, so that a primary that shuts
+    /// down can fail over to this node. An error reply is ignored.
     pub node_id: Option<NodeId>,
-    /// `repl-timeout`: a primary silent for longer is left and reconnected to.
+    /// `repl-timeout`: time without data from the primary after which the replica reconnects.
     pub timeout: Duration,
-    /// How long each answer of the handshake may take.
+    /// Timeout for each reply during the handshake.
     pub handshake_timeout: Duration,
-    /// How often the processed offset is acknowledged, and newlines are sent while loading.
+    /// Interval between ACKs, and between keepalive newlines while a snapshot loads.
     pub ack_period: Duration,
-    /// Pause before the next attempt after one that never got established.
+    /// Delay before reconnecting after a failed attempt.
     pub retry_delay: Duration,
-    /// The longest pause after copies of the data that came to nothing: each doubles it. Afterwards the stream has to flow for as
-    /// long before it begins with [`ReplicaConfig::retry_delay`] again.
+    /// Maximum retry delay. The delay doubles after each unloadable snapshot or unusable stream,
+    /// and resets to [`ReplicaConfig::retry_delay`] once the link has been up for this duration.
     pub retry_delay_max: Duration,
-    /// The longest line a primary may send outside the stream.
+    /// Maximum length in bytes of a reply line from the primary.
     pub line_len_max: usize,
-    /// How many bytes may pile up unparsed before [`crate::Replica::wants_bytes`] says no.
+    /// Number of unprocessed bytes at which [`crate::Replica::wants_bytes`] returns `false`.
     pub buffer_len_max: usize,
 }
 
 impl ReplicaConfig {
-    /// The defaults of Redis 7.2.
+    /// Returns the defaults of Redis 7.2.
     #[must_use]
     pub const fn new(listening_port: u16) -> Self {
         Self {

@@ -1,8 +1,8 @@
-//! A replica stands for election: when, with which rank, and with how many votes it has won.
+//! The replica's side of a failover election: scheduling, ranking and vote counting.
 //!
-//! The machine decides; the driver supplies [`ElectionFacts`] read from the membership and carries out
-//! [`ElectionAction`]s in order. Safety (one winner per epoch) comes from the voters, each of whom votes once per
-//! epoch; the delays here only make it likely that the best replica wins, and at the first try.
+//! The driver supplies [`ElectionFacts`] from the cluster state and executes [`ElectionAction`]s in
+//! order. Safety (one winner per epoch) follows from each voter voting once per epoch. The delays
+//! only make it likely that the most up-to-date replica wins on the first attempt.
 
 mod facts;
 
@@ -16,42 +16,42 @@ use shoal_slots::{Epoch, Instant, NodeId, Now};
 use crate::timing::Timing;
 pub use facts::{ElectionFacts, ElectionRefusal, PrimaryLink, Sibling};
 
-/// What an [`Election`] wants done, in this order.
+/// An action that the driver must execute for an [`Election`], in the order returned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ElectionAction {
-    /// Send a PONG to the other replicas of our primary, so that they learn our offset.
+    /// Send a PONG to the primary's other replicas, so that they learn this node's offset.
     AnnounceOffset,
-    /// Send FAIL about this primary to all nodes once more, on the links that the request will take:
-    /// a voter that reads the request has then read the FAIL (see [`crate::EarlyStart`]).
+    /// Broadcast FAIL again, on the same links as the vote request, so that every voter processes
+    /// the FAIL first (see [`crate::EarlyStart`]).
     AnnounceFailure {
         /// The failed primary.
         primary: NodeId,
     },
-    /// Set the current epoch to `epoch`, bring it to disk, and only then send AUTH_REQUEST to all nodes.
+    /// Set the current epoch to `epoch`, persist it, and only then broadcast AUTH_REQUEST.
     RequestVotes {
         /// The epoch of the election.
         epoch: Epoch,
-        /// Set FORCEACK: a manual failover, whose primary need not be failing.
+        /// Whether to set FORCEACK, which requests votes even if the primary has not failed.
         force: bool,
     },
-    /// Send the same AUTH_REQUEST again: it, or an answer, may have been lost with a connection. Voters repeat the vote
-    /// that they gave us and give no other.
+    /// Resend the AUTH_REQUEST, because the request or a vote may have been lost with a connection.
+    /// Voters only repeat a vote that they already granted to this node.
     RepeatRequest {
         /// The epoch of the election.
         epoch: Epoch,
         /// As in [`ElectionAction::RequestVotes`].
         force: bool,
     },
-    /// The election is won: take the primary's slots with `epoch` as configuration epoch, bring that to
-    /// disk, and tell every peer.
+    /// The election is won. Claim the primary's slots with `epoch` as the config epoch, persist the
+    /// change, and broadcast it.
     Won {
         /// The epoch of the election.
         epoch: Epoch,
     },
 }
 
-/// A method for each [`ElectionAction`], so that a driver cannot pass over a new one by mistake.
+/// A handler with one method per [`ElectionAction`], so that a new variant cannot be overlooked.
 pub trait ElectionHandler {
     /// [`ElectionAction::AnnounceOffset`]
     fn announce_offset(&mut self);
@@ -66,7 +66,7 @@ pub trait ElectionHandler {
 }
 
 impl ElectionAction {
-    /// Calls the method that this action has.
+    /// Calls the `handler` method for this action.
     pub fn dispatch(self, handler: &mut impl ElectionHandler) {
         match self {
             Self::AnnounceOffset => handler.announce_offset(),
@@ -78,78 +78,79 @@ impl ElectionAction {
     }
 }
 
-/// How an election stands, for INFO and logs.
+/// The progress of an election, for INFO and the server log.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ElectionStatus {
-    /// There is none.
+    /// No election is in progress.
     Idle,
-    /// Votes will be asked for at this time.
+    /// A vote request is scheduled.
     Scheduled {
-        /// When.
+        /// The time at which votes will be requested.
         due: Instant,
-        /// How many replicas are better.
+        /// The number of replicas that rank ahead of this node.
         rank: u32,
     },
-    /// Votes have been asked for.
+    /// Votes have been requested.
     Requested {
-        /// In which epoch.
+        /// The epoch of the election.
         epoch: Epoch,
-        /// How many have come.
+        /// The number of votes received.
         votes: usize,
     },
-    /// Too few votes came in time; the next attempt is at this time.
+    /// The election timed out without a quorum.
     Expired {
-        /// When.
+        /// The time of the next attempt.
         retry: Instant,
     },
-    /// Won.
+    /// This node won the election.
     Won {
-        /// In which epoch.
+        /// The epoch of the election.
         epoch: Epoch,
     },
 }
 
-/// One try.
 #[derive(Clone, Debug)]
 struct Attempt {
     primary: NodeId,
     manual: bool,
     scheduled_at: Instant,
-    /// When the votes are asked for, with the full delay.
+    /// Time of the vote request, including the full delay.
     due: Instant,
-    /// The same, as far as an early start allows.
+    /// `due`, or an earlier time if an early start is allowed.
     effective_due: Instant,
     rank: u32,
     shard_rank: u32,
     requested: Option<Epoch>,
-    /// When to ask again: in a new epoch if other shards may have had the votes of this one, else in the same.
-    doubt_at: Option<Instant>,
-    /// How often that was seen.
-    doubts: u32,
-    /// Another replica asked for votes in the same epoch or a later one.
+    /// When to request votes again: in a new epoch if the votes may have gone to another candidate,
+    /// and otherwise in the same epoch.
+    resend_at: Option<Instant>,
+    /// Number of resends scheduled so far; the exponent of the backoff.
+    backoffs: u32,
+    /// Whether another replica requested votes in the same epoch or a later one.
     contested: bool,
-    /// How often the request of this epoch was repeated.
+    /// Number of resends in the current epoch.
     repeats: u32,
     votes: BTreeSet<NodeId>,
     won: bool,
-    /// Its time is over: nothing happens before the next try.
-    over: bool,
+    /// Whether the attempt has expired. If so, nothing happens until the retry time.
+    expired: bool,
 }
 
-/// A replica's candidacy.
+/// The state machine with which a replica runs for election.
 #[derive(Clone, Debug)]
 pub struct Election {
     timing: Timing,
     rng: Pcg64Mcg,
     attempt: Option<Attempt>,
     refusal: Option<ElectionRefusal>,
-    /// Whether we could stand when we last looked. If not, no time makes it so: only new facts do.
+    /// Whether this node was eligible at the last check. Only new cluster state can make it
+    /// eligible, so no timer is needed while this is `false`.
     eligible: bool,
     actions: VecDeque<ElectionAction>,
 }
 
 impl Election {
-    /// No candidacy yet. The seed determines the random parts of the delays.
+    /// Creates an idle election. `seed` determines the jitter of the delays.
     #[must_use]
     pub fn new(timing: Timing, seed: u64) -> Self {
         Self {
@@ -162,28 +163,27 @@ impl Election {
         }
     }
 
-    /// Changes the durations (`CONFIG SET cluster-node-timeout`).
+    /// Replaces the timing parameters, as after `CONFIG SET cluster-node-timeout`.
     pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
     }
 
-    /// The membership just marked our primary as failed. The same as [`Election::handle_timeout`], under
-    /// the name of the occasion.
+    /// Handles the primary being flagged FAIL. Equivalent to [`Election::handle_timeout`].
     pub fn primary_failed(&mut self, now: Now, facts: &ElectionFacts) {
         self.handle_timeout(now, facts);
     }
 
-    /// Looks at the facts and does what is due. Call it when facts change and at
-    /// [`Election::poll_timeout`]; more often does no harm.
+    /// Advances the election. Call this when `facts` change and at [`Election::poll_timeout`].
+    /// Extra calls are harmless.
     pub fn handle_timeout(&mut self, now: Now, facts: &ElectionFacts) {
-        // A manual attempt ends with the manual failover, so that the operator can try again.
+        // Drop a manual attempt when its manual failover ends, so that the operator can retry.
         if !facts.manual && self.attempt.as_ref().is_some_and(|attempt| attempt.manual) {
             self.attempt = None;
         }
         match facts.eligible(now, &self.timing) {
             Ok(primary) => {
                 self.eligible = true;
-                self.stand(now, facts, primary);
+                self.advance(now, facts, primary);
             }
             Err(refusal) => {
                 self.eligible = false;
@@ -193,8 +193,8 @@ impl Election {
         }
     }
 
-    /// A vote (AUTH_ACK) came. `voting` says whether the sender is a primary with slots, `epoch` is the
-    /// current epoch of its packet. A voter counts once, however often it answers.
+    /// Handles a vote (AUTH_ACK). `voting` is whether the sender is a primary with slots, and
+    /// `epoch` is the current epoch in its packet. Duplicate votes count once.
     pub fn vote_received(
         &mut self,
         now: Now,
@@ -216,41 +216,41 @@ impl Election {
         }
     }
 
-    /// Another replica asks for votes in this epoch. Each voter has one vote in an epoch, so perhaps no replica wins: then we
-    /// ask again soon.
+    /// Records that another replica requested votes in `epoch`. The vote may then be split, so the
+    /// next request uses a new epoch.
     pub fn rival_asked(&mut self, epoch: Epoch) {
         if let Some(attempt) = &mut self.attempt {
             attempt.contested |= attempt.requested.is_some_and(|ours| epoch >= ours);
         }
     }
 
-    /// Forgets the candidacy: we became a primary, or the replica of another node.
+    /// Cancels the election. Call this when the node is promoted or changes its primary.
     pub fn reset(&mut self) {
         self.attempt = None;
         self.refusal = None;
         self.actions.clear();
     }
 
-    /// What to do next, first in first out.
+    /// Returns the next pending action.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<ElectionAction> {
         self.actions.pop_front()
     }
 
-    /// When to call [`Election::handle_timeout`] at the latest.
+    /// Returns the deadline for the next call to [`Election::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let waiting = |attempt: &&Attempt| self.eligible && !attempt.won;
         let attempt = self.attempt.as_ref().filter(waiting)?;
         let retry = attempt.due + self.timing.retry_after();
         Some(match attempt.requested {
-            _ if attempt.over => retry,
+            _ if attempt.expired => retry,
             None => attempt.effective_due,
-            Some(_) => attempt.doubt_at.map_or(retry, |at| at.min(retry)),
+            Some(_) => attempt.resend_at.map_or(retry, |at| at.min(retry)),
         })
     }
 
-    /// How the candidacy stands.
+    /// Returns the progress of the election.
     #[must_use]
     pub fn status(&self, now: Now) -> ElectionStatus {
         let Some(attempt) = &self.attempt else {
@@ -274,14 +274,14 @@ impl Election {
         }
     }
 
-    /// Why we last did not stand, or did not win (`cluster_failover_last_refusal`).
+    /// Returns why this node last could not run or did not win (`cluster_failover_last_refusal`).
     #[must_use]
     pub const fn last_refusal(&self) -> Option<ElectionRefusal> {
         self.refusal
     }
 
-    /// An attempt that has not asked any voter vanishes; one that has keeps its epoch and its retry time, so
-    /// that a flapping primary does not make us ask again and again.
+    /// Drops the attempt unless it has requested votes. In that case it keeps its epoch and retry
+    /// time, so that a flapping primary does not cause repeated requests.
     fn withdraw(&mut self) {
         if self
             .attempt
@@ -292,7 +292,7 @@ impl Election {
         }
     }
 
-    fn stand(&mut self, now: Now, facts: &ElectionFacts, primary: NodeId) {
+    fn advance(&mut self, now: Now, facts: &ElectionFacts, primary: NodeId) {
         if self.needs_schedule(now, facts, primary) {
             self.schedule(now, facts, primary);
         }
@@ -309,11 +309,11 @@ impl Election {
             if now.instant < attempt.effective_due {
                 return;
             }
-            // From here on ages are counted from the time the votes were really asked for.
+            // Measure the election timeout from the time of the actual request.
             attempt.due = attempt.due.min(now.instant);
         }
         if now.instant - attempt.due > timing.election_timeout() {
-            attempt.over = true;
+            attempt.expired = true;
             self.refusal = Some(ElectionRefusal::Expired {
                 votes: attempt.votes.len(),
                 needed: facts.quorum,
@@ -326,13 +326,13 @@ impl Election {
                 attempt.won = true;
                 self.actions.push_back(ElectionAction::Won { epoch });
             }
-            Some(epoch) if attempt.doubt_at.is_some_and(|at| at <= now.instant) => {
-                if attempt.contested || attempt.is_in_vain() || facts.current_epoch > epoch {
+            Some(epoch) if attempt.resend_at.is_some_and(|at| at <= now.instant) => {
+                if attempt.contested || attempt.resends_exhausted() || facts.current_epoch > epoch {
                     self.request(now, facts, primary);
                 } else {
                     attempt.repeats += 1;
                     self.repeat(facts, primary, epoch);
-                    self.doubt_later(now);
+                    self.schedule_resend(now);
                 }
             }
             Some(_) => {}
@@ -363,13 +363,13 @@ impl Election {
             rank: 0,
             shard_rank: 0,
             requested: None,
-            doubt_at: None,
-            doubts: 0,
+            resend_at: None,
+            backoffs: 0,
             contested: false,
             repeats: 0,
             votes: BTreeSet::new(),
             won: false,
-            over: false,
+            expired: false,
         });
         self.actions.push_back(ElectionAction::AnnounceOffset);
     }
@@ -379,7 +379,7 @@ impl Election {
             return;
         };
         let Some(epoch) = facts.current_epoch.next() else {
-            attempt.over = true;
+            attempt.expired = true;
             self.refusal = Some(ElectionRefusal::EpochExhausted);
             return;
         };
@@ -390,7 +390,7 @@ impl Election {
         self.announce_failure(facts, primary);
         self.actions
             .push_back(ElectionAction::RequestVotes { epoch, force });
-        self.doubt_later(now);
+        self.schedule_resend(now);
     }
 
     fn repeat(&mut self, facts: &ElectionFacts, primary: NodeId, epoch: Epoch) {
@@ -400,7 +400,7 @@ impl Election {
             .push_back(ElectionAction::RepeatRequest { epoch, force });
     }
 
-    /// No voter votes that has not heard of the failure.
+    /// Rebroadcasts FAIL, because a voter refuses its vote until it knows of the failure.
     fn announce_failure(&mut self, facts: &ElectionFacts, primary: NodeId) {
         if facts.primary_failed && self.timing.early_start.is_some() {
             self.actions
@@ -408,44 +408,47 @@ impl Election {
         }
     }
 
-    /// The next look at whether our votes went elsewhere. By chance, or those who asked together would do so again.
-    fn doubt_later(&mut self, now: Now) {
+    /// Schedules the next vote request with exponential backoff. Jitter keeps candidates that split
+    /// the vote from colliding again.
+    fn schedule_resend(&mut self, now: Now) {
         let pause = self.timing.contest_pause;
         if pause.is_zero() {
             return;
         }
-        let jitter = self.below(pause);
+        let jitter = self.random_below(pause);
         if let Some(attempt) = &mut self.attempt {
-            let pause = (pause + jitter).saturating_mul(1 << attempt.doubts.min(8));
-            attempt.doubt_at = Some(now.instant + pause);
-            attempt.doubts += 1;
+            let pause = (pause + jitter).saturating_mul(1 << attempt.backoffs.min(8));
+            attempt.resend_at = Some(now.instant + pause);
+            attempt.backoffs += 1;
         }
     }
 
     fn jitter(&mut self) -> Duration {
-        self.below(self.timing.election_jitter)
+        self.random_below(self.timing.election_jitter)
     }
 
-    fn below(&mut self, bound: Duration) -> Duration {
+    fn random_below(&mut self, bound: Duration) -> Duration {
         let bound = u64::try_from(bound.as_micros()).unwrap_or(u64::MAX);
         Duration::from_micros(self.rng.next_u64().checked_rem(bound).unwrap_or(0))
     }
 }
 
 impl Attempt {
-    /// Repeating did not help: a rival that we cannot hear has the votes. Packets get lost, too, and the votes that we have are lost
-    /// with the epoch: so it takes more than one repetition to say so, and more if we have any.
-    fn is_in_vain(&self) -> bool {
-        let patience = if self.votes.is_empty() { 1 } else { 3 };
-        self.repeats > patience
+    /// Returns `true` if resending has failed often enough to assume that an unreachable rival
+    /// holds the votes. The limit allows for packet loss, and is higher if this node has votes,
+    /// which a new epoch would discard.
+    fn resends_exhausted(&self) -> bool {
+        let max_repeats = if self.votes.is_empty() { 1 } else { 3 };
+        self.repeats > max_repeats
     }
 
-    /// Others may turn out better, or worse, than we thought: the time moves with the rank.
+    /// Recomputes the ranks and shifts `due` to match.
     fn update_rank(&mut self, facts: &ElectionFacts, timing: &Timing) {
         if self.manual {
             return;
         }
-        // Shards that recover before us must not pull the others forward, all at once.
+        // The shard rank never decreases. Otherwise one shard's recovery would move all the
+        // remaining elections forward together.
         let (rank, shard_rank) = (
             facts.rank(),
             facts.shard_rank(self.primary).max(self.shard_rank),
@@ -460,7 +463,8 @@ impl Attempt {
         (self.rank, self.shard_rank) = (rank, shard_rank);
     }
 
-    /// When we may start early: no replica is better, and every replica that could be has spoken since the failure.
+    /// Returns the early start time, if this node ranks first and every rival has reported its
+    /// offset since the failure.
     fn early_due(&self, facts: &ElectionFacts, timing: &Timing) -> Option<Instant> {
         let early = timing.early_start?;
         let alone = !self.manual && self.rank == 0 && facts.rivals_have_spoken();

@@ -1,81 +1,81 @@
-//! What can be wrong with what the other side of a replication link sent.
+//! Errors in the input from the other side of a replication link.
 
 use shoal_slots::ReplOffset;
 
-/// Why a line of a primary is not one of the replication words.
+/// An error in a reply line from the primary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LineError {
-    /// The line grew past the limit without an end.
+    /// The line exceeds the length limit.
     #[error("line longer than {max} bytes")]
     TooLong {
-        /// The limit.
+        /// The limit in bytes.
         max: usize,
     },
-    /// `+FULLRESYNC` without a 40-character id and an offset.
+    /// `+FULLRESYNC` lacks a 40-character replication ID or an offset.
     #[error("malformed +FULLRESYNC")]
     BadFullResync,
-    /// `+CONTINUE` followed by something that is not a replication id.
+    /// `+CONTINUE` is followed by an invalid replication ID.
     #[error("malformed +CONTINUE")]
     BadContinue,
-    /// A number that does not fit the protocol's signed 64 bits.
+    /// An offset does not fit in a signed 64-bit integer.
     #[error("offset out of range")]
     OffsetOutOfRange,
-    /// `$` without a length or a 40-byte mark.
+    /// `$` is followed by neither a length nor a 40-byte EOF marker.
     #[error("malformed payload header")]
     BadPayloadHeader,
-    /// Something else.
+    /// The line is not valid at this point of the protocol.
     #[error("unexpected line")]
     Unexpected,
 }
 
-/// Why bytes of the stream are not commands.
+/// An error in the replication stream.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamError {
-    /// Not an array of bulk strings, or a length beyond the limits.
+    /// The input is not an array of bulk strings, or a length exceeds the limits.
     #[error("malformed command in the replication stream")]
     NotACommand,
-    /// `SELECT` with something that is not a database number.
+    /// `SELECT` has an invalid database number.
     #[error("malformed SELECT in the replication stream")]
     BadSelect,
-    /// More bytes than an offset can count.
+    /// The replication offset would overflow.
     #[error("replication offset {0} exhausted")]
     OffsetExhausted(ReplOffset),
 }
 
-/// Errors of `PSYNC`, `SYNC` and `REPLCONF`, as they are sent (without the leading dash).
+/// An error reply to `PSYNC`, `SYNC` or `REPLCONF`. Displays as the reply without the leading `-`.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PsyncRefusal {
-    /// The link to our own primary is not up, so there is nothing to pass on.
+    /// This node is a replica whose own link to its primary is down.
     #[error("NOMASTERLINK Can't SYNC while not connected with my master")]
     NoPrimaryLink,
-    /// A coordinated `FAILOVER` is going on.
+    /// A coordinated `FAILOVER` is in progress.
     #[error("NOMASTERLINK Can't SYNC while failing over")]
     FailingOver,
-    /// The replica announced this version, which cannot hold hashes whose fields have times to live. After this word replicas
-    /// pause for a second; after any other they would try a plain `SYNC` at once, and again without pause.
+    /// The replica's version does not support hash field expiration. The `NOMASTERLINK` prefix
+    /// makes replicas wait a second; after any other error they retry with `SYNC` in a tight loop.
     #[error(
         "NOMASTERLINK Can't SYNC: fields of hashes have times to live, which version {0} cannot hold. Upgrade this replica to Valkey 9"
     )]
     NeedsUpgrade(alloc::string::String),
-    /// A filtered snapshot can only be sent with an EOF mark.
+    /// A filtered snapshot was requested without `capa eof`.
     #[error("ERR Filtered replica requires EOF capability")]
     FilterNeedsEof,
-    /// The offset is no number.
+    /// An argument is not an integer or is out of range.
     #[error("ERR value is not an integer or out of range")]
     NotANumber,
-    /// `PSYNC … FAILOVER` with an id of another history.
+    /// `PSYNC … FAILOVER` has a replication ID other than this node's.
     #[error("ERR PSYNC FAILOVER replid must match my replid.")]
     FailoverReplid,
     /// `PSYNC … FAILOVER` sent to a primary.
     #[error("ERR PSYNC FAILOVER can't be sent to a master.")]
     FailoverToPrimary,
-    /// `REPLCONF` with an option without value, or `PSYNC` with a word too many.
+    /// `REPLCONF` has an option without a value, or `PSYNC` has too few arguments.
     #[error("ERR syntax error")]
     Syntax,
-    /// `REPLCONF rdb-only` with something else than 0 or 1.
+    /// `REPLCONF rdb-only` has a value other than 0 or 1.
     #[error("ERR value is out of range, value must between 0 and 1")]
     NotABoolean,
     /// `REPLCONF ip-address` of 256 bytes or more.
@@ -84,7 +84,7 @@ pub enum PsyncRefusal {
     /// `REPLCONF rdb-filter-only` with an unknown filter.
     #[error("ERR Unsupported rdb-filter-only option: {0}")]
     UnknownFilter(alloc::string::String),
-    /// `REPLCONF set-cluster-node-id` with something that is no id.
+    /// `REPLCONF set-cluster-node-id` has an invalid node ID.
     #[error("ERR Unknown node {0}")]
     UnknownNode(alloc::string::String),
     /// An unknown `REPLCONF` option.

@@ -1,47 +1,47 @@
-//! What the two PSYNC machines tell their driver.
+//! The events that `Primary` and `Replica` emit to their driver.
 
 use bytes::Bytes;
 use shoal_slots::{NodeId, ReplId, ReplOffset};
 
 use crate::error::{LineError, StreamError};
 
-/// The driver's name for a connection that is, or may become, a replica: the id of the client.
+/// The client ID of a connection that is, or may become, a replica.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ReplicaKey(pub u64);
 
-/// A place in a history of data.
+/// A position in a replication history: a replication ID and an offset.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct History {
-    /// Which history.
+    /// The replication ID.
     pub replid: ReplId,
-    /// How many of its bytes are contained.
+    /// The replication offset.
     pub offset: ReplOffset,
 }
 
-/// What a [`crate::Primary`] wants done.
+/// An event that the driver of a [`crate::Primary`] must handle.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum PrimaryEvent {
-    /// Close this connection (after that, or instead of it, [`crate::Primary::detach`] is harmless).
+    /// Close this connection. Calling [`crate::Primary::detach`] afterwards is optional.
     Close {
-        /// Which.
+        /// The connection to close.
         replica: ReplicaKey,
-        /// Why.
+        /// The reason for closing it.
         reason: CloseReason,
     },
-    /// The replica has everything up to now in its socket and is counted as online.
+    /// The replica has finished its resync and is now online.
     Online(ReplicaKey),
-    /// Replicas wait for a snapshot: see [`crate::Primary::snapshot_wanted`].
+    /// Replicas are waiting for a snapshot. See [`crate::Primary::snapshot_wanted`].
     SnapshotWanted,
-    /// No replica takes the running snapshot any more: stop producing it.
+    /// The running snapshot has no receivers left. Stop producing it.
     SnapshotAbandoned,
-    /// The history was forgotten because no replica came for `repl-backlog-ttl`.
+    /// The backlog and replication ID were discarded after `repl-backlog-ttl` without replicas.
     HistoryDropped,
-    /// This connection has output though nothing of its own caused it.
+    /// This connection has new output that is not a reply to one of its commands.
     Output(ReplicaKey),
 }
 
-/// A method for each [`PrimaryEvent`], so that a driver cannot pass over a new one by mistake.
+/// A handler with one method per [`PrimaryEvent`], so that a new variant cannot be overlooked.
 pub trait PrimaryEventHandler {
     /// [`PrimaryEvent::Close`]
     fn close(&mut self, replica: ReplicaKey, reason: CloseReason);
@@ -58,7 +58,7 @@ pub trait PrimaryEventHandler {
 }
 
 impl PrimaryEvent {
-    /// Calls the method that this event has.
+    /// Calls the `handler` method for this event.
     pub fn dispatch(self, handler: &mut impl PrimaryEventHandler) {
         match self {
             Self::Close { replica, reason } => handler.close(replica, reason),
@@ -71,67 +71,68 @@ impl PrimaryEvent {
     }
 }
 
-/// Why a primary closes the connection of a replica.
+/// The reason why a primary closes a replica's connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum CloseReason {
-    /// No ACK for `repl-timeout`.
+    /// The replica sent no ACK for `repl-timeout`.
     Timeout,
-    /// It took nothing of its snapshot for `repl-timeout`.
+    /// The replica read none of its snapshot for `repl-timeout`.
     PayloadTimeout,
-    /// It lagged behind by more than its limit; it will need a full synchronisation.
+    /// The replica exceeded its output buffer limit and will need a full resync.
     LagLimit {
-        /// How far behind it was.
+        /// The replica's lag in bytes.
         lag: u64,
     },
-    /// It asked for the snapshot only and has got it.
+    /// The client requested only a snapshot and has received it.
     SnapshotOnly,
-    /// The snapshot could not be made.
+    /// The snapshot could not be created.
     SnapshotFailed,
-    /// It waited for a snapshot that its version cannot read any more: see [`crate::Primary::set_timed_fields`].
+    /// The replica was waiting for a snapshot that its version can no longer load. See
+    /// [`crate::Primary::set_timed_fields`].
     NeedsUpgrade,
-    /// The history changed its name or its content: replicas must ask again.
+    /// The replication ID or the dataset was replaced, so replicas must send PSYNC again.
     HistoryChanged,
 }
 
-/// What a [`crate::Replica`] tells.
+/// An event that the driver of a [`crate::Replica`] must handle.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ReplicaEvent {
-    /// Open a connection to the primary's client port, then call `handle_connected` or `handle_closed`.
+    /// Connect to the primary's client port, then call `handle_connected` or `handle_closed`.
     Connect,
     /// Close the connection; `handle_closed` need not be called.
     Disconnect(DisconnectReason),
-    /// A full synchronisation is about to begin. What we have stays until it is replaced: see
+    /// A full resync is about to begin. The current data remains valid until it is replaced. See
     /// [`crate::Replica::discard_history`].
     FullSync {
-        /// The history the snapshot belongs to; `None` after a plain `SYNC`.
+        /// The snapshot's replication ID and offset, or `None` after a plain `SYNC`.
         history: Option<History>,
     },
-    /// The payload begins.
+    /// The snapshot transfer begins.
     SnapshotStart {
-        /// Its length, if it was announced.
+        /// The snapshot's length in bytes, if the primary announced it.
         len: Option<u64>,
-        /// The history it belongs to; `None` after a plain `SYNC`.
+        /// The snapshot's replication ID and offset, or `None` after a plain `SYNC`.
         history: Option<History>,
     },
-    /// Bytes of the payload, in order.
+    /// The next bytes of the snapshot.
     SnapshotBytes(Bytes),
-    /// The payload is complete: load it, then call `snapshot_loaded` or `snapshot_failed`.
+    /// The snapshot is complete. Load it, then call `snapshot_loaded` or `snapshot_failed`.
     SnapshotDone,
-    /// The link broke before the payload was complete: forget what came of it.
+    /// The link broke during the transfer. Discard the partial snapshot.
     SnapshotAborted,
-    /// A partial synchronisation: the data set stays. With a new id, our history has been renamed:
-    /// call `Primary::rename_history` (own replicas come back with PSYNC).
+    /// The primary accepted a partial resync, so the dataset is kept. If the replication ID
+    /// changed, call `Primary::rename_history`, which makes sub-replicas reconnect.
     Continue {
-        /// The new name of the history, if it has one.
+        /// The new replication ID, if it changed.
         renamed: Option<ReplId>,
     },
-    /// The stream flows (after `Continue`, or after the snapshot was loaded).
+    /// The link is up, after `Continue` or after the snapshot was loaded.
     LinkUp,
 }
 
-/// A method for each [`ReplicaEvent`], so that a driver cannot pass over a new one by mistake.
+/// A handler with one method per [`ReplicaEvent`], so that a new variant cannot be overlooked.
 pub trait ReplicaEventHandler {
     /// [`ReplicaEvent::Connect`]
     fn connect(&mut self);
@@ -154,7 +155,7 @@ pub trait ReplicaEventHandler {
 }
 
 impl ReplicaEvent {
-    /// Calls the method that this event has.
+    /// Calls the `handler` method for this event.
     pub fn dispatch(self, handler: &mut impl ReplicaEventHandler) {
         match self {
             Self::Connect => handler.connect(),
@@ -170,36 +171,36 @@ impl ReplicaEvent {
     }
 }
 
-/// Why a replica leaves its primary.
+/// The reason why a replica disconnects from its primary.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum DisconnectReason {
     /// The driver reported the connection closed or refused.
     Closed,
-    /// Nothing of the stream was received for `repl-timeout`.
+    /// No stream data arrived for `repl-timeout`.
     Timeout,
-    /// The connection, or an answer of the handshake, did not come in time.
+    /// The connection attempt or a handshake reply timed out.
     HandshakeTimeout,
-    /// Nothing of a snapshot, and no newline before it, was received for `repl-timeout`.
+    /// Neither snapshot data nor a keepalive newline arrived for `repl-timeout`.
     PayloadTimeout,
-    /// The primary refuses for now (`-LOADING`, `-NOMASTERLINK` …): its line.
+    /// The primary replied with this temporary error, such as `-LOADING` or `-NOMASTERLINK`.
     Refused(Bytes),
-    /// The other side does not take our role over (`PSYNC … FAILOVER`): its line.
+    /// The server rejected `PSYNC … FAILOVER` with this error.
     HandOverRefused(Bytes),
-    /// The primary does not take our password: its line.
+    /// The primary rejected `AUTH` with this error.
     AuthRefused(Bytes),
-    /// The primary aborted the synchronisation with an error: its line.
+    /// The primary aborted the full resync with this error.
     Aborted(Bytes),
-    /// A line that is none of the protocol's words.
+    /// The primary sent an invalid reply line.
     Line(LineError),
-    /// The stream is not one of commands. The history is given up: asking for the same bytes again would
-    /// loop.
+    /// The stream is malformed. The history is discarded, because a partial resync would deliver
+    /// the same bytes again.
     Stream(StreamError),
     /// The driver could not load the snapshot.
     LoadFailed,
-    /// The driver could not apply a command of the stream. The history is given up: the data is not the primary's any more.
+    /// The driver could not apply a command. The data has diverged, so the history is discarded.
     NotApplicable,
-    /// The driver stopped the machine.
+    /// The driver called [`crate::Replica::stop`].
     Stopped,
     /// The server is not the node named by [`Replica::expect_primary`](crate::Replica::expect_primary).
     WrongPrimary {
@@ -211,8 +212,8 @@ pub enum DisconnectReason {
 }
 
 impl DisconnectReason {
-    /// Whether a copy of the primary's data came to nothing with it.
-    pub(crate) const fn spoils_copy(&self) -> bool {
+    /// Returns `true` if the data from the primary was unusable, so that retries should back off.
+    pub(crate) const fn needs_backoff(&self) -> bool {
         matches!(
             self,
             Self::Stream(_) | Self::LoadFailed | Self::NotApplicable

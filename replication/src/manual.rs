@@ -1,11 +1,12 @@
-//! `CLUSTER FAILOVER`: an operator moves the role, without losing a write unless asked to risk it.
+//! Manual failover (`CLUSTER FAILOVER`).
 //!
-//! The replica asks its primary (MFSTART); the primary holds back writes and says so, with its final offset, in
-//! every packet (PAUSED); when the replica has processed exactly that offset it may stand for election at once.
-//! FORCE leaves the primary out of it, TAKEOVER leaves out the votes as well.
+//! The replica sends MFSTART to its primary. The primary pauses writes and includes the PAUSED flag
+//! and its final offset in every packet. Once the replica has processed exactly that offset, it
+//! starts an election without delay, so no write is lost. FORCE skips the exchange with the
+//! primary, and TAKEOVER also skips the election; both can lose writes.
 //!
-//! In a node of two planes "the primary holds back writes" is true only when the data plane has said so; until
-//! [`ManualFailover::paused_at`] nothing is announced, since the offset might still move.
+//! Writes are paused only when the data plane confirms it through [`ManualFailover::paused_at`].
+//! Until then the offset can still advance, so nothing is announced.
 
 use alloc::collections::VecDeque;
 
@@ -13,50 +14,50 @@ use shoal_slots::{Instant, NodeId, Now, ReplOffset};
 
 use crate::timing::Timing;
 
-/// The three forms.
+/// The variant of `CLUSTER FAILOVER`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ManualKind {
-    /// With the primary's help: loses nothing.
+    /// Coordinates with the primary and loses no writes.
     Plain,
-    /// Without the primary, by votes (`FORCE`).
+    /// Holds an election without involving the primary (`FORCE`).
     Force,
-    /// Without the primary and without votes (`TAKEOVER`).
+    /// Involves neither the primary nor the voters (`TAKEOVER`).
     Takeover,
 }
 
-/// What the replica's side has to know.
+/// The cluster state that the replica's side of a manual failover depends on.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ManualFacts {
-    /// We are a replica.
+    /// Whether this node is a replica.
     pub is_replica: bool,
-    /// Of this primary, if it is known.
+    /// This node's primary, if known.
     pub primary: Option<NodeId>,
-    /// It is marked FAIL.
+    /// Whether the primary is flagged FAIL.
     pub primary_failed: bool,
-    /// There is a bus link to it.
+    /// Whether there is a cluster bus link to the primary.
     pub primary_connected: bool,
 }
 
-/// What the primary's side has to know about who sent MFSTART.
+/// The cluster state that a primary needs to handle MFSTART.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PauseFacts {
-    /// We are a primary.
+    /// Whether this node is a primary.
     pub is_primary: bool,
-    /// The sender is one of our replicas.
+    /// Whether the sender is a replica of this node.
     pub from_my_replica: bool,
 }
 
-/// Why `CLUSTER FAILOVER` is refused; the texts are the reference servers'.
+/// An error reply to `CLUSTER FAILOVER`. The messages match Redis.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ManualRefusal {
-    /// We are a primary.
+    /// This node is a primary.
     #[error("You should send CLUSTER FAILOVER to a replica")]
     NotAReplica,
-    /// We do not know our primary.
+    /// This node's primary is unknown.
     #[error("I'm a replica but my master is unknown to me")]
     PrimaryUnknown,
-    /// It cannot help.
+    /// The primary has failed or is disconnected.
     #[error("Master is down or failed, please use CLUSTER FAILOVER FORCE")]
     PrimaryDown,
 }
@@ -65,10 +66,10 @@ pub enum ManualRefusal {
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PauseRefusal {
-    /// We are not a primary.
+    /// This node is not a primary.
     #[error("this node is not a primary")]
     NotAPrimary,
-    /// The sender is not our replica.
+    /// The sender is not a replica of this node.
     #[error("the sender is not a replica of this node")]
     NotMyReplica,
 }
@@ -76,45 +77,45 @@ pub enum PauseRefusal {
 /// How a manual failover ended.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ManualEnd {
-    /// In time it did not.
+    /// The failover did not complete in time.
     TimedOut,
-    /// The roles have changed.
+    /// The replica was promoted.
     Done,
-    /// Something else came between: RESET, REPLICATE, another request.
+    /// `CLUSTER RESET`, `CLUSTER REPLICATE` or another failover request canceled the failover.
     Aborted,
 }
 
-/// What a [`ManualFailover`] wants done, in this order.
+/// An action that the driver must execute for a [`ManualFailover`], in the order returned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ManualAction {
     /// Replica: send MFSTART.
     SendMfStart {
-        /// To our primary.
+        /// This node's primary.
         to: NodeId,
     },
-    /// Replica: [`ManualFailover::may_start`] became true, so let the election look at it now.
+    /// Replica: [`ManualFailover::may_start`] became `true`, so advance the election now.
     StartElection,
-    /// Replica: bump the configuration epoch without consensus and take over the primary's slots, before
-    /// the command is answered.
+    /// Replica: bump the config epoch without consensus and claim the primary's slots, before
+    /// replying to the command.
     TakeOver,
-    /// Primary: hold back writes until then; call [`ManualFailover::paused_at`] when it is so.
+    /// Primary: pause writes, then call [`ManualFailover::paused_at`].
     PauseWrites {
-        /// At the latest until then.
+        /// The time at which the pause expires.
         until: Instant,
     },
     /// Primary: send a PING with the PAUSED flag and the final offset.
     PingReplica {
-        /// To the replica that asked.
+        /// The replica that requested the failover.
         to: NodeId,
     },
-    /// Primary: let writes go on.
+    /// Primary: resume writes.
     ResumeWrites,
-    /// It is over.
+    /// The manual failover has ended.
     Ended(ManualEnd),
 }
 
-/// A method for each [`ManualAction`], so that a driver cannot pass over a new one by mistake.
+/// A handler with one method per [`ManualAction`], so that a new variant cannot be overlooked.
 pub trait ManualHandler {
     /// [`ManualAction::SendMfStart`]
     fn send_mfstart(&mut self, to: NodeId);
@@ -133,7 +134,7 @@ pub trait ManualHandler {
 }
 
 impl ManualAction {
-    /// Calls the method that this action has.
+    /// Calls the `handler` method for this action.
     pub fn dispatch(self, handler: &mut impl ManualHandler) {
         match self {
             Self::SendMfStart { to } => handler.send_mfstart(to),
@@ -150,14 +151,14 @@ impl ManualAction {
 #[derive(Clone, Copy, Debug)]
 enum State {
     Idle,
-    /// We are the replica.
+    /// This node is the replica.
     Asking {
         primary: NodeId,
         until: Instant,
         target: Option<ReplOffset>,
         ready: bool,
     },
-    /// We are the primary.
+    /// This node is the primary.
     Pausing {
         replica: NodeId,
         until: Instant,
@@ -166,7 +167,7 @@ enum State {
     },
 }
 
-/// A manual failover, from either side.
+/// The state machine for both the replica's and the primary's side of a manual failover.
 #[derive(Clone, Debug)]
 pub struct ManualFailover {
     timing: Timing,
@@ -175,7 +176,7 @@ pub struct ManualFailover {
 }
 
 impl ManualFailover {
-    /// None is going on.
+    /// Creates the state machine with no failover in progress.
     #[must_use]
     pub const fn new(timing: Timing) -> Self {
         Self {
@@ -185,16 +186,18 @@ impl ManualFailover {
         }
     }
 
-    /// Changes the durations.
+    /// Replaces the timing parameters.
     pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
     }
 
-    /// Replica: the operator, or a primary that ends, asks for it. One that is going on is replaced only by one that waits for less:
-    /// a replica that asks twice would otherwise wait twice, and several that insist for ever.
+    /// Starts a manual failover on a replica, for an operator or a primary that is shutting down.
+    ///
+    /// Only `FORCE` and `TAKEOVER` replace a failover in progress. A repeated plain request keeps
+    /// the original deadline, because repeated requests could otherwise extend it indefinitely.
     ///
     /// # Errors
-    /// [`ManualRefusal`]; nothing has changed.
+    /// Returns a [`ManualRefusal`] and leaves the state unchanged.
     pub fn request(
         &mut self,
         now: Now,
@@ -208,7 +211,7 @@ impl ManualFailover {
         if kind == ManualKind::Plain && (facts.primary_failed || !facts.primary_connected) {
             return Err(ManualRefusal::PrimaryDown);
         }
-        if kind == ManualKind::Plain && self.goes_on_with(primary) {
+        if kind == ManualKind::Plain && self.is_requested_from(primary) {
             if !self.may_start() {
                 self.actions
                     .push_back(ManualAction::SendMfStart { to: primary });
@@ -235,12 +238,11 @@ impl ManualFailover {
         Ok(())
     }
 
-    /// Whether the same has been asked for already.
-    fn goes_on_with(&self, asked: NodeId) -> bool {
+    fn is_requested_from(&self, asked: NodeId) -> bool {
         matches!(self.state, State::Asking { primary, .. } if primary == asked)
     }
 
-    /// Replica: a packet of `from` carried the PAUSED flag and this offset. The first one counts.
+    /// Records, on a replica, the offset in a PAUSED packet from `from`. Only the first one counts.
     pub fn primary_paused(&mut self, from: NodeId, offset: ReplOffset) {
         if let State::Asking {
             primary, target, ..
@@ -251,8 +253,8 @@ impl ManualFailover {
         }
     }
 
-    /// Replica: our processed offset, whenever it changed. When it is the primary's final one, the
-    /// election may start.
+    /// Updates a replica's processed offset. Call this on every change. The election may start once
+    /// it equals the primary's final offset.
     pub fn processed(&mut self, offset: ReplOffset) {
         if let State::Asking { target, ready, .. } = &mut self.state
             && !*ready
@@ -263,17 +265,17 @@ impl ManualFailover {
         }
     }
 
-    /// Replica: whether the election may start ([`crate::ElectionFacts::manual`]).
+    /// Returns `true` if this replica may start the election ([`crate::ElectionFacts::manual`]).
     #[must_use]
     pub const fn may_start(&self) -> bool {
         matches!(self.state, State::Asking { ready: true, .. })
     }
 
-    /// Primary: MFSTART came. A pause for another replica is taken over by the newer request; if it is the same replica, its pause
-    /// goes on, and is announced again.
+    /// Handles MFSTART on a primary. A request from another replica takes over the current pause. A
+    /// repeated request from the same replica continues the pause and announces it again.
     ///
     /// # Errors
-    /// [`PauseRefusal`]; nothing has changed.
+    /// Returns a [`PauseRefusal`] and leaves the state unchanged.
     pub fn start_received(
         &mut self,
         now: Now,
@@ -305,7 +307,7 @@ impl ManualFailover {
         Ok(())
     }
 
-    /// Primary: writes are held back, and the stream ends at `offset` until further notice.
+    /// Confirms, on a primary, that writes are paused with the replication stream at `offset`.
     pub fn paused_at(&mut self, now: Now, offset: ReplOffset) {
         if let State::Pausing {
             replica,
@@ -321,7 +323,7 @@ impl ManualFailover {
         }
     }
 
-    /// Primary: the final offset, if every packet has to carry it and the PAUSED flag.
+    /// Returns a paused primary's final offset, which every packet must carry with the PAUSED flag.
     #[must_use]
     pub const fn paused_offset(&self) -> Option<ReplOffset> {
         match self.state {
@@ -330,19 +332,19 @@ impl ManualFailover {
         }
     }
 
-    /// Primary: writes are to be held back, and the data plane has not said that they are.
+    /// Returns `true` if this primary has requested a write pause that is not yet confirmed.
     #[must_use]
     pub const fn awaits_pause(&self) -> bool {
         matches!(self.state, State::Pausing { offset: None, .. })
     }
 
-    /// Either side: whether one is going on.
+    /// Returns `true` if a manual failover is in progress, in either role.
     #[must_use]
     pub const fn is_active(&self) -> bool {
         !matches!(self.state, State::Idle)
     }
 
-    /// Either side: the roles have changed, or something made it pointless.
+    /// Ends the manual failover, if any, in either role.
     pub fn end(&mut self, reason: ManualEnd) {
         match core::mem::replace(&mut self.state, State::Idle) {
             State::Idle => return,
@@ -352,7 +354,7 @@ impl ManualFailover {
         self.actions.push_back(ManualAction::Ended(reason));
     }
 
-    /// Does what is due. Calling early or repeatedly changes nothing.
+    /// Processes expired timers. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
         let (State::Asking { until, .. } | State::Pausing { until, .. }) = self.state else {
             return;
@@ -375,7 +377,7 @@ impl ManualFailover {
         }
     }
 
-    /// When to call [`ManualFailover::handle_timeout`] next.
+    /// Returns the deadline for the next call to [`ManualFailover::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
@@ -390,7 +392,7 @@ impl ManualFailover {
         }
     }
 
-    /// What to do next, first in first out.
+    /// Returns the next pending action.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<ManualAction> {
         self.actions.pop_front()

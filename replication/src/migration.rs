@@ -1,7 +1,7 @@
-//! Replica migration: a spare replica moves to a primary that has lost all of its own.
+//! Replica migration: a spare replica moves to an orphaned primary, one without working replicas.
 //!
-//! Every replica judges alone; since all have the same facts, only one of them (the one with the smallest id
-//! among the richest primaries' replicas) finds that it is the one to go.
+//! Each replica decides independently. Given the same cluster state, all choose the same candidate:
+//! the smallest ID among the replicas of the primaries that have the most replicas.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,52 +10,52 @@ use shoal_slots::{Instant, NodeId, Now};
 
 use crate::timing::Timing;
 
-/// A replica, as the membership sees it.
+/// The state of a replica in this node's view of the cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ReplicaFacts {
-    /// Its name.
+    /// The replica's node ID.
     pub id: NodeId,
-    /// It is marked FAIL.
+    /// Whether the replica is flagged FAIL.
     pub failed: bool,
-    /// It is marked PFAIL.
+    /// Whether the replica is flagged PFAIL.
     pub suspected: bool,
 }
 
-/// A primary and its replicas, as the membership sees them.
+/// The state of a primary and its replicas in this node's view of the cluster.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct PrimaryFacts {
-    /// Its name.
+    /// The primary's node ID.
     pub id: NodeId,
-    /// It is marked FAIL.
+    /// Whether the primary is flagged FAIL.
     pub failed: bool,
-    /// It owns slots.
+    /// Whether the primary owns slots.
     pub has_slots: bool,
-    /// It once had replicas (MIGRATE_TO), so it is meant to have some.
+    /// Whether the primary has had replicas before (MIGRATE_TO), which makes it a valid target.
     pub migrate_to: bool,
-    /// Its replicas.
+    /// The primary's replicas.
     pub replicas: Vec<ReplicaFacts>,
 }
 
-/// What a replica has to know to judge whether it should move.
+/// The cluster state from which a replica decides whether to migrate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct MigrationFacts {
-    /// Our name.
+    /// This node's ID.
     pub myself: NodeId,
-    /// Whose replica we are; `None` on a primary.
+    /// This node's primary, or `None` if this node is a primary.
     pub primary: Option<NodeId>,
-    /// The cluster's state is ok.
+    /// Whether the cluster state is `ok`.
     pub cluster_ok: bool,
     /// `cluster-allow-replica-migration`.
     pub allowed: bool,
-    /// The stream of our primary flows. If it does not, the primary may need what we have.
+    /// Whether the replication link is up. If not, the shard may need this replica's data.
     pub in_step: bool,
-    /// `cluster-migration-barrier`: so many replicas must stay behind.
+    /// `cluster-migration-barrier`: the number of replicas that the primary must keep.
     pub barrier: usize,
     /// All primaries, in table order.
     pub primaries: Vec<PrimaryFacts>,
 }
 
-/// Remembers since when primaries are orphaned.
+/// The state machine for replica migration. Tracks how long each primary has been orphaned.
 #[derive(Clone, Debug)]
 pub struct Migration {
     timing: Timing,
@@ -83,7 +83,7 @@ impl PrimaryFacts {
 }
 
 impl Migration {
-    /// No primary is orphaned yet.
+    /// Creates the state machine with no known orphans.
     #[must_use]
     pub const fn new(timing: Timing) -> Self {
         Self {
@@ -92,19 +92,19 @@ impl Migration {
         }
     }
 
-    /// Changes the durations.
+    /// Replaces the timing parameters.
     pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
     }
 
-    /// Whether any primary was orphaned when it was looked at last.
+    /// Returns `true` if the last call to [`Migration::target`] found an orphaned primary.
     #[must_use]
     pub fn sees_orphans(&self) -> bool {
         !self.orphaned.is_empty()
     }
 
-    /// Takes note of who is orphaned, and returns the primary that we should become a replica of, if it
-    /// is up to us. Call it regularly (the reference servers: every 100 ms).
+    /// Updates the set of orphaned primaries and returns the one that this node should migrate to,
+    /// if any. Call this periodically; Redis checks every 100 ms.
     pub fn target(&mut self, now: Now, facts: &MigrationFacts) -> Option<NodeId> {
         self.note_orphans(now, facts);
         let target = facts
@@ -132,28 +132,28 @@ impl Migration {
 }
 
 impl MigrationFacts {
-    /// Whether our primary can spare a replica.
+    /// Returns `true` if this node's primary can spare a replica.
     fn may_leave(&self) -> bool {
         let mine = self
             .primaries
             .iter()
             .find(|primary| Some(primary.id) == self.primary);
-        let rich = |mine: &PrimaryFacts| {
+        let has_spare = |mine: &PrimaryFacts| {
             let good = mine.good_replicas();
             good >= 2 && good == self.most_replicas() && mine.healthy_replicas() > self.barrier
         };
-        self.cluster_ok && self.allowed && self.in_step && mine.is_some_and(rich)
+        self.cluster_ok && self.allowed && self.in_step && mine.is_some_and(has_spare)
     }
 
-    /// The one that goes: the smallest id among the replicas of the richest primaries. Those that have
-    /// failed are left out (the reference servers count them, and then no replica goes).
+    /// Returns the replica that should migrate: the smallest ID in the largest shards. Failed
+    /// replicas are skipped. Redis includes them, which can prevent any migration.
     fn candidate(&self) -> Option<NodeId> {
         let most = self.most_replicas();
-        let richest = self
+        let largest = self
             .primaries
             .iter()
             .filter(|primary| primary.good_replicas() == most);
-        richest
+        largest
             .flat_map(|primary| &primary.replicas)
             .filter(|replica| !replica.failed)
             .map(|replica| replica.id)

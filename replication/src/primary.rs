@@ -1,10 +1,10 @@
-//! `Primary`: one history of data, its backlog, and the replicas that read it.
+//! The primary's side of replication: the stream, its backlog and the attached replicas.
 //!
-//! Every node has one, whatever its role: a replica passes the stream it receives to sub-replicas through
-//! it ([`Primary::feed_stream`]), so that it can be promoted and they keep their place.
+//! Every node has a `Primary`, whatever its role. A replica forwards the stream to sub-replicas
+//! through [`Primary::feed_stream`], so that they can resume after it is promoted.
 //!
-//! What replicas read is a `Stream`, what is known of each of them a `Peer`. `sync` has the requests by which they attach,
-//! `snapshot` the full synchronisations; everything else that a driver can ask or say is in this file.
+//! `stream` holds the replication IDs and the backlog, and `peer` the per-replica state. `sync`
+//! handles the commands with which replicas attach, and `snapshot` handles full resyncs.
 
 mod peer;
 mod snapshot;
@@ -31,69 +31,68 @@ pub use snapshot::{FullSync, SnapshotForm, SnapshotReader, SnapshotRequest};
 use stream::Stream;
 pub use sync::{PsyncAnswer, ReplconfReply};
 
-/// The keepalive and GETACK commands exactly as the reference servers write them.
+/// The keepalive and GETACK commands, byte for byte as Redis writes them.
 const PING: &[u8] = b"*1\r\n$4\r\nping\r\n";
 const GETACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
 
-/// Where this node's data comes from, as far as PSYNC must know.
+/// The state of this node's own replication source, which determines whether it can serve PSYNC.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Upstream {
-    /// From clients: this node is a primary.
+    /// This node is a primary.
     None,
-    /// From a primary, and the link is up.
+    /// This node is a replica, and its link is up.
     Up,
-    /// From a primary, but the link is down: no sub-replica can be served.
+    /// This node is a replica whose link is down, so it cannot serve sub-replicas.
     Down,
-    /// This node is handing its role over (`FAILOVER`).
+    /// This node is handing over the primary role (`FAILOVER`).
     FailingOver,
 }
 
-/// How often waiting replicas are sent a newline and silent ones are looked for.
+/// Interval between keepalive newlines to waiting replicas, and between timeout checks.
 const TICK: Duration = Duration::from_secs(1);
 
-/// How many synchronisations were served (INFO `sync_full`, `sync_partial_ok`, `sync_partial_err`).
+/// Resync counters for INFO (`sync_full`, `sync_partial_ok`, `sync_partial_err`).
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct SyncStats {
-    /// Full ones.
+    /// The number of full resyncs.
     pub full: u64,
-    /// Partial ones.
+    /// The number of accepted partial resyncs.
     pub partial: u64,
-    /// Wishes to continue that could not be granted.
+    /// The number of rejected partial resync requests.
     pub partial_refused: u64,
-    /// Replicas cut off because they lagged too far behind.
+    /// The number of replicas disconnected for exceeding the output buffer limit.
     pub lag_cuts: u64,
 }
 
-/// One history and the replicas that read it. See the crate's page for the order of calls.
+/// The state machine that serves the replication stream to replicas. See the crate documentation
+/// for the call sequences.
 #[derive(Debug)]
 pub struct Primary {
     config: PrimaryConfig,
     rng: Pcg64Mcg,
     stream: Stream,
-    /// The stream comes from a primary of our own.
     following: bool,
-    /// The database the stream's readers have selected.
     stream_db: Option<u32>,
     peers: BTreeMap<ReplicaKey, Peer>,
     snapshot: Option<Snapshot>,
-    /// Fields of hashes have times to live.
+    /// Whether the dataset has hash fields with a TTL.
     timed_fields: bool,
-    /// The due time of the snapshot that was asked for, so that it is asked for once per tick.
+    /// Due time of the last requested snapshot. Limits `SnapshotWanted` to once per tick.
     snapshot_asked: Option<Instant>,
     paused: bool,
-    /// From when on the period until the next PING counts, while replicas are attached.
+    /// Start of the current PING period, while replicas are attached.
     ping_base: Option<Instant>,
     next_tick: Option<Instant>,
-    /// Since when no replica is attached.
-    lonely_since: Option<Instant>,
-    /// Writers are to wait.
+    no_replicas_since: Option<Instant>,
+    /// Whether writers are paused for a lagging replica.
     holding: bool,
     stats: SyncStats,
     events: VecDeque<PrimaryEvent>,
 }
 
 impl Primary {
-    /// A fresh history: a random id, offset 0, no backlog. The seed determines all ids and marks.
+    /// Creates a primary with a random replication ID, offset 0 and no backlog. `seed` determines
+    /// all replication IDs and EOF markers.
     #[must_use]
     pub fn new(config: PrimaryConfig, seed: u64) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -110,110 +109,110 @@ impl Primary {
             paused: false,
             ping_base: None,
             next_tick: None,
-            lonely_since: None,
+            no_replicas_since: None,
             holding: false,
             stats: SyncStats::default(),
             events: VecDeque::new(),
         }
     }
 
-    /// The settings.
+    /// Returns the configuration.
     #[must_use]
     pub const fn config(&self) -> &PrimaryConfig {
         &self.config
     }
 
-    /// Changes the settings (`CONFIG SET`).
+    /// Replaces the configuration, as after `CONFIG SET`.
     pub fn set_config(&mut self, config: PrimaryConfig) {
         self.stream.resize(config.backlog_size);
         self.config = config;
         self.trim();
     }
 
-    /// What was served so far.
+    /// Returns the resync counters.
     #[must_use]
     pub const fn stats(&self) -> SyncStats {
         self.stats
     }
 
-    /// The backlog, for INFO.
+    /// Returns the backlog, if one is allocated.
     #[must_use]
     pub const fn backlog(&self) -> Option<&Backlog> {
         self.stream.backlog()
     }
 
-    /// The database that readers of the stream have selected; `None` when the next command selects one anew.
+    /// Returns the stream's selected database, or `None` if the next command needs a SELECT.
     #[must_use]
     pub const fn stream_db(&self) -> Option<u32> {
         self.stream_db
     }
 
-    /// Whether a replica reads, or may come back to read, the stream. While not, [`Primary::feed`] does
-    /// nothing and the offset stands still.
+    /// Returns `true` if a backlog exists. Without one, [`Primary::feed`] does nothing and the
+    /// offset does not advance.
     #[must_use]
     pub const fn is_listening(&self) -> bool {
         self.stream.backlog().is_some()
     }
 
-    /// Whether the stream comes from a primary of our own.
+    /// Returns `true` if this node is a replica that forwards its primary's stream.
     #[must_use]
     pub const fn is_following(&self) -> bool {
         self.following
     }
 
-    /// The name of the history (`master_replid`).
+    /// Returns the replication ID (`master_replid`).
     #[must_use]
     pub const fn replid(&self) -> ReplId {
         self.stream.replid()
     }
 
-    /// The previous name (`master_replid2`); [`ReplId::NONE`] without one.
+    /// Returns the previous replication ID (`master_replid2`), or [`ReplId::NONE`].
     #[must_use]
     pub fn replid2(&self) -> ReplId {
         let previous = self.stream.previous();
         previous.map_or(ReplId::NONE, |(replid, _)| replid)
     }
 
-    /// The first byte number for which the previous name is not valid (`second_repl_offset`, −1 there
-    /// when `None` here).
+    /// Returns the first offset for which the previous replication ID is not valid
+    /// (`second_repl_offset`). INFO reports `None` as -1.
     #[must_use]
     pub fn second_offset(&self) -> Option<ReplOffset> {
         let previous = self.stream.previous();
         previous.map(|(_, first)| ReplOffset(first))
     }
 
-    /// How many bytes of stream were produced, or passed on (`master_repl_offset`).
+    /// Returns the number of stream bytes produced or forwarded (`master_repl_offset`).
     #[must_use]
     pub fn offset(&self) -> ReplOffset {
         self.stream.offset()
     }
 
-    /// Name and place together: what this node offers when it becomes a replica, and what its snapshots
-    /// carry.
+    /// Returns the replication ID and offset, which this node stores in snapshots and sends in
+    /// PSYNC when it becomes a replica.
     #[must_use]
     pub fn history(&self) -> History {
         self.stream.history()
     }
 
-    /// This node becomes a replica: from now on the stream is passed on, not made. The history stays, and
-    /// is what [`crate::Replica::new`] should offer. Replicas stay attached.
+    /// Switches from producing the stream to forwarding it. Replicas stay attached. The history is
+    /// kept and should be passed to [`crate::Replica::new`].
     pub fn become_replica(&mut self) {
         self.following = true;
         self.stream_db = None;
         self.stream.open(self.config.backlog_size);
     }
 
-    /// This node becomes a primary: the history gets a new name, the old one stays valid up to here, and
-    /// all replicas are disconnected (they come back and may continue).
+    /// Promotes this node and generates a new replication ID; the old ID stays valid up to the
+    /// current offset. Disconnects all replicas, which can then resume with a partial resync.
     pub fn become_primary(&mut self, now: Now) {
         let renamed = ReplId::random(&mut self.rng);
         self.rename_history(renamed);
         self.following = false;
-        self.note_loneliness(now);
+        self.restart_backlog_ttl(now);
     }
 
-    /// Our primary gave the history a new name (`+CONTINUE <id>`), or we did. Replicas are
-    /// disconnected; they come back with PSYNC.
+    /// Switches to a new replication ID, as after `+CONTINUE <id>` or a promotion. Disconnects all
+    /// replicas, so that they learn the ID through PSYNC.
     pub fn rename_history(&mut self, renamed: ReplId) {
         if renamed == self.replid() {
             return;
@@ -223,60 +222,59 @@ impl Primary {
         self.close_all(CloseReason::HistoryChanged);
     }
 
-    /// A full synchronisation begins: the data set is about to be replaced, so replicas are
-    /// disconnected and the backlog is freed.
+    /// Disconnects all replicas and frees the backlog before a full resync replaces the dataset.
     pub fn abandon_history(&mut self) {
         self.stream.close();
         self.close_all(CloseReason::HistoryChanged);
     }
 
-    /// After a full synchronisation: this is our history now.
+    /// Takes on the primary's replication ID and offset after a full resync.
     pub fn adopt(&mut self, history: History) {
         self.close_all(CloseReason::HistoryChanged);
         self.stream = Stream::new(history.replid);
-        self.stream.rest_at(history.offset);
+        self.stream.set_offset(history.offset);
         self.stream_db = None;
         self.stream.open(self.config.backlog_size);
     }
 
-    /// After a full synchronisation by plain `SYNC`: the primary did not say which history it is, so ours
-    /// gets a new name.
+    /// Starts a new history after a full resync by plain `SYNC`, which reports no replication ID.
     pub fn adopt_unnamed(&mut self) {
         let replid = ReplId::random(&mut self.rng);
         let offset = ReplOffset(0);
         self.adopt(History { replid, offset });
     }
 
-    /// After a restart from a snapshot that carried a history. A primary continues it under a new name
-    /// (replicas may continue), a replica (call [`Primary::become_replica`] too) goes on with it.
+    /// Restores the history stored in a snapshot after a restart. A primary switches to a new
+    /// replication ID but still accepts partial resyncs. A replica keeps the ID; also call
+    /// [`Primary::become_replica`].
     pub fn restore(&mut self, now: Now, history: History, as_replica: bool) {
         self.adopt(history);
         self.following = as_replica;
         if !as_replica {
             let renamed = ReplId::random(&mut self.rng);
             self.rename_history(renamed);
-            self.note_loneliness(now);
+            self.restart_backlog_ttl(now);
         }
     }
 
-    /// A new name and no past: what the first replica of a node without backlog finds, and what `DEBUG CHANGE-REPL-ID`
-    /// asks for.
+    /// Generates a new replication ID, clears the previous one and allocates the backlog. Used when
+    /// the first replica attaches and for `DEBUG CHANGE-REPL-ID`.
     pub fn start_history(&mut self) {
-        self.stream.begin_anew(ReplId::random(&mut self.rng));
+        self.stream.reset_replid(ReplId::random(&mut self.rng));
         self.stream_db = None;
         self.stream.open(self.config.backlog_size);
     }
 
-    /// No replica came for `repl-backlog-ttl`.
+    /// Frees the backlog and changes the replication ID after `repl-backlog-ttl`.
     fn drop_history(&mut self) {
         self.stream.close();
-        self.stream.begin_anew(ReplId::random(&mut self.rng));
-        self.lonely_since = None;
+        self.stream.reset_replid(ReplId::random(&mut self.rng));
+        self.no_replicas_since = None;
     }
 
-    /// Adds a command (encoded as an array of bulk strings) that changed database `db`.
+    /// Appends a command that modified database `db`, encoded as an array of bulk strings.
     ///
-    /// Does nothing without a backlog, and on a replica, whose stream is its primary's.
+    /// Does nothing if there is no backlog or this node is a replica.
     pub fn feed(&mut self, db: u32, command: &[u8]) {
         if self.following || !self.is_listening() {
             return;
@@ -285,7 +283,7 @@ impl Primary {
         self.append(command);
     }
 
-    /// Adds a command that is about no database: the frame of a transaction.
+    /// Appends a command that needs no SELECT, such as the MULTI and EXEC around a transaction.
     pub fn feed_frame(&mut self, command: &[u8]) {
         if !self.following && self.is_listening() {
             self.append(command);
@@ -304,16 +302,15 @@ impl Primary {
         }
     }
 
-    /// Adds bytes received from our own primary, unchanged: sub-replicas get the same stream with the
-    /// same offsets.
+    /// Appends bytes from this node's primary unchanged, so that sub-replicas get the same offsets.
     pub fn feed_stream(&mut self, raw: &[u8]) {
         if self.following {
             self.append(raw);
         }
     }
 
-    /// Sees to it that the stream has begun. At its very beginning a replica that was never synchronised seems to have
-    /// everything, and would take over with nothing.
+    /// Ensures that the offset is above zero. At offset zero, a replica that has never synced
+    /// appears to be up to date and could be promoted without any data.
     pub fn begin_stream(&mut self) {
         if self.following || self.offset().0 > 0 {
             return;
@@ -321,12 +318,12 @@ impl Primary {
         if self.is_listening() {
             self.append(PING);
         } else {
-            self.stream.rest_at(ReplOffset(1));
+            self.stream.set_offset(ReplOffset(1));
         }
     }
 
-    /// Asks all replicas for an ACK now (`WAIT`, `WAITAOF`). Returns whether it did: not during a manual
-    /// failover, whose offset has to stand still.
+    /// Appends `REPLCONF GETACK` for `WAIT` or `WAITAOF`, and returns whether it did. Nothing is
+    /// sent without replicas, or during a manual failover, when the offset must not advance.
     pub fn request_acks(&mut self) -> bool {
         let useful = !self.following && !self.paused && self.attached().next().is_some();
         if useful {
@@ -335,7 +332,7 @@ impl Primary {
         useful
     }
 
-    /// While paused (a manual failover), nothing but commands enters the stream: no PING, no GETACK.
+    /// Suppresses or resumes PING and GETACK in the stream, for a manual failover.
     pub fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
     }
@@ -346,43 +343,43 @@ impl Primary {
         }
     }
 
-    /// Cuts off replicas that are hopelessly behind and drops what none needs.
+    /// Disconnects replicas over the hard limit, then trims the backlog.
     fn trim(&mut self) {
-        self.cut_laggards();
+        self.close_over_hard_limit();
         self.stream.trim(self.slowest());
     }
 
-    /// The attached replicas, for INFO, ROLE and CLIENT LIST.
+    /// Returns the attached replicas, for INFO, ROLE and CLIENT LIST.
     pub fn replicas(&self) -> impl Iterator<Item = ReplicaInfo<'_>> {
         self.peers.iter().filter_map(|(key, peer)| peer.info(*key))
     }
 
-    /// One attached replica.
+    /// Returns the attached replica with this key.
     #[must_use]
     pub fn replica(&self, key: ReplicaKey) -> Option<ReplicaInfo<'_>> {
         self.peers.get(&key).and_then(|peer| peer.info(key))
     }
 
-    /// Whether this connection is attached (its client is a replica).
+    /// Returns `true` if this connection is an attached replica.
     #[must_use]
     pub fn is_replica(&self, key: ReplicaKey) -> bool {
         self.peers.get(&key).is_some_and(Peer::is_attached)
     }
 
-    /// The port and the id that a replica gave, attached or not: the port is 0 until it did.
+    /// Returns the port (0 if none) and node ID that a connection announced, even before PSYNC.
     #[must_use]
     pub fn introduction(&self, key: ReplicaKey) -> (u16, Option<NodeId>) {
         let peer = self.peers.get(&key);
         peer.map_or((0, None), |peer| (peer.port, peer.node_id))
     }
 
-    /// How many online replicas have processed `offset`.
+    /// Returns the number of online replicas that have acknowledged `offset`.
     #[must_use]
     pub fn count_acked(&self, offset: ReplOffset) -> usize {
         self.online().filter(|peer| peer.acked >= offset).count()
     }
 
-    /// How many online replicas have `offset` on disk.
+    /// Returns the number of online replicas that have synced `offset` to disk.
     #[must_use]
     pub fn count_fsynced(&self, offset: ReplOffset) -> usize {
         self.online()
@@ -390,8 +387,9 @@ impl Primary {
             .count()
     }
 
-    /// How many replicas are online with an ACK no older than `max_lag` (`min-replicas-to-write`). Lags are whole seconds, as
-    /// INFO shows them: replicas acknowledge once in a second, and arrive a little later than that.
+    /// Returns the number of online replicas whose last ACK is at most `max_lag` old, for
+    /// `min-replicas-to-write`. Lag is truncated to whole seconds, as in INFO, because ACKs arrive
+    /// slightly more than a second apart.
     #[must_use]
     pub fn count_good(&self, now: Now, max_lag: Duration) -> usize {
         self.online()
@@ -407,19 +405,19 @@ impl Primary {
         self.peers.values().filter(|peer| peer.is_online())
     }
 
-    /// The connection is gone. Harmless for connections never heard of.
+    /// Removes a closed connection. Unknown keys are ignored.
     pub fn detach(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.remove(&key) else {
             return;
         };
         if peer.is_attached() {
             self.leave_snapshot(key);
-            self.note_loneliness(now);
+            self.restart_backlog_ttl(now);
             self.trim();
         }
     }
 
-    /// Forgets a connection and has it closed.
+    /// Removes a connection and asks the driver to close it.
     fn close(&mut self, key: ReplicaKey, reason: CloseReason) {
         if self.peers.remove(&key).is_some() {
             self.leave_snapshot(key);
@@ -442,13 +440,15 @@ impl Primary {
         }
     }
 
-    fn note_loneliness(&mut self, now: Now) {
-        let lonely = !self.following && self.is_listening() && self.attached().next().is_none();
-        self.lonely_since = lonely.then_some(now.instant);
+    fn restart_backlog_ttl(&mut self, now: Now) {
+        let no_replicas =
+            !self.following && self.is_listening() && self.attached().next().is_none();
+        self.no_replicas_since = no_replicas.then_some(now.instant);
     }
 
-    /// The next bytes for this connection: first lines and the snapshot, then the stream; empty if there are none. Write them after everything the
-    /// client's own output buffer holds, then report with [`Primary::output_written`].
+    /// Returns the next bytes to write to this connection, if any: reply lines, then the snapshot,
+    /// then the stream. Write them after the client's own pending output, and then call
+    /// [`Primary::output_written`].
     #[must_use]
     pub fn output(&self, key: ReplicaKey) -> &[u8] {
         let Some(peer) = self.peers.get(&key) else {
@@ -463,14 +463,14 @@ impl Primary {
         self.stream.read(peer.cursor)
     }
 
-    /// `written` bytes of [`Primary::output`] went into the socket.
+    /// Records that `written` bytes of [`Primary::output`] were written to the socket.
     pub fn output_written(&mut self, now: Now, key: ReplicaKey, written: usize) {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // What was kept for its sake only goes at once, and not when the stream grows again.
+            // Free the chunks that only this replica needed now, instead of at the next append.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }
@@ -486,7 +486,7 @@ impl Primary {
         }
     }
 
-    /// The replicas that have something to write, for a driver that looks once per turn.
+    /// Returns the replicas with pending output. Poll this once per event-loop iteration.
     pub fn writable(&self) -> impl Iterator<Item = ReplicaKey> {
         self.peers
             .keys()
@@ -494,14 +494,13 @@ impl Primary {
             .filter(|key| !self.output(*key).is_empty())
     }
 
-    /// How far the slowest replica is behind, in bytes of stream.
+    /// Returns the number of stream bytes not yet written to the slowest replica.
     #[must_use]
     pub fn slowest_lag(&self) -> u64 {
         self.slowest()
             .map_or(0, |slowest| self.offset().0.saturating_sub(slowest.0))
     }
 
-    /// The offset of the slowest reader of the stream.
     fn slowest(&self) -> Option<ReplOffset> {
         self.peers
             .values()
@@ -510,9 +509,10 @@ impl Primary {
             .min()
     }
 
-    /// Whether writers are to wait, because a replica has come close to its hard limit: it must not be cut off and
-    /// sent everything again while it does what it can. They go on when it has caught up to half of the limit,
-    /// or is not heard of for [`crate::PrimaryConfig::writer_patience`].
+    /// Returns `true` if writers should pause because a replica is near its hard limit. Pausing
+    /// spares a replica that is still making progress a full resync. Writers resume when its lag
+    /// falls to half the limit, or it is unresponsive for
+    /// [`crate::PrimaryConfig::writer_patience`].
     pub fn holds_writers(&mut self, now: Now) -> bool {
         if self.config.writer_patience.is_zero() || self.following {
             self.holding = false;
@@ -523,27 +523,27 @@ impl Primary {
         self.holding
     }
 
-    /// Whether writers were told to wait and need not any more.
+    /// Returns `true` if writers are paused and can now resume.
     #[must_use]
     pub fn may_release_writers(&self, now: Now) -> bool {
         self.holding && !self.is_near_limit(now, 2)
     }
 
-    /// Whether a replica that is heard of is behind by more than so many quarters of its limit.
+    /// Returns `true` if a responsive replica lags by more than `quarters` / 4 of the hard limit.
     fn is_near_limit(&self, now: Now, quarters: u64) -> bool {
-        let patience = self.config.writer_patience;
+        let timeout = self.config.writer_patience;
         let (end, bound) = match self.hard_limit() {
             Some(hard) => (self.offset().0, hard / 4 * quarters),
             None => return false,
         };
         self.peers
             .values()
-            .filter(|peer| peer.reads_stream() && now.instant - peer.heard < patience)
+            .filter(|peer| peer.reads_stream() && now.instant - peer.heard < timeout)
             .any(|peer| end.saturating_sub(peer.cursor.0) > bound)
     }
 
-    /// A value larger than the limit is no reason to cut all replicas off (and to send it again inside a
-    /// snapshot), and neither is what the backlog keeps anyway.
+    /// Returns the effective hard limit, which is at least the backlog size. The longest unsent
+    /// command is added, so that one huge value does not force every replica into a full resync.
     fn hard_limit(&self) -> Option<u64> {
         let hard = self.config.lag_limit.hard_len;
         (hard > 0).then(|| {
@@ -552,7 +552,7 @@ impl Primary {
         })
     }
 
-    fn cut_laggards(&mut self) {
+    fn close_over_hard_limit(&mut self) {
         let (end, hard) = (self.offset().0, self.hard_limit());
         let Some(hard) = hard else { return };
         let lags = |peer: &Peer| {
@@ -569,7 +569,7 @@ impl Primary {
         }
     }
 
-    fn close_soft_laggards(&mut self, now: Now) {
+    fn close_over_soft_limit(&mut self, now: Now) {
         let (end, limit) = (self.offset().0, self.config.lag_limit);
         if limit.soft_len == 0 {
             return;
@@ -598,13 +598,13 @@ impl Primary {
         }
     }
 
-    /// The next thing to do, first in first out.
+    /// Returns the next pending event.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<PrimaryEvent> {
         self.events.pop_front()
     }
 
-    /// When to call [`Primary::handle_timeout`] next.
+    /// Returns the deadline for the next call to [`Primary::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let ping = self.ping_due().filter(|_| self.may_ping());
@@ -620,7 +620,7 @@ impl Primary {
         .min()
     }
 
-    /// Does what is due. Calling early or repeatedly changes nothing.
+    /// Processes expired timers. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
         self.ping_if_due(now);
         if self.next_tick.is_some_and(|due| due <= now.instant) {
@@ -638,22 +638,22 @@ impl Primary {
     }
 
     fn tick(&mut self, now: Now) {
-        self.close_silent(now);
-        self.close_soft_laggards(now);
+        self.close_timed_out(now);
+        self.close_over_soft_limit(now);
         self.send_newlines();
-        // A driver that could not begin the snapshot is asked again.
+        // Repeat `SnapshotWanted` in case the driver could not start the snapshot.
         self.snapshot_asked = None;
         if self.attached().next().is_none() {
             self.next_tick = None;
             self.ping_base = None;
-            self.note_loneliness_once(now);
+            self.start_backlog_ttl(now);
         }
         self.trim();
     }
 
-    /// Online replicas must acknowledge, receivers must read. Clients of plain SYNC need not acknowledge,
-    /// and who waits for a snapshot waits for us.
-    fn close_silent(&mut self, now: Now) {
+    /// Disconnects replicas that have stopped sending ACKs or reading their snapshot. Exempts plain
+    /// SYNC clients, which send no ACKs, and replicas that are waiting for snapshot data.
+    fn close_timed_out(&mut self, now: Now) {
         let silent: Vec<(ReplicaKey, CloseReason)> = self
             .peers
             .iter()
@@ -673,7 +673,7 @@ impl Primary {
         }
     }
 
-    /// A newline tells a waiting replica that we are alive. Never once the payload's header is out.
+    /// Sends a keepalive newline to each replica that is waiting for a payload header.
     fn send_newlines(&mut self) {
         let waiting: Vec<ReplicaKey> = self
             .peers
@@ -689,7 +689,7 @@ impl Primary {
         }
     }
 
-    /// By the period of now: a change of it counts at once.
+    /// Returns the next PING time, computed on demand so that a new period applies immediately.
     fn ping_due(&self) -> Option<Instant> {
         self.ping_base.map(|base| base + self.config.ping_period)
     }
@@ -705,28 +705,28 @@ impl Primary {
         if self.may_ping() {
             self.append(PING);
         }
-        // In step, however late this one is, unless it is a whole period.
+        // Avoid drift by keeping the schedule, unless this PING is a whole period late.
         let late = now.instant - due >= self.config.ping_period;
         self.ping_base = Some(if late { now.instant } else { due });
     }
 
     fn history_deadline(&self) -> Option<Instant> {
         let ttl = self.config.backlog_ttl;
-        self.lonely_since
+        self.no_replicas_since
             .filter(|_| !self.following && !ttl.is_zero())
             .map(|since| since + ttl)
     }
 
-    /// When writers may go on though nothing happens.
+    /// Returns when paused writers resume if no replica responds.
     fn holding_deadline(&self) -> Option<Instant> {
         let reading = self.peers.values().filter(|peer| peer.reads_stream());
         let silent = reading.map(|peer| peer.heard + self.config.writer_patience);
         silent.max().filter(|_| self.holding)
     }
 
-    fn note_loneliness_once(&mut self, now: Now) {
-        if self.lonely_since.is_none() {
-            self.note_loneliness(now);
+    fn start_backlog_ttl(&mut self, now: Now) {
+        if self.no_replicas_since.is_none() {
+            self.restart_backlog_ttl(now);
         }
     }
 }

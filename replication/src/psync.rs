@@ -1,8 +1,7 @@
-//! The words of replication: `PSYNC` and what answers it, the header of a payload. Parsed and written here
-//! and nowhere else.
+//! Parsing and encoding of `PSYNC`, its replies and the snapshot payload header.
 //!
-//! Lines of a primary are foreign bytes: ids have exactly 40 characters, numbers fit a signed 64-bit
-//! offset, everything else is a [`LineError`].
+//! Lines from the primary are untrusted. IDs must have exactly 40 characters and numbers must fit
+//! in an `i64`; anything else is a [`LineError`].
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -21,27 +20,27 @@ use shoal_slots::{ReplId, ReplOffset};
 use crate::error::{LineError, PsyncRefusal};
 use crate::event::History;
 
-/// Length of ids and marks.
+/// Length in bytes of replication IDs and EOF markers.
 pub(crate) const MARK_LEN: usize = 40;
 
-/// The 40 bytes that end a payload of unknown length. They need not be unique, nor hexadecimal.
+/// The 40-byte marker that ends a payload of unknown length. Need not be unique or hexadecimal.
 #[derive(Clone, Copy, Eq, PartialEq)]
 pub struct EofMark([u8; MARK_LEN]);
 
 impl EofMark {
-    /// The mark made of these bytes.
+    /// Creates a marker from its bytes.
     #[must_use]
     pub const fn new(bytes: [u8; MARK_LEN]) -> Self {
         Self(bytes)
     }
 
-    /// Draws a mark: 40 hexadecimal digits.
+    /// Generates a marker of 40 random hexadecimal digits.
     #[must_use]
     pub fn random<R: Rng + ?Sized>(rng: &mut R) -> Self {
         Self(*ReplId::random(rng).as_bytes())
     }
 
-    /// Its bytes.
+    /// Returns the marker's bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; MARK_LEN] {
         &self.0
@@ -54,19 +53,19 @@ impl fmt::Debug for EofMark {
     }
 }
 
-/// What a replica asks for.
+/// The arguments of a `PSYNC` command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PsyncRequest {
-    /// The history it has; `None` for `?` and for everything that is no id.
+    /// The replica's replication ID, or `None` for `?` or an invalid ID.
     pub replid: Option<ReplId>,
-    /// The number of the next byte it needs (one more than its offset), or −1.
+    /// The offset of the next byte that the replica needs (its own offset plus one), or -1.
     pub next: i64,
-    /// The sender hands its role over (`FAILOVER`): become primary first.
+    /// Whether the sender is handing over the primary role to the receiver (`FAILOVER`).
     pub failover: bool,
 }
 
 impl PsyncRequest {
-    /// The request of a replica that has `history`, or nothing.
+    /// Creates a request to resume from `history`, or for a full resync if it is `None`.
     #[must_use]
     pub fn new(history: Option<History>) -> Self {
         match history {
@@ -83,8 +82,8 @@ impl PsyncRequest {
         }
     }
 
-    /// Reads the arguments after the command's name. Ids are compared without case, so they are
-    /// lowered here.
+    /// Parses the arguments after the command name. The ID is lowercased, because IDs are compared
+    /// case-insensitively.
     ///
     /// # Errors
     /// [`PsyncRefusal::NotANumber`], or [`PsyncRefusal::Syntax`] with fewer than two arguments.
@@ -103,7 +102,7 @@ impl PsyncRequest {
         })
     }
 
-    /// Writes the whole command.
+    /// Appends the encoded command to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         let mut number = itoa::Buffer::new();
         let next = number.format(self.next).as_bytes();
@@ -118,7 +117,7 @@ impl PsyncRequest {
         }
     }
 
-    /// The offset up to which the replica has everything, if it may name one.
+    /// Returns the replica's offset, or `None` if `next` is not positive.
     #[must_use]
     pub fn offset(&self) -> Option<ReplOffset> {
         u64::try_from(self.next)
@@ -128,29 +127,29 @@ impl PsyncRequest {
     }
 }
 
-/// What a primary answers to `PSYNC`.
+/// A primary's reply to `PSYNC`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum PsyncReply {
-    /// An empty line: still alive, the answer comes later.
+    /// An empty keepalive line. The actual reply follows later.
     KeepWaiting,
     /// `+FULLRESYNC <id> <offset>`: a payload follows.
     FullResync(History),
     /// `+CONTINUE [<id>]`: the stream follows.
     Continue {
-        /// The name of the history, if the primary gave it.
+        /// The primary's replication ID, if sent.
         replid: Option<ReplId>,
     },
-    /// `-NOMASTERLINK …` or `-LOADING …`: not now.
+    /// `-NOMASTERLINK …` or `-LOADING …`: a temporary error.
     TryLater,
-    /// Another error: this primary knows `SYNC` at best.
+    /// Any other error. The primary may still support `SYNC`.
     NotSupported,
 }
 
 impl PsyncReply {
-    /// Reads one line, without its end.
+    /// Parses one line without its terminator.
     ///
     /// # Errors
-    /// [`LineError`] if it is none of the words.
+    /// Returns a [`LineError`] if the line is not a valid reply.
     pub fn parse(line: &[u8]) -> Result<Self, LineError> {
         match line {
             [] => Ok(Self::KeepWaiting),
@@ -165,8 +164,8 @@ impl PsyncReply {
         }
     }
 
-    /// Writes the line with its end; nothing for the two errors, whose texts are
-    /// [`PsyncRefusal`]'s.
+    /// Appends the line and its terminator to `out`. Writes nothing for the two error variants,
+    /// whose messages come from [`PsyncRefusal`].
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::KeepWaiting => out.push(b'\n'),
@@ -190,24 +189,24 @@ impl PsyncReply {
     }
 }
 
-/// The line before a payload.
+/// The line that precedes a snapshot payload.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum PayloadHeader {
-    /// An empty line: the snapshot is still being made.
+    /// An empty keepalive line, sent while the snapshot is being produced.
     KeepWaiting,
-    /// `$<length>`: so many bytes follow.
+    /// `$<length>`: the payload has this length in bytes.
     Length(u64),
-    /// `$EOF:<mark>`: bytes follow until the mark.
+    /// `$EOF:<mark>`: the payload ends with this marker.
     Marked(EofMark),
-    /// `-…`: the primary gave up.
+    /// `-…`: the primary aborted the full resync.
     Aborted,
 }
 
 impl PayloadHeader {
-    /// Reads one line, without its end.
+    /// Parses one line without its terminator.
     ///
     /// # Errors
-    /// [`LineError`] if it is none of the forms.
+    /// Returns a [`LineError`] if the line is not a valid header.
     pub fn parse(line: &[u8]) -> Result<Self, LineError> {
         match line {
             [] => Ok(Self::KeepWaiting),
@@ -217,7 +216,7 @@ impl PayloadHeader {
         }
     }
 
-    /// Writes the line with its end; nothing for [`PayloadHeader::Aborted`].
+    /// Appends the line and its terminator to `out`, or nothing for [`PayloadHeader::Aborted`].
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::KeepWaiting => out.push(b'\n'),
@@ -236,7 +235,7 @@ impl PayloadHeader {
     }
 }
 
-/// Reads a decimal number as the protocol writes them: optional minus, digits, nothing else.
+/// Parses a decimal integer that consists only of an optional minus sign and digits.
 pub(crate) fn signed(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let plain = digits.first().is_some_and(u8::is_ascii_digit);
@@ -250,11 +249,11 @@ fn is_temporary(line: &[u8]) -> bool {
 }
 
 fn full_resync(line: &[u8]) -> Result<History, LineError> {
-    let words = (
+    let fields = (
         preceded((tag("+FULLRESYNC"), space1), replid),
         preceded(space1, digit1),
     );
-    let Ok((_, (replid, digits))) = all_consuming(words).parse(line) else {
+    let Ok((_, (replid, digits))) = all_consuming(fields).parse(line) else {
         return Err(LineError::BadFullResync);
     };
     offset(digits).map(|offset| History {
@@ -294,7 +293,7 @@ fn mark(text: &[u8]) -> Option<EofMark> {
     text.try_into().ok().map(EofMark)
 }
 
-/// A number that fits the protocol's signed 64 bits.
+/// Parses a non-negative number that fits in an `i64`.
 fn offset(digits: &[u8]) -> Result<u64, LineError> {
     signed(digits)
         .and_then(|number| u64::try_from(number).ok())

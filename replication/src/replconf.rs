@@ -1,4 +1,4 @@
-//! `REPLCONF`, the replica's side talk: who it is, what it can read, how far it has come.
+//! `REPLCONF`, with which a replica reports its identity, capabilities and offset.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,15 +9,15 @@ use shoal_slots::{NodeId, ReplOffset};
 use crate::error::PsyncRefusal;
 use crate::psync::signed;
 
-/// What a snapshot for this receiver leaves out (`REPLCONF rdb-filter-only`).
+/// The data to include in a snapshot (`REPLCONF rdb-filter-only`).
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 pub enum SnapshotFilter {
-    /// Nothing.
+    /// The whole dataset.
     #[default]
     Everything,
-    /// All but function libraries.
+    /// Only function libraries.
     FunctionsOnly,
-    /// All.
+    /// Neither keys nor function libraries.
     Nothing,
 }
 
@@ -29,17 +29,17 @@ pub enum ReplconfOption {
     ListeningPort(u16),
     /// `ip-address`
     IpAddress(String),
-    /// `capa eof`: payloads of unknown length are understood.
+    /// `capa eof`: the replica accepts payloads of unknown length.
     CapaEof,
     /// `capa psync2`: `+CONTINUE` may carry an id.
     CapaPsync2,
-    /// `capa` with something else: ignored.
+    /// `capa` with an unknown capability, which is ignored.
     CapaOther,
     /// `ack`: the processed offset.
     Ack(ReplOffset),
     /// `fack`: the offset that is on the replica's disk.
     FsyncedAck(ReplOffset),
-    /// `getack`: meant for replicas.
+    /// `getack`: a request for an ACK, which only replicas act on.
     GetAck,
     /// `rdb-only`: close after the snapshot.
     SnapshotOnly(bool),
@@ -47,15 +47,15 @@ pub enum ReplconfOption {
     Filter(SnapshotFilter),
     /// `version` of the replica.
     Version(String),
-    /// `set-cluster-node-id`: who the replica is in the cluster (Valkey 9).
+    /// `set-cluster-node-id`: the replica's cluster node ID (Valkey 9).
     ClusterNodeId(NodeId),
 }
 
 impl ReplconfOption {
-    /// Reads one pair of arguments.
+    /// Parses one option name and its value.
     ///
     /// # Errors
-    /// The [`PsyncRefusal`] to answer with.
+    /// Returns the [`PsyncRefusal`] to reply with.
     pub fn parse(name: &[u8], value: &[u8]) -> Result<Self, PsyncRefusal> {
         let mut lower = [0u8; 24];
         let name_text = match lower.get_mut(..name.len()) {
@@ -106,15 +106,16 @@ pub(crate) fn write_ack(out: &mut Vec<u8>, offset: ReplOffset, fsynced: Option<R
     }
 }
 
-/// Words separated by blanks; only `functions` is known, and no word at all means "nothing".
+/// Parses a space-separated filter list. Only `functions` is valid; an empty list excludes all
+/// data.
 fn filter(value: &[u8]) -> Result<SnapshotFilter, PsyncRefusal> {
     let mut filter = SnapshotFilter::Nothing;
-    for word in value
+    for token in value
         .split(u8::is_ascii_whitespace)
-        .filter(|word| !word.is_empty())
+        .filter(|token| !token.is_empty())
     {
-        if !word.eq_ignore_ascii_case(b"functions") {
-            return Err(PsyncRefusal::UnknownFilter(lossy(word)));
+        if !token.eq_ignore_ascii_case(b"functions") {
+            return Err(PsyncRefusal::UnknownFilter(lossy(token)));
         }
         filter = SnapshotFilter::FunctionsOnly;
     }
@@ -125,7 +126,7 @@ fn number(value: &[u8]) -> Result<i64, PsyncRefusal> {
     signed(value).ok_or(PsyncRefusal::NotANumber)
 }
 
-/// A replica that knows no offset acknowledges −1, which counts as nothing.
+/// Converts an acknowledged offset. A replica without an offset sends -1, which maps to 0.
 fn position(number: i64) -> ReplOffset {
     ReplOffset(u64::try_from(number).unwrap_or(0))
 }

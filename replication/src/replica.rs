@@ -1,13 +1,14 @@
-//! `Replica`: the link to our primary, from the first PING to the stream of commands.
+//! The replica's side of replication, from the first PING to the command stream.
 //!
-//! The primary is not trusted: lines, ids, numbers and buffers are limited, and a stream that is none
-//! ends the link and the history with it (asking for the same bytes again would loop).
+//! The primary is untrusted, so lines, IDs, numbers and buffers are bounded. A malformed stream
+//! closes the link and discards the history, because a partial resync would repeat the same bytes.
 //!
-//! `handshake` has what is said before PSYNC is answered; a `Payload` finds the end of a snapshot, a `Stream` the commands that follow.
+//! `handshake` covers the exchange up to the PSYNC reply, `payload` finds the end of a snapshot,
+//! and `stream` parses the commands that follow.
 
+mod backoff;
 mod handshake;
 mod payload;
-mod backoff;
 mod stream;
 
 use alloc::boxed::Box;
@@ -22,70 +23,64 @@ use crate::error::{LineError, StreamError};
 use crate::event::{DisconnectReason, History, ReplicaEvent};
 use crate::psync::PayloadHeader;
 use crate::replconf::write_ack;
-use handshake::Answer;
+use backoff::Backoff;
+use handshake::Reply;
 use payload::Payload;
-use backoff::Setbacks;
 pub use stream::StreamCommand;
 use stream::{Advance, Stream};
 
-/// The link as INFO, ROLE and elections see it.
+/// The state of the replication link, for INFO, ROLE and elections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum LinkState {
     /// No connection.
     Down,
-    /// A connection is being made, or its handshake runs.
+    /// The connection or its handshake is in progress.
     Connecting,
-    /// A full synchronisation is under way.
+    /// A full resync is in progress.
     Syncing,
-    /// The stream flows.
+    /// The replica is receiving the command stream.
     Up,
 }
 
-/// Where the link is.
 #[derive(Debug)]
 enum Phase {
-    /// For good.
+    /// Stopped permanently.
     Stopped,
     /// Not connected; the next attempt is at this time.
     Waiting(Instant),
-    /// The driver is connecting.
     Connecting,
-    /// These answers of the handshake are still to come.
-    Handshake(VecDeque<Answer>),
+    /// Waiting for these handshake replies.
+    Handshake(VecDeque<Reply>),
     /// PSYNC is withheld until the driver calls [`Replica::confirm_primary`].
     AwaitingConfirmation,
-    /// PSYNC was sent.
     AwaitingPsync,
-    /// The header of a payload is to come.
+    /// Waiting for the payload header.
     AwaitingPayload {
-        /// Plain SYNC: we do not know which history it is.
+        /// Whether plain SYNC was sent, which leaves the replication ID and offset unknown.
         plain: bool,
     },
-    /// A payload is arriving.
     Receiving(Payload),
-    /// The driver loads the payload.
+    /// The driver is loading the snapshot.
     Loading {
-        /// The primary sends nothing before we acknowledge.
+        /// Whether the payload had an EOF marker, after which the primary waits for an ACK.
         marked: bool,
-        /// The connection is still there.
         connected: bool,
     },
-    /// Commands.
     Streaming,
 }
 
-/// Commands that a [`Replica`] has received and lent: see [`Replica::lend_received`].
+/// The received commands, temporarily moved out of a [`Replica`] by [`Replica::lend_received`].
 #[derive(Debug)]
 pub struct Received(Box<Stream>);
 
 impl Received {
-    /// As [`Replica::next_command`], for the link that lent this.
+    /// Like [`Replica::next_command`]. `link` must be the replica that lent this buffer.
     pub fn next_command(&mut self, link: &mut Replica, now: Now) -> Option<StreamCommand<'_>> {
         let found = link.find_command(now, &mut self.0);
         found.then(|| self.0.current())?
     }
 
-    /// As [`Replica::applied`].
+    /// Like [`Replica::applied`]. `link` must be the replica that lent this buffer.
     pub fn applied(&mut self, link: &mut Replica) {
         self.0.applied();
         link.note_offset(self.0.offset());
@@ -97,11 +92,11 @@ impl Received {
 pub struct Replica {
     config: ReplicaConfig,
     phase: Phase,
-    /// What we can continue from.
+    /// The position from which a partial resync can resume.
     history: Option<History>,
-    /// What the arriving snapshot belongs to.
+    /// The position of the snapshot being received.
     incoming: Option<History>,
-    /// Offer our role with PSYNC (`FAILOVER`), until one is answered.
+    /// Whether to send `PSYNC … FAILOVER`. Cleared by the first reply.
     hand_over: bool,
     /// AUTH and REPLCONF have been sent on this connection.
     introduced: bool,
@@ -109,25 +104,25 @@ pub struct Replica {
     expected: Option<NodeId>,
     /// The server on this connection has reported the expected node ID.
     identified: bool,
-    /// The beginning of a line.
+    /// An incomplete line left over from the previous read.
     partial: BytesMut,
     stream: Box<Stream>,
-    /// Stands in for the stream while that is lent.
+    /// A reusable placeholder that replaces `stream` during [`Replica::lend_received`].
     spare: Option<Box<Stream>>,
     fsynced: Option<ReplOffset>,
-    /// When something was last received.
     last_io: Instant,
     down_since: Option<Instant>,
-    setbacks: Setbacks,
-    /// When the next ACK or newline is due.
-    next_beat: Instant,
+    backoff: Backoff,
+    /// When the next ACK or keepalive newline is due.
+    next_heartbeat: Instant,
     out: VecDeque<Bytes>,
     events: VecDeque<ReplicaEvent>,
 }
 
 impl Replica {
-    /// A link to a primary, with what we can continue from: our own history if we were a primary, that of
-    /// the former primary if we were a replica, none if our data is nothing to build on. Connects at once.
+    /// Creates a replica and emits [`ReplicaEvent::Connect`]. `history` is the position to resume
+    /// from: a former primary's own, or that of a replica's previous link. `None` forces a full
+    /// resync.
     #[must_use]
     pub fn new(config: ReplicaConfig, history: Option<History>, now: Now) -> Self {
         let mut replica = Self {
@@ -145,8 +140,8 @@ impl Replica {
             fsynced: None,
             last_io: now.instant,
             down_since: None,
-            setbacks: Setbacks::default(),
-            next_beat: now.instant,
+            backoff: Backoff::default(),
+            next_heartbeat: now.instant,
             out: VecDeque::new(),
             events: VecDeque::new(),
         };
@@ -154,30 +149,30 @@ impl Replica {
         replica
     }
 
-    /// Offers our role to the other side with every PSYNC until one is answered (`FAILOVER`, outside of
-    /// cluster mode). An answer that is no synchronisation ends the attempt with
-    /// [`DisconnectReason::HandOverRefused`]; no plain `SYNC` follows it.
+    /// Adds `FAILOVER` to each PSYNC until one gets a reply, to hand over the primary role in
+    /// standalone mode. An error reply causes [`DisconnectReason::HandOverRefused`], with no
+    /// fallback to plain `SYNC`.
     pub fn hand_over(&mut self) {
         self.hand_over = true;
     }
 
-    /// The database that the stream has selected, when it was saved with the data (`repl-stream-db`).
+    /// Restores the stream's selected database from a snapshot's `repl-stream-db` field.
     pub fn select_db(&mut self, db: u32) {
         self.stream.select(db);
     }
 
-    /// The database that the stream has selected.
+    /// Returns the stream's selected database.
     #[must_use]
     pub const fn selected_db(&self) -> u32 {
         self.stream.selected()
     }
 
-    /// The settings, to change them (`CONFIG SET`). Most apply from the next connection on.
+    /// Returns the configuration for modification. Most changes apply from the next connection.
     pub fn config_mut(&mut self) -> &mut ReplicaConfig {
         &mut self.config
     }
 
-    /// Where the link is.
+    /// Returns the state of the link.
     #[must_use]
     pub fn link(&self) -> LinkState {
         match self.phase {
@@ -193,7 +188,7 @@ impl Replica {
         }
     }
 
-    /// Whether the two sides are still introducing themselves, up to the answer to PSYNC.
+    /// Returns `true` from the first PING until the reply to PSYNC.
     #[must_use]
     pub const fn is_in_handshake(&self) -> bool {
         matches!(
@@ -202,33 +197,33 @@ impl Replica {
         )
     }
 
-    /// When something was last received from the primary.
+    /// Returns the time at which data was last received from the primary.
     #[must_use]
     pub const fn last_io(&self) -> Instant {
         self.last_io
     }
 
-    /// Since when the stream does not flow; `None` while it does, and if it never did: then it is not known how old our data is,
-    /// or whether it is our primary's at all.
+    /// Returns when the link went down, or `None` if it is up or has never been up. In the last
+    /// case, the age and origin of this node's data are unknown.
     #[must_use]
     pub const fn down_since(&self) -> Option<Instant> {
         self.down_since
     }
 
-    /// What we could continue from: the processed offset of our history. `None` before the first full
-    /// synchronisation, and during any from [`Replica::discard_history`] on.
+    /// Returns the replication ID and processed offset for a partial resync. Returns `None` before
+    /// the first full resync, and from [`Replica::discard_history`] until a snapshot is loaded.
     #[must_use]
     pub const fn history(&self) -> Option<History> {
         self.history
     }
 
-    /// The processed offset; 0 before the first synchronisation.
+    /// Returns the processed offset, or 0 before the first sync.
     #[must_use]
     pub fn offset(&self) -> ReplOffset {
         self.history.map_or(ReplOffset(0), |history| history.offset)
     }
 
-    /// As [`Replica::offset`], with what was received and waits to be applied.
+    /// Returns [`Replica::offset`] plus the bytes that are received but not yet applied.
     #[must_use]
     pub fn received_offset(&self) -> ReplOffset {
         let waiting = match self.phase {
@@ -238,24 +233,25 @@ impl Replica {
         ReplOffset(self.offset().0 + waiting)
     }
 
-    /// The data that belongs to our history is about to be replaced by a snapshot, and with it goes what
-    /// could be continued from. Until then a transfer that breaks costs nothing but time.
+    /// Discards the history. Call this just before a snapshot replaces the dataset; until then, an
+    /// interrupted transfer leaves the data and the history intact.
     pub const fn discard_history(&mut self) {
         self.history = None;
         self.down_since = None;
     }
 
-    /// The stream flowed until then over another link, to the former primary of our data.
+    /// Carries over the time at which the link to the previous primary went down.
     pub const fn set_down_since(&mut self, since: Instant) {
         self.down_since = Some(since);
     }
 
-    /// What of the stream is on our own disk, reported as `FACK` (7.2 and later, with an AOF).
+    /// Sets the offset that is synced to the AOF, which is reported as `FACK` (Redis 7.2 and
+    /// later).
     pub fn set_fsynced(&mut self, offset: Option<ReplOffset>) {
         self.fsynced = offset;
     }
 
-    /// The connection that [`ReplicaEvent::Connect`] asked for is there.
+    /// Starts the handshake once the connection requested by [`ReplicaEvent::Connect`] is open.
     pub fn handle_connected(&mut self, now: Now) {
         if matches!(self.phase, Phase::Connecting) {
             self.last_io = now.instant;
@@ -263,17 +259,17 @@ impl Replica {
         }
     }
 
-    /// The connection is gone, or could not be made.
+    /// Handles a closed connection or a failed connection attempt.
     pub fn handle_closed(&mut self, now: Now) {
         match &mut self.phase {
             Phase::Stopped | Phase::Waiting(_) => {}
-            // What is being loaded is complete; it is worth continuing from.
+            // The snapshot is complete, so finish loading it and then try a partial resync.
             Phase::Loading { connected, .. } => *connected = false,
-            _ => self.leave(now, None),
+            _ => self.disconnect(now, None),
         }
     }
 
-    /// Takes what was received: all of it, whatever is understood of it now.
+    /// Consumes all of `input`, buffering any bytes that cannot be processed yet.
     pub fn handle_bytes(&mut self, now: Now, input: &mut BytesMut) {
         if input.is_empty() {
             return;
@@ -288,7 +284,7 @@ impl Replica {
             bytes
         };
         while !bytes.is_empty() && self.take_some(now, &mut bytes) {}
-        // Nothing left is still a share of the memory that all of it was in.
+        // An empty `BytesMut` would still keep the shared allocation alive.
         self.partial = if bytes.is_empty() {
             BytesMut::new()
         } else {
@@ -296,8 +292,8 @@ impl Replica {
         };
     }
 
-    /// Whether more should be read from the socket. Not while a megabyte waits that the driver has
-    /// still to apply: the kernel's buffers then slow the primary down.
+    /// Returns `true` if the driver should read from the socket. Returns `false` while
+    /// [`ReplicaConfig::buffer_len_max`] bytes await processing, to apply TCP backpressure.
     #[must_use]
     pub fn wants_bytes(&self) -> bool {
         match self.phase {
@@ -309,7 +305,7 @@ impl Replica {
         }
     }
 
-    /// Consumes something of `input`; false if nothing can be done with what is there.
+    /// Processes a prefix of `input`. Returns `false` if no further progress is possible.
     fn take_some(&mut self, now: Now, input: &mut BytesMut) -> bool {
         match self.phase {
             Phase::Handshake(_) | Phase::AwaitingPsync | Phase::AwaitingPayload { .. } => {
@@ -320,14 +316,14 @@ impl Replica {
                     }
                     Ok(None) => false,
                     Err(error) => {
-                        self.leave(now, Some(DisconnectReason::Line(error)));
+                        self.disconnect(now, Some(DisconnectReason::Line(error)));
                         false
                     }
                 }
             }
             Phase::AwaitingConfirmation => {
                 // Every request has been answered, so these bytes violate the protocol.
-                self.leave(now, Some(DisconnectReason::Line(LineError::Unexpected)));
+                self.disconnect(now, Some(DisconnectReason::Line(LineError::Unexpected)));
                 false
             }
             Phase::Receiving(_) => {
@@ -339,14 +335,14 @@ impl Replica {
                 true
             }
             Phase::Stopped | Phase::Waiting(_) | Phase::Connecting => {
-                // Late bytes of a connection that we have left.
+                // Discard late bytes from a closed connection.
                 input.clear();
                 false
             }
         }
     }
 
-    /// One line without its end, if it is whole.
+    /// Removes and returns the next complete line, without its terminator.
     fn take_line(&self, input: &mut BytesMut) -> Result<Option<Bytes>, LineError> {
         let max = self.config.line_len_max;
         let head = input.get(..max.min(input.len())).unwrap_or_default();
@@ -367,7 +363,7 @@ impl Replica {
 
     fn handle_line(&mut self, now: Now, line: Bytes) {
         match self.phase {
-            Phase::Handshake(_) => self.handle_answer(now, line),
+            Phase::Handshake(_) => self.handle_reply(now, line),
             Phase::AwaitingPsync => self.handle_psync_reply(now, line),
             Phase::AwaitingPayload { plain } => self.handle_payload_header(now, line, plain),
             _ => {}
@@ -380,9 +376,9 @@ impl Replica {
             Ok(PayloadHeader::Length(len)) => (Payload::Counted(len), Some(len)),
             Ok(PayloadHeader::Marked(mark)) => (Payload::marked(mark), None),
             Ok(PayloadHeader::Aborted) => {
-                return self.leave(now, Some(DisconnectReason::Aborted(line)));
+                return self.disconnect(now, Some(DisconnectReason::Aborted(line)));
             }
-            Err(error) => return self.leave(now, Some(DisconnectReason::Line(error))),
+            Err(error) => return self.disconnect(now, Some(DisconnectReason::Line(error))),
         };
         if plain {
             self.incoming = None;
@@ -392,7 +388,7 @@ impl Replica {
         let history = self.incoming;
         self.events
             .push_back(ReplicaEvent::SnapshotStart { len, history });
-        self.next_beat = now.instant + self.config.ack_period;
+        self.next_heartbeat = now.instant + self.config.ack_period;
         if len == Some(0) {
             self.finish_payload(false);
         } else {
@@ -422,9 +418,9 @@ impl Replica {
         self.events.push_back(ReplicaEvent::SnapshotDone);
     }
 
-    /// The snapshot is loaded: its history is ours now, and the stream goes on from there. Call
-    /// [`crate::Primary::adopt`] with [`Replica::history`], or after a plain `SYNC`, which leaves none,
-    /// [`crate::Primary::adopt_unnamed`].
+    /// Adopts the loaded snapshot's history and starts streaming from its offset. Next, call
+    /// [`crate::Primary::adopt`] with [`Replica::history`], or [`crate::Primary::adopt_unnamed`]
+    /// after a plain `SYNC`, which provides no history.
     pub fn snapshot_loaded(&mut self, now: Now, stream_db: Option<u32>) {
         let Phase::Loading { marked, connected } = self.phase else {
             return;
@@ -442,27 +438,28 @@ impl Replica {
         }
     }
 
-    /// The snapshot could not be loaded: everything starts again, from what there is to continue from if it was not
-    /// [discarded](Replica::discard_history). The pauses before that grow up to [`ReplicaConfig::retry_delay_max`].
+    /// Disconnects after a snapshot failed to load, and retries with a backoff of up to
+    /// [`ReplicaConfig::retry_delay_max`]. The retry offers the old history unless that was
+    /// [discarded](Replica::discard_history).
     pub fn snapshot_failed(&mut self, now: Now) {
         if matches!(self.phase, Phase::Loading { .. } | Phase::Receiving(_)) {
-            self.leave(now, Some(DisconnectReason::LoadFailed));
+            self.disconnect(now, Some(DisconnectReason::LoadFailed));
         }
     }
 
     fn go_streaming(&mut self, now: Now) {
         self.phase = Phase::Streaming;
         self.down_since = None;
-        self.setbacks.stream_flows(now.instant);
-        self.next_beat = now.instant + self.config.ack_period;
+        self.backoff.link_up(now.instant);
+        self.next_heartbeat = now.instant + self.config.ack_period;
         self.events.push_back(ReplicaEvent::LinkUp);
     }
 
-    /// The next command to apply, whole transactions at a time: what stands between MULTI and EXEC is
-    /// given out once EXEC has arrived, so nothing is half applied when the link breaks. Call
-    /// [`Replica::applied`] after each; until then the same one is returned.
+    /// Returns the next command to apply, and keeps returning it until [`Replica::applied`] is
+    /// called. A transaction's commands are withheld until its EXEC arrives, so that a broken link
+    /// never leaves it half applied.
     ///
-    /// PING, SELECT, MULTI, EXEC and REPLCONF are dealt with here and never returned.
+    /// PING, SELECT, MULTI, EXEC and REPLCONF are handled internally and never returned.
     pub fn next_command(&mut self, now: Now) -> Option<StreamCommand<'_>> {
         let mut received = self.lend_received()?;
         let found = self.find_command(now, &mut received.0);
@@ -470,34 +467,35 @@ impl Replica {
         found.then(|| self.stream.current())?
     }
 
-    /// The command that [`Replica::next_command`] returned has been applied.
+    /// Marks the command from [`Replica::next_command`] as applied.
     pub fn applied(&mut self) {
         self.stream.applied();
         self.note_offset(self.stream.offset());
     }
 
-    /// Lends what was received of a stream that flows, so that a driver can ask the link about itself while it applies a
-    /// command: use [`Received::next_command`], and give it back with [`Replica::take_back`] before new bytes come.
+    /// Moves the received commands out, so that the driver can access this replica while applying
+    /// one. Returns `None` unless the link is up. Iterate with [`Received::next_command`], and call
+    /// [`Replica::take_back`] before passing in more bytes.
     #[must_use]
     pub fn lend_received(&mut self) -> Option<Received> {
         if !matches!(self.phase, Phase::Streaming) {
             return None;
         }
         let mut spare = self.spare.take().unwrap_or_default();
-        spare.stand_in_for(&self.stream);
+        spare.copy_position(&self.stream);
         Some(Received(core::mem::replace(&mut self.stream, spare)))
     }
 
-    /// Ends what [`Replica::lend_received`] began.
+    /// Restores the buffer that [`Replica::lend_received`] moved out.
     pub fn take_back(&mut self, received: Received) {
         self.spare = Some(core::mem::replace(&mut self.stream, received.0));
-        // The link may have ended meanwhile.
+        // The link may have closed while the buffer was lent.
         if !matches!(self.phase, Phase::Streaming) {
             self.stream.interrupt();
         }
     }
 
-    /// Whether `stream` now stands at a command to apply.
+    /// Advances `stream` to the next command to apply. Returns `false` if there is none.
     fn find_command(&mut self, now: Now, stream: &mut Stream) -> bool {
         while matches!(self.phase, Phase::Streaming) {
             match stream.advance() {
@@ -511,7 +509,7 @@ impl Replica {
                     return false;
                 }
                 Ok(Advance::GetAck) => {
-                    // The answer counts what was processed before the question.
+                    // The ACK excludes the GETACK command itself.
                     self.note_offset(stream.offset());
                     self.acknowledge();
                     stream.applied();
@@ -522,13 +520,13 @@ impl Replica {
         false
     }
 
-    /// The command that [`Replica::next_command`] returned cannot be applied: our data is not that of the primary any more.
-    /// The link ends, there is nothing to continue from, and after a pause that grows each time, up to
-    /// [`ReplicaConfig::retry_delay_max`], everything is copied anew.
+    /// Reports that the command from [`Replica::next_command`] cannot be applied because the data
+    /// has diverged. Disconnects, discards the history, and starts a full resync after a backoff of
+    /// up to [`ReplicaConfig::retry_delay_max`].
     pub fn refuse(&mut self, now: Now) {
         if matches!(self.phase, Phase::Streaming) {
             self.history = None;
-            self.leave(now, Some(DisconnectReason::NotApplicable));
+            self.disconnect(now, Some(DisconnectReason::NotApplicable));
         }
     }
 
@@ -538,40 +536,41 @@ impl Replica {
         }
     }
 
-    /// Bytes of the stream that were processed since the last call, for [`crate::Primary::feed_stream`]:
-    /// sub-replicas get them unchanged. Ask after applying, and after every `handle_*`.
+    /// Returns the stream bytes processed since the last call, to forward to sub-replicas through
+    /// [`crate::Primary::feed_stream`]. Call this after applying commands and after each
+    /// `handle_*`.
     #[must_use]
     pub fn poll_stream(&mut self) -> Option<Bytes> {
         self.stream.take_processed()
     }
 
-    /// Bytes to send to the primary, in order.
+    /// Returns the next bytes to send to the primary.
     #[must_use]
     pub fn poll_transmit(&mut self) -> Option<Bytes> {
         self.out.pop_front()
     }
 
-    /// The next thing that happened, in order.
+    /// Returns the next pending event.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<ReplicaEvent> {
         self.events.pop_front()
     }
 
-    /// When to call [`Replica::handle_timeout`] next.
+    /// Returns the deadline for the next call to [`Replica::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         match self.phase {
             Phase::Stopped => None,
             Phase::Waiting(retry) => Some(retry),
-            Phase::Loading { connected, .. } => connected.then_some(self.next_beat),
+            Phase::Loading { connected, .. } => connected.then_some(self.next_heartbeat),
             Phase::Receiving(_) | Phase::Streaming => {
-                Some(self.next_beat.min(self.silence_deadline()))
+                Some(self.next_heartbeat.min(self.io_deadline()))
             }
-            _ => Some(self.silence_deadline()),
+            _ => Some(self.io_deadline()),
         }
     }
 
-    /// Does what is due. Calling early or repeatedly changes nothing.
+    /// Processes expired timers. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
         match self.phase {
             Phase::Stopped => return,
@@ -585,7 +584,7 @@ impl Replica {
             }
             _ => {}
         }
-        if self.silence_deadline() <= now.instant && !matches!(self.phase, Phase::Loading { .. }) {
+        if self.io_deadline() <= now.instant && !matches!(self.phase, Phase::Loading { .. }) {
             let reason = match self.phase {
                 Phase::Connecting | Phase::Handshake(_) | Phase::AwaitingPsync => {
                     DisconnectReason::HandshakeTimeout
@@ -596,13 +595,13 @@ impl Replica {
                 }
                 _ => DisconnectReason::Timeout,
             };
-            self.leave(now, Some(reason));
-        } else if self.next_beat <= now.instant {
-            self.beat(now);
+            self.disconnect(now, Some(reason));
+        } else if self.next_heartbeat <= now.instant {
+            self.send_heartbeat(now);
         }
     }
 
-    fn silence_deadline(&self) -> Instant {
+    fn io_deadline(&self) -> Instant {
         match self.phase {
             Phase::Handshake(_) | Phase::AwaitingConfirmation => {
                 self.last_io + self.config.handshake_timeout
@@ -611,8 +610,8 @@ impl Replica {
         }
     }
 
-    /// Once per second: where we are, or that we are still there.
-    fn beat(&mut self, now: Now) {
+    /// Sends the periodic ACK, or a keepalive newline during a full resync.
+    fn send_heartbeat(&mut self, now: Now) {
         match self.phase {
             Phase::Streaming => self.acknowledge(),
             Phase::Receiving(_)
@@ -621,10 +620,10 @@ impl Replica {
             } => self.send(b"\n".to_vec()),
             _ => return,
         }
-        self.next_beat = now.instant + self.config.ack_period;
+        self.next_heartbeat = now.instant + self.config.ack_period;
     }
 
-    /// Tells the primary how far we are. After a plain SYNC there is nothing to tell.
+    /// Sends `REPLCONF ACK`, except after a plain SYNC, which provides no offset.
     fn acknowledge(&mut self) {
         let Some(history) = self.history else { return };
         let mut ack = Vec::new();
@@ -636,7 +635,8 @@ impl Replica {
         self.out.push_back(Bytes::from(bytes));
     }
 
-    /// Ends the link for good (promotion, another primary). [`Replica::history`] stays readable.
+    /// Closes the link permanently, on promotion or a change of primary. [`Replica::history`]
+    /// remains available.
     pub fn stop(&mut self) {
         if self.is_connected() {
             self.events
@@ -647,7 +647,7 @@ impl Replica {
         self.out.clear();
     }
 
-    /// Whether the driver has, or is making, a connection.
+    /// Returns `true` if a connection is open or being opened.
     fn is_connected(&self) -> bool {
         !matches!(
             self.phase,
@@ -660,20 +660,20 @@ impl Replica {
         )
     }
 
-    /// The stream is not one: what follows cannot be understood, today or after a reconnection.
+    /// Disconnects and discards the history, because a partial resync would hit the same error.
     fn lose_stream(&mut self, now: Now, error: StreamError) {
         self.history = None;
-        self.leave(now, Some(DisconnectReason::Stream(error)));
+        self.disconnect(now, Some(DisconnectReason::Stream(error)));
     }
 
-    /// Ends the connection, for a reason of ours or because it is gone. A stream that flowed is looked
-    /// for again at once; everything else waits a little, and longer each time if a copy came to nothing.
-    fn leave(&mut self, now: Now, reason: Option<DisconnectReason>) {
-        let flowed = matches!(self.phase, Phase::Streaming) && self.history.is_some();
+    /// Closes the connection. Reconnects immediately if a partial resync can resume a link that was
+    /// up. Otherwise waits for the retry delay, with backoff if the primary's data was unusable.
+    fn disconnect(&mut self, now: Now, reason: Option<DisconnectReason>) {
+        let resumable = matches!(self.phase, Phase::Streaming) && self.history.is_some();
         let (first, longest) = (self.config.retry_delay, self.config.retry_delay_max);
         let pause = match &reason {
-            Some(reason) if reason.spoils_copy() => {
-                self.setbacks.pause(now.instant, first, longest)
+            Some(reason) if reason.needs_backoff() => {
+                self.backoff.pause(now.instant, first, longest)
             }
             _ => first,
         };
@@ -691,7 +691,7 @@ impl Replica {
         self.incoming = None;
         self.stream.interrupt();
         self.out.clear();
-        if flowed {
+        if resumable {
             self.reconnect(now);
         } else {
             self.phase = Phase::Waiting(now.instant + pause);

@@ -1,74 +1,74 @@
-//! Every duration of failover, in one place. The reference servers have them as constants; operators of
-//! fast networks asked for years to have them as options.
+//! All failover durations. Redis hard-codes these, but operators of fast networks need to tune
+//! them.
 
 use core::time::Duration;
 
 use shoal_slots::Rules;
 
-/// The durations that elections, votes, manual failovers and replica migration obey.
+/// The durations used by elections, voting, manual failover and replica migration.
 ///
-/// [`Timing::redis`] is what the reference servers do; [`Timing::shoal`] is the same with
-/// [`EarlyStart`] on.
+/// [`Timing::redis`] matches Redis. [`Timing::shoal`] adds [`EarlyStart`] and faster retries.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Timing {
     /// `cluster-node-timeout`.
     pub node_timeout: Duration,
-    /// Fixed part of the delay between FAIL and the vote request: lets the FAIL message reach the voters
-    /// and the replicas learn each other's offsets.
+    /// Fixed part of the delay between FAIL and the vote request. Allows the FAIL message to reach
+    /// the voters, and the replicas to exchange offsets.
     pub election_delay: Duration,
-    /// Random part of that delay (exclusive upper bound): keeps equal replicas apart.
+    /// Exclusive upper bound of the random part of the delay, which separates equally ranked
+    /// replicas.
     pub election_jitter: Duration,
     /// Additional delay per rank, so that the replica with the most data goes first.
     pub rank_step: Duration,
-    /// Additional delay per failed primary with a smaller id, so that shards that failed together do not
-    /// compete for the same epoch. Zero (as in Redis): off.
+    /// Additional delay per failed primary with a smaller ID, so that shards that failed together
+    /// do not compete for the same epoch. Zero disables it, as in Redis.
     pub shard_step: Duration,
-    /// How long a candidate waits for votes before it asks again, if another shard had an election meanwhile and may have
-    /// got them. Twice as long each time. Zero (as in Redis): off.
+    /// Initial delay before a candidate requests votes again, in case another shard's election took
+    /// them. Doubles after each request. Zero disables such retries, as in Redis.
     pub contest_pause: Duration,
     /// Lower bound of [`Timing::election_timeout`].
     pub election_timeout_min: Duration,
-    /// `cluster-replica-validity-factor`: 0 = data is never too old.
+    /// `cluster-replica-validity-factor`. Zero allows data of any age.
     pub validity_factor: u32,
-    /// `repl-ping-replica-period`, which enters the age check.
+    /// `repl-ping-replica-period`, which is added to the maximum data age.
     pub ping_period: Duration,
     /// How long a manual failover may take.
     pub manual_timeout: Duration,
-    /// How long a primary in a manual failover holds back writes at most.
+    /// Maximum time for which a primary pauses writes in a manual failover.
     pub manual_pause: Duration,
-    /// How often a paused primary pings the replica that asked.
+    /// Interval at which a paused primary pings the replica that requested the failover.
     pub manual_ping_period: Duration,
     /// How long a primary must be orphaned before a replica moves to it.
     pub migration_delay: Duration,
-    /// Start before the fixed delay is over when that is known to be safe.
+    /// If set, allows a candidate to skip the election delay when that is safe.
     pub early_start: Option<EarlyStart>,
-    /// All rules hold.
+    /// Has no effect, because safety rules cannot be disabled.
     pub rules: Rules,
 }
 
-/// When a candidate may leave out the fixed and the random part of the election delay.
+/// Settings that let a candidate skip the fixed and random parts of the election delay.
 ///
-/// The fixed part serves two purposes, and both can be had without waiting:
+/// The fixed part has two purposes, and both can be met without waiting:
 ///
-/// * *The voters must know the FAIL.* The candidate broadcasts FAIL once more directly before its request
-///   ([`crate::ElectionAction::AnnounceFailure`]), on the same links. Links are ordered and receivers of FAIL
-///   count no quorum, so every voter that reads the request has read the FAIL.
-/// * *Replicas must learn each other's offsets.* The candidate starts early only when every live rival has
-///   reported its offset since the failure and none is ahead (ties go to the smaller id). Replicas tell each
-///   other their offset when they schedule an election, so this takes a round trip. A rival that says
-///   nothing costs the full delay, as before.
+/// - *Voters must know of the failure.* The candidate rebroadcasts FAIL just before its request
+///   ([`crate::ElectionAction::AnnounceFailure`]), on the same links. Links are ordered and a FAIL
+///   message needs no quorum, so every voter flags the primary before it reads the request.
+/// - *Replicas must learn each other's offsets.* The candidate starts early only if every live
+///   sibling has reported its offset since the failure and none is ahead (ties go to the smaller
+///   ID). Replicas announce their offsets when they schedule an election, so this takes one round
+///   trip. If a sibling does not report, the full delay applies.
 ///
-/// The random part separates equals; the tie-break by id does that already. Nothing else changes:
-/// epochs, votes and quorum are what make an election safe, never its delay.
+/// The random part separates equally ranked replicas, which the tie-break by ID already does. The
+/// safety of an election depends on epochs, votes and the quorum, never on the delay.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct EarlyStart {
-    /// Delay that remains.
+    /// The delay that still applies to an early start.
     pub delay: Duration,
 }
 
 impl Timing {
-    /// The constants of Redis 7.
+    /// Returns the constants of Redis 7.
     #[must_use]
     pub const fn redis(node_timeout: Duration) -> Self {
         Self {
@@ -90,8 +90,9 @@ impl Timing {
         }
     }
 
-    /// What a Shoal node uses: Redis' constants, early starts, and shards that failed together spread out. A replica that
-    /// asks for a short node timeout wants short elections, too, so the constants are no more than a part of it.
+    /// Returns Shoal's defaults: the Redis constants, with early starts and staggered elections for
+    /// shards that fail together. Delays are capped at a fraction of `node_timeout`, so that a
+    /// short timeout also shortens elections.
     #[must_use]
     pub const fn shoal(node_timeout: Duration) -> Self {
         let mut timing = Self::redis(node_timeout);
@@ -107,25 +108,25 @@ impl Timing {
         timing
     }
 
-    /// How long a candidate collects votes.
+    /// Returns how long a candidate collects votes.
     #[must_use]
     pub fn election_timeout(&self) -> Duration {
         (self.node_timeout * 2).max(self.election_timeout_min)
     }
 
-    /// How long after one attempt's scheduled time the next one is scheduled.
+    /// Returns the time from one attempt's due time until the next attempt is scheduled.
     #[must_use]
     pub fn retry_after(&self) -> Duration {
         self.election_timeout() * 2
     }
 
-    /// How long a voter that voted in a shard votes for no other replica there.
+    /// Returns how long, after a vote, a voter refuses other replicas of the same primary.
     #[must_use]
     pub fn vote_pause(&self) -> Duration {
         self.node_timeout * 2
     }
 
-    /// The oldest data a candidate may have, if there is a limit.
+    /// Returns the maximum age of a candidate's data, or `None` if there is no limit.
     #[must_use]
     pub fn data_age_max(&self) -> Option<Duration> {
         (self.validity_factor != 0).then(|| {
@@ -135,13 +136,13 @@ impl Timing {
     }
 }
 
-/// The duration, but no more than this part of the node timeout.
+/// Returns the smaller of `duration` and `node_timeout / parts`.
 const fn shorter(duration: Duration, node_timeout: Duration, parts: u128) -> Duration {
     let part = node_timeout.as_micros() / parts;
     if duration.as_micros() <= part {
         duration
     } else {
-        // Less than the duration, whose microseconds fit.
+        // The cast is lossless, because `part` is less than `duration`, a small constant.
         Duration::from_micros(part as u64)
     }
 }
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elections_scale_with_a_short_node_timeout_only() {
+    fn election_delays_shrink_only_with_short_node_timeout() {
         let (long, short) = (Duration::from_secs(15), Duration::from_millis(400));
         let (redis, shoal) = (Timing::redis(long), Timing::shoal(long));
         assert_eq!(shoal.election_delay, redis.election_delay);

@@ -1,7 +1,7 @@
-//! A primary votes: whether, and in which order things must happen.
+//! The voter's side of a failover election.
 //!
-//! A vote that is sent before it is on disk can be given twice: the node restarts, has forgotten it, and votes
-//! again in the same epoch. So a vote has two actions, and the second one comes only after
+//! A vote must be persisted before it is sent. Otherwise the node could restart and vote again in
+//! the same epoch. Each vote therefore has two actions, and the second is emitted only after
 //! [`Voter::persisted`].
 
 use alloc::collections::{BTreeMap, VecDeque};
@@ -12,115 +12,116 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, Slot};
 
 use crate::timing::Timing;
 
-/// An AUTH_REQUEST.
+/// A vote request (AUTH_REQUEST).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct VoteRequest {
-    /// Who asks.
+    /// The candidate's node ID.
     pub from: NodeId,
-    /// The current epoch in its header: the epoch of the election.
+    /// The current epoch in the packet header, which is the epoch of the election.
     pub current_epoch: Epoch,
-    /// The configuration epoch in its header: that of its primary.
+    /// The config epoch in the packet header, which is that of the candidate's primary.
     pub config_epoch: Epoch,
-    /// FORCEACK: a manual failover.
+    /// Whether FORCEACK is set, which indicates a manual failover.
     pub force: bool,
 }
 
-/// What the membership knows about who asks.
+/// The state of a candidate in this node's view of the cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Candidate {
-    /// It is a replica.
+    /// Whether the candidate is a replica.
     pub is_replica: bool,
-    /// Of this primary, if it is known.
+    /// The candidate's primary, if known.
     pub primary: Option<NodeId>,
-    /// That primary is marked FAIL.
+    /// Whether that primary is flagged FAIL.
     pub primary_failed: bool,
 }
 
-/// What the membership knows that matters to a vote.
+/// The cluster state that a vote depends on.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct VoterFacts {
-    /// We are a primary with slots.
+    /// Whether this node is a primary with slots.
     pub voting_primary: bool,
-    /// Our current epoch, the request's header already taken into account.
+    /// This node's current epoch, after processing the request's header.
     pub current_epoch: Epoch,
-    /// Who asks; `None` if unknown.
+    /// The sender of the request, or `None` if it is unknown.
     pub candidate: Option<Candidate>,
-    /// The first slot claimed in the request's header whose owner here still claims it with a greater
-    /// configuration epoch than the header's.
+    /// The first slot claimed by the request whose known owner still claims it with a higher config
+    /// epoch, with that owner and epoch.
     pub newer_owner: Option<(Slot, NodeId, Epoch)>,
 }
 
-/// Why a vote is refused. Nothing is sent to the candidate.
+/// The reason why a vote is refused. The candidate gets no reply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum VoteRefusal {
-    /// We are a replica, or own no slots.
+    /// This node is a replica or owns no slots.
     #[error("this node has no vote")]
     NotVoting,
-    /// The election is one of the past.
+    /// The request's epoch is older than this node's current epoch.
     #[error("epoch {request} of the request is behind {current}")]
     StaleEpoch {
-        /// Theirs.
+        /// The request's epoch.
         request: Epoch,
-        /// Ours.
+        /// This node's current epoch.
         current: Epoch,
     },
-    /// One vote per epoch.
+    /// This node has already voted in this epoch.
     #[error("already voted in epoch {0}")]
     AlreadyVoted(Epoch),
-    /// The sender is not in our table.
+    /// The sender is not in the node table.
     #[error("unknown candidate")]
     UnknownCandidate,
     /// Only replicas can be elected.
     #[error("the candidate is not a replica")]
     NotAReplica,
-    /// We do not know whose replica it is.
+    /// The candidate's primary is unknown.
     #[error("the candidate's primary is unknown")]
     UnknownPrimary,
-    /// Its primary is alive, as far as we know, and this is no manual failover.
+    /// The candidate's primary is not flagged FAIL, and this is not a manual failover.
     #[error("the candidate's primary has not failed")]
     PrimaryAlive,
-    /// We voted for a replica of that primary a moment ago.
+    /// This node recently voted for a replica of the same primary.
     #[error("voted in this shard {ago:?} ago")]
     VotedRecently {
-        /// How long ago.
+        /// The time since that vote.
         ago: Duration,
     },
-    /// Its slots have changed hands meanwhile: it needs an UPDATE about `owner`, or it can never win.
+    /// A claimed slot has a newer owner. The candidate cannot win until it gets an UPDATE about
+    /// `owner`.
     #[error("slot {slot} belongs to {owner} with the newer epoch {epoch}")]
     NewerOwner {
         /// The first such slot.
         slot: Slot,
-        /// Whose it is.
+        /// The slot's owner.
         owner: NodeId,
-        /// Since which epoch.
+        /// The owner's config epoch.
         epoch: Epoch,
     },
 }
 
-/// What a [`Voter`] wants done, in this order.
+/// An action that the driver must execute for a [`Voter`], in the order returned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum VoterAction {
-    /// Store `epoch` as the last vote epoch and bring that to disk; then call [`Voter::persisted`].
+    /// Persist `epoch` as the last vote epoch, then call [`Voter::persisted`].
     Persist {
         /// The epoch of the vote.
         epoch: Epoch,
     },
     /// The vote is on disk: send AUTH_ACK to `to`.
     SendVote {
-        /// For whom the vote is.
+        /// The candidate.
         to: NodeId,
         /// The epoch of the vote.
         epoch: Epoch,
     },
 }
 
-/// A primary's vote.
+/// The state machine with which a primary grants or refuses votes.
 #[derive(Clone, Debug)]
 pub struct Voter {
     timing: Timing,
     last_vote_epoch: Epoch,
-    /// When we last voted for a replica of this primary, in which epoch, and for which one.
+    /// The time, epoch and candidate of the last vote in each shard, keyed by its primary.
     voted: BTreeMap<NodeId, (Instant, Epoch, NodeId)>,
     /// Votes that are not on disk yet.
     unsaved: Vec<(NodeId, Epoch)>,
@@ -130,7 +131,7 @@ pub struct Voter {
 }
 
 impl Voter {
-    /// A voter that last voted in this epoch (`lastVoteEpoch` of nodes.conf).
+    /// Creates a voter with the `lastVoteEpoch` from nodes.conf.
     #[must_use]
     pub const fn new(timing: Timing, last_vote_epoch: Epoch) -> Self {
         Self {
@@ -143,23 +144,23 @@ impl Voter {
         }
     }
 
-    /// Changes the durations.
+    /// Replaces the timing parameters.
     pub fn set_timing(&mut self, timing: Timing) {
         self.timing = timing;
     }
 
-    /// The epoch of the last vote.
+    /// Returns the epoch of the last vote.
     #[must_use]
     pub const fn last_vote_epoch(&self) -> Epoch {
         self.last_vote_epoch
     }
 
-    /// Decides about a request. A vote becomes [`VoterAction::Persist`], and after
-    /// [`Voter::persisted`] [`VoterAction::SendVote`]. Who asks again in the epoch in which it had our vote gets the same
-    /// vote again: the first one may have been lost with a connection.
+    /// Handles a vote request. Granting it emits [`VoterAction::Persist`] and, after
+    /// [`Voter::persisted`], [`VoterAction::SendVote`]. A repeated request in the same epoch gets
+    /// the same vote again, in case the first was lost with a connection.
     ///
     /// # Errors
-    /// [`VoteRefusal`]: the first reason against it; nothing has changed.
+    /// Returns the first [`VoteRefusal`] that applies, and leaves the state unchanged.
     pub fn consider(
         &mut self,
         now: Now,
@@ -178,7 +179,8 @@ impl Voter {
         }
         let pause = self.timing.vote_pause();
         self.voted.retain(|_, (at, ..)| now.instant - *at < pause);
-        // Who asks again does not keep the others waiting for longer: two could share the votes for ever.
+        // Voting for the same candidate again does not extend the pause for its siblings. Otherwise
+        // two candidates could split the votes indefinitely.
         let before = self.voted.get(&primary);
         let before = before.filter(|(_, epoch, candidate)| {
             *candidate == request.from && request.config_epoch <= *epoch
@@ -194,7 +196,7 @@ impl Voter {
         Ok(())
     }
 
-    /// The last vote epoch is on disk, up to and including `epoch`.
+    /// Releases the votes up to and including `epoch`, which is now on disk.
     pub fn persisted(&mut self, epoch: Epoch) {
         for (to, voted) in core::mem::take(&mut self.unsaved) {
             if voted <= epoch {
@@ -205,18 +207,18 @@ impl Voter {
         }
     }
 
-    /// The last vote epoch could not be written: those votes are never sent, and never given to
-    /// another replica either.
+    /// Drops the votes that could not be persisted. Their epochs remain used, so no other replica
+    /// receives those votes.
     pub fn persist_failed(&mut self) {
         self.unsaved.clear();
     }
 
-    /// `CLUSTER RESET HARD`: the node begins anew.
+    /// Clears all state, for `CLUSTER RESET HARD`.
     pub fn reset(&mut self) {
         *self = Self::new(self.timing, Epoch(0));
     }
 
-    /// What to do next, first in first out.
+    /// Returns the next pending action.
     #[must_use]
     pub fn poll_action(&mut self) -> Option<VoterAction> {
         self.actions.pop_front()
@@ -249,9 +251,10 @@ impl Voter {
         Ok(())
     }
 
-    /// The candidate that we voted for should have the time to win, and to be heard of. That is history when the primary has a newer
-    /// epoch than our vote: then it has been elected itself meanwhile, and a replica that asks knows that. One that had our vote and asks
-    /// again has not won with it, because others had theirs from another shard.
+    /// Refuses a second vote in a shard until the first candidate has had time to win and announce
+    /// it. There are two exceptions. If the primary's config epoch is newer than the vote, that
+    /// primary has itself been elected since. If the same candidate asks again, it lost the earlier
+    /// election because other voters had voted in another shard.
     fn check_pause(
         &self,
         now: Now,

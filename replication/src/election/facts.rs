@@ -1,4 +1,4 @@
-//! What an election has to know, and who may stand at all.
+//! The inputs of an election, and the eligibility rules.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -7,119 +7,119 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset};
 
 use crate::timing::Timing;
 
-/// Our link to the primary.
+/// The state of this node's replication link to its primary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum PrimaryLink {
-    /// No synchronisation was ever finished: there is no data to stand with.
+    /// No sync has ever completed, so this node has no data to serve.
     Never,
-    /// None was finished since the start, but there is data on our disk: it is not known how old it is.
+    /// No sync has completed since startup, but data of unknown age was loaded from disk.
     Unknown,
-    /// The stream flows.
+    /// The link is up.
     Up {
-        /// When something was last received.
+        /// The time at which data was last received.
         last_io: Instant,
     },
-    /// It does not.
+    /// The link is down.
     Down {
-        /// Since when.
+        /// The time at which the link went down.
         since: Instant,
     },
 }
 
-/// Another replica of our primary.
+/// Another replica of this node's primary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Sibling {
-    /// Its name.
+    /// The replica's node ID.
     pub id: NodeId,
-    /// Its offset, from the last header it sent.
+    /// The replication offset in the replica's last cluster bus packet.
     pub offset: ReplOffset,
-    /// When that header came.
+    /// The time at which that packet arrived.
     pub heard: Option<Instant>,
-    /// It has failed.
+    /// Whether the replica has failed.
     pub failed: bool,
-    /// It never stands (NOFAILOVER).
+    /// Whether the replica has the NOFAILOVER flag and never runs for election.
     pub no_failover: bool,
 }
 
-/// What the membership knows that matters to an election.
+/// The cluster state that an election depends on.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ElectionFacts {
-    /// Our name.
+    /// This node's ID.
     pub myself: NodeId,
-    /// Whose replica we are; `None` on a primary, and when it is unknown.
+    /// This node's primary, or `None` if it is unknown or this node is a primary.
     pub primary: Option<NodeId>,
-    /// Since when it is marked FAIL.
+    /// The time at which the primary was flagged FAIL.
     pub failed_since: Option<Instant>,
-    /// It is marked FAIL.
+    /// Whether the primary is flagged FAIL.
     pub primary_failed: bool,
-    /// It owns slots.
+    /// Whether the primary owns slots.
     pub primary_has_slots: bool,
     /// `cluster-replica-no-failover`.
     pub no_failover: bool,
-    /// A manual failover may start: [`crate::ManualFailover::may_start`].
+    /// Whether a manual failover may start. See [`crate::ManualFailover::may_start`].
     pub manual: bool,
     /// The current epoch of the cluster.
     pub current_epoch: Epoch,
-    /// How many votes win.
+    /// The number of votes needed to win.
     pub quorum: usize,
-    /// Our processed offset.
+    /// This node's processed replication offset.
     pub offset: ReplOffset,
-    /// Our link to the primary.
+    /// The state of the replication link to the primary.
     pub link: PrimaryLink,
-    /// The other replicas of our primary.
+    /// The primary's other replicas.
     pub siblings: Vec<Sibling>,
-    /// All primaries with slots that are marked FAIL or PFAIL, ours included.
+    /// All primaries with slots that are flagged FAIL or PFAIL, including this node's primary.
     pub failed_primaries: Vec<NodeId>,
 }
 
-/// Why a replica does not stand, or did not win.
+/// The reason why a replica cannot run for election, or did not win.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ElectionRefusal {
-    /// We are a primary, or do not know ours.
+    /// This node is a primary, or its primary is unknown.
     #[error("not a replica of a known primary")]
     NotAReplica,
-    /// Our primary is not marked FAIL.
+    /// The primary is not flagged FAIL.
     #[error("the primary has not failed")]
     PrimaryAlive,
     /// `cluster-replica-no-failover`.
     #[error("cluster-replica-no-failover is set")]
     NoFailover,
-    /// There is nothing to take over.
+    /// The primary owns no slots to take over.
     #[error("the primary owns no slots")]
     PrimaryWithoutSlots,
-    /// We have no data: winning would empty the shard.
+    /// This node has no data, so promoting it would empty the shard.
     #[error("this replica never finished a synchronisation")]
     NeverSynced,
-    /// Our data is from our disk, and any age.
+    /// The data was loaded from disk, and its age is unknown.
     #[error("the age of the data is unknown: it was not synchronised since the start")]
     DataOfUnknownAge,
-    /// We have been disconnected for too long.
+    /// The replication link has been down for too long.
     #[error("data is {age:?} old, at most {max:?} is allowed")]
     DataTooOld {
-        /// How long.
+        /// The age of the data.
         age: Duration,
-        /// What the validity factor allows.
+        /// The maximum age that the validity factor allows.
         max: Duration,
     },
-    /// Too few votes came in time.
+    /// The election timed out without a quorum.
     #[error("{votes} of {needed} votes in time")]
     Expired {
-        /// How many came.
+        /// The number of votes received.
         votes: usize,
-        /// How many win.
+        /// The number of votes needed to win.
         needed: usize,
     },
-    /// No further epoch exists.
+    /// The current epoch has reached its maximum value.
     #[error("epochs are exhausted")]
     EpochExhausted,
 }
 
 impl ElectionFacts {
-    /// Whether we may stand, and for whom.
+    /// Checks that this node may run for election, and returns the primary that it would replace.
     ///
     /// # Errors
-    /// [`ElectionRefusal`]: the first reason against it.
+    /// Returns the first [`ElectionRefusal`] that applies.
     pub fn eligible(&self, now: Now, timing: &Timing) -> Result<NodeId, ElectionRefusal> {
         let primary = self.primary.ok_or(ElectionRefusal::NotAReplica)?;
         if !self.primary_failed && !self.manual {
@@ -144,7 +144,8 @@ impl ElectionFacts {
         }
     }
 
-    /// How old our data is: the silence that made the primary fail does not count.
+    /// Returns the age of this node's data, if known, less the node timeout spent detecting the
+    /// failure.
     #[must_use]
     pub fn data_age(&self, now: Now, timing: &Timing) -> Option<Duration> {
         let age = match self.link {
@@ -152,7 +153,7 @@ impl ElectionFacts {
             PrimaryLink::Up { last_io } => now.instant - last_io,
             PrimaryLink::Down { since } => now.instant - since,
         };
-        // Whole seconds, as the reference servers count.
+        // Redis counts whole seconds.
         let age = Duration::from_secs(age.as_secs());
         Some(if age > timing.node_timeout {
             age - timing.node_timeout
@@ -161,15 +162,16 @@ impl ElectionFacts {
         })
     }
 
-    /// How many others have more data, or as much and a smaller id. Those that have failed, or never
-    /// stand, are no rivals.
+    /// Returns the number of sibling replicas with a higher offset, or an equal offset and a
+    /// smaller ID. Failed and NOFAILOVER replicas do not count.
     #[must_use]
     pub fn rank(&self) -> u32 {
         let better = |rival: &&Sibling| (rival.offset, self.myself) > (self.offset, rival.id);
         u32::try_from(self.rivals().filter(better).count()).unwrap_or(u32::MAX)
     }
 
-    /// How many failed primaries have a smaller id than ours: their shards vote first.
+    /// Returns the number of failed primaries with a smaller ID than `primary`. Their shards hold
+    /// elections first.
     #[must_use]
     pub fn shard_rank(&self, primary: NodeId) -> u32 {
         let before = self
@@ -180,7 +182,7 @@ impl ElectionFacts {
         u32::try_from(before).unwrap_or(u32::MAX)
     }
 
-    /// Whether every rival's offset is one that it sent after the failure.
+    /// Returns `true` if every eligible sibling has reported its offset since the primary failed.
     #[must_use]
     pub fn rivals_have_spoken(&self) -> bool {
         let Some(failed_since) = self.failed_since else {

@@ -1,4 +1,4 @@
-//! One connection that is, or may become, a replica.
+//! The state of one connection that is, or may become, a replica.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -11,25 +11,25 @@ use crate::replconf::SnapshotFilter;
 
 use super::snapshot::SnapshotReader;
 
-/// The first version of Valkey whose hashes have fields with times to live.
+/// The first major version of Valkey that supports hash field expiration.
 const VALKEY_MIN: u32 = 9;
 
-/// How far a connection has come. INFO's words are in brackets.
+/// The sync stage of an attached replica. The state shown in INFO is in parentheses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ReplicaStage {
-    /// Waits for a snapshot to begin (`wait_bgsave`).
+    /// The replica is waiting for a snapshot to start (`wait_bgsave`).
     WaitingForSnapshot,
-    /// Is being sent the snapshot (`send_bulk`).
+    /// The snapshot is being sent (`send_bulk`).
     Receiving,
-    /// Has been sent a payload with an EOF mark; nothing more is sent until it acknowledges, so that it
-    /// can find the mark (`send_bulk`).
+    /// The EOF marker was sent (`send_bulk`). The stream is withheld until the first ACK, because
+    /// the replica detects the marker only at the end of its input.
     WaitingForAck,
-    /// Reads the stream (`online`).
+    /// The replica is receiving the stream (`online`).
     Online,
 }
 
 impl ReplicaStage {
-    /// The word INFO has for it.
+    /// Returns the name of this stage in INFO.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -40,36 +40,36 @@ impl ReplicaStage {
     }
 }
 
-/// A replica as INFO, ROLE and WAIT see it.
+/// The state of an attached replica, for INFO, ROLE and WAIT.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ReplicaInfo<'a> {
     /// The connection.
     pub key: ReplicaKey,
-    /// Its announced address, if it announced one (else the peer address of the connection).
+    /// The announced IP address. If `None`, use the connection's peer address.
     pub ip: Option<&'a str>,
-    /// Its announced port (0 = none).
+    /// The announced port, or 0 if none.
     pub port: u16,
-    /// How far it has come.
+    /// The sync stage.
     pub stage: ReplicaStage,
-    /// What INFO calls that. A payload counts as being sent when it goes out from a file; until then, and while it
-    /// is sent as it is made, the replica waits.
+    /// The state shown in INFO. A transfer shows as `send_bulk` only if it is sent from a file. It
+    /// shows as `wait_bgsave` while the file is written, and during a diskless transfer.
     pub state: &'static str,
-    /// What it has processed, as it said itself.
+    /// The offset that the replica has acknowledged as processed.
     pub acked: ReplOffset,
-    /// What it has on disk, if it said so.
+    /// The offset that the replica has reported as synced to disk, if any.
     pub fsynced: Option<ReplOffset>,
-    /// When it was last heard.
+    /// The time of the replica's last activity.
     pub heard: Instant,
-    /// Its version, if it said so.
+    /// The announced server version, if any.
     pub version: Option<&'a str>,
-    /// Who it is in the cluster, if it said so.
+    /// The announced cluster node ID, if any.
     pub node_id: Option<NodeId>,
-    /// Takes a snapshot and leaves.
+    /// Whether the client requested only a snapshot (`REPLCONF rdb-only`).
     pub snapshot_only: bool,
 }
 
 impl ReplicaInfo<'_> {
-    /// The first number of its version, if it said one.
+    /// Returns the major number of the announced version, if any.
     #[must_use]
     pub fn major_version(&self) -> Option<u32> {
         major(self.version)
@@ -80,7 +80,6 @@ fn major(version: Option<&str>) -> Option<u32> {
     version?.split('.').next()?.parse().ok()
 }
 
-/// What is known of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Peer {
     pub(super) port: u16,
@@ -91,27 +90,27 @@ pub(super) struct Peer {
     pub(super) capa_psync2: bool,
     pub(super) snapshot_only: bool,
     pub(super) filter: SnapshotFilter,
-    /// `None` until it sends PSYNC or SYNC.
+    /// `None` until the client sends PSYNC or SYNC.
     pub(super) stage: Option<ReplicaStage>,
-    /// Came by plain SYNC: gets no +FULLRESYNC line and need not acknowledge.
+    /// Whether the client sent plain SYNC. Such a client gets no +FULLRESYNC and sends no ACKs.
     pub(super) plain: bool,
-    /// The snapshot is complete in `queue`.
+    /// Whether the whole snapshot has been queued.
     pub(super) payload_done: bool,
-    /// The length of the payload was sent.
+    /// Whether the payload length has been queued.
     pub(super) payload_announced: bool,
-    /// The payload ends in a mark.
+    /// Whether the payload ends with an EOF marker.
     pub(super) payload_marked: bool,
-    /// Lines and snapshot bytes that go out before the stream.
+    /// Reply lines and snapshot bytes to send before the stream.
     pub(super) queue: VecDeque<Bytes>,
     /// Bytes in `queue`.
     pub(super) queued: usize,
-    /// What of the stream has been written to its socket.
+    /// Offset up to which the stream has been written to the socket.
     pub(super) cursor: ReplOffset,
     pub(super) acked: ReplOffset,
     pub(super) fsynced: Option<ReplOffset>,
-    /// Last sign of life, or last progress of the payload.
+    /// Time of the last input from the replica or progress of the snapshot transfer.
     pub(super) heard: Instant,
-    /// Since when it waits for a snapshot.
+    /// Time at which the replica began waiting for a snapshot.
     pub(super) waiting_since: Instant,
     pub(super) soft_since: Option<Instant>,
 }
@@ -129,14 +128,15 @@ impl Peer {
         self.stage == Some(ReplicaStage::WaitingForSnapshot)
     }
 
-    /// Whether the backlog must be kept from its cursor on.
+    /// Returns `true` if the backlog must retain the bytes after this replica's cursor.
     pub(super) fn reads_stream(&self) -> bool {
         let started =
             matches!(self.stage, Some(stage) if stage != ReplicaStage::WaitingForSnapshot);
         started && !self.snapshot_only
     }
 
-    /// Whose snapshots it reads if fields of hashes have times to live; `None`: none. Redis never says its version.
+    /// Returns the RDB format for hash field TTLs that this replica can load, if any. A replica
+    /// that announces no version is assumed to be Redis.
     pub(super) fn reader(&self) -> Option<SnapshotReader> {
         let Some(version) = &self.version else {
             return Some(SnapshotReader::Redis);

@@ -1,4 +1,4 @@
-//! Full synchronisations: one snapshot, made by the driver, shared by all who wait with the same needs.
+//! Full resyncs. The driver produces one snapshot, which all compatible waiting replicas share.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -11,49 +11,48 @@ use crate::event::{CloseReason, History, PrimaryEvent, ReplicaKey};
 use crate::psync::{EofMark, PayloadHeader, PsyncReply};
 use crate::replconf::SnapshotFilter;
 
-/// How the end of a payload is known.
+/// The framing of a snapshot on the replication link.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SnapshotForm {
-    /// `$<length>`: the driver must know the length before the first byte
-    /// ([`Primary::snapshot_length`]); needed for receivers without `capa eof`.
+    /// `$<length>`, required for replicas without `capa eof`. The driver must call
+    /// [`Primary::snapshot_length`] before sending any data.
     Counted,
-    /// `$EOF:<mark>`: bytes can be sent while the snapshot is being made.
+    /// `$EOF:<mark>`, which allows sending the snapshot while it is being produced.
     Marked,
 }
 
-/// Whose form a snapshot has where Redis and Valkey differ.
+/// The server whose RDB format a snapshot uses where Redis and Valkey differ.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SnapshotReader {
-    /// Redis 7.4 or newer. It does not say its version.
+    /// Redis 7.4 or newer, which does not announce its version.
     Redis,
     /// Valkey 9 or newer.
     Valkey,
 }
 
-/// A snapshot that replicas wait for.
+/// The parameters of a snapshot that replicas are waiting for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SnapshotRequest {
-    /// In which form.
+    /// The framing.
     pub form: SnapshotForm,
-    /// With what in it.
+    /// The data to include.
     pub filter: SnapshotFilter,
-    /// For whom, if that makes a difference: see [`Primary::set_timed_fields`].
+    /// The required RDB format, if it matters. See [`Primary::set_timed_fields`].
     pub reader: Option<SnapshotReader>,
 }
 
-/// A snapshot that has begun.
+/// A full resync that has started.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct FullSync {
-    /// In which form, with what in it.
+    /// The parameters of the snapshot.
     pub request: SnapshotRequest,
-    /// The place in the stream that the snapshot must show exactly (aux fields `repl-id`,
+    /// The exact stream position that the snapshot must capture (aux fields `repl-id` and
     /// `repl-offset`).
     pub history: History,
-    /// How many replicas receive it.
+    /// The number of replicas that receive the snapshot.
     pub receivers: usize,
 }
 
-/// The snapshot that is running.
 #[derive(Debug)]
 pub(super) struct Snapshot {
     request: SnapshotRequest,
@@ -65,21 +64,22 @@ pub(super) struct Snapshot {
 }
 
 impl Primary {
-    /// Whether fields of hashes have times to live. Say so before replicas ask for a snapshot, and before one begins: there is
-    /// no form of it that both Redis and Valkey read, and none for replicas that announced a version of Valkey before 9.
+    /// Sets whether the dataset has hash fields with a TTL. Call this before handling a sync
+    /// request and before starting a snapshot. Redis and Valkey encode such fields incompatibly,
+    /// and Valkey before version 9 cannot load them at all.
     pub fn set_timed_fields(&mut self, timed: bool) {
         self.timed_fields = timed;
-        let in_vain = |(key, peer): (&ReplicaKey, &Peer)| {
-            let in_vain = peer.is_waiting() && self.needs_upgrade(peer);
-            in_vain.then_some(*key)
+        let unsupported = |(key, peer): (&ReplicaKey, &Peer)| {
+            let unsupported = peer.is_waiting() && self.needs_upgrade(peer);
+            unsupported.then_some(*key)
         };
-        let in_vain: Vec<ReplicaKey> = self.peers.iter().filter_map(in_vain).collect();
-        for key in in_vain {
+        let unsupported: Vec<ReplicaKey> = self.peers.iter().filter_map(unsupported).collect();
+        for key in unsupported {
             self.close(key, CloseReason::NeedsUpgrade);
         }
     }
 
-    /// Whether it can read no snapshot of what there is.
+    /// Returns `true` if the replica's version cannot load the current dataset.
     pub(super) fn needs_upgrade(&self, peer: &Peer) -> bool {
         self.depends_on_reader(peer) && peer.reader().is_none()
     }
@@ -88,30 +88,29 @@ impl Primary {
         self.timed_fields && peer.filter == SnapshotFilter::Everything
     }
 
-    /// Whether a snapshot that is made for some is one for this replica, too.
+    /// Returns `true` if `peer` can use a snapshot made for `request`.
     fn suits(&self, request: SnapshotRequest, peer: &Peer) -> bool {
         request.filter == peer.filter
             && (request.reader.is_none() || request.reader == peer.reader())
     }
 
-    /// The snapshot to make now, if replicas wait for one and none is running. Ask after
-    /// [`PrimaryEvent::SnapshotWanted`], begin when you can, and then call
-    /// [`Primary::full_sync_started`].
+    /// Returns the snapshot to start now, if one is due and none is running. Call this after
+    /// [`PrimaryEvent::SnapshotWanted`], then call [`Primary::full_sync_started`] on starting it.
     #[must_use]
     pub fn snapshot_wanted(&self, now: Now) -> Option<SnapshotRequest> {
         let (due, request) = self.next_snapshot()?;
         (self.snapshot.is_none() && due <= now.instant).then_some(request)
     }
 
-    /// The driver begins a snapshot of this very moment for all who wait for one. What is fed from now on
-    /// follows it.
+    /// Starts a full resync for all compatible waiting replicas. The snapshot must capture the
+    /// dataset at this call; commands fed later are sent after it.
     pub fn full_sync_started(&mut self, now: Now) -> Option<FullSync> {
         let (_, request) = self.next_snapshot()?;
         if self.snapshot.is_some() {
             return None;
         }
         self.stream.open(self.config.backlog_size);
-        // Others may wait for another one that is due, too.
+        // Replicas that need a different snapshot may be due as well.
         self.snapshot_asked = None;
         let members: BTreeSet<ReplicaKey> = self
             .peers
@@ -121,7 +120,7 @@ impl Primary {
             .collect();
         let marked = request.form == SnapshotForm::Marked;
         let (history, mark) = (self.history(), EofMark::random(&mut self.rng));
-        // The snapshot does not say which database the stream has selected.
+        // Force a SELECT, because the receivers do not know the stream's selected database.
         self.stream_db = None;
         for key in &members {
             self.begin_payload(now, *key, history, marked.then_some(mark));
@@ -141,8 +140,8 @@ impl Primary {
         })
     }
 
-    /// A snapshot in the [`SnapshotForm::Counted`] form is complete on the driver's side and has so
-    /// many bytes; they follow with [`Primary::snapshot_chunk`].
+    /// Announces the length in bytes of a finished [`SnapshotForm::Counted`] snapshot. Pass its
+    /// data to [`Primary::snapshot_chunk`] next.
     pub fn snapshot_length(&mut self, len: u64) {
         let Some(snapshot) = self
             .snapshot
@@ -162,7 +161,7 @@ impl Primary {
         self.snapshot_chunk(Bytes::from(line));
     }
 
-    /// The next bytes of the running snapshot; nothing happens if no replica takes it any more.
+    /// Queues the next bytes of the running snapshot. Does nothing if it has no receivers left.
     pub fn snapshot_chunk(&mut self, chunk: Bytes) {
         let Some(snapshot) = &self.snapshot else {
             return;
@@ -175,8 +174,8 @@ impl Primary {
         }
     }
 
-    /// How many more bytes the driver should hand over before the slowest receiver has written some.
-    /// Zero also when no snapshot is running.
+    /// Returns how many more snapshot bytes fit in the slowest receiver's queue, or zero if no
+    /// snapshot is running.
     #[must_use]
     pub fn snapshot_room(&self) -> usize {
         if self.snapshot.is_none() {
@@ -195,20 +194,20 @@ impl Primary {
             .max_by_key(|(_, queued)| *queued)
     }
 
-    /// How many replicas receive the running snapshot.
+    /// Returns the number of replicas that receive the running snapshot.
     #[must_use]
     pub fn receivers(&self) -> usize {
         let snapshot = self.snapshot.as_ref();
         snapshot.map_or(0, |snapshot| snapshot.members.len())
     }
 
-    /// Whether a snapshot is being sent.
+    /// Returns `true` if a snapshot is in progress.
     #[must_use]
     pub const fn snapshot_running(&self) -> bool {
         self.snapshot.is_some()
     }
 
-    /// All bytes of the snapshot were handed over.
+    /// Finishes the running snapshot after its last chunk.
     pub fn snapshot_done(&mut self, now: Now) {
         let Some(snapshot) = self.snapshot.take() else {
             return;
@@ -228,7 +227,7 @@ impl Primary {
         self.request_if_due(now);
     }
 
-    /// The snapshot could not be made or completed: its receivers are disconnected.
+    /// Aborts the running snapshot and disconnects its receivers.
     pub fn snapshot_failed(&mut self, now: Now) {
         let Some(snapshot) = self.snapshot.take() else {
             return;
@@ -236,10 +235,10 @@ impl Primary {
         for key in snapshot.members {
             self.close(key, CloseReason::SnapshotFailed);
         }
-        self.note_loneliness(now);
+        self.restart_backlog_ttl(now);
     }
 
-    /// A newcomer joins the snapshot that is being written to a file, or waits for the next one.
+    /// Adds a new replica to the snapshot being written to disk, or queues it for the next one.
     pub(super) fn join_or_request(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.get(&key) else {
             return;
@@ -264,7 +263,7 @@ impl Primary {
         }
     }
 
-    /// A receiver is gone; without receivers the snapshot is pointless.
+    /// Removes a receiver, and abandons the snapshot if none remain.
     pub(super) fn leave_snapshot(&mut self, key: ReplicaKey) {
         let Some(snapshot) = &mut self.snapshot else {
             return;
@@ -275,7 +274,7 @@ impl Primary {
         }
     }
 
-    /// What the next snapshot must be and when it is due, whether or not one is running.
+    /// Returns the due time and parameters of the next snapshot, even while one is running.
     fn next_snapshot(&self) -> Option<(Instant, SnapshotRequest)> {
         let waiting = || self.peers.values().filter(|peer| peer.is_waiting());
         let first = waiting().min_by_key(|peer| peer.waiting_since)?;
@@ -289,9 +288,9 @@ impl Primary {
         let marked = group().all(|peer| peer.capa_eof)
             && (self.config.diskless_sync || first.filter != SnapshotFilter::Everything);
         let enough = self.config.diskless_sync_max_replicas;
-        let at_once = !marked || (enough > 0 && group().count() >= enough);
-        // Who comes later finds the same snapshot, and does not make the first one wait longer.
-        let due = if at_once {
+        let immediate = !marked || (enough > 0 && group().count() >= enough);
+        // The delay counts from the first replica, so that later ones do not extend it.
+        let due = if immediate {
             since().max()?
         } else {
             since().min()? + self.config.diskless_sync_delay
@@ -302,7 +301,7 @@ impl Primary {
         Some((due, request))
     }
 
-    /// Asks the driver for a snapshot when one is due, once per due time.
+    /// Emits `SnapshotWanted` if a snapshot is due, once per due time.
     pub(super) fn request_if_due(&mut self, now: Now) {
         let due = self.next_snapshot().map(|(due, _)| due);
         if self.snapshot_wanted(now).is_some() && due != self.snapshot_asked {
@@ -311,13 +310,13 @@ impl Primary {
         }
     }
 
-    /// When the driver has to be asked next.
+    /// Returns when the next `SnapshotWanted` is due.
     pub(super) fn snapshot_deadline(&self) -> Option<Instant> {
         let due = self.next_snapshot().map(|(due, _)| due);
         due.filter(|due| self.snapshot.is_none() && self.snapshot_asked != Some(*due))
     }
 
-    /// Whether newlines may be sent to this receiver: it waits for a payload that has no header yet.
+    /// Returns `true` if the replica has no payload header yet, so that keepalives are allowed.
     pub(super) fn expects_header(&self, key: ReplicaKey) -> bool {
         let unannounced = self
             .snapshot
@@ -353,7 +352,7 @@ impl Primary {
         self.events.push_back(PrimaryEvent::Output(key));
     }
 
-    /// Moves a receiver on when its payload is written.
+    /// Advances a receiver to its next stage once its whole payload is written.
     pub(super) fn payload_progress(&mut self, now: Now, key: ReplicaKey) {
         let Some(peer) = self.peers.get_mut(&key) else {
             return;
@@ -367,7 +366,7 @@ impl Primary {
         peer.heard = now.instant;
         if peer.snapshot_only {
             self.close(key, CloseReason::SnapshotOnly);
-            self.note_loneliness(now);
+            self.restart_backlog_ttl(now);
         } else if peer.payload_marked {
             peer.stage = Some(ReplicaStage::WaitingForAck);
         } else {

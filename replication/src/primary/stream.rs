@@ -1,4 +1,4 @@
-//! What replicas read: the stream, the names under which it may be continued, and as much of it as is kept.
+//! The outgoing replication stream: its replication IDs, offset and backlog.
 
 use shoal_slots::{ReplId, ReplOffset};
 
@@ -7,44 +7,41 @@ use crate::config::BACKLOG_SIZE_MIN;
 use crate::event::History;
 use crate::psync::PsyncRequest;
 
-/// How often lags are looked at, in bytes of stream.
+/// Number of appended bytes between checks of the replicas' lag.
 const LAG_CHECK_EVERY: u64 = 16 * 1024;
 
-/// The longest command in the stream that a replica has still to read.
+/// The length and end offset of the longest command not yet sent to every replica.
 #[derive(Clone, Copy, Debug, Default)]
 struct Longest {
     len: u64,
     end: u64,
 }
 
-/// The stream of one history.
 #[derive(Debug)]
 pub(super) struct Stream {
     replid: ReplId,
-    /// The previous name of this history, and the first byte number it is not valid for.
+    /// The previous replication ID, and the first offset for which it is not valid.
     previous: Option<(ReplId, u64)>,
-    /// The offset while there is no backlog (it stands still then).
-    resting: ReplOffset,
+    /// The offset while there is no backlog, during which it does not advance.
+    frozen_offset: ReplOffset,
     backlog: Option<Backlog>,
     longest: Longest,
-    /// Bytes since lags were looked at.
+    /// Bytes appended since the last lag check.
     unchecked: u64,
 }
 
 impl Stream {
-    /// Nothing yet.
     pub(super) fn new(replid: ReplId) -> Self {
         Self {
             replid,
             previous: None,
-            resting: ReplOffset(0),
+            frozen_offset: ReplOffset(0),
             backlog: None,
             longest: Longest::default(),
             unchecked: 0,
         }
     }
 
-    /// Its name and its end.
     pub(super) fn history(&self) -> History {
         History {
             replid: self.replid,
@@ -61,30 +58,32 @@ impl Stream {
     }
 
     pub(super) fn offset(&self) -> ReplOffset {
-        self.backlog.as_ref().map_or(self.resting, Backlog::end)
+        self.backlog
+            .as_ref()
+            .map_or(self.frozen_offset, Backlog::end)
     }
 
     pub(super) const fn backlog(&self) -> Option<&Backlog> {
         self.backlog.as_ref()
     }
 
-    /// How long the longest command is that a replica has still to read.
+    /// Returns the length of the longest command not yet sent to every replica.
     pub(super) const fn longest(&self) -> u64 {
         self.longest.len
     }
 
-    /// Keeps bytes from here on, if it does not yet.
+    /// Allocates the backlog if there is none.
     pub(super) fn open(&mut self, backlog_size: u64) {
         if self.backlog.is_none() {
-            self.backlog = Some(Backlog::new(backlog_size, self.resting));
+            self.backlog = Some(Backlog::new(backlog_size, self.frozen_offset));
             self.unchecked = 0;
             self.longest = Longest::default();
         }
     }
 
-    /// Keeps nothing any more; the offset stands still.
+    /// Frees the backlog and freezes the offset.
     pub(super) fn close(&mut self) {
-        self.resting = self.offset();
+        self.frozen_offset = self.offset();
         self.backlog = None;
     }
 
@@ -94,24 +93,24 @@ impl Stream {
         }
     }
 
-    /// From here on it has another name; the old one stays valid up to here.
+    /// Switches to a new replication ID. The old one stays valid up to the current offset.
     pub(super) fn rename(&mut self, renamed: ReplId) {
         self.previous = Some((self.replid, self.offset().0.saturating_add(1)));
         self.replid = renamed;
     }
 
-    /// It has another name, and never had one before.
-    pub(super) const fn begin_anew(&mut self, replid: ReplId) {
+    /// Switches to a new replication ID and clears the previous one.
+    pub(super) const fn reset_replid(&mut self, replid: ReplId) {
         self.replid = replid;
         self.previous = None;
     }
 
-    /// A stream that has not begun stands at this offset.
-    pub(super) fn rest_at(&mut self, offset: ReplOffset) {
-        self.resting = offset;
+    /// Sets the offset of a stream that has no backlog.
+    pub(super) fn set_offset(&mut self, offset: ReplOffset) {
+        self.frozen_offset = offset;
     }
 
-    /// Where the requester can go on, if its history is ours and its bytes are still here.
+    /// Returns the offset for a partial resync, if the ID matches and the backlog covers it.
     pub(super) fn continuation(&self, request: PsyncRequest) -> Option<ReplOffset> {
         let (replid, offset) = (request.replid?, request.offset()?);
         let ours = replid == self.replid
@@ -121,20 +120,20 @@ impl Stream {
         (ours && self.covers(offset)).then_some(offset)
     }
 
-    /// Whether all bytes after `offset` are here.
+    /// Returns `true` if the backlog holds all bytes after `offset`.
     pub(super) fn covers(&self, offset: ReplOffset) -> bool {
         let backlog = self.backlog.as_ref();
         backlog.is_some_and(|backlog| backlog.covers(offset))
     }
 
-    /// The bytes after `offset` that lie together.
+    /// Returns the contiguous bytes after `offset`.
     pub(super) fn read(&self, offset: ReplOffset) -> &[u8] {
         let backlog = self.backlog.as_ref();
         let found = backlog.and_then(|backlog| backlog.read(offset));
         found.unwrap_or(&[])
     }
 
-    /// Adds a command, or bytes of a primary. Returns whether it is time to look how far replicas lag behind.
+    /// Appends bytes to the backlog. Returns `true` if a lag check is due.
     pub(super) fn append(&mut self, bytes: &[u8]) -> bool {
         let Some(backlog) = &mut self.backlog else {
             return false;
@@ -152,7 +151,7 @@ impl Stream {
         is_time
     }
 
-    /// Drops what no replica needs; the slowest has read up to `slowest`.
+    /// Trims the backlog, keeping all bytes after `slowest`, the slowest replica's offset.
     pub(super) fn trim(&mut self, slowest: Option<ReplOffset>) {
         if slowest.is_none_or(|slowest| slowest.0 >= self.longest.end) {
             self.longest = Longest::default();
@@ -162,7 +161,7 @@ impl Stream {
         }
     }
 
-    /// Whether much is kept for the sake of slow replicas only.
+    /// Returns `true` if slow replicas have made the backlog grow well beyond its configured size.
     pub(super) fn is_overfull(&self) -> bool {
         let excess = |backlog: &Backlog| backlog.len() > backlog.size() + 2 * BACKLOG_SIZE_MIN;
         self.backlog.as_ref().is_some_and(excess)

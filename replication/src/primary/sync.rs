@@ -1,4 +1,4 @@
-//! Which replicas may attach, and which may continue where they were: `REPLCONF`, `PSYNC`, `SYNC`.
+//! Handlers for `REPLCONF`, `PSYNC` and `SYNC`.
 
 use alloc::vec::Vec;
 
@@ -13,44 +13,44 @@ use crate::event::{PrimaryEvent, ReplicaKey};
 use crate::psync::{PsyncReply, PsyncRequest};
 use crate::replconf::{ReplconfOption, SnapshotFilter};
 
-/// What a `PSYNC` or `SYNC` led to. Lines for the replica are already in [`Primary::output`].
+/// The outcome of `PSYNC` or `SYNC`. Any success reply is already queued in [`Primary::output`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum PsyncAnswer {
-    /// The connection is a replica already: no reply.
+    /// The connection is already a replica. Send no reply.
     Ignored,
-    /// `+CONTINUE`, and the stream follows.
+    /// A partial resync: `+CONTINUE` is followed by the stream.
     Continue,
-    /// A full synchronisation: it waits for a snapshot.
+    /// A full resync: the replica now waits for a snapshot.
     FullSync,
-    /// `PSYNC … FAILOVER` is in order: become primary, then call [`Primary::psync`] again with
-    /// `failover` off.
+    /// `PSYNC … FAILOVER` is valid. Promote this node, then call [`Primary::psync`] again with
+    /// `failover` cleared.
     BecomePrimary,
-    /// Answer with this error; the connection stays a normal client.
+    /// Reply with this error. The connection remains a normal client.
     Refused(PsyncRefusal),
 }
 
-/// How to answer a `REPLCONF`.
+/// The reply to send to a `REPLCONF` command.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum ReplconfReply {
     /// `+OK`
     Ok,
-    /// Nothing, ever: `ack`, `getack`.
+    /// No reply, as for `getack` or for `ack` from a client that is not a replica.
     Silent,
-    /// Nothing, and the replica's position moved: look at waiting clients.
+    /// No reply. The replica acknowledged an offset, so recheck the clients blocked in `WAIT`.
     Acked,
-    /// Answer with this error.
+    /// This error reply.
     Refused(PsyncRefusal),
 }
 
 impl Primary {
-    /// Handles `REPLCONF`; `args` are those after the command's name.
+    /// Handles `REPLCONF`. `args` excludes the command name.
     pub fn replconf(&mut self, now: Now, key: ReplicaKey, args: Args<'_>) -> ReplconfReply {
         if !args.len().is_multiple_of(2) {
             return ReplconfReply::Refused(PsyncRefusal::Syntax);
         }
         let mut reply = ReplconfReply::Ok;
-        let mut words = args.iter();
-        while let (Some(name), Some(value)) = (words.next(), words.next()) {
+        let mut tokens = args.iter();
+        while let (Some(name), Some(value)) = (tokens.next(), tokens.next()) {
             let option = match ReplconfOption::parse(name, value) {
                 Ok(option) if !self.accepts(&option) => {
                     let name = alloc::string::String::from_utf8_lossy(name).into_owned();
@@ -69,7 +69,7 @@ impl Primary {
         reply
     }
 
-    /// Whether the options of younger servers are known here.
+    /// Returns `false` for Valkey-specific options that the configuration disables.
     const fn accepts(&self, option: &ReplconfOption) -> bool {
         match option {
             ReplconfOption::Version(_) => self.config.accept_version,
@@ -109,7 +109,8 @@ impl Primary {
         self.attach_waiting(now, key, false)
     }
 
-    /// Handles plain `SYNC` (old replicas, `redis-cli --rdb`, `--cluster backup`): no line, a payload.
+    /// Handles plain `SYNC`, which old replicas, `redis-cli --rdb` and `--cluster backup` send. The
+    /// snapshot is sent without a `+FULLRESYNC` line.
     pub fn sync(&mut self, now: Now, key: ReplicaKey, upstream: Upstream) -> PsyncAnswer {
         if self.is_replica(key) {
             return PsyncAnswer::Ignored;
@@ -121,7 +122,7 @@ impl Primary {
         }
     }
 
-    /// Any byte from a replica is a sign of life (newlines while it loads).
+    /// Resets a replica's timeout. Call this for any input, including keepalive newlines.
     pub fn touch(&mut self, now: Now, key: ReplicaKey) {
         if let Some(peer) = self.peers.get_mut(&key) {
             peer.heard = now.instant;
@@ -169,7 +170,7 @@ impl Primary {
         peer.cursor = offset;
         peer.acked = offset;
         peer.heard = now.instant;
-        self.attached_somebody(now);
+        self.start_timers(now);
         self.events.push_back(PrimaryEvent::Online(key));
     }
 
@@ -183,15 +184,15 @@ impl Primary {
         peer.plain = plain;
         peer.heard = now.instant;
         peer.waiting_since = now.instant;
-        self.attached_somebody(now);
+        self.start_timers(now);
         self.join_or_request(now, key);
         PsyncAnswer::FullSync
     }
 
-    fn attached_somebody(&mut self, now: Now) {
-        self.lonely_since = None;
-        // Half a second off: what replicas and others do every second may begin now, too, and a PING would
-        // always come with it.
+    fn start_timers(&mut self, now: Now) {
+        self.no_replicas_since = None;
+        // Offset PINGs by half a tick. Other once-per-second activity, such as ACKs, may also start
+        // now and would otherwise always coincide with a PING.
         let (ping, tick) = (now.instant + TICK / 2, now.instant + TICK);
         self.ping_base.get_or_insert(ping);
         self.next_tick.get_or_insert(tick);
@@ -203,7 +204,7 @@ impl Primary {
             return ReplconfReply::Silent;
         };
         peer.heard = now.instant;
-        // No replica can have processed what was never produced.
+        // Clamp the ACK, because a replica cannot be ahead of the stream.
         peer.acked = peer.acked.max(offset.min(end));
         if peer.stage == Some(ReplicaStage::WaitingForAck) && peer.queue.is_empty() {
             peer.stage = Some(ReplicaStage::Online);

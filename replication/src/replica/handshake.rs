@@ -1,7 +1,7 @@
-//! From PING to the answer to PSYNC.
+//! The replication handshake, from PING to the PSYNC reply.
 //!
-//! PING is sent alone. What describes us (AUTH, REPLCONF) is written in one go after its answer; PSYNC follows
-//! when all of that has been answered.
+//! PING is sent alone. AUTH and REPLCONF are pipelined after its reply, and PSYNC follows once all
+//! their replies have arrived.
 //!
 //! In a cluster, another server may have taken the primary's address, and a full resync from it
 //! would replace the last copy of the shard. PSYNC is therefore sent only after the server is
@@ -19,14 +19,12 @@ use crate::error::LineError;
 use crate::event::{DisconnectReason, ReplicaEvent};
 use crate::psync::{PsyncReply, PsyncRequest};
 
-/// An answer that is awaited.
+/// A reply that the handshake expects, named after its command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Answer {
-    /// To PING.
+pub(super) enum Reply {
     Ping,
-    /// To AUTH.
     Auth,
-    /// To a REPLCONF: an error is ignored.
+    /// An error reply to REPLCONF is ignored.
     Replconf,
     /// The first line of the reply to `CLUSTER MYID`: a bulk header or an error.
     NodeIdHeader,
@@ -75,26 +73,28 @@ impl Replica {
         self.introduced = false;
         self.identified = false;
         self.partial.clear();
-        self.phase = Phase::Handshake(VecDeque::from([Answer::Ping]));
+        self.phase = Phase::Handshake(VecDeque::from([Reply::Ping]));
     }
 
-    pub(super) fn handle_answer(&mut self, now: Now, line: Bytes) {
+    pub(super) fn handle_reply(&mut self, now: Now, line: Bytes) {
         let Phase::Handshake(awaited) = &mut self.phase else {
             return;
         };
         let refused = match awaited.pop_front() {
-            Some(Answer::Ping) if !is_greeting(&line) => Some(DisconnectReason::Refused(line)),
-            Some(Answer::Auth) if line.starts_with(b"-") => {
+            Some(Reply::Ping) if !is_acceptable_ping_reply(&line) => {
+                Some(DisconnectReason::Refused(line))
+            }
+            Some(Reply::Auth) if line.starts_with(b"-") => {
                 Some(DisconnectReason::AuthRefused(line))
             }
-            Some(Answer::NodeIdHeader) if line.starts_with(CLUSTER_DISABLED) => {
+            Some(Reply::NodeIdHeader) if line.starts_with(CLUSTER_DISABLED) => {
                 Some(DisconnectReason::WrongPrimary { found: None })
             }
-            Some(Answer::NodeIdHeader) if line.starts_with(b"$") => {
-                awaited.push_front(Answer::NodeId);
+            Some(Reply::NodeIdHeader) if line.starts_with(b"$") => {
+                awaited.push_front(Reply::NodeId);
                 None
             }
-            Some(Answer::NodeId) => match NodeId::parse(&line).ok() {
+            Some(Reply::NodeId) => match NodeId::parse(&line).ok() {
                 None => Some(DisconnectReason::Line(LineError::Unexpected)),
                 found if found != self.expected => Some(DisconnectReason::WrongPrimary { found }),
                 Some(_) => {
@@ -106,7 +106,7 @@ impl Replica {
         };
         let all_answered = awaited.is_empty();
         if refused.is_some() {
-            self.leave(now, refused);
+            self.disconnect(now, refused);
         } else if all_answered && self.introduced {
             if self.identified || self.expected.is_none() {
                 self.request_sync();
@@ -118,7 +118,7 @@ impl Replica {
         }
     }
 
-    /// Sends who we are and what we can read.
+    /// Pipelines AUTH, the REPLCONF options and, if needed, `CLUSTER MYID`.
     fn introduce(&mut self) {
         let mut out = Vec::new();
         let mut awaited = VecDeque::new();
@@ -127,34 +127,34 @@ impl Replica {
                 Some(user) => write_command(&mut out, &[b"AUTH", user, &credentials.password]),
                 None => write_command(&mut out, &[b"AUTH", &credentials.password]),
             }
-            awaited.push_back(Answer::Auth);
+            awaited.push_back(Reply::Auth);
         }
         let mut port = itoa::Buffer::new();
         let port = port.format(self.config.listening_port).as_bytes();
         write_command(&mut out, &[b"REPLCONF", b"listening-port", port]);
-        awaited.push_back(Answer::Replconf);
+        awaited.push_back(Reply::Replconf);
         if let Some(ip) = &self.config.announce_ip {
             write_command(&mut out, &[b"REPLCONF", b"ip-address", ip.as_bytes()]);
-            awaited.push_back(Answer::Replconf);
+            awaited.push_back(Reply::Replconf);
         }
         write_command(
             &mut out,
             &[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"],
         );
-        awaited.push_back(Answer::Replconf);
+        awaited.push_back(Reply::Replconf);
         if let Some(version) = &self.config.announce_version {
             write_command(&mut out, &[b"REPLCONF", b"version", version.as_bytes()]);
-            awaited.push_back(Answer::Replconf);
+            awaited.push_back(Reply::Replconf);
         }
         if let Some(id) = &self.config.node_id {
-            let words: [&[u8]; 3] = [b"REPLCONF", b"set-cluster-node-id", id.as_bytes()];
-            write_command(&mut out, &words);
-            awaited.push_back(Answer::Replconf);
+            let args: [&[u8]; 3] = [b"REPLCONF", b"set-cluster-node-id", id.as_bytes()];
+            write_command(&mut out, &args);
+            awaited.push_back(Reply::Replconf);
         }
         let credentials = self.config.credentials.as_ref();
         if self.expected.is_some() && credentials.is_none_or(|it| it.user.is_none()) {
             write_command(&mut out, &[b"CLUSTER", b"MYID"]);
-            awaited.push_back(Answer::NodeIdHeader);
+            awaited.push_back(Reply::NodeIdHeader);
         }
         self.introduced = true;
         self.phase = Phase::Handshake(awaited);
@@ -179,7 +179,7 @@ impl Replica {
         match reply {
             Ok(PsyncReply::KeepWaiting) => {}
             Ok(PsyncReply::TryLater | PsyncReply::NotSupported) if handing_over => {
-                self.leave(now, Some(DisconnectReason::HandOverRefused(line)));
+                self.disconnect(now, Some(DisconnectReason::HandOverRefused(line)));
             }
             Ok(PsyncReply::FullResync(history)) => {
                 self.incoming = Some(history);
@@ -189,19 +189,19 @@ impl Replica {
                 });
             }
             Ok(PsyncReply::Continue { replid }) => self.continue_history(now, replid),
-            Ok(PsyncReply::TryLater) => self.leave(now, Some(DisconnectReason::Refused(line))),
+            Ok(PsyncReply::TryLater) => self.disconnect(now, Some(DisconnectReason::Refused(line))),
             Ok(PsyncReply::NotSupported) => {
                 self.send(b"SYNC\r\n".to_vec());
                 self.phase = Phase::AwaitingPayload { plain: true };
             }
-            Err(error) => self.leave(now, Some(DisconnectReason::Line(error))),
+            Err(error) => self.disconnect(now, Some(DisconnectReason::Line(error))),
         }
     }
 
     fn continue_history(&mut self, now: Now, replid: Option<shoal_slots::ReplId>) {
         let Some(history) = &mut self.history else {
-            // We have nothing that could be continued.
-            self.leave(now, Some(DisconnectReason::Line(LineError::Unexpected)));
+            // `+CONTINUE` is invalid, because this replica requested a full resync.
+            self.disconnect(now, Some(DisconnectReason::Line(LineError::Unexpected)));
             return;
         };
         let renamed = replid.filter(|replid| *replid != history.replid);
@@ -215,13 +215,13 @@ impl Replica {
     }
 }
 
-/// Whether the answer to PING lets us go on: a greeting, or a refusal that AUTH may change.
-fn is_greeting(line: &[u8]) -> bool {
-    let may_go_on: [&[u8]; 4] = [
+/// Returns `true` if the reply to PING is a success, or an error that AUTH may resolve.
+fn is_acceptable_ping_reply(line: &[u8]) -> bool {
+    let accepted: [&[u8]; 4] = [
         b"+",
         b"-NOAUTH",
         b"-NOPERM",
         b"-ERR operation not permitted",
     ];
-    may_go_on.iter().any(|prefix| line.starts_with(prefix))
+    accepted.iter().any(|prefix| line.starts_with(prefix))
 }

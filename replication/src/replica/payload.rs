@@ -1,22 +1,21 @@
-//! The snapshot on its way in: handed on as it comes, never collected here.
+//! Framing of an incoming snapshot, which is forwarded in chunks and never buffered whole.
 //!
-//! The end of a marked payload is found by comparing the last 40 bytes received, not by searching: the
-//! primary sends nothing behind the mark before we acknowledge, and the mark may well occur inside of the
-//! payload, since servers use the same random state for replication ids, which the payload contains.
+//! The EOF marker is compared only with the last 40 bytes received, because the primary sends
+//! nothing after it until the first ACK. Searching would be wrong: the marker can occur inside the
+//! payload, since servers generate markers and replication IDs from the same random state.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::psync::{EofMark, MARK_LEN};
 
-/// How the arriving payload ends.
 #[derive(Debug)]
 pub(super) enum Payload {
-    /// After so many more bytes.
+    /// The number of payload bytes remaining.
     Counted(u64),
-    /// With this mark.
+    /// A payload that ends with an EOF marker.
     Marked {
         mark: EofMark,
-        /// The last bytes received, at most as many as a mark has.
+        /// The last `MARK_LEN` bytes received, withheld because they may be the marker.
         tail: BytesMut,
     },
 }
@@ -33,21 +32,21 @@ impl Payload {
         matches!(self, Self::Marked { .. })
     }
 
-    /// Takes what of `input` belongs to the payload, all of it or up to the announced length, and hands it on. Returns whether
-    /// that was the end.
-    pub(super) fn take(&mut self, input: &mut BytesMut, mut hand_on: impl FnMut(Bytes)) -> bool {
+    /// Consumes the payload bytes in `input` and passes them to `emit`. Returns `true` at the end
+    /// of the payload.
+    pub(super) fn take(&mut self, input: &mut BytesMut, mut emit: impl FnMut(Bytes)) -> bool {
         match self {
             Self::Counted(left) => {
                 let len = usize::try_from(*left).map_or(input.len(), |left| left.min(input.len()));
                 *left -= len as u64;
-                hand_on(input.split_to(len).freeze());
+                emit(input.split_to(len).freeze());
                 *left == 0
             }
             Self::Marked { mark, tail } => {
                 let (before, between) = take_but_tail(tail, input);
                 for bytes in [before, between] {
                     if !bytes.is_empty() {
-                        hand_on(bytes);
+                        emit(bytes);
                     }
                 }
                 tail[..] == mark.as_bytes()[..]
@@ -56,7 +55,7 @@ impl Payload {
     }
 }
 
-/// Takes all of `input`, returns what cannot belong to a mark any more, and keeps the rest in `tail`.
+/// Consumes `input`, keeps the last `MARK_LEN` bytes in `tail`, and returns the bytes before them.
 fn take_but_tail(tail: &mut BytesMut, input: &mut BytesMut) -> (Bytes, Bytes) {
     if input.len() >= MARK_LEN {
         let before = tail.split().freeze();

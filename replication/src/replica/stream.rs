@@ -1,8 +1,8 @@
-//! The stream: finds commands, counts bytes, and keeps both in step.
+//! Parsing of the incoming replication stream, and offset accounting.
 //!
-//! The buffer holds, from its front: processed bytes that the driver has not collected yet, the command or
-//! transaction being worked on, and what follows. The offset moves only when a command, or a whole
-//! transaction, is done; so a link that breaks anywhere resumes at a place that can be resumed.
+//! The buffer holds, in order: processed bytes that the driver has not collected, the current
+//! command or transaction, and unparsed bytes. The offset advances only past a whole command or
+//! transaction, so a partial resync always resumes at a valid boundary.
 
 use bytes::{Bytes, BytesMut};
 use shoal_resp::{Args, Limits, Progress, RequestParser};
@@ -10,49 +10,52 @@ use shoal_slots::ReplOffset;
 
 use crate::error::StreamError;
 
-/// A command of the primary, to be applied as it is.
+/// A command from the primary, to be applied unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct StreamCommand<'a> {
     /// The command's name and arguments.
     pub args: Args<'a>,
-    /// Its bytes, as they came.
+    /// The command's bytes as received.
     pub raw: &'a [u8],
-    /// The database it is for.
+    /// The database that the command applies to.
     pub db: u32,
-    /// It stands inside of a transaction that is not finished with it: clients should not see the data yet.
+    /// Whether the command is part of a transaction, whose partial effects clients should not see.
     pub in_transaction: bool,
 }
 
-/// What [`Stream::advance`] stopped at.
+/// The result of [`Stream::advance`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Advance {
     /// A command to apply.
     Command,
-    /// The primary wants to know our offset.
+    /// The primary sent `REPLCONF GETACK`.
     GetAck,
     /// More bytes are needed.
     Nothing,
 }
 
-/// How a transaction stands.
 #[derive(Clone, Copy, Debug)]
 enum Transaction {
-    /// There is none.
     None,
-    /// Its end has not arrived; `body` is its first command, up to `looked` it is known.
-    Open { body: usize, looked: usize },
-    /// It is here up to `end`, and its commands are being given out.
-    Whole { end: usize },
+    /// EXEC has not arrived. The first command is at `body`, and parsing has reached `scanned`.
+    Open {
+        body: usize,
+        scanned: usize,
+    },
+    /// The transaction is buffered up to `end`, and its commands are being returned.
+    Whole {
+        end: usize,
+    },
 }
 
-/// Commands that mean something to replication itself.
-enum Word {
+/// The role of a command in the replication protocol.
+enum CommandKind {
     Multi,
     Exec,
     Discard,
     Select(u32),
     GetAck,
-    /// PING and other remarks: only their bytes count.
+    /// PING and similar input, which only advances the offset.
     Nothing,
     Command,
 }
@@ -61,11 +64,11 @@ enum Word {
 pub(super) struct Stream {
     parser: RequestParser,
     input: BytesMut,
-    /// So many bytes at the front are processed.
+    /// Number of processed bytes at the front of `input`.
     processed: usize,
-    /// Where the next command begins.
+    /// Position of the next command in `input`.
     next: usize,
-    /// The length of the command that was given out.
+    /// Length of the command that has been returned but not yet applied.
     current: Option<usize>,
     transaction: Transaction,
     db: u32,
@@ -90,8 +93,8 @@ impl Default for Stream {
 }
 
 impl Stream {
-    /// Answers questions as the other one would, without its bytes.
-    pub(super) const fn stand_in_for(&mut self, other: &Self) {
+    /// Copies the offset and database of `other`, so that this stream can act as its placeholder.
+    pub(super) const fn copy_position(&mut self, other: &Self) {
         self.offset = other.offset;
         self.db = other.db;
     }
@@ -104,12 +107,11 @@ impl Stream {
         self.input.len() - self.processed
     }
 
-    /// Everything that is here was looked at and is not enough.
+    /// Returns `true` if parsing cannot continue without more input.
     pub(super) const fn is_starved(&self) -> bool {
         self.starved
     }
 
-    /// The database that is selected.
     pub(super) const fn selected(&self) -> u32 {
         self.db
     }
@@ -129,12 +131,12 @@ impl Stream {
         }
     }
 
-    /// The stream (re)starts at this offset; what was received already belongs to it.
+    /// Sets the offset at which the stream starts. Buffered bytes are kept and follow that offset.
     pub(super) fn restart(&mut self, offset: ReplOffset) {
         self.offset = offset;
     }
 
-    /// The link is gone: what was not processed is forgotten, what was can still be collected.
+    /// Drops unprocessed bytes after a disconnection. Processed bytes can still be collected.
     pub(super) fn interrupt(&mut self) {
         self.input.truncate(self.processed);
         self.next = self.processed;
@@ -144,13 +146,13 @@ impl Stream {
         self.starved = true;
     }
 
-    /// Forgets everything that was received.
+    /// Drops all buffered bytes.
     pub(super) fn clear(&mut self) {
         self.processed = 0;
         self.interrupt();
     }
 
-    /// Finds the next thing to do. Repeats itself until [`Stream::applied`].
+    /// Parses up to the next command for the caller, and stays there until [`Stream::applied`].
     pub(super) fn advance(&mut self) -> Result<Advance, StreamError> {
         loop {
             if self.current.is_some() {
@@ -178,18 +180,18 @@ impl Stream {
             {
                 return Err(StreamError::OffsetExhausted(self.offset));
             }
-            let word = if request {
-                word(self.parser.args(rest))?
+            let kind = if request {
+                kind(self.parser.args(rest))?
             } else {
-                Word::Nothing
+                CommandKind::Nothing
             };
-            if let Some(stop) = self.step(at, len, word) {
+            if let Some(stop) = self.step(at, len, kind) {
                 return Ok(stop);
             }
         }
     }
 
-    /// The command that [`Stream::advance`] stopped at, for [`Advance::Command`].
+    /// Returns the command for which [`Stream::advance`] returned [`Advance::Command`].
     pub(super) fn current(&self) -> Option<StreamCommand<'_>> {
         let len = self.current?;
         let rest = self.input.get(self.next..)?;
@@ -202,14 +204,14 @@ impl Stream {
         })
     }
 
-    /// What [`Stream::advance`] stopped at is done.
+    /// Moves past the current command.
     pub(super) fn applied(&mut self) {
         if let Some(len) = self.current.take() {
             self.pass(self.next + len);
         }
     }
 
-    /// The processed bytes since the last call.
+    /// Removes and returns the bytes processed since the last call.
     pub(super) fn take_processed(&mut self) -> Option<Bytes> {
         if self.processed == 0 {
             return None;
@@ -218,15 +220,15 @@ impl Stream {
         self.next -= taken;
         match &mut self.transaction {
             Transaction::None => {}
-            Transaction::Open { body, looked } => {
+            Transaction::Open { body, scanned } => {
                 *body -= taken;
-                *looked -= taken;
+                *scanned -= taken;
             }
             Transaction::Whole { end } => *end -= taken,
         }
         let processed = self.input.split_to(taken).freeze();
         if self.input.len() < taken / 2 {
-            // What is left lies in the same memory, and would keep all of it until it is processed, too.
+            // Copy a small remainder, which would otherwise keep the whole allocation alive.
             self.input = BytesMut::from(&self.input[..]);
         }
         Some(processed)
@@ -234,54 +236,57 @@ impl Stream {
 
     fn position(&self) -> usize {
         match self.transaction {
-            Transaction::Open { looked, .. } => looked,
+            Transaction::Open { scanned, .. } => scanned,
             _ => self.next,
         }
     }
 
-    /// Deals with the `len` bytes at `at`; `Some` if the driver has to do something.
-    fn step(&mut self, at: usize, len: usize, word: Word) -> Option<Advance> {
+    /// Handles the `len`-byte command at position `at`. Returns `Some` if the caller must act.
+    fn step(&mut self, at: usize, len: usize, kind: CommandKind) -> Option<Advance> {
         let end = at + len;
         if let Transaction::Open { body, .. } = self.transaction {
-            match word {
-                Word::Exec => {
+            match kind {
+                CommandKind::Exec => {
                     self.next = body;
                     self.transaction = Transaction::Whole { end };
                 }
-                Word::Discard => {
+                CommandKind::Discard => {
                     self.transaction = Transaction::None;
                     self.pass(end);
                 }
-                _ => self.transaction = Transaction::Open { body, looked: end },
+                _ => self.transaction = Transaction::Open { body, scanned: end },
             }
             return None;
         }
-        match word {
-            Word::Multi if matches!(self.transaction, Transaction::None) => {
+        match kind {
+            CommandKind::Multi if matches!(self.transaction, Transaction::None) => {
                 self.transaction = Transaction::Open {
                     body: end,
-                    looked: end,
+                    scanned: end,
                 };
                 return None;
             }
-            Word::Command | Word::GetAck => {
+            CommandKind::Command | CommandKind::GetAck => {
                 self.current = Some(len);
-                let get_ack = matches!(word, Word::GetAck);
+                let get_ack = matches!(kind, CommandKind::GetAck);
                 return Some(if get_ack {
                     Advance::GetAck
                 } else {
                     Advance::Command
                 });
             }
-            Word::Select(db) => self.db = db,
-            // Like the reference servers: EXEC, DISCARD or MULTI in the wrong place change nothing.
-            Word::Multi | Word::Exec | Word::Discard | Word::Nothing => {}
+            CommandKind::Select(db) => self.db = db,
+            // As in Redis, a misplaced EXEC, DISCARD or MULTI has no effect.
+            CommandKind::Multi
+            | CommandKind::Exec
+            | CommandKind::Discard
+            | CommandKind::Nothing => {}
         }
         self.pass(end);
         None
     }
 
-    /// Everything before `end` is done; it counts as processed unless a transaction is under way.
+    /// Moves to position `end`, and advances the offset unless a transaction is still in progress.
     fn pass(&mut self, end: usize) {
         self.next = end;
         match self.transaction {
@@ -293,36 +298,39 @@ impl Stream {
     }
 }
 
-/// What a command means to replication.
-fn word(args: Args<'_>) -> Result<Word, StreamError> {
+fn kind(args: Args<'_>) -> Result<CommandKind, StreamError> {
     let Some(name) = args.first() else {
-        return Ok(Word::Nothing);
+        return Ok(CommandKind::Nothing);
     };
-    // Most commands are none of the words: look at the length first.
+    // Fast path: all the names below have 4 to 8 bytes.
     if !matches!(name.len(), 4..=8) {
-        return Ok(Word::Command);
+        return Ok(CommandKind::Command);
     }
-    let is = |word: &[u8]| name.eq_ignore_ascii_case(word);
+    let is = |kind: &[u8]| name.eq_ignore_ascii_case(kind);
     Ok(if is(b"MULTI") {
-        Word::Multi
+        CommandKind::Multi
     } else if is(b"EXEC") {
-        Word::Exec
+        CommandKind::Exec
     } else if is(b"DISCARD") {
-        Word::Discard
+        CommandKind::Discard
     } else if is(b"PING") {
-        Word::Nothing
+        CommandKind::Nothing
     } else if is(b"REPLCONF") {
         let get_ack = args
             .get(1)
             .is_some_and(|option| option.eq_ignore_ascii_case(b"GETACK"));
-        if get_ack { Word::GetAck } else { Word::Nothing }
+        if get_ack {
+            CommandKind::GetAck
+        } else {
+            CommandKind::Nothing
+        }
     } else if is(b"SELECT") {
         let db = args
             .get(1)
             .and_then(crate::psync::signed)
             .and_then(|db| u32::try_from(db).ok());
-        Word::Select(db.ok_or(StreamError::BadSelect)?)
+        CommandKind::Select(db.ok_or(StreamError::BadSelect)?)
     } else {
-        Word::Command
+        CommandKind::Command
     })
 }
