@@ -1,4 +1,4 @@
-//! The join itself: which machine is called when, and what follows.
+//! Routing of inputs and events between membership and the failover state machines.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -18,7 +18,8 @@ use crate::facts;
 use crate::input::{Answer, DataStatus, Input, Options, Order, Refusal};
 use crate::output::{Notice, Output};
 
-/// One node's part in the decisions of its cluster. See the crate's documentation for how to drive it.
+/// One node's cluster membership and failover logic, combined into a single state machine. See the
+/// crate documentation for how to drive it.
 #[derive(Clone, Debug)]
 pub struct Coordinator {
     pub(crate) gossip: Gossip,
@@ -28,20 +29,20 @@ pub struct Coordinator {
     migration: Migration,
     pub(crate) options: Options,
     data: DataStatus,
-    /// When the data was last known to be served.
-    data_turned: Instant,
-    /// The data is being loaded after a start.
+    /// Time of the last liveness report from the data plane.
+    data_alive_at: Instant,
+    /// Whether the dataset is being loaded at startup.
     loading: bool,
-    /// Whom the driver was told to replicate.
+    /// The primary in the last [`Output::Replicate`], while this node is a replica.
     replicated: Option<Source>,
-    /// Since the last look at whether this replica should move.
+    /// Whether the cluster view has changed since the last replica migration check.
     view_changed: bool,
     outputs: VecDeque<Output>,
-    /// The time of the running call.
+    /// The time passed to the current call.
     pub(crate) now: Now,
 }
 
-/// A primary and where it is.
+/// A primary's ID and client address.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Source {
     primary: NodeId,
@@ -50,8 +51,8 @@ struct Source {
 }
 
 impl Coordinator {
-    /// Joins a membership, new or restored from nodes.conf, with the machines of failover. The same seed and inputs give the same
-    /// outputs.
+    /// Creates a coordinator around `gossip`, which is either new or restored from nodes.conf. The
+    /// same seed and inputs produce the same outputs.
     #[must_use]
     pub fn new(gossip: Gossip, options: Options, seed: u64, now: Now) -> Self {
         let timing = options.timing;
@@ -67,7 +68,7 @@ impl Coordinator {
                 offset: ReplOffset(0),
                 link: PrimaryLink::Never,
             },
-            data_turned: now.instant,
+            data_alive_at: now.instant,
             loading: false,
             replicated: None,
             view_changed: true,
@@ -76,35 +77,36 @@ impl Coordinator {
         }
     }
 
-    /// The membership, to read.
+    /// Returns the membership state.
     #[must_use]
     pub const fn gossip(&self) -> &Gossip {
         &self.gossip
     }
 
-    /// What [`Output::Save`] is to write: [`Gossip::text_to_save`].
+    /// Returns the nodes.conf contents to write for [`Output::Save`]. See [`Gossip::text_to_save`].
     #[must_use]
     pub fn text_to_save(&mut self, dialect: Dialect) -> String {
         self.gossip.text_to_save(dialect)
     }
 
-    /// The same in parts: [`Gossip::parts_to_save`].
+    /// Like [`Self::text_to_save`], but returns the text in parts. See [`Gossip::parts_to_save`].
     #[must_use]
     pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
         self.gossip.parts_to_save(dialect)
     }
 
-    /// Why this replica last did not stand for election, or did not win.
+    /// Returns why this replica last could not run for election or did not win.
     #[must_use]
     pub const fn last_refusal(&self) -> Option<ElectionRefusal> {
         self.election.last_refusal()
     }
 
-    /// Something happened. Take everything from [`Self::poll_output`] afterwards.
+    /// Handles an input. Drain [`Self::poll_output`] afterwards.
     ///
     /// # Errors
-    /// [`PacketError`] for an [`Input::Packet`] that is none: if it is fatal, close the connection and report
-    /// [`LinkChange::Closed`](shoal_gossip::LinkChange::Closed); otherwise the packet was skipped.
+    /// Returns a [`PacketError`] for a malformed [`Input::Packet`]. If the error is fatal, close
+    /// the connection and report [`LinkChange::Closed`](shoal_gossip::LinkChange::Closed).
+    /// Otherwise the packet was skipped.
     pub fn handle(&mut self, now: Now, input: Input<'_>) -> Result<(), PacketError> {
         self.now = now;
         match input {
@@ -113,15 +115,15 @@ impl Coordinator {
             Input::LookedUp { place, ips } => self.gossip.looked_up(now, place, ips),
             Input::Timeout => self.handle_timeout(),
             Input::Options(membership, options) => self.set_options(*membership, options),
-            Input::Data(status) => self.take_data(status),
-            Input::DataTurned(at) => self.data_turned = self.data_turned.max(at),
+            Input::Data(status) => self.handle_data_status(status),
+            Input::DataTurned(at) => self.data_alive_at = self.data_alive_at.max(at),
             Input::Loading => {
                 self.loading = true;
-                self.fall_silent_if_stuck();
+                self.mute_if_stuck();
             }
             Input::Loaded(slots) => {
                 self.loading = false;
-                self.fall_silent_if_stuck();
+                self.mute_if_stuck();
                 self.gossip.adopt_loaded_slots(now, slots);
             }
             Input::DataLost(lost) => self.gossip.set_withheld(lost),
@@ -129,7 +131,7 @@ impl Coordinator {
                 self.gossip.set_offset(offset);
                 self.manual.paused_at(now, offset);
             }
-            Input::PrimaryEnds => self.inherit(),
+            Input::PrimaryEnds => self.take_over_on_shutdown(),
             Input::PrimarySetsSlot { slot, action } => {
                 self.gossip.follow_set_slot(now, slot, action);
             }
@@ -143,10 +145,11 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Carries out what an operator orders. Take everything from [`Self::poll_output`] before the operator is answered.
+    /// Executes an administrative command. Drain [`Self::poll_output`] before replying to the
+    /// client.
     ///
     /// # Errors
-    /// [`Refusal`]: nothing has changed.
+    /// Returns a [`Refusal`] and leaves the state unchanged.
     pub fn execute(&mut self, now: Now, order: Order<'_>) -> Result<Answer, Refusal> {
         self.now = now;
         match order {
@@ -171,7 +174,7 @@ impl Coordinator {
             Order::Failover(kind) => {
                 let facts = facts::manual(&self.gossip);
                 self.manual.request(now, kind, &facts)?;
-                self.tell(Notice::ManualAccepted(kind));
+                self.notify(Notice::ManualAccepted(kind));
             }
             Order::SetConfigEpoch(epoch) => self.gossip.set_config_epoch(now, epoch)?,
             Order::BumpEpoch => return Ok(Answer::Epoch(self.gossip.bump_epoch())),
@@ -193,10 +196,10 @@ impl Coordinator {
         Ok(Answer::Done)
     }
 
-    /// `CLUSTER COUNT-FAILURE-REPORTS`. Reports that are too old are forgotten on the way.
+    /// Implements `CLUSTER COUNT-FAILURE-REPORTS`, and removes expired reports.
     ///
     /// # Errors
-    /// [`Refusal::UnknownNode`]
+    /// Returns [`Refusal::UnknownNode`] if `node` is not in the node table.
     pub fn count_failure_reports(&mut self, now: Now, node: &str) -> Result<usize, Refusal> {
         Ok(self.gossip.count_failure_reports(now, node)?)
     }
@@ -207,7 +210,7 @@ impl Coordinator {
         self.gossip.ping(now, node);
     }
 
-    /// The next thing to do. The order matters: see [`Output::Save`].
+    /// Returns the next action for the driver. The order matters; see [`Output::Save`].
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
         loop {
@@ -220,10 +223,10 @@ impl Coordinator {
                 }
                 Some(shoal_gossip::Output::Event(event)) => event.dispatch(&mut Handler(self)),
                 None => {
-                    // Before the actions: a pause may end with a failover, and writes that were held go on only when this node
-                    // has stopped being the primary.
+                    // Run before the failover actions. If a failover ends a write pause, the paused
+                    // writes must resume only after this node has become a replica.
                     self.follow_primary();
-                    if self.outputs.is_empty() && !self.act() {
+                    if self.outputs.is_empty() && !self.dispatch_action() {
                         return None;
                     }
                 }
@@ -231,20 +234,20 @@ impl Coordinator {
         }
     }
 
-    /// When to report [`Input::Timeout`] next. Known when everything was polled.
+    /// Returns the deadline for the next [`Input::Timeout`]. Valid once all outputs are drained.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let election = self.election.poll_timeout();
         let timeouts = [
             self.gossip.poll_timeout(),
             self.manual.poll_timeout(),
-            // Without a primary the election is not looked at, so its time must not wake us either.
+            // The election does not run without a known primary, so ignore its timer.
             election.filter(|_| self.gossip.my_primary().is_some()),
         ];
         timeouts.into_iter().flatten().min()
     }
 
-    fn tell(&mut self, notice: Notice) {
+    fn notify(&mut self, notice: Notice) {
         self.outputs.push_back(Output::Notice(notice));
     }
 
@@ -259,60 +262,60 @@ impl Coordinator {
     }
 
     fn handle_timeout(&mut self) {
-        self.fall_silent_if_stuck();
+        self.mute_if_stuck();
         self.gossip.handle_timeout(self.now);
         self.manual.handle_timeout(self.now);
-        self.stand_if_due();
+        self.poll_election();
         self.migrate_if_due();
     }
 
-    fn fall_silent_if_stuck(&mut self) {
+    fn mute_if_stuck(&mut self) {
         self.gossip.set_silent(self.is_stuck());
     }
 
-    /// Whether the data plane is stuck, or the data is still being loaded. Such a node neither votes nor stands for election:
-    /// nothing that it says would be heard.
+    /// Returns `true` if the data plane is unresponsive or still loading. Such a node neither votes
+    /// nor runs for election, because it sends nothing on the cluster bus.
     fn is_stuck(&self) -> bool {
-        let mut patience = self.gossip.config().node_timeout;
+        let mut timeout = self.gossip.config().node_timeout;
         if self.manual.awaits_pause() {
-            // The operator wants another primary, and this one cannot even hand over.
-            patience /= 4;
+            // A manual failover is waiting for the write pause, so give up on this primary sooner.
+            timeout /= 4;
         }
-        // A node timeout below a few turns would prove nothing.
-        let patience = patience.max(3 * self.options.data_turn);
-        self.loading || self.now.instant - self.data_turned > patience
+        // A timeout shorter than a few report intervals would cause false positives.
+        let timeout = timeout.max(3 * self.options.data_turn);
+        self.loading || self.now.instant - self.data_alive_at > timeout
     }
 
-    fn take_data(&mut self, status: DataStatus) {
+    fn handle_data_status(&mut self, status: DataStatus) {
         self.data = status;
-        // The data plane may not have heard yet that this node has moved, and speak of its former primary.
-        let copies = status.primary.is_some() && status.primary == self.gossip.myself().primary;
-        if copies && matches!(status.link, PrimaryLink::Up { .. }) {
+        // After a change of primary, the data plane may still report on the previous one.
+        let is_current = status.primary.is_some() && status.primary == self.gossip.myself().primary;
+        if is_current && matches!(status.link, PrimaryLink::Up { .. }) {
             self.gossip.set_data_copied();
         }
         self.gossip.set_offset(self.offset());
-        self.tell_progress();
-        self.stand_if_due();
+        self.report_progress();
+        self.poll_election();
     }
 
-    /// How far this node is in the stream of its shard. What it has of another one is worth nothing here, however much it
-    /// is.
+    /// Returns this node's replication offset, or zero if its data came from another shard.
     fn offset(&self) -> ReplOffset {
-        match self.gossip.has_foreign_data() {
-            true => ReplOffset(0),
-            false => self.data.offset,
+        if self.gossip.has_foreign_data() {
+            ReplOffset(0)
+        } else {
+            self.data.offset
         }
     }
 
-    /// How far our copy of the primary's data is may decide that a manual failover can go on. Without a copy our offset is
-    /// zero, and so is the end of a stream in which nothing was ever sent.
-    fn tell_progress(&mut self) {
+    /// Reports the processed offset to the manual failover. Skips a replica that has never synced,
+    /// because its offset of zero would match that of a primary with an empty stream.
+    fn report_progress(&mut self) {
         if !matches!(self.data.link, PrimaryLink::Never) {
             self.manual.processed(self.data.offset);
         }
     }
 
-    /// Tells the driver whom to replicate, when that or its address has changed and is known.
+    /// Emits [`Output::Replicate`] if the primary or its address changed and the address is known.
     fn follow_primary(&mut self) {
         if self.gossip.my_role() == Role::Primary {
             return;
@@ -321,9 +324,10 @@ impl Coordinator {
             return;
         };
         let tls_cluster = self.gossip.config().tls_cluster;
-        let port = match self.options.tls_replication {
-            true => primary.tls_port(tls_cluster),
-            false => primary.plain_port(tls_cluster),
+        let port = if self.options.tls_replication {
+            primary.tls_port(tls_cluster)
+        } else {
+            primary.plain_port(tls_cluster)
         };
         let host = &primary.address.ip;
         if host.is_empty() || port == 0 {
@@ -350,24 +354,25 @@ impl Coordinator {
         }
     }
 
-    /// The driver learns that this node is a primary *before* the view that sends it writes, and that it is a replica
-    /// *after* the view that sends them away: a client never meets a READONLY error in between.
+    /// Emits [`Output::StopReplicating`] if needed. Promotion precedes the view that routes writes
+    /// to this node, and demotion follows the view that routes them away, so that clients never get
+    /// READONLY errors.
     fn stop_replicating(&mut self) {
         if self.replicated.take().is_some() {
             self.outputs.push_back(Output::StopReplicating);
         }
     }
 
-    /// Carries out one thing that a machine of failover wants. False if none wants anything.
-    fn act(&mut self) -> bool {
+    /// Executes one pending failover action. Returns `false` if there is none.
+    fn dispatch_action(&mut self) -> bool {
         if let Some(action) = self.manual.poll_action() {
             action.dispatch(&mut Handler(self));
         } else if let Some(action) = self.voter.poll_action() {
             match action {
-                // The save is queued together with the vote: `send_vote` stores the epoch before it sends.
+                // `send_vote` queues the save ahead of the vote, so the epoch reaches disk first.
                 VoterAction::Persist { epoch } => self.voter.persisted(epoch),
                 VoterAction::SendVote { to, epoch } => {
-                    self.tell(Notice::Voted { to, epoch });
+                    self.notify(Notice::Voted { to, epoch });
                     self.gossip.send_vote(self.now, to);
                 }
             }
@@ -379,14 +384,15 @@ impl Coordinator {
         true
     }
 
-    pub(crate) fn stand_if_due(&mut self) {
+    pub(crate) fn poll_election(&mut self) {
         if self.gossip.my_primary().is_none() || self.is_stuck() {
             return;
         }
         let before = self.election.last_refusal();
         let mut facts = self.election_facts();
         if facts.primary_failed {
-            // Primaries in doubt will be marked FAIL in a moment: shards that fail together take turns from the first one on.
+            // Include PFAIL primaries, which are about to be flagged FAIL, so that shards that fail
+            // together are staggered from the first election on.
             facts.failed_primaries.extend(self.gossip.unwell_voters());
         }
         self.election.handle_timeout(self.now, &facts);
@@ -395,7 +401,7 @@ impl Coordinator {
             .last_refusal()
             .filter(|_| facts.primary_failed);
         if let Some(refusal) = refusal.filter(|refusal| before != Some(*refusal)) {
-            self.tell(Notice::CannotStand(refusal));
+            self.notify(Notice::CannotStand(refusal));
         }
     }
 
@@ -404,14 +410,14 @@ impl Coordinator {
         facts::election(&self.gossip, self.data.link, self.offset(), manual)
     }
 
-    /// Whether this replica moves to a primary that has lost all of its own. Without such a primary the answer changes only with
-    /// the view.
+    /// Migrates this replica to an orphaned primary if it is the chosen one. While there are no
+    /// orphans, only a view change can alter the result.
     fn migrate_if_due(&mut self) {
         let changed = core::mem::take(&mut self.view_changed);
         if self.gossip.my_role() == Role::Primary || !(changed || self.migration.sees_orphans()) {
             return;
         }
-        // The last replica of a primary stays, and need not look at all other shards.
+        // A primary's last replica never migrates, so skip the scan of all shards.
         if self.gossip.siblings().all(Peer::is_failed) {
             self.migration = Migration::new(self.options.timing);
             return;
@@ -419,32 +425,33 @@ impl Coordinator {
         let barrier = self.options.migration_barrier;
         let facts = facts::migration(&self.gossip, self.data.link, barrier);
         if let Some(to) = self.migration.target(self.now, &facts) {
-            self.tell(Notice::Migrates { to });
+            self.notify(Notice::Migrates { to });
             self.gossip.become_replica_of(self.now, to);
         }
     }
 
     fn take_over(&mut self, epoch: Epoch) {
-        // The first PONGs still belong to the manual failover; it ends when all nodes have been told.
+        // The first PONGs are part of the manual failover, so end it only after the broadcast.
         self.gossip.promote_self(self.now, epoch);
-        self.tell(Notice::TookOver { epoch });
+        self.notify(Notice::TookOver { epoch });
         self.outputs.push_back(Output::NameSlots);
         self.election.reset();
         self.manual.end(ManualEnd::Done);
     }
 
-    /// Our primary ends: it said so as the last thing in its stream, so nothing can be lost by not asking it.
-    fn inherit(&mut self) {
+    /// Takes over from a primary that is shutting down. Its request was the last command in the
+    /// replication stream, so a forced failover loses no writes.
+    fn take_over_on_shutdown(&mut self) {
         let facts = facts::manual(&self.gossip);
         let accepted = self.manual.request(self.now, ManualKind::Force, &facts);
-        self.tell(match accepted {
+        self.notify(match accepted {
             Ok(()) => Notice::InheritanceAccepted,
             Err(why) => Notice::InheritanceRefused(why),
         });
     }
 }
 
-/// What follows from events and actions. A type of its own, so that the methods below are no part of the coordinator's face.
+/// Handles events and actions. A separate type keeps these trait methods out of the public API.
 struct Handler<'a>(&'a mut Coordinator);
 
 impl EventHandler for Handler<'_> {
@@ -473,19 +480,19 @@ impl EventHandler for Handler<'_> {
     }
 
     fn state_changed(&mut self, state: ClusterState) {
-        self.0.tell(Notice::StateChanged(state));
+        self.0.notify(Notice::StateChanged(state));
     }
 
     fn node_failed(&mut self, node: NodeId) {
-        self.0.tell(Notice::NodeFailed(node));
-        self.0.stand_if_due();
+        self.0.notify(Notice::NodeFailed(node));
+        self.0.poll_election();
     }
 
     fn node_recovered(&mut self, node: NodeId) {
-        self.0.tell(Notice::NodeRecovered(node));
+        self.0.notify(Notice::NodeRecovered(node));
     }
 
-    // The table of nodes has changed already, and is read where it is needed.
+    // The node table already reflects these changes and is read on demand.
     fn role_changed(&mut self, _: NodeId) {}
     fn node_removed(&mut self, _: NodeId) {}
     fn primary_address_changed(&mut self) {}
@@ -495,7 +502,7 @@ impl EventHandler for Handler<'_> {
     }
 
     fn become_replica_of(&mut self, primary: NodeId) {
-        self.0.tell(Notice::BecameReplica { primary });
+        self.0.notify(Notice::BecameReplica { primary });
         self.0.election.reset();
         self.0.manual.end(ManualEnd::Done);
     }
@@ -520,12 +527,12 @@ impl EventHandler for Handler<'_> {
             config_epoch: request.config_epoch,
             force: request.force,
         };
-        // Nodes without a vote are asked as well, and have nothing to say.
+        // Vote requests also reach non-voters, whose refusals are not worth logging.
         let considered = node.voter.consider(node.now, &asked, &facts);
         let refusal = considered.err();
         if let Some(why) = refusal.filter(|why| *why != VoteRefusal::NotVoting) {
             let to = request.from;
-            node.tell(Notice::VoteDenied { to, why });
+            node.notify(Notice::VoteDenied { to, why });
         }
     }
 
@@ -541,7 +548,7 @@ impl EventHandler for Handler<'_> {
         let node = &mut *self.0;
         let facts = facts::pause(&node.gossip, &from);
         let accepted = node.manual.start_received(node.now, from, &facts);
-        node.tell(match accepted {
+        node.notify(match accepted {
             Ok(()) => Notice::ManualRequested { by: from },
             Err(why) => Notice::ManualIgnored { by: from, why },
         });
@@ -553,7 +560,7 @@ impl EventHandler for Handler<'_> {
             return;
         };
         node.manual.primary_paused(primary, offset);
-        node.tell_progress();
+        node.report_progress();
         if !node.manual.may_start() {
             node.outputs.push_back(Output::AwaitOffset(offset));
         }
@@ -568,17 +575,17 @@ impl EventHandler for Handler<'_> {
     }
 
     fn own_id_seen(&mut self, ip: String) {
-        self.0.tell(Notice::OwnIdSeen { ip });
+        self.0.notify(Notice::OwnIdSeen { ip });
     }
 
     fn notice(&mut self, notice: shoal_gossip::Notice) {
-        self.0.tell(Notice::Membership(notice));
+        self.0.notify(Notice::Membership(notice));
     }
 }
 
 impl ElectionHandler for Handler<'_> {
     fn announce_offset(&mut self) {
-        self.0.tell(Notice::ElectionScheduled);
+        self.0.notify(Notice::ElectionScheduled);
         self.0.gossip.broadcast_pong(self.0.now, true);
     }
 
@@ -588,7 +595,7 @@ impl ElectionHandler for Handler<'_> {
 
     fn request_votes(&mut self, epoch: Epoch, force: bool) {
         let epoch = epoch.max(self.0.gossip.raise_current_epoch());
-        self.0.tell(Notice::VotesRequested { epoch });
+        self.0.notify(Notice::VotesRequested { epoch });
         let now = self.0.now;
         self.0.gossip.broadcast_vote_request(now, epoch, force);
     }
@@ -599,7 +606,7 @@ impl ElectionHandler for Handler<'_> {
     }
 
     fn won(&mut self, epoch: Epoch) {
-        self.0.tell(Notice::Elected { epoch });
+        self.0.notify(Notice::Elected { epoch });
         self.0.take_over(epoch);
     }
 }
@@ -610,7 +617,7 @@ impl ManualHandler for Handler<'_> {
     }
 
     fn start_election(&mut self) {
-        self.0.stand_if_due();
+        self.0.poll_election();
     }
 
     fn take_over_without_votes(&mut self) {
@@ -622,7 +629,7 @@ impl ManualHandler for Handler<'_> {
         self.0.outputs.push_back(Output::PauseWrites { until });
     }
 
-    /// Once is enough: the membership repeats it with every tick.
+    /// Only the first call matters, because `Gossip` repeats the ping on every tick.
     fn ping_replica(&mut self, _: NodeId) {
         if !self.0.gossip.is_paused() {
             self.0.gossip.set_paused(true);
@@ -636,7 +643,7 @@ impl ManualHandler for Handler<'_> {
 
     fn ended(&mut self, how: ManualEnd) {
         if how == ManualEnd::TimedOut {
-            self.0.tell(Notice::ManualTimedOut);
+            self.0.notify(Notice::ManualTimedOut);
         }
     }
 }

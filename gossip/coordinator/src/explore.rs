@@ -1,4 +1,4 @@
-//! What an exhaustive search needs beside the public face. Not part of the API; only with the feature `explore`.
+//! Hooks for the model checker. Requires the `explore` feature and is not part of the API.
 
 use core::fmt::Write;
 use core::hash::Hasher;
@@ -10,30 +10,30 @@ use shoal_slots::{NodeId, Now};
 use crate::coordinator::Coordinator;
 
 impl Coordinator {
-    /// Sets the source of randomness back to its beginning.
+    /// Resets the random number generator to its initial state.
     pub fn forget_chance(&mut self) {
         self.gossip.forget_chance();
     }
 
-    /// The wait for a sign of life of this node is over, as if a node timeout had passed.
+    /// Expires the wait for a reply from `node`, as if the node timeout had elapsed.
     pub fn wait_is_over(&mut self, now: Now, node: &NodeId) {
         self.now = now;
         self.gossip.wait_is_over(now, node);
     }
 
-    /// The delay before an election, or before the next attempt, is over.
+    /// Expires the election delay or the retry delay.
     pub fn delay_is_over(&mut self, now: Now) {
         self.now = now;
         let timing = self.options.timing;
-        let mut hasty = timing;
-        hasty.election_delay = Duration::ZERO;
-        self.election.set_timing(hasty);
+        let mut no_delay = timing;
+        no_delay.election_delay = Duration::ZERO;
+        self.election.set_timing(no_delay);
         self.election.reset();
-        self.stand_if_due();
+        self.poll_election();
         self.election.set_timing(timing);
     }
 
-    /// What this node would say of itself to that one, now.
+    /// Returns the heartbeat that this node would send to `to` now.
     #[must_use]
     pub fn heartbeat(&self, to: NodeId) -> Option<Bytes> {
         let mut gossip = self.gossip.clone();
@@ -45,11 +45,11 @@ impl Coordinator {
         })
     }
 
-    /// Everything on which the future depends while time stands still, and all outputs are taken.
+    /// Hashes all state that affects future behavior, assuming frozen time and drained outputs.
     pub fn digest(&self, state: &mut (impl Hasher + Write)) {
         self.gossip.digest(state);
-        // These machines are small: the text of their fields is their digest, and whatever is added to them is in it. Writing to
-        // a hasher never fails.
+        // These state machines are small, so hash their `Debug` output, which also covers any field
+        // added later. Writing to a hasher never fails.
         let _ = write!(state, "{:?}{:?}", self.voter, self.election);
         let _ = write!(state, "{:?}", self.manual);
     }

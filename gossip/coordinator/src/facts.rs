@@ -1,4 +1,4 @@
-//! What the machines of a failover have to know, read from the membership. Facts only; nothing is decided here.
+//! Builds the inputs of the failover state machines from the membership state.
 
 use alloc::vec::Vec;
 
@@ -9,8 +9,9 @@ use shoal_replication::{
 };
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
-/// `link` and `offset` are those of our copy, `manual` says whether a manual failover may start. The failed primaries are
-/// left to the caller: there may be hundreds, and only a candidate that still waits for its turn needs them.
+/// Builds the inputs of an election. `manual` is whether a manual failover may start. The caller
+/// fills in `failed_primaries`, which can have hundreds of entries and only matters to a scheduled
+/// candidate.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,
@@ -40,9 +41,10 @@ pub(crate) fn election(
         current_epoch: gossip.current_epoch(),
         quorum: gossip.quorum(),
         offset,
-        link: match gossip.has_foreign_data() {
-            true => PrimaryLink::Never,
-            false => link,
+        link: if gossip.has_foreign_data() {
+            PrimaryLink::Never
+        } else {
+            link
         },
         siblings: siblings.collect(),
         failed_primaries: Vec::new(),
@@ -89,7 +91,7 @@ pub(crate) fn pause(gossip: &Gossip, from: &NodeId) -> PauseFacts {
     }
 }
 
-/// `barrier`: how many replicas a primary keeps.
+/// Builds the inputs of replica migration. `barrier` is `cluster-migration-barrier`.
 pub(crate) fn migration(gossip: &Gossip, link: PrimaryLink, barrier: usize) -> MigrationFacts {
     let replica = |id: &NodeId| {
         let replica = gossip.node(id)?;

@@ -1,4 +1,4 @@
-//! What goes in: what happened, and what an operator orders.
+//! The coordinator's inputs: events and administrative commands.
 
 use alloc::boxed::Box;
 use core::net::IpAddr;
@@ -13,21 +13,21 @@ use shoal_gossip::{
 use shoal_replication::{ManualKind, ManualRefusal, PrimaryLink, Timing};
 use shoal_slots::{Instant, NodeId, ReplOffset, Slot, SlotSet};
 
-/// The settings that are not those of the membership ([`Config`]).
+/// Failover settings. Membership settings are in [`Config`].
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The durations of elections, votes, manual failovers and replica migration.
     pub timing: Timing,
-    /// `cluster-migration-barrier`: how many replicas a primary keeps when one of them moves away.
+    /// `cluster-migration-barrier`: the number of replicas a primary must keep when one migrates.
     pub migration_barrier: usize,
     /// `tls-replication`: replicas dial the TLS port of their primary.
     pub tls_replication: bool,
-    /// How often the data plane says that it still serves ([`Input::DataTurned`]).
+    /// Interval between the data plane's liveness reports ([`Input::DataTurned`]).
     pub data_turn: Duration,
 }
 
 impl Options {
-    /// Redis' defaults, with these durations.
+    /// Returns the Redis defaults with the given `timing`.
     #[must_use]
     pub const fn new(timing: Timing) -> Self {
         Self {
@@ -39,10 +39,10 @@ impl Options {
     }
 }
 
-/// How far the data of this node is. It travels in every heartbeat, and decides elections.
+/// This node's replication progress. The offset is sent in heartbeats and ranks candidates.
 #[derive(Clone, Copy, Debug)]
 pub struct DataStatus {
-    /// The primary that the data is copied from, if there is one.
+    /// The primary that the data plane replicates from, if any.
     pub primary: Option<NodeId>,
     /// Bytes of the replication stream that were produced (by a primary) or applied (by a replica).
     pub offset: ReplOffset,
@@ -50,58 +50,61 @@ pub struct DataStatus {
     pub link: PrimaryLink,
 }
 
-/// Something that happened.
+/// An event for the coordinator to handle.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// A whole packet arrived on a connection of the bus.
+    /// A complete packet arrived on a cluster bus link.
     Packet {
         /// The connection.
         link: LinkId,
         /// The packet.
         packet: &'a [u8],
     },
-    /// Something happened to a connection of the bus.
+    /// A cluster bus link was opened or closed, or failed to connect.
     Link {
         /// The connection.
         link: LinkId,
-        /// What.
+        /// The change of state.
         change: LinkChange,
     },
-    /// An [`Output::LookUp`](crate::Output::LookUp) has led to these addresses.
+    /// The DNS lookup requested by [`Output::LookUp`](crate::Output::LookUp) has completed.
     LookedUp {
-        /// What was looked up.
+        /// The name that was resolved.
         place: &'a NamedPlace,
-        /// The addresses.
+        /// The resolved addresses.
         ips: &'a [IpAddr],
     },
-    /// The time of [`Coordinator::poll_timeout`](crate::Coordinator::poll_timeout) has come. Early or repeated calls change
-    /// nothing.
+    /// The deadline from [`Coordinator::poll_timeout`](crate::Coordinator::poll_timeout) has
+    /// passed. Early or repeated timeouts have no effect.
     Timeout,
-    /// Options were changed.
+    /// The configuration changed.
     Options(Box<Config>, Options),
-    /// The data of this node has changed, or the link to its primary.
+    /// The replication offset or the state of the replication link changed.
     Data(DataStatus),
-    /// The data plane was alive then. If it says nothing for a node timeout the node falls silent, so that it is
-    /// failed over as a stuck redis-server is.
+    /// The data plane was responsive at this time. After a node timeout without this report, the
+    /// node stops sending on the cluster bus, so that it is failed over like a hung redis-server.
     DataTurned(Instant),
-    /// The data is being loaded after a start: until [`Input::Loaded`] the node is silent.
+    /// The dataset is loading at startup. The node sends no packets until [`Input::Loaded`].
     Loading,
-    /// The data was loaded, and there are keys in these slots.
+    /// The dataset is loaded and has keys in these slots.
     Loaded(&'a SlotSet),
-    /// The node has slots whose keys are lost (or that is over): it does not serve, and a replica may take over.
+    /// Whether this node has lost the keys of its slots. While `true`, it serves no requests and a
+    /// replica may take over.
     DataLost(bool),
-    /// Writes are held back since [`Output::PauseWrites`](crate::Output::PauseWrites), and the stream ends here.
+    /// Writes are paused, as [`Output::PauseWrites`](crate::Output::PauseWrites) requested, with
+    /// the replication stream at this offset.
     WritesPaused(ReplOffset),
-    /// The primary of this node ends and wants to be replaced. Nothing follows in its stream.
+    /// The primary is shutting down and asked this replica to take over. Its stream has ended.
     PrimaryEnds,
-    /// The primary of this node is about to change a slot, and tells its replicas first.
+    /// The primary replicated a `CLUSTER SETSLOT` that it is about to execute.
     PrimarySetsSlot {
         /// The slot.
         slot: Slot,
-        /// As the operator said it to the primary.
+        /// The subcommand, as the primary received it.
         action: SetSlot<'a>,
     },
-    /// All data is a new copy, and the primary will say next which slots are on the move.
+    /// A full resync replaced the dataset. The primary will resend its migrating and importing
+    /// slots.
     Copied,
     /// A client of this node published a message.
     Publish {
@@ -109,12 +112,13 @@ pub enum Input<'a> {
         channel: Bytes,
         /// The message.
         message: Bytes,
-        /// For the nodes of this shard only (`SPUBLISH`).
+        /// Whether the message is only for this shard (`SPUBLISH`).
         shard: bool,
     },
 }
 
-/// What an operator orders: the `CLUSTER` subcommands that change something, with their arguments as they were given.
+/// An administrative command that changes cluster state, with its unvalidated arguments. Most are
+/// `CLUSTER` subcommands.
 #[derive(Clone, Copy, Debug)]
 pub enum Order<'a> {
     /// `MEET host port [bus-port]`
@@ -123,7 +127,7 @@ pub enum Order<'a> {
         host: &'a str,
         /// The client port.
         port: i64,
-        /// The bus port; 10000 above the client port if it is not named.
+        /// The bus port. Defaults to the client port plus 10000.
         bus_port: Option<i64>,
     },
     /// `FORGET node`
@@ -137,7 +141,7 @@ pub enum Order<'a> {
     },
     /// `RESET [HARD | SOFT]`
     Reset {
-        /// Under a new name, with all epochs zero.
+        /// Whether to also generate a new node ID and reset all epochs to zero.
         hard: bool,
         /// Whether this node has any keys.
         has_keys: bool,
@@ -154,30 +158,30 @@ pub enum Order<'a> {
     DelSlots(&'a [Slot]),
     /// `FLUSHSLOTS`
     FlushSlots {
-        /// How many keys this node has.
+        /// The number of keys on this node.
         keys: u64,
     },
     /// `SETSLOT slot …`
     SetSlot {
         /// The slot.
         slot: Slot,
-        /// What becomes of it.
+        /// The subcommand and its argument.
         action: SetSlot<'a>,
     },
-    /// An atomic migration begins: the source will bring the keys of these slots.
+    /// Starts an atomic slot migration to this node.
     BeginImport {
         /// The slots.
         slots: &'a SlotSet,
-        /// Who gives them.
+        /// The current owner of the slots.
         source: NodeId,
     },
-    /// It is given up.
+    /// Aborts the atomic migration of these slots.
     EndImport(&'a SlotSet),
-    /// It is complete: the slots become ours in one step.
+    /// Completes an atomic slot migration by taking ownership of all the slots in one step.
     TakeImport {
         /// The slots.
         slots: &'a SlotSet,
-        /// Who gives them.
+        /// The current owner of the slots.
         source: NodeId,
     },
     /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: packets of this type are dropped.
@@ -186,54 +190,54 @@ pub enum Order<'a> {
     CutLinks {
         /// The other node.
         node: &'a str,
-        /// Which of the two connections.
+        /// The links to close: inbound, outbound or both.
         direction: LinkDirection,
     },
 }
 
-/// What an order brought, if it was not refused.
+/// The result of a successful [`Order`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Answer {
-    /// It is done.
+    /// The command succeeded.
     Done,
-    /// It is done, and this is the configEpoch of this node.
+    /// The command succeeded, and this is the node's config epoch.
     Epoch(Bump),
 }
 
-/// Why an order is refused. Nothing has changed then. The texts are those of the reference servers.
+/// The error from a rejected [`Order`], which leaves the state unchanged. The messages match Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Refusal {
-    /// Of [`Order::Meet`].
+    /// [`Order::Meet`] failed.
     #[error(transparent)]
     Meet(#[from] MeetError),
-    /// Of [`Order::Forget`].
+    /// [`Order::Forget`] failed.
     #[error(transparent)]
     Forget(#[from] ForgetError),
-    /// Of [`Order::Replicate`].
+    /// [`Order::Replicate`] failed.
     #[error(transparent)]
     Replicate(#[from] ReplicateError),
-    /// Of [`Order::Reset`].
+    /// [`Order::Reset`] failed.
     #[error(transparent)]
     Reset(#[from] ResetError),
-    /// Of [`Order::Failover`].
+    /// [`Order::Failover`] failed.
     #[error(transparent)]
     Failover(#[from] ManualRefusal),
-    /// Of [`Order::SetConfigEpoch`].
+    /// [`Order::SetConfigEpoch`] failed.
     #[error(transparent)]
     SetConfigEpoch(#[from] SetConfigEpochError),
-    /// Of [`Order::AddSlots`] and [`Order::DelSlots`].
+    /// [`Order::AddSlots`] or [`Order::DelSlots`] failed.
     #[error(transparent)]
     Slots(#[from] SlotsError),
-    /// Of [`Order::FlushSlots`].
+    /// [`Order::FlushSlots`] failed.
     #[error(transparent)]
     FlushSlots(#[from] FlushSlotsError),
-    /// Of [`Order::SetSlot`].
+    /// [`Order::SetSlot`] failed.
     #[error(transparent)]
     SetSlot(#[from] SetSlotError),
-    /// Of an atomic migration.
+    /// [`Order::BeginImport`] or [`Order::TakeImport`] failed.
     #[error(transparent)]
     Import(#[from] ImportError),
-    /// Of [`Order::CutLinks`].
+    /// The command names a node that is not in the node table.
     #[error(transparent)]
     UnknownNode(#[from] UnknownNode),
 }

@@ -1,4 +1,4 @@
-//! What comes out, in one ordered queue.
+//! The coordinator's outputs, which form a single ordered queue.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -9,153 +9,156 @@ use shoal_gossip::{LinkId, NamedPlace, Transmit};
 use shoal_replication::{ElectionRefusal, ManualKind, ManualRefusal, PauseRefusal, VoteRefusal};
 use shoal_slots::{ClusterState, Epoch, Instant, NodeId, ReplOffset, SlotSet};
 
-/// One thing for the driver to do. New ones are breaking changes on purpose: a driver that passes over one is wrong.
+/// An action for the driver. The enum is exhaustive because a driver must handle every variant.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Output {
-    /// Write a packet to a connection of the bus.
+    /// Write a packet to a cluster bus link.
     Transmit(Transmit),
-    /// Open a connection of the bus; answer with [`LinkChange::Connected`](shoal_gossip::LinkChange::Connected) or
-    /// `ConnectFailed`.
+    /// Open a cluster bus link, then report
+    /// [`LinkChange::Connected`](shoal_gossip::LinkChange::Connected) or `ConnectFailed`.
     Connect {
-        /// The id it will have.
+        /// The ID of the new link.
         link: LinkId,
-        /// The address as text (announced; may be a host name).
+        /// The peer's announced IP address or host name.
         ip: String,
         /// The bus port.
         port: u16,
     },
-    /// Close a connection of the bus.
+    /// Close a cluster bus link.
     Close {
-        /// Which.
+        /// The link to close.
         link: LinkId,
     },
-    /// A member may be found by this name: look it up, and report [`Input::LookedUp`](crate::Input::LookedUp).
+    /// Resolve a peer's host name, then report [`Input::LookedUp`](crate::Input::LookedUp).
     LookUp(NamedPlace),
     /// Save nodes.conf.
     Save {
-        /// What follows in the queue must not be carried out before the save is on disk.
+        /// Whether the file must be synced to disk before any later output is executed.
         fsync: bool,
     },
-    /// Who serves which slot has changed: take the new view.
+    /// The slot map has changed. Install the new cluster view.
     View,
-    /// Copy the data of this primary from now on. Said again when its address has changed.
+    /// Start replicating from this primary. Emitted again if its address changes.
     Replicate {
         /// The primary.
         primary: NodeId,
-        /// Its address.
+        /// The primary's IP address or host name.
         host: String,
-        /// Its client port.
+        /// The primary's client port.
         port: u16,
     },
-    /// This node is a primary now: stop copying.
+    /// This node is now a primary. Stop replicating.
     StopReplicating,
     /// This node has left its cluster: delete every key.
     DropAll,
     /// These slots belong to another node: delete their keys.
     DropSlots(Box<SlotSet>),
-    /// This node has taken over: say which slots have keys ([`Input::Loaded`](crate::Input::Loaded)). Its primary may have been
-    /// given keys of slots that it did not have yet, or have given away slots.
+    /// This node was promoted. Report the slots that have keys with
+    /// [`Input::Loaded`](crate::Input::Loaded), because the old primary may have been importing or
+    /// giving away slots.
     NameSlots,
-    /// Hold back writes of clients, and say where the stream ends ([`Input::WritesPaused`](crate::Input::WritesPaused)).
+    /// Pause client writes, then report the final offset with
+    /// [`Input::WritesPaused`](crate::Input::WritesPaused).
     PauseWrites {
-        /// When to resume without being told.
+        /// The time at which the pause expires without [`Output::ResumeWrites`].
         until: Instant,
     },
-    /// Writes that were held back go on.
+    /// Resume the paused writes.
     ResumeWrites,
-    /// Say at once when the stream of the primary is applied up to here ([`Input::Data`](crate::Input::Data)).
+    /// Report [`Input::Data`](crate::Input::Data) as soon as the stream is applied up to this
+    /// offset.
     AwaitOffset(ReplOffset),
-    /// Hand a message to the subscribers of this node.
+    /// Deliver a Pub/Sub message to this node's subscribers.
     Deliver {
         /// The channel.
         channel: Bytes,
         /// The message.
         message: Bytes,
-        /// It came by `SPUBLISH`.
+        /// Whether the message was sent with `SPUBLISH`.
         shard: bool,
     },
-    /// A line for the log.
+    /// Write a line to the server log.
     Notice(Notice),
 }
 
-/// What an operator may want to read in the log. The texts are those of the reference servers where they have one.
+/// An event for the server log. The messages match Redis where it has an equivalent.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Notice {
-    /// The membership has something to say.
+    /// A notice from the membership layer.
     Membership(shoal_gossip::Notice),
-    /// The cluster began or stopped to serve, as this node sees it.
+    /// This node's view of the cluster state changed to `ok` or `fail`.
     StateChanged(ClusterState),
-    /// A node is marked FAIL.
+    /// A node was flagged FAIL.
     NodeFailed(NodeId),
-    /// A node is not marked FAIL any more.
+    /// A node's FAIL flag was cleared.
     NodeRecovered(NodeId),
-    /// Another node uses our id.
+    /// Another node is using this node's ID.
     OwnIdSeen {
-        /// Where it is.
+        /// The other node's IP address.
         ip: String,
     },
-    /// This node replicates another primary from now on.
+    /// This node became a replica of another primary.
     BecameReplica {
         /// The primary.
         primary: NodeId,
     },
-    /// This node moves to a primary that has lost all its replicas.
+    /// This replica is migrating to an orphaned primary.
     Migrates {
         /// The primary.
         to: NodeId,
     },
-    /// This replica will ask for votes.
+    /// This replica scheduled an election.
     ElectionScheduled,
-    /// Why it does not.
+    /// This replica cannot run for election, or did not win.
     CannotStand(ElectionRefusal),
-    /// It asks for votes.
+    /// This replica requested votes.
     VotesRequested {
-        /// In this epoch.
+        /// The epoch of the election.
         epoch: Epoch,
     },
-    /// It has enough of them.
+    /// This replica won the election.
     Elected {
-        /// In this epoch.
+        /// The epoch of the election.
         epoch: Epoch,
     },
-    /// It has taken the slots of its primary, with votes or without.
+    /// This node took over its primary's slots, with or without an election.
     TookOver {
-        /// With this configEpoch.
+        /// This node's new config epoch.
         epoch: Epoch,
     },
-    /// This primary votes.
+    /// This primary granted its vote.
     Voted {
-        /// For this candidate.
+        /// The candidate.
         to: NodeId,
-        /// In this epoch.
+        /// The epoch of the election.
         epoch: Epoch,
     },
-    /// This primary does not vote.
+    /// This primary refused its vote.
     VoteDenied {
-        /// For this candidate.
+        /// The candidate.
         to: NodeId,
-        /// For this reason.
+        /// The reason for the refusal.
         why: VoteRefusal,
     },
-    /// An operator wants this replica to take over.
+    /// This replica accepted `CLUSTER FAILOVER`.
     ManualAccepted(ManualKind),
-    /// The primary ends, and this replica takes over.
+    /// The primary is shutting down, and this replica is taking over.
     InheritanceAccepted,
-    /// The primary ends, but this replica cannot take over.
+    /// The primary is shutting down, but this replica cannot take over.
     InheritanceRefused(ManualRefusal),
-    /// A replica of this primary wants to take over.
+    /// A replica of this primary requested a manual failover.
     ManualRequested {
         /// The replica.
         by: NodeId,
     },
-    /// A node that may not wants to take over.
+    /// A manual failover request was ignored.
     ManualIgnored {
-        /// The node.
+        /// The sender of the request.
         by: NodeId,
-        /// Why it may not.
+        /// The reason for ignoring it.
         why: PauseRefusal,
     },
-    /// A manual failover took too long.
+    /// A manual failover timed out.
     ManualTimedOut,
 }
 
