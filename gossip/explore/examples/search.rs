@@ -1,5 +1,7 @@
-//! Searches every scenario and prints what was visited: `search [STATES [NAME]]`, where STATES is how many states a search
-//! may visit before it gives up, and NAME the beginning of a scenario's name.
+//! Runs the model checker on the built-in scenarios and prints the reports.
+//!
+//! Usage: `search [STATES [NAME]]`. STATES limits the states per search, and NAME selects scenarios
+//! by prefix.
 
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "that is what it is for")]

@@ -1,18 +1,18 @@
-//! The scenarios that are tried in every test run, and in full when there is time.
+//! The built-in scenarios.
 
 use shoal_replication::ManualKind;
 
-use crate::nodes::{A, B, C, D, E};
 use crate::member::Order;
+use crate::nodes::{A, B, C, D, E};
 use crate::scenario::{Limits, Scenario};
 
-/// The slot that moves: the first of A's.
+/// The slot that is migrated: the first slot of A.
 const SLOT: u16 = 0;
-/// One of B's.
+/// A slot of B.
 const OTHER_SLOT: u16 = 6000;
 
 impl Scenario {
-    /// A quiet cluster.
+    /// Creates a scenario without faults or operator commands.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
         Self {
@@ -31,7 +31,7 @@ impl Scenario {
         }
     }
 
-    /// A is dead. The others find out, and its replicas stand for election so often.
+    /// Returns a scenario in which A has crashed and its replicas run up to `tries` elections.
     #[must_use]
     pub fn election(tries: u8) -> Self {
         let mut scenario = Self::new("election");
@@ -41,7 +41,7 @@ impl Scenario {
         scenario
     }
 
-    /// The same, and A may come back at any time with what it knew.
+    /// Like [`Self::election`], but A may restart at any time with its stale state.
     #[must_use]
     pub fn return_of_the_primary(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -51,7 +51,7 @@ impl Scenario {
         scenario
     }
 
-    /// The same without a crash: A lives, and others believe that it does not.
+    /// Like [`Self::election`], but A is running and the other nodes only suspect it.
     #[must_use]
     pub fn partition(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -60,7 +60,7 @@ impl Scenario {
         scenario
     }
 
-    /// A is dead, and a voter crashes and starts again while two replicas want its vote.
+    /// Like [`Self::election`], but voter B may crash and restart up to `crashes` times.
     #[must_use]
     pub fn forgetful_voter(tries: u8, crashes: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -71,7 +71,7 @@ impl Scenario {
         scenario
     }
 
-    /// A is dead, and an operator gives one of its slots to B while its replicas stand for election.
+    /// Like [`Self::election`], but an operator also assigns one of A's slots to B.
     #[must_use]
     pub fn slot_of_the_dead(tries: u8) -> Self {
         let mut scenario = Self::election(tries);
@@ -81,7 +81,7 @@ impl Scenario {
         scenario
     }
 
-    /// An operator wants D to take over, and then E.
+    /// Returns a scenario with `CLUSTER FAILOVER` on D and then, optionally, on E.
     #[must_use]
     pub fn manual_failover(first: ManualKind, second: Option<ManualKind>) -> Self {
         let mut scenario = Self::new("manual failover");
@@ -91,7 +91,7 @@ impl Scenario {
         scenario
     }
 
-    /// Two replicas take the same epoch without asking any peer.
+    /// Returns a scenario in which both replicas use `TAKEOVER` and can pick the same epoch.
     #[must_use]
     pub fn epoch_collision() -> Self {
         use ManualKind::Takeover;
@@ -100,7 +100,7 @@ impl Scenario {
         scenario
     }
 
-    /// A slot moves from A to B as `redis-cli --cluster reshard` does it.
+    /// Returns a scenario that migrates a slot from A to B, as `redis-cli --cluster reshard` does.
     #[must_use]
     pub fn slot_migration() -> Self {
         let mut scenario = Self::new("slot migration");
@@ -114,7 +114,7 @@ impl Scenario {
         scenario
     }
 
-    /// The same, and both primaries may crash and start again.
+    /// Like [`Self::slot_migration`], but A and B may crash and restart.
     #[must_use]
     pub fn slot_migration_with_crashes(crashes: u8) -> Self {
         let mut scenario = Self::slot_migration();
@@ -124,7 +124,7 @@ impl Scenario {
         scenario
     }
 
-    /// The same, and A fails in the middle.
+    /// Like [`Self::slot_migration`], but A may be flagged FAIL during the migration.
     #[must_use]
     pub fn slot_migration_with_failure(tries: u8) -> Self {
         let mut scenario = Self::slot_migration();
@@ -134,7 +134,7 @@ impl Scenario {
         scenario
     }
 
-    /// The same, and an operator has D take over in the middle.
+    /// Like [`Self::slot_migration`], but with a manual failover to D during the migration.
     #[must_use]
     pub fn slot_migration_with_failover() -> Self {
         let mut scenario = Self::slot_migration();
@@ -145,7 +145,7 @@ impl Scenario {
         scenario
     }
 
-    /// B gives one slot to C while it takes another one from A.
+    /// Returns a scenario in which B migrates one slot to C while it imports another from A.
     #[must_use]
     pub fn two_slot_migrations() -> Self {
         let mut scenario = Self::new("two slot migrations");

@@ -1,26 +1,26 @@
-//! What becomes of a cluster when nothing fails any more: all nodes hear each other until there is no news.
+//! The convergence check: without further faults, nodes exchange heartbeats until nothing changes.
 
 use std::collections::VecDeque;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashSet;
 
+use crate::invariants;
 use crate::nodes::{SIZE, Who};
 use crate::state::State;
-use crate::invariants;
 use crate::world::{Key, MemberId, PacketId, World};
 
-/// More rounds than any news needs.
+/// Maximum number of heartbeat rounds, well above the number that any update needs to spread.
 const ROUNDS_MAX: usize = 30;
 
 type Members = [MemberId; SIZE];
 
-/// States from which a cluster heals.
+/// The states already known to converge.
 #[derive(Default)]
-pub(crate) struct Healthy(HashSet<Members, FixedState>);
+pub(crate) struct Convergent(HashSet<Members, FixedState>);
 
-impl Healthy {
-    /// Whether all agree in the end who owns what. A node that can start again does.
+impl Convergent {
+    /// Checks that all nodes eventually agree on slot ownership, after restarting those that can.
     pub(crate) fn check(
         &mut self,
         world: &mut World,
@@ -31,16 +31,19 @@ impl Healthy {
             return Ok(());
         }
         let mut path = vec![state.members];
-        let mut now = state.all_back(world, mortal)?.members;
+        let mut now = state.restart_all(world, mortal)?.members;
         while !self.0.contains(&now) {
             path.push(now);
             let next = round(world, now)?;
             if next == now {
-                invariants::agreement(now.map(|member| world.standing(member)))?;
+                invariants::agreement(now.map(|member| world.summary(member)))?;
                 break;
             }
             if path.len() > ROUNDS_MAX {
-                return Err(format!("the nodes never settle: {}", opinions(world, &now)));
+                return Err(format!(
+                    "the nodes never settle: {}",
+                    slot_maps(world, &now)
+                ));
             }
             now = next;
         }
@@ -49,8 +52,8 @@ impl Healthy {
     }
 }
 
-/// The cluster when every node knows everything.
-pub(crate) fn settled(world: &mut World, mut members: Members) -> Members {
+/// Runs heartbeat rounds until the nodes stop changing, and returns their states.
+pub(crate) fn converge(world: &mut World, mut members: Members) -> Members {
     for _ in 0..ROUNDS_MAX {
         match round(world, members) {
             Ok(next) if next != members => members = next,
@@ -60,18 +63,18 @@ pub(crate) fn settled(world: &mut World, mut members: Members) -> Members {
     members
 }
 
-/// All nodes hear each other once, and what is sent because of that arrives.
+/// Delivers a heartbeat between every pair of nodes, and all packets sent in response.
 fn round(world: &mut World, mut members: Members) -> Result<Members, String> {
     let living = world.living(&members);
     for from in &living {
         for to in living.iter().filter(|to| *to != from) {
-            let mut due = VecDeque::from([(*to, Key::Hear(members[from.place()]))]);
+            let mut due = VecDeque::from([(*to, Key::Heartbeat(members[from.index()]))]);
             while let Some((who, key)) = due.pop_front() {
-                let step = world.step(members[who.place()], key);
-                if let Some(wrong) = step.wrong {
-                    return Err(wrong.to_string());
+                let step = world.step(members[who.index()], key);
+                if let Some(violation) = step.violation {
+                    return Err(violation.to_string());
                 }
-                members[who.place()] = step.next;
+                members[who.index()] = step.next;
                 due.extend(step.sent.iter().map(|packet| arrival(world, *packet)));
             }
         }
@@ -80,14 +83,14 @@ fn round(world: &mut World, mut members: Members) -> Result<Members, String> {
 }
 
 fn arrival(world: &World, packet: PacketId) -> (Who, Key) {
-    (world.letter(packet).to, Key::Packet(packet))
+    (world.envelope(packet).to, Key::Packet(packet))
 }
 
-fn opinions(world: &World, members: &Members) -> String {
+fn slot_maps(world: &World, members: &Members) -> String {
     let living = world.living(members).into_iter();
-    let opinions = living.map(|who| {
-        let owners = &world.standing(members[who.place()]).owners;
+    let slot_maps = living.map(|who| {
+        let owners = &world.summary(members[who.index()]).owners;
         format!("{who} says {owners}")
     });
-    opinions.collect::<Vec<_>>().join("; ")
+    slot_maps.collect::<Vec<_>>().join("; ")
 }

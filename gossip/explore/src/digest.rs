@@ -1,4 +1,4 @@
-//! 128 bits that stand for everything that matters of a node.
+//! A 128-bit hash of a node's relevant state.
 
 use core::fmt::{self, Write};
 use core::hash::{BuildHasher, Hash, Hasher};
@@ -7,7 +7,7 @@ use foldhash::quality::{FixedState, FoldHasher};
 
 use crate::member::Member;
 
-/// Two hashers with two seeds: one alone would mistake one node for another sooner or later.
+/// Two differently seeded hashers, because a single 64-bit hash would eventually collide.
 struct Wide<'a>(FoldHasher<'a>, FoldHasher<'a>);
 
 impl Hasher for Wide<'_> {
@@ -33,9 +33,9 @@ pub(crate) fn digest(member: &Member) -> u128 {
     let mut state = Wide(seeds[0].build_hasher(), seeds[1].build_hasher());
     member.who.hash(&mut state);
     member.record.hash(&mut state);
-    member.life.is_some().hash(&mut state);
-    if let Some(life) = &member.life {
-        life.node.digest(&mut state);
+    member.process.is_some().hash(&mut state);
+    if let Some(process) = &member.process {
+        process.node.digest(&mut state);
     }
     (u128::from(state.0.finish()) << 64) | u128::from(state.1.finish())
 }

@@ -1,4 +1,4 @@
-//! What must hold for the cluster as a whole, and when.
+//! Cluster-wide invariants.
 
 use core::hash::{BuildHasher, Hash, Hasher};
 use std::collections::BTreeSet;
@@ -7,49 +7,48 @@ use foldhash::quality::FixedState;
 use shoal_gossip::Gossip;
 use shoal_slots::{Epoch, Slot, SlotSet};
 
-use crate::nodes::{SIZE, Who};
 use crate::member::{Member, name};
+use crate::nodes::{SIZE, Who};
 use crate::record::Record;
 
-/// What a node thinks of itself and of the slots, as far as others care.
+/// The parts of a node's state that the invariants depend on.
 #[derive(Clone, Debug)]
-pub(crate) struct Standing {
+pub(crate) struct Summary {
     pub(crate) who: Who,
     pub(crate) alive: bool,
     pub(crate) epoch: Epoch,
-    /// Whom it copies.
     pub(crate) primary: Option<Who>,
-    /// The slots that it serves.
+    /// The slots that this node owns in its own view.
     pub(crate) serves: SlotSet,
-    /// The epochs in which it was elected.
+    /// The epochs in which this node was elected.
     pub(crate) elected: BTreeSet<Epoch>,
-    /// Stands for its whole table of slots.
+    /// A hash of this node's slot map.
     table: u64,
     covered: bool,
-    /// Why it could not stay so for ever.
-    trouble: Option<String>,
-    /// The table in words.
+    /// The violation to report if the cluster converges with the node in this state.
+    final_violation: Option<String>,
+    /// This node's slot map as text.
     pub(crate) owners: String,
 }
 
-impl Standing {
+impl Summary {
     pub(crate) fn of(member: &Member) -> Self {
-        let mut standing = Self {
+        let mut summary = Self {
             who: member.who,
-            alive: member.life.is_some(),
+            alive: member.process.is_some(),
             epoch: Epoch(0),
             primary: None,
             serves: SlotSet::new(),
             elected: member.record.elected.clone(),
             table: 0,
             covered: false,
-            trouble: None,
+            final_violation: None,
             owners: "dead".into(),
         };
-        let Some(life) = &member.life else {
-            return standing;
+        let Some(process) = &member.process else {
+            return summary;
         };
-        let gossip = life.node.gossip();
+        let gossip = process.node.gossip();
         let mut table = FixedState::with_seed(0).build_hasher();
         let mut owners = Vec::new();
         for node in gossip.nodes().filter(|node| gossip.is_voter(&node.id)) {
@@ -59,22 +58,22 @@ impl Standing {
             owners.push(format!("{owner}@{epoch} has {}", ranges(&slots)));
         }
         let primary = gossip.my_primary();
-        standing.primary = primary.and_then(|primary| Who::of(&primary.id));
-        standing.epoch = gossip.config_epoch();
-        standing.serves = gossip.slots_of(&gossip.my_id()).clone();
-        standing.table = table.finish();
-        standing.covered = gossip.slot_counts().assigned == 16384;
-        standing.trouble = trouble(member.who, gossip, &member.record);
-        standing.owners = owners.join(", ");
-        standing
+        summary.primary = primary.and_then(|primary| Who::of(&primary.id));
+        summary.epoch = gossip.config_epoch();
+        summary.serves = gossip.slots_of(&gossip.my_id()).clone();
+        summary.table = table.finish();
+        summary.covered = gossip.slot_counts().assigned == 16384;
+        summary.final_violation = final_violation(member.who, gossip, &member.record);
+        summary.owners = owners.join(", ");
+        summary
     }
 }
 
-/// No node is elected in the epoch of another, and no slot is served twice with one epoch. The latter cannot be promised
-/// where a node takes an epoch without asking.
-pub(crate) fn one_primary(members: [&Standing; SIZE], asked: bool) -> Result<(), String> {
-    for (place, one) in members.iter().enumerate() {
-        for other in members.iter().skip(place + 1) {
+/// Checks that no two nodes were elected in the same epoch. If `unique_epochs` is set, also checks
+/// that no two nodes serve a slot with the same epoch, which bumps without consensus allow.
+pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Result<(), String> {
+    for (index, one) in members.iter().enumerate() {
+        for other in members.iter().skip(index + 1) {
             if let Some(epoch) = one.elected.intersection(&other.elected).next() {
                 return Err(format!(
                     "{} and {} are both elected in epoch {epoch}",
@@ -82,7 +81,7 @@ pub(crate) fn one_primary(members: [&Standing; SIZE], asked: bool) -> Result<(),
                 ));
             }
             let both = one.epoch == other.epoch && one.serves.intersects(&other.serves);
-            if asked && both {
+            if unique_epochs && both {
                 let epoch = one.epoch;
                 return Err(format!(
                     "{} and {} serve one slot with epoch {epoch}",
@@ -94,17 +93,20 @@ pub(crate) fn one_primary(members: [&Standing; SIZE], asked: bool) -> Result<(),
     Ok(())
 }
 
-/// Slots as people write them.
+/// Formats slots as space-separated ranges.
 pub(crate) fn ranges(slots: &SlotSet) -> String {
-    let text = |range: core::ops::RangeInclusive<Slot>| match range.start() == range.end() {
-        true => range.start().to_string(),
-        false => format!("{}-{}", range.start(), range.end()),
+    let text = |range: core::ops::RangeInclusive<Slot>| {
+        if range.start() == range.end() {
+            range.start().to_string()
+        } else {
+            format!("{}-{}", range.start(), range.end())
+        }
     };
     slots.ranges().map(text).collect::<Vec<_>>().join(" ")
 }
 
-/// What is wrong for a node when every node agrees and nothing more will happen.
-fn trouble(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
+/// Returns the violation, if any, that this node's state would be in a converged cluster.
+fn final_violation(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     let me = gossip.myself();
     let head = me.primary.unwrap_or(me.id);
     if !gossip.is_voter(&head) && !record.empty {
@@ -132,8 +134,8 @@ fn trouble(who: Who, gossip: &Gossip, record: &Record) -> Option<String> {
     ))
 }
 
-/// Every node has the same table, every slot is in it, and no node has lost its own.
-pub(crate) fn agreement(members: [&Standing; SIZE]) -> Result<(), String> {
+/// Checks that all nodes have the same complete slot map and that none has lost its slots.
+pub(crate) fn agreement(members: [&Summary; SIZE]) -> Result<(), String> {
     let mut living = members.into_iter().filter(|member| member.alive);
     let Some(first) = living.next() else {
         return Ok(());
@@ -145,8 +147,8 @@ pub(crate) fn agreement(members: [&Standing; SIZE]) -> Result<(), String> {
         ));
     }
     for member in members {
-        if let Some(trouble) = &member.trouble {
-            return Err(trouble.clone());
+        if let Some(final_violation) = &member.final_violation {
+            return Err(final_violation.clone());
         }
     }
     match living.find(|other| other.table != first.table) {

@@ -1,4 +1,4 @@
-//! One node: the coordinator that serves real clusters, and a disk.
+//! A modeled node: the production `Coordinator` and a simulated disk.
 
 use core::time::Duration;
 
@@ -11,38 +11,38 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset, Slot};
 use crate::nodes::{SIZE, Who, config};
 use crate::record::{Outcome, Record};
 
-/// No client writes, so all copies are equal.
+/// The replication offset of every node. It is constant because the model has no writes.
 const OFFSET: ReplOffset = ReplOffset(1);
-/// Nothing happens because time passes: the search says when a wait is over.
+/// A duration that never elapses, because the search triggers timeouts itself.
 const NEVER: Duration = Duration::from_secs(3600);
 
-/// What can happen to a node.
+/// An event at one node.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Happens<'a> {
-    /// A packet arrives on the connection that its sender opened.
+pub(crate) enum Event<'a> {
+    /// A packet arrives on the inbound link from its sender.
     Packet(Who, &'a [u8]),
-    /// A heartbeat arrives as the answer to a ping.
-    Answer(Who, &'a [u8]),
-    /// Nothing was heard of this node for a node timeout.
-    Silence(Who),
-    /// The delay before an election, or before the next try, is over.
+    /// A PONG arrives on the outbound link to its sender.
+    Pong(Who, &'a [u8]),
+    /// The node timeout expires for this peer.
+    PeerTimeout(Who),
+    /// The election delay or the retry delay expires.
     Delay,
-    /// An operator speaks.
+    /// An operator sends a command.
     Order(&'a Order),
-    /// Our primary tells its replicas what it is about to do.
-    Told(&'a Order),
-    /// The process ends, and what was not written is gone.
+    /// The primary replicates a command that it is about to execute.
+    Replicated(&'a Order),
+    /// The process crashes and loses its in-memory state.
     Crash,
-    /// The process starts again; `newest`: what was not synced was written, too.
+    /// The process restarts.
     Start {
         /// Whether saves without fsync reached the disk.
         newest: bool,
     },
-    /// This node has started again: connections with it are made anew.
-    Back(Who),
+    /// This peer has restarted, so the links to it are reopened.
+    PeerRestarted(Who),
 }
 
-/// What an operator says to a node.
+/// A command that the operator sends to a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Order {
     /// `CLUSTER FAILOVER`
@@ -55,27 +55,26 @@ pub enum Order {
     Owner(u16, Who),
 }
 
-/// A node, its disk, and what it has done.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) who: Who,
     /// `None` between a crash and the next start.
-    pub(crate) life: Option<Life>,
+    pub(crate) process: Option<Process>,
     pub(crate) record: Record,
 }
 
-/// What a crash ends.
+/// The in-memory state of a running node, which a crash discards.
 #[derive(Clone, Debug)]
-pub(crate) struct Life {
+pub(crate) struct Process {
     pub(crate) node: Coordinator,
-    /// The connection that we opened to each node, and the one that it opened to us.
+    /// The outbound and inbound link for each peer.
     links: [(Option<LinkId>, Option<LinkId>); SIZE],
     accepted: u64,
     now: Now,
 }
 
 fn timing() -> Timing {
-    // With no node timeout a voter may vote again at once: only epochs keep it from voting twice.
+    // A zero node timeout disables the pause between votes, so only epochs prevent double voting.
     let mut timing = Timing::redis(Duration::ZERO);
     timing.election_delay = NEVER;
     timing.election_jitter = Duration::ZERO;
@@ -87,47 +86,47 @@ fn timing() -> Timing {
 }
 
 impl Member {
-    /// A node that starts from this file.
+    /// Starts a node from `conf`.
     pub(crate) fn new(who: Who, conf: &NodesConf) -> Self {
         let mut member = Self {
             who,
-            life: None,
+            process: None,
             record: Record::new(conf),
         };
         member.start(true, &mut Outcome::default());
         member
     }
 
-    /// One call in, and everything that follows from it.
-    pub(crate) fn handle(&mut self, what: Happens<'_>) -> Outcome {
+    /// Applies an event and executes all resulting outputs.
+    pub(crate) fn handle(&mut self, event: Event<'_>) -> Outcome {
         let mut outcome = Outcome::default();
-        if let Happens::Start { newest } = what {
+        if let Event::Start { newest } = event {
             self.start(newest, &mut outcome);
             return outcome;
         }
-        let Some(life) = &mut self.life else {
+        let Some(process) = &mut self.process else {
             return outcome;
         };
-        let before = life.epoch();
-        life.node.forget_chance();
-        match what {
-            Happens::Packet(from, bytes) => life.hear(from, bytes, false),
-            Happens::Answer(from, bytes) => life.hear(from, bytes, true),
-            Happens::Silence(about) => life.node.wait_is_over(life.now, &about.id()),
-            Happens::Delay => life.node.delay_is_over(life.now),
-            Happens::Order(order) => life.obey(*order, &mut self.record, &mut outcome),
-            Happens::Told(order) => life.follow(*order),
-            Happens::Back(who) => life.redial(&[who]),
-            Happens::Crash => {
-                self.life = None;
+        let before = process.epoch();
+        process.node.forget_chance();
+        match event {
+            Event::Packet(from, bytes) => process.receive(from, bytes, false),
+            Event::Pong(from, bytes) => process.receive(from, bytes, true),
+            Event::PeerTimeout(about) => process.node.wait_is_over(process.now, &about.id()),
+            Event::Delay => process.node.delay_is_over(process.now),
+            Event::Order(order) => process.execute(*order, &mut self.record, &mut outcome),
+            Event::Replicated(order) => process.follow(*order),
+            Event::PeerRestarted(who) => process.redial(&[who]),
+            Event::Crash => {
+                self.process = None;
                 return outcome;
             }
-            Happens::Start { .. } => {}
+            Event::Start { .. } => {}
         }
-        life.settle(&mut self.record, &mut outcome);
-        let after = life.epoch();
+        process.drain_outputs(&mut self.record, &mut outcome);
+        let after = process.epoch();
         if after < before {
-            outcome.wrong(format!(
+            outcome.violation(format!(
                 "{}'s epoch falls from {before} to {after}",
                 self.who
             ));
@@ -135,9 +134,9 @@ impl Member {
         outcome
     }
 
-    /// What this node would say of itself to that one, now.
+    /// Returns the heartbeat that this node would send to `to` now.
     pub(crate) fn heartbeat(&self, to: Who) -> Option<bytes::Bytes> {
-        self.life.as_ref()?.node.heartbeat(to.id())
+        self.process.as_ref()?.node.heartbeat(to.id())
     }
 
     fn start(&mut self, newest: bool, outcome: &mut Outcome) {
@@ -147,43 +146,43 @@ impl Member {
             unix_micros: 1_700_000_000_000_000,
         };
         let Ok(gossip) = Gossip::restore(config(self.who), conf, 0, now) else {
-            return outcome.wrong(format!("{} cannot start from its nodes.conf", self.who));
+            return outcome.violation(format!("{} cannot start from its nodes.conf", self.who));
         };
-        let mut life = Life {
+        let mut process = Process {
             node: Coordinator::new(gossip, Options::new(timing()), 0, now),
             links: Default::default(),
             accepted: 0,
             now,
         };
-        life.copy_data();
+        process.complete_sync();
         let others: Vec<Who> = Who::all().filter(|who| *who != self.who).collect();
-        life.redial(&others);
-        life.settle(&mut self.record, outcome);
-        self.life = Some(life);
+        process.redial(&others);
+        process.drain_outputs(&mut self.record, outcome);
+        self.process = Some(process);
     }
 }
 
-impl Life {
+impl Process {
     fn epoch(&self) -> Epoch {
         self.node.gossip().current_epoch()
     }
 
-    /// Reports something that is no packet, and therefore cannot be refused.
+    /// Passes an input that is expected not to fail to the coordinator.
     fn report(&mut self, input: Input<'_>) {
         let taken = self.node.handle(self.now, input);
         debug_assert!(taken.is_ok(), "{taken:?}");
     }
 
-    fn hear(&mut self, from: Who, packet: &[u8], answer: bool) {
-        let (ours, theirs) = self.links[from.place()];
-        if let Some(link) = if answer { ours } else { theirs } {
-            // Whatever nodes send can be read.
+    fn receive(&mut self, from: Who, packet: &[u8], answer: bool) {
+        let (outbound, inbound) = self.links[from.index()];
+        if let Some(link) = if answer { outbound } else { inbound } {
+            // Packets from modeled nodes always parse.
             self.report(Input::Packet { link, packet });
         }
     }
 
-    /// A replica that is to copy a primary has its data at once.
-    fn copy_data(&mut self) {
+    /// Reports a completed sync, because replication is instantaneous in the model.
+    fn complete_sync(&mut self) {
         let status = DataStatus {
             primary: self.node.gossip().myself().primary,
             offset: OFFSET,
@@ -194,11 +193,11 @@ impl Life {
         self.report(Input::Data(status));
     }
 
-    /// Old connections end, the others open theirs, and ticks open ours.
-    fn redial(&mut self, whom: &[Who]) {
-        for who in whom {
-            let (ours, theirs) = core::mem::take(&mut self.links[who.place()]);
-            for link in [ours, theirs].into_iter().flatten() {
+    /// Closes the links to `peers`, accepts new inbound links, and ticks to reopen outbound links.
+    fn redial(&mut self, peers: &[Who]) {
+        for who in peers {
+            let (outbound, inbound) = core::mem::take(&mut self.links[who.index()]);
+            for link in [outbound, inbound].into_iter().flatten() {
                 let change = LinkChange::Closed;
                 self.report(Input::Link { link, change });
             }
@@ -209,43 +208,43 @@ impl Life {
                 local_ip: String::new(),
             };
             self.report(Input::Link { link, change });
-            self.links[who.place()].1 = Some(link);
+            self.links[who.index()].1 = Some(link);
         }
-        // The first tick after the last one is due within a period; who was dialled in vain waits for some more.
+        // Run several ticks, because the node backs off after a failed connection attempt.
         for _ in 0..10 {
             self.now.instant += config(Who(0)).timing.tick;
             self.report(Input::Timeout);
         }
     }
 
-    /// Carries out what the coordinator wants until it is quiet.
-    fn settle(&mut self, record: &mut Record, outcome: &mut Outcome) {
+    /// Executes the coordinator's outputs until none remain.
+    fn drain_outputs(&mut self, record: &mut Record, outcome: &mut Outcome) {
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Transmit(transmit) => {
-                    let whom = Who::all().find(|who| {
-                        let (ours, theirs) = self.links[who.place()];
-                        ours == Some(transmit.link) || theirs == Some(transmit.link)
+                    let peers = Who::all().find(|who| {
+                        let (outbound, inbound) = self.links[who.index()];
+                        outbound == Some(transmit.link) || inbound == Some(transmit.link)
                     });
-                    if let Some(to) = whom {
+                    if let Some(to) = peers {
                         record.check_packet(to, &transmit.packet, outcome);
                         outcome.send(to, transmit.packet);
                     }
                 }
                 Output::Connect { link, port, .. } => {
                     if let Some(who) = Who::of_bus(port) {
-                        self.links[who.place()].0 = Some(link);
+                        self.links[who.index()].0 = Some(link);
                         let local_ip = String::new();
                         let change = LinkChange::Connected { local_ip };
                         self.report(Input::Link { link, change });
                     }
                 }
                 Output::Save { fsync } => record.save(&self.node.gossip().nodes_conf(), fsync),
-                Output::Replicate { .. } | Output::AwaitOffset(_) => self.copy_data(),
+                Output::Replicate { .. } | Output::AwaitOffset(_) => self.complete_sync(),
                 Output::PauseWrites { .. } => self.report(Input::WritesPaused(OFFSET)),
                 Output::DropSlots(slots) => outcome.note(|| format!("loses {} slots", slots.len())),
                 Output::Notice(notice) => self.take_notice(&notice, record, outcome),
-                // There are no clients, and no keys.
+                // The model has no clients or keys.
                 Output::Close { .. }
                 | Output::LookUp(_)
                 | Output::View
@@ -281,7 +280,7 @@ impl Life {
         }
     }
 
-    fn obey(&mut self, order: Order, record: &mut Record, outcome: &mut Outcome) {
+    fn execute(&mut self, order: Order, record: &mut Record, outcome: &mut Outcome) {
         let answer = match order {
             Order::Failover(kind) => self
                 .node
@@ -322,7 +321,7 @@ impl Life {
 }
 
 impl Order {
-    /// The words of `CLUSTER SETSLOT`, if it is one. The keys are always where the operator has moved them.
+    /// Converts to `CLUSTER SETSLOT` arguments, if applicable. Assumes that all keys were migrated.
     fn set_slot(self, slot: u16, id: &str) -> Option<(Slot, SetSlot<'_>)> {
         let action = match self {
             Self::Failover(_) => return None,

@@ -1,5 +1,4 @@
-//! The nodes of every scenario: three primaries, and two replicas of the first. Who they are, and what each of their
-//! nodes.conf holds when the play begins.
+//! The modeled cluster and its initial nodes.conf files: three primaries, and two replicas of A.
 
 use core::fmt;
 use core::time::Duration;
@@ -9,13 +8,13 @@ use shoal_gossip::wire::{IpText, NodeFlags};
 use shoal_gossip::{Config, Timing};
 use shoal_slots::{Epoch, NodeId, ShardId, Slot};
 
-/// How many nodes there are.
+/// Number of nodes in the cluster.
 pub(crate) const SIZE: usize = 5;
 
 const PORT: u16 = 7000;
 const BUS: u16 = 17000;
 
-/// One of the nodes.
+/// The name of one of the five modeled nodes.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Who(pub(crate) u8);
 
@@ -35,11 +34,11 @@ impl Who {
         [A, B, C, D, E].into_iter()
     }
 
-    pub(crate) fn place(self) -> usize {
+    pub(crate) fn index(self) -> usize {
         usize::from(self.0)
     }
 
-    /// Ids have the order of the names.
+    /// Returns the node ID. IDs sort in the same order as names.
     pub(crate) fn id(self) -> NodeId {
         NodeId::parse(&[b'a' + self.0; 40]).unwrap_or_else(|_| unreachable!("letters make an id"))
     }
@@ -52,8 +51,7 @@ impl Who {
         Self::all().find(|who| BUS + u16::from(who.0) == port)
     }
 
-    /// Whom it copies at the beginning.
-    fn first_primary(self) -> Option<Self> {
+    fn initial_primary(self) -> Option<Self> {
         (self > C).then_some(A)
     }
 
@@ -68,7 +66,7 @@ impl fmt::Display for Who {
     }
 }
 
-/// Nothing happens because time passes: the search says when a wait is over.
+/// Returns a configuration whose timers never expire, because the search triggers timeouts itself.
 pub(crate) fn config(who: Who) -> Config {
     let mut config = Config::new(PORT + u16::from(who.0), BUS + u16::from(who.0));
     config.node_timeout = Duration::from_secs(3600);
@@ -78,13 +76,13 @@ pub(crate) fn config(who: Who) -> Config {
     timing.rejoin_delay_max = Duration::ZERO;
     config.timing = timing;
     config.announce.ip = Some(who.ip());
-    // Rosters say who need not be asked; here every node may be asked at any time.
+    // Rosters suppress pings, but the model allows any ping at any time.
     config.rosters = false;
     config
 }
 
-/// The nodes.conf of a cluster that has been made by hand: each primary has an epoch of its own.
-pub(crate) fn first_conf(who: Who) -> NodesConf {
+/// Returns a node's initial nodes.conf, in which each primary has a distinct config epoch.
+pub(crate) fn initial_conf(who: Who) -> NodesConf {
     let others = Who::all().filter(|other| *other != who);
     let nodes = core::iter::once(who).chain(others);
     NodesConf {
@@ -96,7 +94,7 @@ pub(crate) fn first_conf(who: Who) -> NodesConf {
 }
 
 fn line(who: Who, myself: bool) -> NodeLine {
-    let primary = who.first_primary();
+    let primary = who.initial_primary();
     let head = primary.unwrap_or(who);
     let mut line = NodeLine::new(who.id());
     line.ip = IpText::new(&who.ip()).unwrap_or(IpText::EMPTY);
@@ -109,10 +107,10 @@ fn line(who: Who, myself: bool) -> NodeLine {
     };
     line.flags.set(NodeFlags::MYSELF, myself);
     line.primary = primary.map(Who::id);
-    // A's is the greatest: a node that takes a slot from it needs a new one.
+    // A has the highest epoch, so a node that takes a slot from A must bump its own.
     line.config_epoch = Epoch(u64::from(3 - head.0));
     if primary.is_none() {
-        let third = |slot: &Slot| slot.index() * 3 / 16384 == who.place();
+        let third = |slot: &Slot| slot.index() * 3 / 16384 == who.index();
         line.slots = Slot::all().filter(third).collect();
     }
     line

@@ -1,4 +1,4 @@
-//! What a node has written and done: what outlives a crash, and what the invariants of one node are about.
+//! The per-node state that survives a crash, and the single-node invariants checked against it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -10,29 +10,29 @@ use shoal_slots::{Epoch, Slot, SlotSet, UnixMillis};
 
 use crate::nodes::Who;
 
-/// What came of one call.
+/// The effects of one event on a node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
-    /// Packets that nothing but their arrival can replace, and to whom they go.
+    /// The packets sent, other than heartbeats, with their recipients.
     pub(crate) sent: Vec<(Who, Bytes)>,
-    /// An invariant that does not hold.
-    pub(crate) wrong: Option<String>,
-    /// An order was refused.
+    /// The first invariant violation, if any.
+    pub(crate) violation: Option<String>,
+    /// Whether an operator command was rejected.
     pub(crate) refused: bool,
-    /// What is worth telling.
+    /// Annotations for the counterexample trace.
     pub(crate) notes: Vec<String>,
 }
 
 impl Outcome {
-    pub(crate) fn wrong(&mut self, what: String) {
-        self.wrong.get_or_insert(what);
+    pub(crate) fn violation(&mut self, message: String) {
+        self.violation.get_or_insert(message);
     }
 
-    pub(crate) fn note(&mut self, what: impl FnOnce() -> String) {
-        self.notes.push(what());
+    pub(crate) fn note(&mut self, message: impl FnOnce() -> String) {
+        self.notes.push(message());
     }
 
-    /// Heartbeats are not kept: what they say can be heard at any time.
+    /// Records a sent packet. Skips heartbeats, which the search can deliver at any time.
     pub(crate) fn send(&mut self, to: Who, packet: Bytes) {
         if !is_heartbeat(&packet) {
             self.sent.push((to, packet));
@@ -40,15 +40,15 @@ impl Outcome {
     }
 }
 
-/// Where the type of a packet stands.
+/// Byte range of the type field in a packet header.
 const KIND: core::ops::Range<usize> = 12..14;
 
 fn is_heartbeat(packet: &[u8]) -> bool {
     matches!(packet.get(KIND), Some([0, 0..=2]))
 }
 
-/// A PING as the PONG that says the same.
-pub(crate) fn as_answer(ping: &[u8]) -> Bytes {
+/// Converts a PING into a PONG with the same contents.
+pub(crate) fn as_pong(ping: &[u8]) -> Bytes {
     let mut packet = ping.to_vec();
     if let Some(kind) = packet.get_mut(KIND) {
         kind.copy_from_slice(&shoal_gossip::wire::kind::PONG.to_be_bytes());
@@ -56,7 +56,7 @@ pub(crate) fn as_answer(ping: &[u8]) -> Bytes {
     packet.into()
 }
 
-/// A nodes.conf that was written.
+/// A saved nodes.conf.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 struct Saved {
     text: Rc<str>,
@@ -81,21 +81,21 @@ impl Saved {
     }
 }
 
-/// The disk of a node, and its deeds.
+/// A node's simulated disk, and the history of its votes and elections.
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Record {
-    /// The last file that was brought to disk before anything else happened.
-    sure: Saved,
-    /// The last file; perhaps only the page cache has it.
+    /// The last nodes.conf saved with fsync.
+    synced: Saved,
+    /// The last nodes.conf saved, which may only be in the page cache.
     last: Saved,
     votes: BTreeMap<Epoch, Who>,
-    /// The epochs in which it was elected.
+    /// The epochs in which this node was elected.
     pub(crate) elected: BTreeSet<Epoch>,
-    /// The slots that it was elected for last, and the epoch.
+    /// The epoch and slots of the last election that this node won.
     pub(crate) won: Option<(Epoch, SlotSet)>,
-    /// An operator made it a primary of nothing: its own primary had no slots yet, as far as it knew.
+    /// Whether `TAKEOVER` left this node without slots, because its view of its primary had none.
     pub(crate) empty: bool,
-    /// The slots that an operator has moved here, keys and all.
+    /// The slots that an operator migrated to this node, including their keys.
     pub(crate) moved_here: BTreeSet<Slot>,
 }
 
@@ -103,7 +103,7 @@ impl Record {
     pub(crate) fn new(conf: &NodesConf) -> Self {
         let saved = Saved::new(conf);
         Self {
-            sure: saved.clone(),
+            synced: saved.clone(),
             last: saved,
             votes: BTreeMap::new(),
             elected: BTreeSet::new(),
@@ -116,43 +116,44 @@ impl Record {
     pub(crate) fn save(&mut self, conf: &NodesConf, fsync: bool) {
         self.last = Saved::new(conf);
         if fsync {
-            self.sure = self.last.clone();
+            self.synced = self.last.clone();
         }
     }
 
-    /// The file as a start finds it.
+    /// Returns the nodes.conf found at restart. Unsynced saves survive only if `newest` is set.
     pub(crate) fn read_back(&mut self, newest: bool) -> NodesConf {
         if newest {
-            self.sure = self.last.clone();
+            self.synced = self.last.clone();
         } else {
-            self.last = self.sure.clone();
+            self.last = self.synced.clone();
         }
-        NodesConf::parse(&self.sure.text).unwrap_or_default()
+        NodesConf::parse(&self.synced.text).unwrap_or_default()
     }
 
-    /// What a packet promises is on disk, and no vote is given twice.
+    /// Checks that the packet's epochs and vote are already on disk, and that no vote is cast
+    /// twice.
     pub(crate) fn check_packet(&mut self, to: Who, packet: &[u8], outcome: &mut Outcome) {
         let Ok(Packet { header, body }) = Packet::parse(packet, Dialect::Redis72) else {
-            return outcome.wrong("a packet cannot be read".into());
+            return outcome.violation("a packet cannot be read".into());
         };
         let (current, mine) = (header.current_epoch, header.config_epoch);
-        if header.flags.contains(NodeFlags::PRIMARY) && mine > self.sure.mine {
-            outcome.wrong(format!("configEpoch {mine} is sent before it is on disk"));
+        if header.flags.contains(NodeFlags::PRIMARY) && mine > self.synced.mine {
+            outcome.violation(format!("configEpoch {mine} is sent before it is on disk"));
         }
         match body {
-            Body::AuthRequest if current > self.sure.current => {
-                outcome.wrong(format!("epoch {current} is stood for before it is on disk"));
+            Body::AuthRequest if current > self.synced.current => {
+                outcome.violation(format!("epoch {current} is stood for before it is on disk"));
             }
             Body::AuthAck => {
-                if current > self.sure.last_vote {
-                    outcome.wrong(format!(
+                if current > self.synced.last_vote {
+                    outcome.violation(format!(
                         "the vote of epoch {current} is sent before it is on disk"
                     ));
                 }
                 let first = *self.votes.entry(current).or_insert(to);
                 outcome.note(|| format!("votes for {to} in epoch {current}"));
                 if first != to {
-                    outcome.wrong(format!(
+                    outcome.violation(format!(
                         "two votes in epoch {current}: for {first} and for {to}"
                     ));
                 }

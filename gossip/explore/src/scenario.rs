@@ -1,37 +1,37 @@
-//! What may happen, and how often.
+//! The definition and bounds of a scenario.
 
-use crate::nodes::Who;
 use crate::member::Order;
+use crate::nodes::Who;
 
-/// A play: what the operator does, who fails, and how much the world may disturb. Within these bounds everything
-/// happens in every order.
+/// The operator commands and faults to explore. Within `limits`, the search tries every order of
+/// events.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// What it is about.
+    /// The name shown in the report.
     pub name: &'static str,
-    /// What the operator says, in this order, at any time.
+    /// The operator's commands and their targets. They run in this order, at any time.
     pub orders: Vec<(Who, Order)>,
-    /// Nodes of which others may believe that they hear nothing, whether they live or not.
+    /// The nodes that others may time out on, whether or not they are running.
     pub doubted: Vec<Who>,
-    /// The failure of the dead is known to every node when the play begins.
+    /// Whether every node knows of the failure of the `dead` nodes in the initial state.
     pub known: bool,
-    /// Nodes that may crash and start again.
+    /// The nodes that may crash and restart.
     pub mortal: Vec<Who>,
-    /// Nodes that are dead when the play begins.
+    /// The nodes that are down in the initial state.
     pub dead: Vec<Who>,
-    /// Bounds without which there would be no end.
+    /// The bounds that keep the search finite.
     pub limits: Limits,
-    /// All rules hold.
+    /// Has no effect, because safety rules cannot be disabled.
     pub rules: shoal_slots::Rules,
 }
 
-/// How often something may happen.
+/// The bounds of a search.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Candidacies, of all replicas together.
+    /// Maximum number of election attempts, across all replicas.
     pub tries: u8,
-    /// Crashes, of all nodes together.
+    /// Maximum number of crashes, across all nodes.
     pub crashes: u8,
-    /// States after which the search gives up.
+    /// Number of states after which the search stops.
     pub states: usize,
 }

@@ -1,4 +1,4 @@
-//! Breadth first through all states, so that a fault is found by the shortest way that leads to it.
+//! Breadth-first search of the state space, which yields the shortest trace to a violation.
 
 use core::fmt;
 use core::hash::BuildHasher;
@@ -6,46 +6,46 @@ use core::hash::BuildHasher;
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
 
-use crate::nodes::Who;
-use crate::convergence::Healthy;
+use crate::convergence::Convergent;
+use crate::invariants;
 use crate::member::Order;
+use crate::nodes::Who;
 use crate::scenario::Scenario;
 use crate::state::{Action, State};
 use crate::trace;
-use crate::invariants;
 use crate::world::World;
 
-/// How a search ended.
+/// The result of a search.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// What was tried.
+    /// The name of the scenario.
     pub name: &'static str,
-    /// Different states of the cluster.
+    /// The number of distinct cluster states.
     pub states: usize,
-    /// Events that led from one to another, or to itself.
+    /// The number of transitions tried, including those that changed nothing.
     pub events: usize,
-    /// Different states of single nodes.
+    /// The number of distinct single-node states.
     pub members: usize,
-    /// Steps that the machines took; all others were known from these.
+    /// The number of node transitions executed. All others came from the cache.
     pub steps: usize,
-    /// The longest way from the beginning.
+    /// The largest number of events between the initial state and a reached state.
     pub depth: usize,
-    /// Whether nothing was left out.
+    /// Whether the search was exhaustive.
     pub complete: bool,
-    /// The first thing that went wrong.
+    /// The first violation found, if any.
     pub fault: Option<Fault>,
 }
 
-/// A promise that was broken, and how it came to that.
+/// An invariant violation and the trace that leads to it.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// What is wrong.
+    /// A description of the violation.
     pub what: String,
-    /// One line for each event.
+    /// The trace, with one line per event.
     pub story: Vec<String>,
 }
 
-/// A state that was reached, and from where.
+/// A reached state, with the index of its predecessor and the action that led from there.
 struct Reached {
     state: State,
     before: u32,
@@ -56,15 +56,15 @@ struct Reached {
 struct Search {
     world: World,
     reached: Vec<Reached>,
-    places: HashTable<u32>,
-    healthy: Healthy,
-    /// All epochs are asked for.
-    asked: bool,
+    indices: HashTable<u32>,
+    convergent: Convergent,
+    /// Whether all new config epochs come from elections, which makes them unique.
+    unique_epochs: bool,
     mortal: Vec<Who>,
 }
 
 impl Scenario {
-    /// Tries everything that may happen, until something is wrong.
+    /// Explores all orders of events, until the first violation or the state limit.
     #[must_use]
     pub fn search(&self) -> Report {
         let mut search = Search::new(self);
@@ -78,7 +78,7 @@ impl Scenario {
             let state = search.reached[next].state;
             for action in state.actions(&search.world, self) {
                 events += 1;
-                if let Err(what) = search.visit(next, action) {
+                if let Err(what) = search.expand(next, action) {
                     fault = Some(search.fault(next, action, what));
                     break;
                 }
@@ -101,11 +101,11 @@ impl Scenario {
         }
     }
 
-    /// Whether every epoch of a primary was given by votes.
-    fn asks_for_epochs(&self) -> bool {
+    /// Returns `true` if no operator command takes an epoch without an election.
+    fn has_unique_epochs(&self) -> bool {
         use shoal_replication::ManualKind::Takeover;
-        let asks = |order: &Order| matches!(order, Order::Failover(kind) if *kind != Takeover);
-        self.orders.iter().all(|(_, order)| asks(order))
+        let elects = |order: &Order| matches!(order, Order::Failover(kind) if *kind != Takeover);
+        self.orders.iter().all(|(_, order)| elects(order))
     }
 }
 
@@ -116,9 +116,9 @@ impl Search {
         let mut search = Self {
             world,
             reached: Vec::new(),
-            places: HashTable::new(),
-            healthy: Healthy::default(),
-            asked: scenario.asks_for_epochs(),
+            indices: HashTable::new(),
+            convergent: Convergent::default(),
+            unique_epochs: scenario.has_unique_epochs(),
             mortal: scenario.mortal.clone(),
         };
         search.enter(Reached {
@@ -130,12 +130,13 @@ impl Search {
         search
     }
 
-    /// Lets something happen in a state. An error if something is wrong then.
-    fn visit(&mut self, from: usize, action: Action) -> Result<(), String> {
-        let Some((state, wrong)) = self.reached[from].state.after(&mut self.world, action) else {
+    /// Applies `action` to the state at index `from`, and returns any violation as an error.
+    fn expand(&mut self, from: usize, action: Action) -> Result<(), String> {
+        let Some((state, violation)) = self.reached[from].state.after(&mut self.world, action)
+        else {
             return Ok(());
         };
-        wrong?;
+        violation?;
         let depth = self.reached[from].depth.saturating_add(1);
         let before = from as u32;
         let by = action;
@@ -147,40 +148,40 @@ impl Search {
         }) {
             return Ok(());
         }
-        invariants::one_primary(state.standings(&self.world), self.asked)?;
-        self.healthy.check(&mut self.world, state, &self.mortal)
+        invariants::one_primary(state.summaries(&self.world), self.unique_epochs)?;
+        self.convergent.check(&mut self.world, state, &self.mortal)
     }
 
-    /// False if the state was known.
+    /// Adds a state. Returns `false` if it was already known.
     fn enter(&mut self, new: Reached) -> bool {
         let hash = |state: &State| FixedState::default().hash_one(state);
         let reached = &self.reached;
-        let known = self.places.find(hash(&new.state), |place| {
-            reached[*place as usize].state == new.state
+        let known = self.indices.find(hash(&new.state), |index| {
+            reached[*index as usize].state == new.state
         });
         if known.is_some() {
             return false;
         }
-        let place = self.reached.len() as u32;
-        let hash_of = |place: &u32| hash(&reached[*place as usize].state);
-        self.places.insert_unique(hash(&new.state), place, hash_of);
+        let index = self.reached.len() as u32;
+        let hash_of = |index: &u32| hash(&reached[*index as usize].state);
+        self.indices.insert_unique(hash(&new.state), index, hash_of);
         self.reached.push(new);
         true
     }
 
-    /// The way to what is wrong, told from the beginning.
+    /// Reconstructs the trace from the initial state to a violation.
     fn fault(&mut self, last: usize, action: Action, what: String) -> Fault {
         let mut actions = vec![action];
-        let mut place = last;
-        while place != 0 {
-            actions.push(self.reached[place].by);
-            place = self.reached[place].before as usize;
+        let mut index = last;
+        while index != 0 {
+            actions.push(self.reached[index].by);
+            index = self.reached[index].before as usize;
         }
         actions.reverse();
         let first = self.reached[0].state;
         Fault {
             what,
-            story: trace::tell(&mut self.world, first, &actions),
+            story: trace::format_trace(&mut self.world, first, &actions),
         }
     }
 }

@@ -1,100 +1,107 @@
-//! The cluster as a whole, and what can happen to it next.
+//! The state of the whole cluster, and its transitions.
 
-use crate::nodes::{SIZE, Who};
+use crate::invariants::Summary;
 use crate::member::Member;
+use crate::nodes::{SIZE, Who};
 use crate::scenario::Scenario;
-use crate::invariants::Standing;
-use crate::world::{Key, MailId, MemberId, PacketId, World};
+use crate::world::{Key, MemberId, PacketId, PacketSetId, World};
 
-/// One state of the cluster.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) struct State {
     pub(crate) members: [MemberId; SIZE],
-    /// Every packet that was sent. It may arrive at any time, often, or never: that is delay, repetition, loss, and any
-    /// other order.
-    pub(crate) mail: MailId,
+    /// The packets sent so far. Each may arrive at any time, repeatedly or never, which models
+    /// delay, duplication, loss and reordering.
+    pub(crate) in_flight: PacketSetId,
     pub(crate) orders: u8,
     pub(crate) tries: u8,
     pub(crate) crashes: u8,
 }
 
-/// One thing that happens.
+/// A transition of the cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Action {
     /// A packet arrives.
     Arrive(PacketId),
-    /// A node hears what another has to say of itself now.
-    Hear { from: Who, to: Who },
-    /// A node waits too long for another one.
-    Silence { who: Who, about: Who },
-    /// A replica stands for election.
-    Stand(Who),
-    /// The operator says the next word.
+    /// `to` receives the current heartbeat of `from`.
+    Heartbeat {
+        from: Who,
+        to: Who,
+    },
+    /// The node timeout for `about` expires at `who`.
+    PeerTimeout {
+        who: Who,
+        about: Who,
+    },
+    /// A replica starts an election.
+    StartElection(Who),
+    /// The operator sends the next command.
     Order,
-    /// A process ends.
     Crash(Who),
-    /// It starts again.
-    Start { who: Who, newest: bool },
+    /// A node restarts. `newest` is whether its unsynced saves survived.
+    Start {
+        who: Who,
+        newest: bool,
+    },
 }
 
 impl State {
-    /// The cluster at the beginning: all nodes have heard each other.
+    /// Returns the initial state, in which all nodes have exchanged heartbeats.
     pub(crate) fn first(world: &mut World, scenario: &Scenario) -> Self {
         let members = Who::all().map(|who| {
-            let conf = crate::nodes::first_conf(who);
-            world.know(Member::new(who, &conf))
+            let conf = crate::nodes::initial_conf(who);
+            world.intern(Member::new(who, &conf))
         });
         let members: Vec<MemberId> = members.collect();
         let mut state = Self {
             members: members.try_into().unwrap_or_default(),
-            mail: 0,
+            in_flight: 0,
             orders: 0,
             tries: 0,
             crashes: 0,
         };
-        state.members = crate::convergence::settled(world, state.members);
+        state.members = crate::convergence::converge(world, state.members);
         for who in &scenario.dead {
-            // A crash breaks no promise.
-            let _ = state.take(world, *who, Key::Crash);
+            // A crash cannot violate an invariant.
+            let _ = state.apply(world, *who, Key::Crash);
         }
         if scenario.known {
-            state.spread_the_news(world, scenario);
+            state.propagate_failures(world, scenario);
         }
-        state.mail = 0;
+        state.in_flight = 0;
         state
     }
 
-    fn spread_the_news(&mut self, world: &mut World, scenario: &Scenario) {
+    fn propagate_failures(&mut self, world: &mut World, scenario: &Scenario) {
         for about in &scenario.dead {
             for who in world.living(&self.members) {
-                // No node has an epoch or a vote to give away yet.
-                let _ = self.take(world, who, Key::Silence(*about));
+                // No invariant can fail yet, because no epoch or vote has been issued.
+                let _ = self.apply(world, who, Key::PeerTimeout(*about));
             }
         }
-        self.members = crate::convergence::settled(world, self.members);
+        self.members = crate::convergence::converge(world, self.members);
     }
 
-    /// Everything that can happen now.
+    /// Returns all enabled actions.
     pub(crate) fn actions(&self, world: &World, scenario: &Scenario) -> Vec<Action> {
         let living = world.living(&self.members);
         let lives = |who: &Who| living.contains(who);
         let mut actions = Vec::new();
-        let letters = world.mail(self.mail).iter().copied();
-        actions.extend(letters.map(Action::Arrive));
+        let packets = world.in_flight(self.in_flight).iter().copied();
+        actions.extend(packets.map(Action::Arrive));
         for to in &living {
             let others = living.iter().filter(|from| *from != to);
-            actions.extend(others.map(|from| Action::Hear {
+            actions.extend(others.map(|from| Action::Heartbeat {
                 from: *from,
                 to: *to,
             }));
-            let doubted = scenario.doubted.iter().filter(|about| *about != to);
-            actions.extend(doubted.map(|about| Action::Silence {
+            let suspects = scenario.doubted.iter().filter(|about| *about != to);
+            actions.extend(suspects.map(|about| Action::PeerTimeout {
                 who: *to,
                 about: *about,
             }));
         }
         if self.tries < scenario.limits.tries {
-            actions.extend(living.iter().copied().map(Action::Stand));
+            actions.extend(living.iter().copied().map(Action::StartElection));
         }
         let next = world.orders().get(usize::from(self.orders));
         if next.is_some_and(|(who, _)| lives(who)) {
@@ -110,140 +117,145 @@ impl State {
         actions
     }
 
-    /// What comes of it; `None` if nothing does.
+    /// Returns the successor state and any violation, or `None` if `action` changes nothing.
     pub(crate) fn after(
         mut self,
         world: &mut World,
         action: Action,
     ) -> Option<(Self, Result<(), String>)> {
         let before = self;
-        let wrong = match action {
+        let violation = match action {
             Action::Arrive(packet) => {
-                let to = world.letter(packet).to;
-                self.take(world, to, Key::Packet(packet))
+                let to = world.envelope(packet).to;
+                self.apply(world, to, Key::Packet(packet))
             }
-            Action::Hear { from, to } => {
-                self.take(world, to, Key::Hear(self.members[from.place()]))
+            Action::Heartbeat { from, to } => {
+                self.apply(world, to, Key::Heartbeat(self.members[from.index()]))
             }
-            Action::Silence { who, about } => self.take(world, who, Key::Silence(about)),
-            Action::Stand(who) => {
-                let wrong = self.take(world, who, Key::Delay);
+            Action::PeerTimeout { who, about } => self.apply(world, who, Key::PeerTimeout(about)),
+            Action::StartElection(who) => {
+                let violation = self.apply(world, who, Key::Delay);
                 self.tries += u8::from(self != before);
-                wrong
+                violation
             }
-            Action::Order => self.obey(world),
+            Action::Order => self.run_next_order(world),
             Action::Crash(who) => {
                 self.crashes += 1;
-                self.lose_mail(world, who);
-                self.take(world, who, Key::Crash)
+                self.drop_packets_to(world, who);
+                self.apply(world, who, Key::Crash)
             }
             Action::Start { who, newest } => self.start(world, who, newest),
         };
-        let changed = |who: &Who| self.members[who.place()] != before.members[who.place()];
+        let changed = |who: &Who| self.members[who.index()] != before.members[who.index()];
         let living = world.living(&self.members).into_iter();
         let changed: Vec<Who> = living.filter(changed).collect();
-        let answers = |()| changed.iter().try_for_each(|who| self.answer(world, *who));
-        let wrong = wrong.and_then(answers);
-        (self != before).then_some((self, wrong))
+        let respond = |()| {
+            changed
+                .iter()
+                .try_for_each(|who| self.send_responses(world, *who))
+        };
+        let violation = violation.and_then(respond);
+        (self != before).then_some((self, violation))
     }
 
-    /// Sends what can be sent without any node changing: a node that hears a stale claim corrects it, and so on. A packet more takes
-    /// nothing away from what can happen, so there is no need to look at the cluster without it.
-    fn answer(&mut self, world: &mut World, changed: Who) -> Result<(), String> {
+    /// Eagerly sends the responses that change no node's state, such as the UPDATE for a stale
+    /// claim. An extra packet never disables a transition, so states without it need no search.
+    fn send_responses(&mut self, world: &mut World, changed: Who) -> Result<(), String> {
         let mut due = Vec::new();
         for other in world.living(&self.members) {
             if other != changed {
-                due.push((changed, Key::Hear(self.members[other.place()])));
-                due.push((other, Key::Hear(self.members[changed.place()])));
+                due.push((changed, Key::Heartbeat(self.members[other.index()])));
+                due.push((other, Key::Heartbeat(self.members[changed.index()])));
             }
         }
-        let letters = world.mail(self.mail).clone();
-        let letters = letters
+        let packets = world.in_flight(self.in_flight).clone();
+        let packets = packets
             .iter()
-            .filter(|packet| world.letter(**packet).to == changed);
-        due.extend(letters.map(|packet| (changed, Key::Packet(*packet))));
+            .filter(|packet| world.envelope(**packet).to == changed);
+        due.extend(packets.map(|packet| (changed, Key::Packet(*packet))));
         while let Some((who, key)) = due.pop() {
-            let member = self.members[who.place()];
+            let member = self.members[who.index()];
             let step = world.step(member, key);
             if step.next != member || step.sent.is_empty() {
                 continue;
             }
-            let before = self.mail;
-            self.take(world, who, key)?;
-            if self.mail != before {
+            let before = self.in_flight;
+            self.apply(world, who, key)?;
+            if self.in_flight != before {
                 let sent = step.sent.iter();
-                due.extend(sent.map(|packet| (world.letter(*packet).to, Key::Packet(*packet))));
+                due.extend(sent.map(|packet| (world.envelope(*packet).to, Key::Packet(*packet))));
             }
         }
         Ok(())
     }
 
-    /// Something happens to one node.
-    fn take(&mut self, world: &mut World, who: Who, key: Key) -> Result<(), String> {
-        let member = &mut self.members[who.place()];
+    /// Applies an event to one node.
+    fn apply(&mut self, world: &mut World, who: Who, key: Key) -> Result<(), String> {
+        let member = &mut self.members[who.index()];
         let step = world.step(*member, key);
         *member = step.next;
         let reaches = |packet: &PacketId| {
-            let to = world.letter(*packet).to;
-            world.standing(self.members[to.place()]).alive
+            let to = world.envelope(*packet).to;
+            world.summary(self.members[to.index()]).alive
         };
         let sent: Vec<PacketId> = step.sent.iter().copied().filter(reaches).collect();
-        self.mail = world.post(self.mail, &sent);
-        step.wrong.map_or(Ok(()), |wrong| Err(wrong.to_string()))
+        self.in_flight = world.add_packets(self.in_flight, &sent);
+        step.violation
+            .map_or(Ok(()), |violation| Err(violation.to_string()))
     }
 
-    /// A primary's replicas know what it is about to do before it does it.
-    fn obey(&mut self, world: &mut World) -> Result<(), String> {
+    /// Runs the next operator command. A primary's replicas apply it before the primary does.
+    fn run_next_order(&mut self, world: &mut World) -> Result<(), String> {
         let number = self.orders;
         let Some((who, _)) = world.orders().get(usize::from(number)).copied() else {
             return Ok(());
         };
-        let untold = *self;
+        let original = *self;
         for replica in world.replicas_of(&self.members, who) {
-            self.take(world, replica, Key::Told(number))?;
+            self.apply(world, replica, Key::Replicated(number))?;
         }
         let refused = world
-            .step(self.members[who.place()], Key::Order(number))
+            .step(self.members[who.index()], Key::Order(number))
             .refused;
         if refused {
-            *self = untold;
+            *self = original;
         }
         self.orders += 1;
-        self.take(world, who, Key::Order(number))
+        self.apply(world, who, Key::Order(number))
     }
 
-    /// A process that ends takes with it what was on the way to it.
-    fn lose_mail(&mut self, world: &mut World, to: Who) {
-        let mail = world.mail(self.mail).clone();
-        let left = mail
+    /// Drops the packets in flight to a crashed node.
+    fn drop_packets_to(&mut self, world: &mut World, to: Who) {
+        let in_flight = world.in_flight(self.in_flight).clone();
+        let left = in_flight
             .iter()
             .copied()
-            .filter(|packet| world.letter(*packet).to != to);
+            .filter(|packet| world.envelope(*packet).to != to);
         let left: Vec<PacketId> = left.collect();
-        self.mail = world.post(0, &left);
+        self.in_flight = world.add_packets(0, &left);
     }
 
     fn start(&mut self, world: &mut World, who: Who, newest: bool) -> Result<(), String> {
-        self.take(world, who, Key::Start(newest))?;
+        self.apply(world, who, Key::Start(newest))?;
         for other in world.living(&self.members) {
             if other != who {
-                self.take(world, other, Key::Back(who))?;
+                self.apply(world, other, Key::PeerRestarted(who))?;
             }
         }
         Ok(())
     }
 
-    /// The same when every node that can has started again.
-    pub(crate) fn all_back(mut self, world: &mut World, mortal: &[Who]) -> Result<Self, String> {
+    /// Returns this state with all restartable nodes running again.
+    pub(crate) fn restart_all(mut self, world: &mut World, mortal: &[Who]) -> Result<Self, String> {
         for who in mortal {
-            if !world.standing(self.members[who.place()]).alive {
+            if !world.summary(self.members[who.index()]).alive {
                 self.start(world, *who, false)?;
             }
         }
         Ok(self)
     }
 
-    pub(crate) fn standings<'a>(&self, world: &'a World) -> [&'a Standing; SIZE] {
-        self.members.map(|member| world.standing(member))
+    pub(crate) fn summaries<'a>(&self, world: &'a World) -> [&'a Summary; SIZE] {
+        self.members.map(|member| world.summary(member))
     }
 }

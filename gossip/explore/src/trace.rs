@@ -1,15 +1,15 @@
-//! Events as lines that a person can follow.
+//! Human-readable counterexample traces.
 
 use shoal_gossip::wire::{Body, Dialect, Packet};
 use shoal_replication::ManualKind;
 
+use crate::invariants::ranges;
 use crate::member::{Order, name};
 use crate::state::{Action, State};
-use crate::invariants::ranges;
-use crate::world::{Key, Letter, World};
+use crate::world::{Envelope, Key, World};
 
-/// One line for each event: what happened, and what came of it.
-pub(crate) fn tell(world: &mut World, first: State, actions: &[Action]) -> Vec<String> {
+/// Returns one line per action, describing the event and its effects.
+pub(crate) fn format_trace(world: &mut World, first: State, actions: &[Action]) -> Vec<String> {
     let mut state = first;
     let mut lines = Vec::new();
     for action in actions {
@@ -29,22 +29,24 @@ pub(crate) fn tell(world: &mut World, first: State, actions: &[Action]) -> Vec<S
 fn event(world: &World, state: &State, action: Action) -> String {
     match action {
         Action::Arrive(packet) => {
-            let letter = world.letter(packet);
+            let envelope = world.envelope(packet);
             format!(
                 "{} gets from {}: {}",
-                letter.to,
-                letter.from,
-                content(letter)
+                envelope.to,
+                envelope.from,
+                content(envelope)
             )
         }
-        Action::Hear { from, to } => {
-            let speaker = world.standing(state.members[from.place()]);
-            format!("{to} hears a heartbeat of {from} (epoch {})", speaker.epoch)
+        Action::Heartbeat { from, to } => {
+            let sender = world.summary(state.members[from.index()]);
+            format!("{to} hears a heartbeat of {from} (epoch {})", sender.epoch)
         }
-        Action::Silence { who, about } => format!("{who} has not heard of {about} for too long"),
-        Action::Stand(who) => format!("{who} may stand for election now"),
+        Action::PeerTimeout { who, about } => {
+            format!("{who} has not heard of {about} for too long")
+        }
+        Action::StartElection(who) => format!("{who} may stand for election now"),
         Action::Order => match world.orders().get(usize::from(state.orders)) {
-            Some((who, order)) => format!("the operator tells {who}: {}", words(*order)),
+            Some((who, order)) => format!("the operator tells {who}: {}", command_text(*order)),
             None => "the operator says nothing".into(),
         },
         Action::Crash(who) => format!("{who} crashes"),
@@ -55,30 +57,30 @@ fn event(world: &World, state: &State, action: Action) -> String {
     }
 }
 
-/// What the node itself has to say about it.
+/// Returns the effects of `action` on the node that handles it.
 fn notes(world: &mut World, state: &State, action: Action) -> Vec<String> {
     let (who, key) = match action {
-        Action::Arrive(packet) => (world.letter(packet).to, Key::Packet(packet)),
-        Action::Hear { from, to } => (to, Key::Hear(state.members[from.place()])),
-        Action::Silence { who, about } => (who, Key::Silence(about)),
-        Action::Stand(who) => (who, Key::Delay),
+        Action::Arrive(packet) => (world.envelope(packet).to, Key::Packet(packet)),
+        Action::Heartbeat { from, to } => (to, Key::Heartbeat(state.members[from.index()])),
+        Action::PeerTimeout { who, about } => (who, Key::PeerTimeout(about)),
+        Action::StartElection(who) => (who, Key::Delay),
         Action::Order => match world.orders().get(usize::from(state.orders)) {
             Some((who, _)) => (*who, Key::Order(state.orders)),
             None => return Vec::new(),
         },
         Action::Crash(_) | Action::Start { .. } => return Vec::new(),
     };
-    let before = world.standing(state.members[who.place()]).owners.clone();
-    let (member, outcome) = world.play(state.members[who.place()], key);
+    let before = world.summary(state.members[who.index()]).owners.clone();
+    let (member, outcome) = world.execute(state.members[who.index()], key);
     let mut notes = outcome.notes;
-    let after = crate::invariants::Standing::of(&member).owners;
+    let after = crate::invariants::Summary::of(&member).owners;
     if after != before {
         notes.push(format!("{who} now says: {after}"));
     }
     notes
 }
 
-fn words(order: Order) -> String {
+fn command_text(order: Order) -> String {
     match order {
         Order::Failover(ManualKind::Plain) => "CLUSTER FAILOVER".into(),
         Order::Failover(ManualKind::Force) => "CLUSTER FAILOVER FORCE".into(),
@@ -89,8 +91,8 @@ fn words(order: Order) -> String {
     }
 }
 
-fn content(letter: &Letter) -> String {
-    let Ok(packet) = Packet::parse(&letter.bytes, Dialect::Redis72) else {
+fn content(envelope: &Envelope) -> String {
+    let Ok(packet) = Packet::parse(&envelope.bytes, Dialect::Redis72) else {
         return "nonsense".into();
     };
     let epoch = packet.header.current_epoch;

@@ -1,7 +1,7 @@
-//! Every node that was ever met, every packet that was ever sent, and what came of bringing them together.
+//! Interned node states and packets, and the cache of node transitions.
 //!
-//! A cluster has far more states than its nodes have: each node's step is taken once by the real machine, and then
-//! remembered.
+//! A cluster has far more states than its nodes do, so each node transition runs once on the real
+//! state machine and is then memoized.
 
 use std::rc::Rc;
 
@@ -9,86 +9,86 @@ use bytes::Bytes;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use crate::nodes::{SIZE, Who};
 use crate::digest::digest;
-use crate::member::{Happens, Member, Order};
-use crate::record::{Outcome, as_answer};
-use crate::invariants::Standing;
+use crate::invariants::Summary;
+use crate::member::{Event, Member, Order};
+use crate::nodes::{SIZE, Who};
+use crate::record::{Outcome, as_pong};
 
-/// A node in one of its states.
+/// The index of an interned node state.
 pub(crate) type MemberId = u32;
-/// A packet, its sender and its receiver.
+/// The index of an interned [`Envelope`].
 pub(crate) type PacketId = u32;
-/// A set of packets.
-pub(crate) type MailId = u32;
+/// The index of an interned set of packets.
+pub(crate) type PacketSetId = u32;
 
 type Map<K, V> = HashMap<K, V, FixedState>;
 
-/// What can happen to a node, as a key.
+/// A hashable form of [`Event`], for the transition cache.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(crate) enum Key {
     Packet(PacketId),
-    /// A heartbeat of a node in this state.
-    Hear(MemberId),
-    Silence(Who),
+    /// A heartbeat from a node in this state.
+    Heartbeat(MemberId),
+    PeerTimeout(Who),
     Delay,
     Order(u8),
-    Told(u8),
+    Replicated(u8),
     Crash,
     Start(bool),
-    Back(Who),
+    PeerRestarted(Who),
 }
 
-/// What comes of it.
+/// The cached result of a node transition.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) next: MemberId,
     pub(crate) sent: Rc<[PacketId]>,
     pub(crate) refused: bool,
-    pub(crate) wrong: Option<Rc<str>>,
+    pub(crate) violation: Option<Rc<str>>,
 }
 
-/// A packet on its way.
+/// A packet with its sender and recipient.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(crate) struct Letter {
+pub(crate) struct Envelope {
     pub(crate) from: Who,
     pub(crate) to: Who,
     pub(crate) bytes: Bytes,
 }
 
-/// The memory of a search.
+/// The interning tables and caches of one search.
 pub(crate) struct World {
-    members: Vec<(Member, Standing)>,
+    members: Vec<(Member, Summary)>,
     member_ids: Map<u128, MemberId>,
-    letters: Vec<Letter>,
-    letter_ids: Map<Letter, PacketId>,
-    mails: Vec<Rc<[PacketId]>>,
-    mail_ids: Map<Rc<[PacketId]>, MailId>,
+    envelopes: Vec<Envelope>,
+    envelope_ids: Map<Envelope, PacketId>,
+    packet_sets: Vec<Rc<[PacketId]>>,
+    packet_set_ids: Map<Rc<[PacketId]>, PacketSetId>,
     steps: Map<(MemberId, Key), Step>,
     heartbeats: Map<(MemberId, Who), Bytes>,
     orders: Vec<(Who, Order)>,
-    /// Nodes that were taken for another because their digests are equal.
+    /// Node states that were deduplicated because their digest was already known.
     #[cfg(test)]
-    twins: Vec<(MemberId, Member)>,
+    duplicates: Vec<(MemberId, Member)>,
 }
 
 impl World {
     pub(crate) fn new(orders: Vec<(Who, Order)>) -> Self {
         let nothing: Rc<[PacketId]> = Rc::from([]);
-        let mut mail_ids = Map::default();
-        mail_ids.insert(nothing.clone(), 0);
+        let mut packet_set_ids = Map::default();
+        packet_set_ids.insert(nothing.clone(), 0);
         Self {
             members: Vec::new(),
             member_ids: Map::default(),
-            letters: Vec::new(),
-            letter_ids: Map::default(),
-            mails: vec![nothing],
-            mail_ids,
+            envelopes: Vec::new(),
+            envelope_ids: Map::default(),
+            packet_sets: vec![nothing],
+            packet_set_ids,
             steps: Map::default(),
             heartbeats: Map::default(),
             orders,
             #[cfg(test)]
-            twins: Vec::new(),
+            duplicates: Vec::new(),
         }
     }
 
@@ -96,108 +96,108 @@ impl World {
         &self.members[id as usize].0
     }
 
-    pub(crate) fn standing(&self, id: MemberId) -> &Standing {
+    pub(crate) fn summary(&self, id: MemberId) -> &Summary {
         &self.members[id as usize].1
     }
 
-    pub(crate) fn letter(&self, id: PacketId) -> &Letter {
-        &self.letters[id as usize]
+    pub(crate) fn envelope(&self, id: PacketId) -> &Envelope {
+        &self.envelopes[id as usize]
     }
 
-    pub(crate) fn mail(&self, id: MailId) -> &Rc<[PacketId]> {
-        &self.mails[id as usize]
+    pub(crate) fn in_flight(&self, id: PacketSetId) -> &Rc<[PacketId]> {
+        &self.packet_sets[id as usize]
     }
 
     pub(crate) fn orders(&self) -> &[(Who, Order)] {
         &self.orders
     }
 
-    /// How many states of single nodes, how many of their steps, and how many packets there are.
+    /// Returns the numbers of node states, node transitions and packets.
     pub(crate) fn sizes(&self) -> (usize, usize, usize) {
-        (self.members.len(), self.steps.len(), self.letters.len())
+        (self.members.len(), self.steps.len(), self.envelopes.len())
     }
 
-    /// The number of a node in this state.
-    pub(crate) fn know(&mut self, member: Member) -> MemberId {
+    /// Returns the ID of this node state, adding the state if it is new.
+    pub(crate) fn intern(&mut self, member: Member) -> MemberId {
         let digest = digest(&member);
         if let Some(id) = self.member_ids.get(&digest) {
             #[cfg(test)]
-            self.twins.push((*id, member));
+            self.duplicates.push((*id, member));
             return *id;
         }
         let id = self.members.len() as MemberId;
-        let standing = Standing::of(&member);
-        self.members.push((member, standing));
+        let summary = Summary::of(&member);
+        self.members.push((member, summary));
         self.member_ids.insert(digest, id);
         id
     }
 
-    /// These packets and some more.
-    pub(crate) fn post(&mut self, mail: MailId, more: &[PacketId]) -> MailId {
-        let known = self.mail(mail);
+    /// Returns the ID of the union of the packet set `in_flight` and `more`.
+    pub(crate) fn add_packets(&mut self, in_flight: PacketSetId, more: &[PacketId]) -> PacketSetId {
+        let known = self.in_flight(in_flight);
         if more
             .iter()
             .all(|packet| known.binary_search(packet).is_ok())
         {
-            return mail;
+            return in_flight;
         }
         let mut all: Vec<PacketId> = known.iter().chain(more).copied().collect();
         all.sort_unstable();
         all.dedup();
         let all: Rc<[PacketId]> = all.into();
-        if let Some(id) = self.mail_ids.get(&all) {
+        if let Some(id) = self.packet_set_ids.get(&all) {
             return *id;
         }
-        let id = self.mails.len() as MailId;
-        self.mails.push(all.clone());
-        self.mail_ids.insert(all, id);
+        let id = self.packet_sets.len() as PacketSetId;
+        self.packet_sets.push(all.clone());
+        self.packet_set_ids.insert(all, id);
         id
     }
 
-    /// What comes of it when this happens to a node.
+    /// Returns the result of applying `key` to a node, from the cache if possible.
     pub(crate) fn step(&mut self, id: MemberId, key: Key) -> Step {
         if let Some(step) = self.steps.get(&(id, key)) {
             return step.clone();
         }
-        let (member, outcome) = self.play(id, key);
+        let (member, outcome) = self.execute(id, key);
         let from = member.who;
         let sent = outcome.sent.into_iter();
         let sent: Vec<PacketId> = sent
-            .map(|(to, bytes)| self.letter_id(Letter { from, to, bytes }))
+            .map(|(to, bytes)| self.intern_envelope(Envelope { from, to, bytes }))
             .collect();
         let step = Step {
-            next: self.know(member),
+            next: self.intern(member),
             sent: sent.into(),
             refused: outcome.refused,
-            wrong: outcome.wrong.map(Into::into),
+            violation: outcome.violation.map(Into::into),
         };
         self.steps.insert((id, key), step.clone());
         step
     }
 
-    /// The same with the real machine, whether it is known or not.
-    pub(crate) fn play(&mut self, id: MemberId, key: Key) -> (Member, Outcome) {
-        self.play_with(self.member(id).clone(), key)
+    /// Applies `key` on the real state machine, bypassing the cache.
+    pub(crate) fn execute(&mut self, id: MemberId, key: Key) -> (Member, Outcome) {
+        self.execute_on(self.member(id).clone(), key)
     }
 
-    fn play_with(&mut self, mut member: Member, key: Key) -> (Member, Outcome) {
+    fn execute_on(&mut self, mut member: Member, key: Key) -> (Member, Outcome) {
         let outcome = match key {
             Key::Packet(packet) => {
-                let Letter { from, bytes, .. } = self.letter(packet);
-                member.handle(Happens::Packet(*from, bytes))
+                let Envelope { from, bytes, .. } = self.envelope(packet);
+                member.handle(Event::Packet(*from, bytes))
             }
-            Key::Hear(speaker) => {
-                let from = self.member(speaker).who;
-                let heartbeat = self.heartbeat(speaker, member.who);
-                member.handle(Happens::Answer(from, &heartbeat))
+            Key::Heartbeat(sender) => {
+                let from = self.member(sender).who;
+                let heartbeat = self.heartbeat(sender, member.who);
+                member.handle(Event::Pong(from, &heartbeat))
             }
-            Key::Silence(about) => member.handle(Happens::Silence(about)),
-            Key::Delay => member.handle(Happens::Delay),
-            Key::Order(number) => member.handle(Happens::Order(&self.order(number))),
-            Key::Told(number) => member.handle(Happens::Told(&self.order(number))),
-            Key::Crash => member.handle(Happens::Crash),
-            Key::Start(newest) => member.handle(Happens::Start { newest }),
-            Key::Back(who) => member.handle(Happens::Back(who)),
+            Key::PeerTimeout(about) => member.handle(Event::PeerTimeout(about)),
+            Key::Delay => member.handle(Event::Delay),
+            Key::Order(number) => member.handle(Event::Order(&self.order(number))),
+            Key::Replicated(number) => member.handle(Event::Replicated(&self.order(number))),
+            Key::Crash => member.handle(Event::Crash),
+            Key::Start(newest) => member.handle(Event::Start { newest }),
+            Key::PeerRestarted(who) => member.handle(Event::PeerRestarted(who)),
         };
         (member, outcome)
     }
@@ -206,35 +206,35 @@ impl World {
         self.orders[usize::from(number)].1
     }
 
-    fn heartbeat(&mut self, speaker: MemberId, to: Who) -> Bytes {
-        if let Some(bytes) = self.heartbeats.get(&(speaker, to)) {
+    fn heartbeat(&mut self, sender: MemberId, to: Who) -> Bytes {
+        if let Some(bytes) = self.heartbeats.get(&(sender, to)) {
             return bytes.clone();
         }
-        let ping = self.member(speaker).heartbeat(to).unwrap_or_default();
-        let answer = as_answer(&ping);
-        self.heartbeats.insert((speaker, to), answer.clone());
+        let ping = self.member(sender).heartbeat(to).unwrap_or_default();
+        let answer = as_pong(&ping);
+        self.heartbeats.insert((sender, to), answer.clone());
         answer
     }
 
-    fn letter_id(&mut self, letter: Letter) -> PacketId {
-        if let Some(id) = self.letter_ids.get(&letter) {
+    fn intern_envelope(&mut self, envelope: Envelope) -> PacketId {
+        if let Some(id) = self.envelope_ids.get(&envelope) {
             return *id;
         }
-        let id = self.letters.len() as PacketId;
-        self.letters.push(letter.clone());
-        self.letter_ids.insert(letter, id);
+        let id = self.envelopes.len() as PacketId;
+        self.envelopes.push(envelope.clone());
+        self.envelope_ids.insert(envelope, id);
         id
     }
 
-    /// The living nodes that copy this one.
+    /// Returns the running replicas of `primary`.
     pub(crate) fn replicas_of(&self, members: &[MemberId; SIZE], primary: Who) -> Vec<Who> {
-        let copies = |who: &Who| self.standing(members[who.place()]).primary == Some(primary);
+        let copies = |who: &Who| self.summary(members[who.index()]).primary == Some(primary);
         Who::all().filter(copies).collect()
     }
 
-    /// The members that live.
+    /// Returns the running nodes.
     pub(crate) fn living(&self, members: &[MemberId; SIZE]) -> Vec<Who> {
-        let lives = |who: &Who| self.standing(members[who.place()]).alive;
+        let lives = |who: &Who| self.summary(members[who.index()]).alive;
         Who::all().filter(lives).collect()
     }
 }
@@ -245,8 +245,8 @@ mod tests {
     use crate::scenario::Scenario;
     use crate::state::State;
 
-    /// Follows a scenario for some states, and returns what was learnt.
-    fn learnt(scenario: &Scenario) -> World {
+    /// Explores the first states of a scenario and returns the populated cache.
+    fn explored_world(scenario: &Scenario) -> World {
         let mut world = World::new(scenario.orders.clone());
         let mut states = vec![State::first(&mut world, scenario)];
         for next in 0..600 {
@@ -255,7 +255,7 @@ mod tests {
             };
             for action in state.actions(&world, scenario) {
                 let after = state.after(&mut world, action);
-                // Few ways are enough, if they lead far.
+                // A few paths suffice as long as they are deep.
                 let new = after.filter(|(state, _)| !states.contains(state));
                 states.extend(new.map(|(state, _)| state).filter(|_| states.len() < 4000));
             }
@@ -263,26 +263,26 @@ mod tests {
         world
     }
 
-    /// The search takes a step once and remembers it for every node with the same digest. That is right only if the
-    /// digest leaves out nothing that matters.
+    /// The cache shares transitions among nodes with equal digests, which is sound only if the
+    /// digest covers all relevant state.
     #[test]
-    fn nodes_with_one_digest_do_the_same() {
+    fn equal_digests_imply_equal_transitions() {
         for scenario in [
             Scenario::election(2),
             Scenario::slot_migration_with_crashes(1),
         ] {
-            let mut world = learnt(&scenario);
-            let twins = std::mem::take(&mut world.twins);
+            let mut world = explored_world(&scenario);
+            let duplicates = std::mem::take(&mut world.duplicates);
             let known: Vec<(MemberId, Key)> = world.steps.keys().copied().collect();
             let mut compared = 0;
-            for (id, twin) in twins.into_iter().step_by(17).take(400) {
+            for (id, duplicate) in duplicates.into_iter().step_by(17).take(400) {
                 for (_, key) in known.iter().filter(|(of, _)| *of == id) {
                     let step = world.step(id, *key);
-                    let (other, outcome) = world.play_with(twin.clone(), *key);
+                    let (other, outcome) = world.execute_on(duplicate.clone(), *key);
                     assert_eq!(digest(&other), digest(world.member(step.next)), "{key:?}");
                     assert_eq!(outcome.sent.len(), step.sent.len(), "{key:?}");
                     for ((_, bytes), packet) in outcome.sent.iter().zip(&*step.sent) {
-                        assert_eq!(*bytes, world.letter(*packet).bytes, "{key:?}");
+                        assert_eq!(*bytes, world.envelope(*packet).bytes, "{key:?}");
                     }
                     compared += 1;
                 }

@@ -1,25 +1,25 @@
-//! Nothing goes wrong in any order of events. `fuzz/mutants` breaks the rules that are needed for that, and expects these tests to
-//! fail.
+//! Checks the protocol's invariants under every order of events. The patches in `fuzz/mutants`
+//! remove safety rules and expect these tests to fail.
 
 #![allow(clippy::print_stderr, reason = "what was visited is worth reading")]
 
 use shoal_explore::{ManualKind, Report, Scenario};
 
-/// How many states show that a sound scenario holds. A fault of ours was never further away; a campaign visits more.
-const STATES_OF_A_SOUND_SCENARIO: usize = 20_000;
+/// Default state limit. Every known mutation is detected within it; longer runs can raise it.
+const DEFAULT_STATE_LIMIT: usize = 20_000;
 
-/// Searches within this bound, unless `SHOAL_EXPLORE_STATES` says another.
+/// Searches up to the default state limit, or `SHOAL_EXPLORE_STATES` if set.
 fn search(mut scenario: Scenario) -> Report {
     let wanted = std::env::var("SHOAL_EXPLORE_STATES").ok();
     scenario.limits.states = wanted
         .and_then(|number| number.parse().ok())
-        .unwrap_or(STATES_OF_A_SOUND_SCENARIO);
+        .unwrap_or(DEFAULT_STATE_LIMIT);
     let report = scenario.search();
     eprint!("{report}");
     report
 }
 
-/// Searches until nothing is left.
+/// Asserts that an exhaustive search finds no violation.
 fn holds_everywhere(scenario: Scenario) {
     let report = scenario.search();
     eprint!("{report}");
@@ -32,32 +32,32 @@ fn holds(scenario: Scenario) {
 }
 
 #[test]
-fn an_election_has_one_winner() {
+fn election_has_one_winner() {
     holds_everywhere(Scenario::election(1));
 }
 
 #[test]
-fn two_candidacies_have_one_winner_each() {
+fn two_elections_have_one_winner_per_epoch() {
     holds(Scenario::election(2));
 }
 
 #[test]
-fn a_primary_that_is_only_cut_off_gives_way() {
+fn partitioned_primary_yields_to_elected_replica() {
     holds(Scenario::partition(1));
 }
 
 #[test]
-fn a_primary_that_comes_back_follows() {
+fn restarted_primary_becomes_replica_after_failover() {
     holds(Scenario::return_of_the_primary(1));
 }
 
 #[test]
-fn a_voter_that_crashes_votes_once() {
+fn restarted_voter_votes_once_per_epoch() {
     holds(Scenario::forgetful_voter(2, 1));
 }
 
 #[test]
-fn an_operator_moves_the_role() {
+fn manual_failover_preserves_invariants() {
     holds(Scenario::manual_failover(ManualKind::Plain, None));
     holds(Scenario::manual_failover(
         ManualKind::Plain,
@@ -66,24 +66,24 @@ fn an_operator_moves_the_role() {
 }
 
 #[test]
-fn of_two_primaries_with_one_epoch_one_remains() {
+fn epoch_collision_leaves_one_primary() {
     holds(Scenario::epoch_collision());
 }
 
 #[test]
-fn a_slot_that_moves_arrives() {
+fn slot_migration_completes_despite_crashes() {
     holds_everywhere(Scenario::slot_migration());
     holds(Scenario::slot_migration_with_crashes(1));
 }
 
 #[test]
-fn a_slot_that_moves_arrives_although_its_owner_fails() {
+fn slot_migration_completes_when_source_fails() {
     holds(Scenario::slot_of_the_dead(1));
     holds(Scenario::slot_migration_with_failure(1));
 }
 
 #[test]
-fn a_slot_that_moves_stays_whoever_takes_an_epoch() {
+fn migrated_slot_survives_concurrent_epoch_bumps() {
     holds(Scenario::slot_migration_with_failover());
     holds(Scenario::two_slot_migrations());
 }
