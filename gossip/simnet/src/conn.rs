@@ -1,4 +1,4 @@
-//! Connections: two ends, and what is on its way to each.
+//! Connections and their in-flight data.
 
 use std::collections::VecDeque;
 
@@ -6,56 +6,55 @@ use shoal_slots::Instant;
 
 use crate::host::HostId;
 
-/// A connection. Both ends know it under the same name; a name is never used twice.
+/// A connection ID, shared by both endpoints and never reused.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ConnId(pub u64);
 
-/// How a connection behaves when the network is bad.
+/// The delivery guarantees of a connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Transport {
-    /// Like TCP: everything arrives, once and in order, perhaps late.
+    /// Like TCP: every message arrives once and in order, possibly late.
     Stream,
-    /// Like datagrams within a connection: messages get lost and overtake each other.
+    /// Like datagrams within a connection: messages can be lost or reordered.
     Messages,
 }
 
-/// One of the two ends.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum End {
-    Dialler,
+    Dialer,
     Listener,
 }
 
 impl End {
     pub(crate) const fn other(self) -> Self {
         match self {
-            Self::Dialler => Self::Listener,
-            Self::Listener => Self::Dialler,
+            Self::Dialer => Self::Listener,
+            Self::Listener => Self::Dialer,
         }
     }
 }
 
-/// What one end knows and gets.
+/// The state of one endpoint.
 #[derive(Debug)]
 pub(crate) struct Side<P> {
     pub(crate) host: HostId,
     /// This end may send and receive.
     pub(crate) open: bool,
-    /// This end closed the connection, and needs not be told that it is closed.
+    /// Whether this end closed the connection, in which case it gets no close notification.
     pub(crate) closed: bool,
-    /// On its way to this end, in order (streams only; messages travel on their own).
+    /// In-flight payloads for this end. Only for streams; other messages are held in their events.
     pub(crate) incoming: VecDeque<P>,
-    /// Nothing that keeps the order arrives before this.
+    /// Earliest arrival time for the next in-order delivery.
     pub(crate) not_before: Instant,
 }
 
 #[derive(Debug)]
 pub(crate) struct Conn<P> {
-    dialler: Side<P>,
+    dialer: Side<P>,
     listener: Side<P>,
     pub(crate) port: u16,
     pub(crate) transport: Transport,
-    /// When dialling gives up.
+    /// Time at which the connection attempt fails.
     pub(crate) deadline: Instant,
 }
 
@@ -75,7 +74,7 @@ impl<P> Conn<P> {
             not_before: Instant::ORIGIN,
         };
         Self {
-            dialler: side(from),
+            dialer: side(from),
             listener: side(to),
             port,
             transport,
@@ -85,22 +84,23 @@ impl<P> Conn<P> {
 
     pub(crate) const fn side(&self, end: End) -> &Side<P> {
         match end {
-            End::Dialler => &self.dialler,
+            End::Dialer => &self.dialer,
             End::Listener => &self.listener,
         }
     }
 
     pub(crate) const fn side_mut(&mut self, end: End) -> &mut Side<P> {
         match end {
-            End::Dialler => &mut self.dialler,
+            End::Dialer => &mut self.dialer,
             End::Listener => &mut self.listener,
         }
     }
 
-    /// The end at this host. A host that dialled itself is meant as the dialler while that end is open.
+    /// Returns the endpoint at `host`. For a loopback connection, that is the dialer until it
+    /// closes.
     pub(crate) fn end_at(&self, host: HostId) -> Option<End> {
-        if self.dialler.host == host && (!self.dialler.closed || self.listener.host != host) {
-            Some(End::Dialler)
+        if self.dialer.host == host && (!self.dialer.closed || self.listener.host != host) {
+            Some(End::Dialer)
         } else if self.listener.host == host {
             Some(End::Listener)
         } else {

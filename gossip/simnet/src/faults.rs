@@ -1,28 +1,28 @@
-//! How bad the network is.
+//! Latency, loss and reordering settings.
 
 use core::time::Duration;
 
 use rand_core::Rng;
 
-/// What can go wrong with a message, apart from partitions. May be changed while the network runs.
+/// The network's faults other than partitions. They can be changed during a run.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Faults {
-    /// The shortest way from one host to another.
+    /// Minimum one-way latency.
     pub delay_min: Duration,
-    /// The longest.
+    /// Maximum one-way latency.
     pub delay_max: Duration,
-    /// How many messages in a hundred are lost (on streams: late by a retransmission).
+    /// Percentage of messages that are lost or, on streams, delayed by a retransmission.
     pub loss_percent: u8,
-    /// How many messages in a hundred may overtake the ones before them. Never on streams.
+    /// Percentage of messages that may overtake earlier ones. Does not apply to streams.
     pub reorder_percent: u8,
-    /// How late a retransmission is.
+    /// The delay that a retransmission adds.
     pub retransmit: Duration,
-    /// How long dialling a host that cannot be reached takes to fail.
+    /// Timeout for connecting to an unreachable host.
     pub dial_timeout: Duration,
 }
 
 impl Default for Faults {
-    /// A quiet local network: 100 to 500 microseconds, nothing lost.
+    /// Returns a healthy local network: 100 to 500 microseconds of latency and no loss.
     fn default() -> Self {
         Self {
             delay_min: Duration::from_micros(100),
@@ -43,7 +43,7 @@ impl Faults {
     }
 
     pub(crate) fn draw(percent: u8, rng: &mut impl Rng) -> bool {
-        // Drawn even if the answer is known, so that switching a fault on does not shift all later draws.
+        // Draw even at 0%, so that enabling a fault does not shift later random numbers.
         rng.next_u32() % 100 < u32::from(percent)
     }
 }

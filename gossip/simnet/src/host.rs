@@ -1,4 +1,4 @@
-//! Names of hosts and their addresses.
+//! Host IDs and their IP addresses.
 
 use core::fmt;
 use core::net::Ipv4Addr;
@@ -14,12 +14,12 @@ impl HostId {
         Ipv4Addr::from_bits(Self::NET | ((self.0 + 1) & Self::MASK))
     }
 
-    /// The host that has this address, if it is one of ours.
+    /// Returns the host with this IP address, or `None` if it is not a simulated address.
     #[must_use]
     pub fn from_ip(text: &str) -> Option<Self> {
         let bits = text.parse::<Ipv4Addr>().ok()?.to_bits();
-        let ours = bits & !Self::MASK == Self::NET && bits & Self::MASK != 0;
-        ours.then(|| Self((bits & Self::MASK) - 1))
+        let simulated = bits & !Self::MASK == Self::NET && bits & Self::MASK != 0;
+        simulated.then(|| Self((bits & Self::MASK) - 1))
     }
 
     const NET: u32 = 10 << 24;
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_go_both_ways() {
+    fn host_id_round_trips_through_ip() {
         for number in [0, 1, 254, 255, 65536] {
             let host = HostId(number);
             assert_eq!(HostId::from_ip(&host.to_string()), Some(host));

@@ -1,12 +1,12 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod queue;
 mod conn;
 mod faults;
 mod host;
 mod links;
 mod network;
+mod queue;
 mod table;
 
 pub use conn::{ConnId, Transport};

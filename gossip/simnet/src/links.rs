@@ -1,16 +1,15 @@
-//! The ways between hosts: which are cut, and which take longer than others.
+//! Per-direction partitions and extra latency between hosts.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::host::HostId;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
-    /// From the first nothing reaches the second.
+    /// The `(from, to)` pairs between which traffic is blocked.
     blocked: BTreeSet<(HostId, HostId)>,
-    /// From the first to the second everything takes longer by this.
+    /// The extra latency for each `(from, to)` pair.
     slow: BTreeMap<(HostId, HostId), Duration>,
 }
 
@@ -33,8 +32,7 @@ impl Links {
         self.slow.retain(|link, _| elsewhere(link));
     }
 
-    /// Whether something is cut anywhere.
-    pub(crate) fn are_cut(&self) -> bool {
+    pub(crate) fn any_blocked(&self) -> bool {
         !self.blocked.is_empty()
     }
 
@@ -42,8 +40,7 @@ impl Links {
         self.blocked.contains(&(from, to))
     }
 
-    /// How much longer than usual it takes.
-    pub(crate) fn detour(&self, from: HostId, to: HostId) -> Duration {
+    pub(crate) fn extra_latency(&self, from: HostId, to: HostId) -> Duration {
         self.slow.get(&(from, to)).copied().unwrap_or_default()
     }
 }

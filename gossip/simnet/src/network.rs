@@ -1,4 +1,4 @@
-//! The network: one queue of things to happen, ordered by time and then by cause.
+//! The simulated network, driven by a single event queue.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -8,47 +8,47 @@ use rand_pcg::Pcg64Mcg;
 use shoal_prefetch::prefetch_all;
 use shoal_slots::Instant;
 
-use crate::queue::Agenda;
 use crate::conn::{Conn, ConnId, End, Transport};
 use crate::faults::Faults;
 use crate::host::HostId;
 use crate::links::Links;
+use crate::queue::EventQueue;
 use crate::table::ConnTable;
 
-/// So many arrivals before its own a connection is fetched.
+/// Number of events ahead for which connection state is prefetched.
 const PREFETCH_AHEAD: usize = 16;
 
-/// Something that happens to a host.
+/// A network event for one host.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Arrival<P> {
-    /// A host connected.
+    /// The host accepted a connection.
     Accepted {
-        /// Who is told.
+        /// The listening host.
         host: HostId,
         /// The connection.
         conn: ConnId,
-        /// Who dialled.
+        /// The dialing host.
         from: HostId,
-        /// The port that was dialled.
+        /// The port that was dialed.
         port: u16,
     },
-    /// The connection that this host dialled is established.
+    /// The host's outbound connection is established.
     Connected {
-        /// Who is told.
+        /// The dialing host.
         host: HostId,
         /// The connection.
         conn: ConnId,
     },
-    /// It could not be made: no process listens, or the host cannot be reached.
+    /// The connection attempt failed, because the port is closed or the peer is unreachable.
     Refused {
-        /// Who is told.
+        /// The dialing host.
         host: HostId,
         /// The connection.
         conn: ConnId,
     },
     /// A message arrived.
     Delivered {
-        /// Who is told.
+        /// The receiving host.
         host: HostId,
         /// The connection.
         conn: ConnId,
@@ -57,7 +57,7 @@ pub enum Arrival<P> {
     },
     /// The other side closed the connection.
     Closed {
-        /// Who is told.
+        /// The host whose peer closed the connection.
         host: HostId,
         /// The connection.
         conn: ConnId,
@@ -65,7 +65,7 @@ pub enum Arrival<P> {
 }
 
 impl<P> Arrival<P> {
-    /// The host that it happens to.
+    /// Returns the host that receives this event.
     #[must_use]
     pub const fn host(&self) -> HostId {
         let (Self::Accepted { host, .. }
@@ -76,7 +76,7 @@ impl<P> Arrival<P> {
         *host
     }
 
-    /// The connection.
+    /// Returns the connection that this event belongs to.
     #[must_use]
     pub const fn conn(&self) -> ConnId {
         let (Self::Accepted { conn, .. }
@@ -90,9 +90,9 @@ impl<P> Arrival<P> {
 
 #[derive(Debug)]
 enum Step<P> {
-    /// The dial reaches the host.
+    /// The connection request reaches the listener.
     Dial,
-    /// The answer to it reaches the dialler.
+    /// The response to the connection request reaches the dialer.
     Answer { accepted: bool },
     /// The next message of a stream reaches an end.
     Next { to: End },
@@ -103,65 +103,66 @@ enum Step<P> {
 }
 
 impl<P> Step<P> {
-    /// Where it happens.
+    /// Returns the endpoint at which this step occurs.
     const fn end(&self) -> End {
         match self {
             Self::Dial => End::Listener,
-            Self::Answer { .. } => End::Dialler,
+            Self::Answer { .. } => End::Dialer,
             Self::Next { to } | Self::Message { to, .. } | Self::Close { to } => *to,
         }
     }
 }
 
-/// A network of hosts. `P` is what a message carries.
+/// A simulated network whose messages carry payloads of type `P`.
 #[derive(Debug)]
 pub struct Network<P> {
     rng: Pcg64Mcg,
     faults: Faults,
-    agenda: Agenda<(ConnId, Step<P>)>,
+    queue: EventQueue<(ConnId, Step<P>)>,
     conns: ConnTable<P>,
     listening: BTreeSet<(HostId, u16)>,
     links: Links,
 }
 
 impl<P> Network<P> {
-    /// A network without hosts; they come to be by listening or dialling.
+    /// Creates an empty network. Hosts exist implicitly once they listen or dial.
     #[must_use]
     pub fn new(seed: u64, faults: Faults) -> Self {
         Self {
             rng: Pcg64Mcg::seed_from_u64(seed),
             faults,
-            agenda: Agenda::new(),
+            queue: EventQueue::new(),
             conns: ConnTable::new(),
             listening: BTreeSet::new(),
             links: Links::default(),
         }
     }
 
-    /// How bad the network is, to look at and to change.
+    /// Returns the fault settings for modification.
     pub const fn faults_mut(&mut self) -> &mut Faults {
         &mut self.faults
     }
 
-    /// From now on things arrive only at multiples of this time, and all that a host gets then comes in a row.
+    /// Rounds future arrival times up to multiples of `grain`, and groups each instant's arrivals
+    /// by host.
     ///
-    /// It is for networks of hundreds of hosts: fewer orders of events are tried, but a host's state is still in the processor's
-    /// cache for its next arrival.
+    /// This speeds up networks with hundreds of hosts, because a host's state stays in the CPU
+    /// cache between its arrivals. In exchange, fewer event orders are tested.
     pub fn set_grain(&mut self, grain: Duration) {
-        self.agenda.set_grain(grain);
+        self.queue.set_grain(grain);
     }
 
-    /// The host takes connections at this port from now on.
+    /// Makes `host` accept connections on `port`.
     pub fn listen(&mut self, host: HostId, port: u16) {
         self.listening.insert((host, port));
     }
 
-    /// The host refuses connections at this port from now on. Established ones stay.
+    /// Makes `host` refuse new connections on `port`. Established connections stay open.
     pub fn unlisten(&mut self, host: HostId, port: u16) {
         self.listening.remove(&(host, port));
     }
 
-    /// Starts to connect. `from` is told how it ended.
+    /// Starts a connection. `from` later receives [`Arrival::Connected`] or [`Arrival::Refused`].
     pub fn dial(
         &mut self,
         now: Instant,
@@ -173,13 +174,12 @@ impl<P> Network<P> {
         let deadline = now + self.faults.dial_timeout;
         let conn = Conn::new(from, to, port, transport, deadline);
         let conn = self.conns.add(conn);
-        let delay = self.faults.draw_delay(&mut self.rng) + self.links.detour(from, to);
+        let delay = self.faults.draw_delay(&mut self.rng) + self.links.extra_latency(from, to);
         self.schedule(now + delay, conn, Step::Dial);
         conn
     }
 
-    /// Sends a message to the other end. On a connection that is not established, or not any more, it
-    /// vanishes.
+    /// Sends a message to the other end. The message is dropped if the connection is not open.
     pub fn send(&mut self, now: Instant, conn: ConnId, from: HostId, payload: P) {
         let Some(entry) = self.conns.get_mut(conn) else {
             return;
@@ -188,8 +188,8 @@ impl<P> Network<P> {
             return;
         };
         let (to, transport) = (end.other(), entry.transport);
-        let detour = self.links.detour(from, entry.side(to).host);
-        let delay = self.faults.draw_delay(&mut self.rng) + detour;
+        let extra_latency = self.links.extra_latency(from, entry.side(to).host);
+        let delay = self.faults.draw_delay(&mut self.rng) + extra_latency;
         let lost = Faults::draw(self.faults.loss_percent, &mut self.rng);
         let overtakes = Faults::draw(self.faults.reorder_percent, &mut self.rng);
         let side = entry.side_mut(to);
@@ -217,7 +217,7 @@ impl<P> Network<P> {
         }
     }
 
-    /// Closes this end at once; the other end is told after what was sent before.
+    /// Closes this end immediately. The other end is notified after the data already in flight.
     pub fn close(&mut self, now: Instant, conn: ConnId, host: HostId) {
         let Some(entry) = self.conns.get_mut(conn) else {
             return;
@@ -229,15 +229,15 @@ impl<P> Network<P> {
         side.open = false;
         side.closed = true;
         let to = end.other();
-        let detour = self.links.detour(host, entry.side(to).host);
-        let delay = self.faults.draw_delay(&mut self.rng) + detour;
+        let extra_latency = self.links.extra_latency(host, entry.side(to).host);
+        let delay = self.faults.draw_delay(&mut self.rng) + extra_latency;
         let side = entry.side_mut(to);
         let at = (now + delay).max(side.not_before);
         side.not_before = at;
         self.schedule(at, conn, Step::Close { to });
     }
 
-    /// The process at this host ends: its connections close and it listens to nothing any more.
+    /// Simulates a crash of `host` by closing its connections and listening ports.
     pub fn crash(&mut self, now: Instant, host: HostId) {
         self.listening.retain(|(listener, _)| *listener != host);
         for conn in self.conns.of_host(host) {
@@ -245,7 +245,7 @@ impl<P> Network<P> {
         }
     }
 
-    /// Nothing passes between this host and the others any more.
+    /// Blocks all traffic between `host` and `others`.
     pub fn isolate(&mut self, host: HostId, others: impl IntoIterator<Item = HostId>) {
         for other in others {
             if other != host {
@@ -255,13 +255,13 @@ impl<P> Network<P> {
         }
     }
 
-    /// Nothing passes between hosts of different groups any more.
+    /// Blocks all traffic between hosts in different groups.
     pub fn partition(&mut self, groups: &[&[HostId]]) {
-        for (place, group) in groups.iter().enumerate() {
+        for (index, group) in groups.iter().enumerate() {
             let others = groups
                 .iter()
                 .enumerate()
-                .filter(|(other, _)| *other != place);
+                .filter(|(other, _)| *other != index);
             for other in others.flat_map(|(_, other)| other.iter()) {
                 for host in *group {
                     self.cut(*host, *other);
@@ -270,56 +270,56 @@ impl<P> Network<P> {
         }
     }
 
-    /// Nothing passes in this direction any more.
+    /// Blocks traffic from `from` to `to`, in that direction only.
     pub fn cut(&mut self, from: HostId, to: HostId) {
         self.links.cut(from, to);
     }
 
-    /// Everything takes longer in this direction from now on.
+    /// Adds the latency `by` to traffic from `from` to `to`.
     pub fn slow_down(&mut self, from: HostId, to: HostId, by: Duration) {
         self.links.slow_down(from, to, by);
     }
 
-    /// All hosts reach each other again, equally quickly.
+    /// Removes all partitions and extra latency.
     pub fn heal(&mut self) {
         self.links.heal();
     }
 
-    /// This host reaches every host again, and every host reaches it.
+    /// Removes all partitions and extra latency that involve `host`.
     pub fn recover(&mut self, host: HostId) {
         self.links.recover(host);
     }
 
-    /// Whether some way is cut.
+    /// Returns `true` if traffic is blocked between any two hosts.
     #[must_use]
     pub fn is_cut(&self) -> bool {
-        self.links.are_cut()
+        self.links.any_blocked()
     }
 
-    /// Whether these two can talk: no way between them is cut.
+    /// Returns `true` if traffic between the two hosts is unblocked in both directions.
     #[must_use]
     pub fn joins(&self, one: HostId, other: HostId) -> bool {
         !self.links.is_blocked(one, other) && !self.links.is_blocked(other, one)
     }
 
-    /// When something happens next.
+    /// Returns the time of the next scheduled event.
     #[must_use]
     pub fn next_arrival(&self) -> Option<Instant> {
-        self.agenda.next()
+        self.queue.next()
     }
 
-    /// The next thing that has happened by now.
+    /// Returns the next arrival that is due by `now`.
     pub fn poll(&mut self, now: Instant) -> Option<Arrival<P>> {
-        while let Some((at, (conn, step))) = self.agenda.take(now) {
+        while let Some((at, (conn, step))) = self.queue.take(now) {
             self.prefetch();
-            if let Some(arrival) = self.happen(at, conn, step) {
+            if let Some(arrival) = self.process(at, conn, step) {
                 return Some(arrival);
             }
         }
         None
     }
 
-    /// Who is at the other end of a connection of this host.
+    /// Returns the host at the other end of `conn` from `host`.
     #[must_use]
     pub fn peer(&self, conn: ConnId, host: HostId) -> Option<HostId> {
         let entry = self.conns.get(conn)?;
@@ -327,27 +327,27 @@ impl<P> Network<P> {
         Some(entry.side(end.other()).host)
     }
 
-    /// How many connections are remembered, for leak checks.
+    /// Returns the number of tracked connections, for leak checks.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.conns.len()
     }
 
-    /// Of a million connections none is in the processor's cache when its turn comes.
+    /// Prefetches the connections of upcoming events, which miss the CPU cache in large networks.
     fn prefetch(&self) {
-        let Some((soon, _)) = self.agenda.behind(PREFETCH_AHEAD) else {
+        let Some((soon, _)) = self.queue.peek_nth(PREFETCH_AHEAD) else {
             return;
         };
         self.conns.get(*soon).into_iter().for_each(prefetch_all);
-        if let Some((later, _)) = self.agenda.behind(2 * PREFETCH_AHEAD) {
-            self.conns.prefetch_place(*later);
+        if let Some((later, _)) = self.queue.peek_nth(2 * PREFETCH_AHEAD) {
+            self.conns.prefetch_entry(*later);
         }
     }
 
     fn schedule(&mut self, at: Instant, conn: ConnId, step: Step<P>) {
         if let Some(entry) = self.conns.get(conn) {
             let host = entry.side(step.end()).host;
-            self.agenda.add(at, host, (conn, step));
+            self.queue.add(at, host, (conn, step));
         }
     }
 
@@ -356,7 +356,7 @@ impl<P> Network<P> {
         self.links.is_blocked(from, to)
     }
 
-    fn happen(&mut self, at: Instant, conn: ConnId, step: Step<P>) -> Option<Arrival<P>> {
+    fn process(&mut self, at: Instant, conn: ConnId, step: Step<P>) -> Option<Arrival<P>> {
         match step {
             Step::Dial => self.dial_arrives(at, conn),
             Step::Answer { accepted } => self.answer_arrives(at, conn, accepted),
@@ -380,32 +380,29 @@ impl<P> Network<P> {
         if self.is_blocked(entry, End::Listener) {
             return self.dial_again(at, conn);
         }
-        let (listener, dialler) = (
-            entry.side(End::Listener).host,
-            entry.side(End::Dialler).host,
-        );
+        let (listener, dialer) = (entry.side(End::Listener).host, entry.side(End::Dialer).host);
         let port = entry.port;
         let accepted = self.listening.contains(&(listener, port));
-        let detour = self.links.detour(listener, dialler);
-        let back = at + self.faults.draw_delay(&mut self.rng) + detour;
+        let extra_latency = self.links.extra_latency(listener, dialer);
+        let back = at + self.faults.draw_delay(&mut self.rng) + extra_latency;
         self.schedule(back, conn, Step::Answer { accepted });
         if !accepted {
             return None;
         }
         let side = self.conns.get_mut(conn)?.side_mut(End::Listener);
         side.open = true;
-        // Nothing overtakes the answer.
-        let reply = self.conns.get_mut(conn)?.side_mut(End::Dialler);
+        // Data must not overtake the response to the connection request.
+        let reply = self.conns.get_mut(conn)?.side_mut(End::Dialer);
         reply.not_before = back;
         Some(Arrival::Accepted {
             host: listener,
             conn,
-            from: dialler,
+            from: dialer,
             port,
         })
     }
 
-    /// No host answers: dial again, until it is too late.
+    /// Retries a blocked connection request until its deadline.
     fn dial_again(&mut self, at: Instant, conn: ConnId) -> Option<Arrival<P>> {
         let entry = self.conns.get(conn)?;
         let again = at + self.faults.retransmit.max(Duration::from_millis(1));
@@ -413,7 +410,7 @@ impl<P> Network<P> {
             self.schedule(again, conn, Step::Dial);
             return None;
         }
-        let side = entry.side(End::Dialler);
+        let side = entry.side(End::Dialer);
         let (host, closed) = (side.host, side.closed);
         self.conns.remove(conn);
         (!closed).then_some(Arrival::Refused { host, conn })
@@ -421,11 +418,11 @@ impl<P> Network<P> {
 
     fn answer_arrives(&mut self, at: Instant, conn: ConnId, accepted: bool) -> Option<Arrival<P>> {
         let entry = self.conns.get(conn)?;
-        if self.is_blocked(entry, End::Dialler) {
+        if self.is_blocked(entry, End::Dialer) {
             self.schedule_later(at, conn, Step::Answer { accepted });
             return None;
         }
-        let side = entry.side(End::Dialler);
+        let side = entry.side(End::Dialer);
         let (host, closed) = (side.host, side.closed);
         if !accepted {
             self.conns.remove(conn);
@@ -434,7 +431,7 @@ impl<P> Network<P> {
         if closed {
             return None;
         }
-        self.conns.get_mut(conn)?.side_mut(End::Dialler).open = true;
+        self.conns.get_mut(conn)?.side_mut(End::Dialer).open = true;
         Some(Arrival::Connected { host, conn })
     }
 
@@ -460,11 +457,11 @@ impl<P> Network<P> {
             return None;
         }
         let side = entry.side(to);
-        // A dialler is told even if the answer to its dial is still on its way.
-        let told = side.open || (to == End::Dialler && !side.closed);
+        // Notify the dialer even if the response to its connection request is still in flight.
+        let notify = side.open || (to == End::Dialer && !side.closed);
         let host = side.host;
         self.conns.remove(conn);
-        told.then_some(Arrival::Closed { host, conn })
+        notify.then_some(Arrival::Closed { host, conn })
     }
 
     fn schedule_later(&mut self, at: Instant, conn: ConnId, step: Step<P>) {

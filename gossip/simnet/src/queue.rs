@@ -1,4 +1,4 @@
-//! What is going to happen, ordered by time and then by cause.
+//! The event queue, ordered by time and then by insertion.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -7,25 +7,26 @@ use shoal_slots::Instant;
 
 use crate::host::HostId;
 
-/// See the module. `T` happens to a host.
+/// A queue of events of type `T`, each addressed to a host.
 #[derive(Debug)]
-pub(crate) struct Agenda<T> {
-    moments: BTreeMap<Instant, Moment<T>>,
-    /// Times are multiples of so many microseconds, and each host has its turn at a time. Zero: neither.
+pub(crate) struct EventQueue<T> {
+    batches: BTreeMap<Instant, Batch<T>>,
+    /// Time granularity in microseconds. If nonzero, times are rounded up to a multiple of it, and
+    /// simultaneous events are grouped by host.
     grain: u64,
 }
 
-/// All that happens at one time. Never empty.
+/// All events due at one instant. Never empty.
 #[derive(Debug)]
-struct Moment<T> {
-    things: VecDeque<(HostId, T)>,
+struct Batch<T> {
+    events: VecDeque<(HostId, T)>,
     has_begun: bool,
 }
 
-impl<T> Agenda<T> {
+impl<T> EventQueue<T> {
     pub(crate) const fn new() -> Self {
         Self {
-            moments: BTreeMap::new(),
+            batches: BTreeMap::new(),
             grain: 0,
         }
     }
@@ -34,42 +35,42 @@ impl<T> Agenda<T> {
         self.grain = u64::try_from(grain.as_micros()).unwrap_or(u64::MAX);
     }
 
-    pub(crate) fn add(&mut self, at: Instant, host: HostId, thing: T) {
+    pub(crate) fn add(&mut self, at: Instant, host: HostId, event: T) {
         let at = match at.as_micros().checked_next_multiple_of(self.grain) {
             Some(micros) => Instant::from_micros(micros),
             None => at,
         };
-        let moment = self.moments.entry(at).or_insert_with(|| Moment {
-            things: VecDeque::new(),
+        let batch = self.batches.entry(at).or_insert_with(|| Batch {
+            events: VecDeque::new(),
             has_begun: false,
         });
-        moment.things.push_back((host, thing));
+        batch.events.push_back((host, event));
     }
 
     pub(crate) fn next(&self) -> Option<Instant> {
-        self.moments.first_key_value().map(|(at, _)| *at)
+        self.batches.first_key_value().map(|(at, _)| *at)
     }
 
-    /// What happens at the same time as the next thing, so many places behind it.
-    pub(crate) fn behind(&self, places: usize) -> Option<&T> {
-        let (_, moment) = self.moments.first_key_value()?;
-        moment.things.get(places).map(|(_, thing)| thing)
+    /// Returns the event `n` positions after the next one, if it is due at the same instant.
+    pub(crate) fn peek_nth(&self, n: usize) -> Option<&T> {
+        let (_, batch) = self.batches.first_key_value()?;
+        batch.events.get(n).map(|(_, event)| event)
     }
 
-    /// The next thing that has happened by now, and when.
+    /// Removes and returns the next event that is due by `now`, with its time.
     pub(crate) fn take(&mut self, now: Instant) -> Option<(Instant, T)> {
-        let mut first = self.moments.first_entry().filter(|it| *it.key() <= now)?;
-        let (at, moment) = (*first.key(), first.get_mut());
-        if !core::mem::replace(&mut moment.has_begun, true) && self.grain > 0 {
-            // Stable: each host keeps the order of its causes.
-            let things = moment.things.make_contiguous();
-            things.sort_by_key(|(host, _)| *host);
+        let mut first = self.batches.first_entry().filter(|it| *it.key() <= now)?;
+        let (at, batch) = (*first.key(), first.get_mut());
+        if !core::mem::replace(&mut batch.has_begun, true) && self.grain > 0 {
+            // The sort is stable, so each host's events keep their insertion order.
+            let events = batch.events.make_contiguous();
+            events.sort_by_key(|(host, _)| *host);
         }
-        let (_, thing) = moment.things.pop_front()?;
-        if moment.things.is_empty() {
+        let (_, event) = batch.events.pop_front()?;
+        if batch.events.is_empty() {
             first.remove();
         }
-        Some((at, thing))
+        Some((at, event))
     }
 }
 
@@ -78,23 +79,23 @@ mod tests {
     use super::*;
 
     fn order(grain: u64) -> Vec<(u64, char)> {
-        let mut agenda = Agenda::new();
-        agenda.set_grain(Duration::from_micros(grain));
+        let mut queue = EventQueue::new();
+        queue.set_grain(Duration::from_micros(grain));
         for (at, host, name) in [(7, 2, 'a'), (7, 1, 'b'), (3, 2, 'c'), (11, 0, 'd')] {
-            agenda.add(Instant::from_micros(at), HostId(host), name);
+            queue.add(Instant::from_micros(at), HostId(host), name);
         }
-        assert_eq!(agenda.take(Instant::from_micros(2)), None);
-        let all = core::iter::from_fn(|| agenda.take(Instant::from_micros(20)));
+        assert_eq!(queue.take(Instant::from_micros(2)), None);
+        let all = core::iter::from_fn(|| queue.take(Instant::from_micros(20)));
         all.map(|(at, name)| (at.as_micros(), name)).collect()
     }
 
     #[test]
-    fn things_happen_by_time_and_then_by_cause() {
+    fn events_are_ordered_by_time_then_insertion() {
         assert_eq!(order(0), [(3, 'c'), (7, 'a'), (7, 'b'), (11, 'd')]);
     }
 
     #[test]
-    fn with_a_grain_each_host_has_its_turn() {
+    fn granularity_groups_events_by_host() {
         assert_eq!(order(10), [(10, 'b'), (10, 'a'), (10, 'c'), (20, 'd')]);
     }
 }

@@ -1,4 +1,4 @@
-//! All connections, found by their name at once: names are given in order and never again, so they are places in a list.
+//! The connection table. IDs are sequential and never reused, so they index a vector.
 
 use std::collections::BTreeMap;
 
@@ -7,12 +7,11 @@ use shoal_prefetch::prefetch;
 use crate::conn::{Conn, ConnId, End};
 use crate::host::HostId;
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct ConnTable<P> {
-    /// By name. A pointer stays of each that is gone.
+    /// Indexed by ID. A closed connection leaves a pointer-sized `None`.
     conns: Vec<Option<Box<Conn<P>>>>,
-    /// Those that are gone stay until their list is full.
+    /// Each host's connections. Stale IDs are removed only when a list reaches its capacity.
     of_host: BTreeMap<HostId, Vec<ConnId>>,
     count: usize,
 }
@@ -26,15 +25,14 @@ impl<P> ConnTable<P> {
         }
     }
 
-    /// Adds a connection; its name.
     pub(crate) fn add(&mut self, conn: Conn<P>) -> ConnId {
         let id = ConnId(self.conns.len() as u64);
-        let hosts = [End::Dialler, End::Listener].map(|end| conn.side(end).host);
+        let hosts = [End::Dialer, End::Listener].map(|end| conn.side(end).host);
         self.conns.push(Some(Box::new(conn)));
         for host in hosts {
             let list = self.of_host.entry(host).or_default();
             if list.len() == list.capacity() {
-                list.retain(|id| place(*id).is_some_and(|place| self.conns[place].is_some()));
+                list.retain(|id| index(*id).is_some_and(|index| self.conns[index].is_some()));
                 list.reserve(list.len());
             }
             // A host may dial itself.
@@ -47,24 +45,24 @@ impl<P> ConnTable<P> {
     }
 
     pub(crate) fn get(&self, id: ConnId) -> Option<&Conn<P>> {
-        self.conns.get(place(id)?)?.as_deref()
+        self.conns.get(index(id)?)?.as_deref()
     }
 
-    /// Fetches the pointer to a connection.
-    pub(crate) fn prefetch_place(&self, id: ConnId) {
-        prefetch(self.conns.as_ptr().wrapping_add(place(id).unwrap_or(0)));
+    /// Prefetches the table entry that points to a connection.
+    pub(crate) fn prefetch_entry(&self, id: ConnId) {
+        prefetch(self.conns.as_ptr().wrapping_add(index(id).unwrap_or(0)));
     }
 
     pub(crate) fn get_mut(&mut self, id: ConnId) -> Option<&mut Conn<P>> {
-        self.conns.get_mut(place(id)?)?.as_deref_mut()
+        self.conns.get_mut(index(id)?)?.as_deref_mut()
     }
 
     pub(crate) fn remove(&mut self, id: ConnId) {
-        let entry = place(id).and_then(|place| self.conns.get_mut(place));
+        let entry = index(id).and_then(|index| self.conns.get_mut(index));
         self.count -= usize::from(entry.and_then(Option::take).is_some());
     }
 
-    /// Those that begin or end at a host, the oldest first.
+    /// Returns the connections with an endpoint at `host`, oldest first.
     pub(crate) fn of_host(&self, host: HostId) -> Vec<ConnId> {
         let conns = self.of_host.get(&host);
         let conns = conns.into_iter().flatten().copied();
@@ -76,6 +74,6 @@ impl<P> ConnTable<P> {
     }
 }
 
-fn place(id: ConnId) -> Option<usize> {
+fn index(id: ConnId) -> Option<usize> {
     usize::try_from(id.0).ok()
 }

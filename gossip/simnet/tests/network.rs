@@ -1,4 +1,4 @@
-//! What the network promises: order, loss, partitions, and the same run for the same seed.
+//! Tests of ordering, loss, partitions and determinism.
 
 use core::time::Duration;
 
@@ -17,7 +17,7 @@ fn lossy() -> Faults {
     }
 }
 
-/// Runs until nothing happens any more or the time is over.
+/// Returns all arrivals up to `until`.
 fn drain(net: &mut Network<u32>, until: Instant) -> Vec<(Instant, Arrival<u32>)> {
     let mut seen = Vec::new();
     while let Some(at) = net.next_arrival().filter(|&at| at <= until) {
@@ -51,7 +51,7 @@ fn payloads(seen: &[(Instant, Arrival<u32>)]) -> Vec<u32> {
 }
 
 #[test]
-fn a_stream_delivers_everything_once_and_in_order() {
+fn lossy_stream_delivers_once_and_in_order() {
     for seed in 0..50 {
         let mut net = Network::new(seed, lossy());
         let conn = connect(&mut net, Transport::Stream);
@@ -67,7 +67,7 @@ fn a_stream_delivers_everything_once_and_in_order() {
 }
 
 #[test]
-fn messages_get_lost_and_overtake_each_other() {
+fn lossy_message_transport_drops_and_reorders() {
     let mut net = Network::new(7, lossy());
     let conn = connect(&mut net, Transport::Messages);
     for n in 0..1000 {
@@ -79,7 +79,7 @@ fn messages_get_lost_and_overtake_each_other() {
 }
 
 #[test]
-fn a_partition_holds_streams_and_eats_messages() {
+fn partition_delays_streams_and_drops_messages() {
     for (transport, expected) in [
         (Transport::Stream, vec![1, 2, 3]),
         (Transport::Messages, vec![3]),
@@ -97,7 +97,7 @@ fn a_partition_holds_streams_and_eats_messages() {
 }
 
 #[test]
-fn a_dial_is_refused_by_a_closed_port_at_once_and_by_a_partition_late() {
+fn dial_fails_fast_on_closed_port_and_times_out_in_partition() {
     let mut net: Network<u32> = Network::new(1, Faults::default());
     let conn = net.dial(Instant::ORIGIN, A, B, 1, Transport::Stream);
     let seen = drain(&mut net, seconds(1));
@@ -115,7 +115,7 @@ fn a_dial_is_refused_by_a_closed_port_at_once_and_by_a_partition_late() {
 }
 
 #[test]
-fn a_crash_closes_and_refuses() {
+fn crash_closes_connections_and_refuses_new_ones() {
     let mut net = Network::new(1, Faults::default());
     let conn = connect(&mut net, Transport::Stream);
     net.send(seconds(2), conn, B, 9);
@@ -135,7 +135,7 @@ fn a_crash_closes_and_refuses() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_run() {
+fn same_seed_reproduces_run() {
     let run = |seed| {
         let mut net = Network::new(seed, lossy());
         let conn = connect(&mut net, Transport::Messages);
@@ -149,7 +149,7 @@ fn the_same_seed_gives_the_same_run() {
 }
 
 #[test]
-fn a_slow_way_is_slow_in_one_direction_until_it_is_healed() {
+fn slow_down_delays_one_direction_until_healed() {
     let mut net = Network::new(3, Faults::default());
     let conn = connect(&mut net, Transport::Messages);
     net.slow_down(A, B, Duration::from_secs(1));
