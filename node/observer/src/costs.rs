@@ -1,4 +1,4 @@
-//! Commands and keys that cost the most, of all nodes.
+//! Slow commands, large commands and hot keys, aggregated over all nodes.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +8,12 @@ use shoal_slots::NodeId;
 use crate::message::{Command, Commands, HotKey};
 use crate::question::CLIENT_NAME;
 
-/// So many of each kind are shown.
+/// Maximum number of rows in each list.
 const ROWS_MAX: usize = 30;
-/// So much of a command or key is.
+/// Maximum displayed length of a command or key.
 const TEXT_MAX: usize = 160;
 
-/// What kind of list a command stands in.
+/// The command log that an entry comes from.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum List {
     Slow,
@@ -21,7 +21,7 @@ pub(crate) enum List {
     LargeReplies,
 }
 
-/// See the module.
+/// The latest command logs and hot keys of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Costs {
     commands: BTreeMap<(NodeId, List), Vec<Command>>,
@@ -30,11 +30,12 @@ pub(crate) struct Costs {
 }
 
 impl Costs {
-    /// Takes the answer to SLOWLOG or COMMANDLOG: `[[id, seconds, cost, [argument, …], client address, client name], …]`.
-    pub(crate) fn take_commands(&mut self, node: NodeId, list: List, reply: &Frame) {
+    /// Records a SLOWLOG or COMMANDLOG reply: `[[id, seconds, cost, [argument, …], client address,
+    /// client name], …]`.
+    pub(crate) fn record_commands(&mut self, node: NodeId, list: List, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default().iter().take(ROWS_MAX);
         let commands = rows.filter_map(|row| {
-            let [_, at, cost, words, client @ ..] = row.as_items()? else {
+            let [_, at, cost, args, client @ ..] = row.as_items()? else {
                 return None;
             };
             if client.get(1).and_then(Frame::as_bytes) == Some(CLIENT_NAME.as_bytes()) {
@@ -44,7 +45,7 @@ impl Costs {
                 at: u64::try_from(at.as_integer()?).ok()?.saturating_mul(1000),
                 node: node.to_string(),
                 cost: u64::try_from(cost.as_integer()?).ok()?,
-                text: line(words.as_items()?),
+                text: line(args.as_items()?),
             })
         });
         let commands: Vec<Command> = commands.collect();
@@ -52,8 +53,8 @@ impl Costs {
         self.changed |= old.unwrap_or_default() != commands;
     }
 
-    /// Takes the answer to HOTKEYS: `[{key: …, db: 0, qps: 240}, …]`.
-    pub(crate) fn take_hot_keys(&mut self, node: NodeId, reply: &Frame) {
+    /// Records a HOTKEYS reply: `[{key: …, db: 0, qps: 240}, …]`.
+    pub(crate) fn record_hot_keys(&mut self, node: NodeId, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default().iter().take(ROWS_MAX);
         let keys = rows.filter_map(|row| {
             let field = |wanted: &[u8]| {
@@ -72,7 +73,7 @@ impl Costs {
         self.changed |= old.unwrap_or_default() != keys;
     }
 
-    /// The lists, if they have changed.
+    /// Returns the lists if they changed since the last call.
     pub(crate) fn take_changed(&mut self, at: u64) -> Option<Commands> {
         core::mem::take(&mut self.changed).then(|| self.message(at))
     }
@@ -97,21 +98,21 @@ impl Costs {
         }
     }
 
-    /// Nodes that are members no more have nothing to say.
+    /// Drops the entries of a node that left the cluster.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.commands.retain(|(owner, _), _| *owner != node);
         self.hot_keys.remove(&node);
     }
 }
 
-/// The beginning of a command.
-fn line(words: &[Frame]) -> String {
+/// Formats a command's arguments, truncated to `TEXT_MAX` characters.
+fn line(args: &[Frame]) -> String {
     let mut line = String::new();
-    for word in words.iter().filter_map(Frame::as_bytes) {
+    for arg in args.iter().filter_map(Frame::as_bytes) {
         if !line.is_empty() {
             line.push(' ');
         }
-        line.push_str(&text(word));
+        line.push_str(&text(arg));
         if line.len() >= TEXT_MAX {
             break;
         }
@@ -122,14 +123,15 @@ fn line(words: &[Frame]) -> String {
     }
 }
 
-/// Bytes as a person can read them: what is no text is escaped as `\x00`.
+/// Formats up to `TEXT_MAX` bytes, escaping control characters and invalid UTF-8 as `\xNN`.
 fn text(bytes: &[u8]) -> String {
     let mut text = String::new();
     for chunk in bytes.get(..TEXT_MAX).unwrap_or(bytes).utf8_chunks() {
         for char in chunk.valid().chars() {
-            match char.is_control() {
-                true => text.push_str(&format!("\\x{:02x}", u32::from(char))),
-                false => text.push(char),
+            if char.is_control() {
+                text.push_str(&format!("\\x{:02x}", u32::from(char)));
+            } else {
+                text.push(char);
             }
         }
         for byte in chunk.invalid() {
@@ -144,34 +146,34 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_become_readable() {
+    fn text_escapes_and_truncates_bytes() {
         assert_eq!(text("käse\0\n\u{7f}".as_bytes()), "käse\\x00\\x0a\\x7f");
         assert_eq!(text(b"a\xffb"), "a\\xffb");
         assert_eq!(text(&[b'x'; 1000]).len(), TEXT_MAX);
     }
 
     #[test]
-    fn lists_are_of_all_nodes_and_the_newest_first() {
+    fn slow_log_merges_nodes_newest_first() {
         let row_of = |client: &'static str, at| {
-            let words = Frame::array([Frame::bulk("GET"), Frame::bulk("k")]);
+            let args = Frame::array([Frame::bulk("GET"), Frame::bulk("k")]);
             let client = [Frame::bulk("10.0.0.9:5000"), Frame::bulk(client)];
             let numbers = [1, at, 70].map(Frame::Integer);
-            Frame::array(numbers.into_iter().chain([words]).chain(client))
+            Frame::array(numbers.into_iter().chain([args]).chain(client))
         };
         let row = |at| row_of("", at);
         let [one, two] = [b'1', b'2'].map(|digit| NodeId::parse(&[digit; 40]).unwrap());
         let mut costs = Costs::default();
-        costs.take_commands(
+        costs.record_commands(
             one,
             List::Slow,
             &Frame::array([row(8), row_of(CLIENT_NAME, 7), row(3)]),
         );
-        costs.take_commands(two, List::Slow, &Frame::array([row(5)]));
+        costs.record_commands(two, List::Slow, &Frame::array([row(5)]));
         let commands = costs.take_changed(9).unwrap();
         let times: Vec<u64> = commands.slow.iter().map(|row| row.at).collect();
         assert_eq!(times, [8000, 5000, 3000]);
         assert_eq!(commands.slow[0].text, "GET k");
-        costs.take_commands(two, List::Slow, &Frame::array([row(5)]));
+        costs.record_commands(two, List::Slow, &Frame::array([row(5)]));
         assert_eq!(costs.take_changed(9), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What nodes of Shoal remember of elections: the answer to `CLUSTER EVENTS`.
+//! Parsing of `CLUSTER EVENTS`, a Shoal node's record of failure detection and elections.
 
 use shoal_resp::Frame;
 use shoal_slots::NodeId;
@@ -6,12 +6,12 @@ use shoal_slots::NodeId;
 use crate::message::Kind;
 use crate::timeline::Timeline;
 
-/// What happened more than an hour ago is for the logs.
+/// Age in milliseconds above which events are ignored.
 const AGE_MAX: u64 = 3_600_000;
 
-/// Takes `[[id, milliseconds, name, [node, …], text], …]`, and returns the last id. `ahead` is how many microseconds the clock of the
-/// node is ahead of ours.
-pub(crate) fn take(
+/// Adds the entries of `[[id, milliseconds, name, [node, …], text], …]` to the timeline, and
+/// returns the last ID. `ahead` is the node's clock offset from the observer in microseconds.
+pub(crate) fn record(
     timeline: &mut Timeline,
     (by, ahead): (NodeId, i64),
     now: u64,
@@ -40,12 +40,12 @@ pub(crate) fn take(
             (b"trusted", [node]) => timeline.trusted(at, *node, by),
             (b"failed", [node]) => timeline.failed(at, *node),
             (b"recovered", [node]) => timeline.recovered(at, *node),
-            (b"stands", _) => timeline.tell(at, Kind::Stands, &[by], String::new()),
+            (b"stands", _) => timeline.emit(at, Kind::Stands, &[by], String::new()),
             (b"voted", [candidate]) => {
-                timeline.tell(at, Kind::Voted, &[by, *candidate], String::new());
+                timeline.emit(at, Kind::Voted, &[by, *candidate], String::new());
             }
             (b"promoted", _) => timeline.promoted(at, by),
-            (_, _) => timeline.tell(at, Kind::Noted, &[by], text),
+            (_, _) => timeline.emit(at, Kind::Noted, &[by], text),
         }
     }
     last

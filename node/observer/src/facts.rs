@@ -1,8 +1,8 @@
-//! What a node says about itself in `INFO`.
+//! The fields of a node's `INFO` reply that the observer uses.
 
 use crate::Info;
 
-/// What is asked for: the sections that cost nothing to make.
+/// The INFO sections to request, all of which are cheap to produce.
 pub(crate) const SECTIONS: [&str; 7] = [
     "server",
     "clients",
@@ -13,41 +13,41 @@ pub(crate) const SECTIONS: [&str; 7] = [
     "keyspace",
 ];
 
-/// How much is kept of a version.
+/// Maximum stored length of a version string.
 const VERSION_MAX: usize = 32;
 
-/// The fields that are used. What a server does not tell stays empty.
+/// Selected INFO fields. A field that the server omits keeps its default.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Facts {
-    /// `redis`, `valkey` or `shoal`, and its version.
+pub(crate) struct NodeInfo {
+    /// `redis`, `valkey` or `shoal`, followed by the version.
     pub(crate) server: Option<String>,
-    /// Its clock, in microseconds since 1970.
+    /// The server's clock, as Unix time in microseconds.
     pub(crate) clock: Option<u64>,
     pub(crate) clients: Option<u64>,
     pub(crate) clients_max: Option<u64>,
     pub(crate) memory: Option<u64>,
-    /// No limit is none.
+    /// `maxmemory`, or `None` if there is no limit.
     pub(crate) memory_max: Option<u64>,
-    /// Whether it deletes keys when the limit is reached, and takes writes all the same.
+    /// Whether the server evicts keys at `maxmemory` instead of rejecting writes.
     pub(crate) evicts: bool,
     pub(crate) loading: bool,
     pub(crate) snapshot_failed: bool,
-    pub(crate) log_failed: bool,
-    /// Commands since it was started.
+    pub(crate) aof_failed: bool,
+    /// Commands processed since startup.
     pub(crate) commands: Option<u64>,
-    /// Bytes from clients since it was started.
+    /// Bytes received from clients since startup.
     pub(crate) input: Option<u64>,
-    /// Bytes to clients since it was started.
+    /// Bytes sent to clients since startup.
     pub(crate) output: Option<u64>,
-    /// In all databases.
+    /// Number of keys in all databases.
     pub(crate) keys: u64,
-    /// Whether the link to its primary stands; a primary has none.
-    pub(crate) follows: Option<bool>,
-    /// How much of the stream of its shard it has.
+    /// Whether the replication link is up; `None` on a primary.
+    pub(crate) link_up: Option<bool>,
+    /// The replication offset.
     pub(crate) offset: Option<u64>,
 }
 
-impl Facts {
+impl NodeInfo {
     /// Extracts the fields from a reply to `INFO`.
     pub(crate) fn read(info: &Info) -> Self {
         // Shoal and Valkey also report a `redis_version`.
@@ -67,13 +67,13 @@ impl Facts {
             evicts: is_not("maxmemory_policy", "noeviction"),
             loading: info.get("loading") == Some("1"),
             snapshot_failed: is_not("rdb_last_bgsave_status", "ok"),
-            log_failed: is_not("aof_last_write_status", "ok")
+            aof_failed: is_not("aof_last_write_status", "ok")
                 || is_not("aof_last_bgrewrite_status", "ok"),
             commands: info.number("total_commands_processed"),
             input: info.number("total_net_input_bytes"),
             output: info.number("total_net_output_bytes"),
             keys: keys.fold(0, u64::saturating_add),
-            follows: info.get("master_link_status").map(|link| link == "up"),
+            link_up: info.get("master_link_status").map(|link| link == "up"),
             offset: info.number("master_repl_offset"),
         }
     }
@@ -85,14 +85,14 @@ mod tests {
     use crate::replies::{REDIS_7, REDIS_8, SHOAL, VALKEY_9};
 
     #[test]
-    fn every_family_tells_the_same() {
+    fn info_parses_for_redis_valkey_and_shoal() {
         for (family, server, replica_offset) in [
             (&REDIS_7, "redis 7.0.15", 5),
             (&REDIS_8, "redis 8.2.3", 5),
             (&VALKEY_9, "valkey 9.1.2", 5),
             (&SHOAL, "shoal 0.1.0", 5),
         ] {
-            let primary = Facts::read(&Info::new(family.primary));
+            let primary = NodeInfo::read(&Info::new(family.primary));
             assert_eq!(primary.server.as_deref(), Some(server));
             assert_eq!(primary.clients_max, Some(10_000), "{server}");
             assert_eq!((primary.memory_max, primary.evicts), (None, false));
@@ -100,17 +100,17 @@ mod tests {
             assert!(primary.clock > Some(1 << 50), "{server}");
             assert!(primary.commands > Some(10), "{server}");
             assert!(primary.input > Some(100) && primary.output > Some(100));
-            assert!(!primary.loading && !primary.snapshot_failed && !primary.log_failed);
-            assert_eq!(primary.follows, None, "{server}");
-            let replica = Facts::read(&Info::new(family.replica));
-            assert_eq!(replica.follows, Some(true), "{server}");
+            assert!(!primary.loading && !primary.snapshot_failed && !primary.aof_failed);
+            assert_eq!(primary.link_up, None, "{server}");
+            let replica = NodeInfo::read(&Info::new(family.replica));
+            assert_eq!(replica.link_up, Some(true), "{server}");
             assert!(replica.offset > Some(replica_offset), "{server}");
         }
     }
 
     #[test]
-    fn keys_are_those_of_all_databases() {
+    fn key_count_sums_all_databases() {
         let info = Info::new("db0:keys=3,expires=0\r\ndb12:keys=4\r\ndbx:keys=9\r\n");
-        assert_eq!(Facts::read(&info).keys, 7);
+        assert_eq!(NodeInfo::read(&info).keys, 7);
     }
 }

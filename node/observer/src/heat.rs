@@ -1,4 +1,4 @@
-//! How slots are used: a walk over all of them, a few at a time, so that no node has much to do at once.
+//! Per-slot key counts and CPU load. Slots are scanned in small batches to limit the load on nodes.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,38 +7,37 @@ use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, SLOT_COUNT, Slot};
 
 use crate::message;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::question::Topic;
 
-/// So many slots are asked for at once, of servers that answer for many.
+/// Maximum number of slots per `CLUSTER SLOT-STATS` query.
 const STATS_MAX: u16 = 256;
-/// And of those that are asked for each.
+/// Maximum number of `CLUSTER COUNTKEYSINSLOT` queries per request.
 const COUNTS_MAX: u16 = 128;
-/// One group of the picture.
+/// Number of slots per heat map cell.
 const GROUP: usize = 64;
-/// Each slot takes so long: a walk over all takes 16 seconds.
+/// Time budget per slot, so that a full scan takes about 16 seconds.
 const PACE: Duration = Duration::from_millis(1);
-/// Ranges may be short.
+/// Minimum delay between batches, which matters for short slot ranges.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 
-/// What is known of a slot.
 #[derive(Clone, Copy, Debug, Default)]
-struct Use {
+struct SlotUsage {
     keys: u64,
-    /// Microseconds of CPU since the counter began, and when that was so.
+    /// The slot's cumulative CPU time in microseconds, and when it was sampled.
     cpu: Option<(u64, Instant)>,
-    /// Microseconds of CPU a second.
+    /// CPU microseconds per second.
     load: f64,
 }
 
-/// See the module.
+/// The slot statistics and the position of the scan.
 #[derive(Debug)]
 pub(crate) struct Heat {
-    slots: Vec<Use>,
-    /// The next slot to ask for.
+    slots: Vec<SlotUsage>,
+    /// The next slot to query.
     next: u16,
     pub(crate) due: Instant,
-    /// Nodes that count keys only.
+    /// Nodes without `CLUSTER SLOT-STATS`, which only provide key counts.
     plain: BTreeSet<NodeId>,
     counts_load: bool,
     known: bool,
@@ -48,7 +47,7 @@ pub(crate) struct Heat {
 impl Heat {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
-            slots: vec![Use::default(); usize::from(SLOT_COUNT)],
+            slots: vec![SlotUsage::default(); usize::from(SLOT_COUNT)],
             next: 0,
             due: now,
             plain: BTreeSet::new(),
@@ -58,13 +57,17 @@ impl Heat {
         }
     }
 
-    /// Whom to ask for which slots.
-    pub(crate) fn step(&mut self, now: Instant, picture: &Picture) -> Option<(NodeId, Vec<Topic>)> {
+    /// Advances the scan, and returns the node to query and its queries.
+    pub(crate) fn step(
+        &mut self,
+        now: Instant,
+        picture: &ClusterView,
+    ) -> Option<(NodeId, Vec<Topic>)> {
         let ranges = picture.owners().flat_map(|line| {
             let ranges = line.slots.ranges();
             ranges.map(|range| (range.end().get(), range.start().get(), line.id))
         });
-        // By their ends: the first one that does not lie behind us.
+        // Key the ranges by their last slot, to find the first one that is not fully scanned.
         let ranges: BTreeMap<u16, (u16, NodeId)> = ranges
             .map(|(end, start, node)| (end, (start, node)))
             .collect();
@@ -79,21 +82,23 @@ impl Heat {
         let last = (*end).min(first + (most - 1));
         self.next = last + 1;
         self.due = now + (PACE * u32::from(last - first + 1)).max(PAUSE_MIN);
-        let topics = match plain {
-            true => (first..=last).map(Topic::KeysInSlot).collect(),
-            false => vec![Topic::SlotStats(first, last)],
+        let topics = if plain {
+            (first..=last).map(Topic::KeysInSlot).collect()
+        } else {
+            vec![Topic::SlotStats(first, last)]
         };
         Some((*node, topics))
     }
 
-    /// A node does not know the command: it is asked again from this slot on, for one after the other.
+    /// Falls back to per-slot key counts for a node that rejected `CLUSTER SLOT-STATS`, and rewinds
+    /// the scan to `first`.
     pub(crate) fn refuse_stats(&mut self, node: NodeId, first: u16) {
         self.plain.insert(node);
         self.next = first;
     }
 
-    /// Takes the answer to `CLUSTER SLOT-STATS`: `[[slot, {key-count: 3, cpu-usec: 7, …}], …]`.
-    pub(crate) fn take_stats(&mut self, now: Instant, reply: &Frame) {
+    /// Records a `CLUSTER SLOT-STATS` reply: `[[slot, {key-count: 3, cpu-usec: 7, …}], …]`.
+    pub(crate) fn record_stats(&mut self, now: Instant, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default();
         for row in rows {
             let Some([slot, fields, ..]) = row.as_items() else {
@@ -126,8 +131,8 @@ impl Heat {
         self.changed = true;
     }
 
-    /// Takes the answer to `CLUSTER COUNTKEYSINSLOT`.
-    pub(crate) fn take_count(&mut self, slot: u16, reply: &Frame) {
+    /// Records a `CLUSTER COUNTKEYSINSLOT` reply.
+    pub(crate) fn record_count(&mut self, slot: u16, reply: &Frame) {
         let keys = reply.as_integer().and_then(|keys| u64::try_from(keys).ok());
         let slot = Slot::new(slot).map(|slot| usize::from(slot.get()));
         let entry = slot.and_then(|slot| self.slots.get_mut(slot));
@@ -137,17 +142,17 @@ impl Heat {
         }
     }
 
-    /// The picture, if it has changed.
+    /// Returns the heat map if it changed since the last call.
     pub(crate) fn take_changed(&mut self, at: u64) -> Option<message::Heat> {
         self.known |= self.changed;
         let changed = core::mem::take(&mut self.changed);
         self.message(at).filter(|_| changed)
     }
 
-    /// The picture, once there is one.
+    /// Returns the heat map, or `None` before the first data is published.
     pub(crate) fn message(&self, at: u64) -> Option<message::Heat> {
         let groups = self.slots.chunks(GROUP);
-        let load = |group: &[Use]| group.iter().map(|slot| slot.load).sum::<f64>().round();
+        let load = |group: &[SlotUsage]| group.iter().map(|slot| slot.load).sum::<f64>().round();
         self.known.then(|| message::Heat {
             at,
             keys: groups
@@ -158,9 +163,10 @@ impl Heat {
                         .fold(0, |sum, slot| slot.keys.saturating_add(sum))
                 })
                 .collect(),
-            load: match self.counts_load {
-                true => groups.map(load).collect(),
-                false => Vec::new(),
+            load: if self.counts_load {
+                groups.map(load).collect()
+            } else {
+                Vec::new()
             },
         })
     }

@@ -1,7 +1,6 @@
 #![doc = include_str!("../README.md")]
 #![forbid(unsafe_code)]
 
-mod schedule;
 mod costs;
 mod doctor;
 mod events;
@@ -17,6 +16,7 @@ mod question;
 pub mod readiness;
 #[cfg(test)]
 mod replies;
+mod schedule;
 mod status;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! A node of the cluster, as it was when it answered last.
+//! The last known state of one node.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -7,81 +7,82 @@ use shoal_gossip::nodes_conf::{NodeLine, SlotMark};
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Epoch, Instant, NodeId, Now, SlotSet};
 
-use crate::facts::Facts;
+use crate::facts::NodeInfo;
 
-/// What is known of a node beside its line in CLUSTER NODES.
+/// The state of a node that its line in CLUSTER NODES does not cover.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
-    /// Where it is asked.
+    /// The address at which the observer queries the node.
     pub(crate) address: String,
     pub(crate) contact: Contact,
-    /// Whether its address was given, and not told by other nodes.
+    /// Whether `address` is a seed address, rather than one learned from CLUSTER NODES.
     pub(crate) given: bool,
-    /// Whether it has answered before.
+    /// Whether the node has ever responded.
     pub(crate) reached: bool,
-    /// How long it took to answer.
+    /// Round-trip time of the last request that had only cheap queries.
     pub(crate) latency: Option<Duration>,
-    pub(crate) facts: Option<Facts>,
-    pub(crate) speed: Speed,
-    /// How far its clock is ahead of ours, in microseconds.
+    pub(crate) facts: Option<NodeInfo>,
+    pub(crate) rates: Rates,
+    /// Offset of the node's clock from the observer's, in microseconds.
     pub(crate) clock_ahead: Option<i64>,
-    pub(crate) opinion: Option<Opinion>,
+    pub(crate) view: Option<SlotView>,
     pub(crate) settings: BTreeMap<String, String>,
-    /// Whether it was asked for its settings.
-    pub(crate) told_settings: bool,
+    /// Whether the node has replied to `CONFIG GET`, even with an error.
+    pub(crate) settings_fetched: bool,
     measured: Option<Instant>,
 }
 
-/// Whether it answers.
+/// The outcome of the last request to a node.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) enum Contact {
-    /// It was not asked yet.
+    /// The node has not been queried yet.
     #[default]
     None,
     Answers,
-    /// It does not, for this reason.
+    /// The node did not respond, for this reason.
     Silent(String),
 }
 
-/// What goes through a node in a second.
+/// A node's commands, input bytes and output bytes per second.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Speed {
+pub(crate) struct Rates {
     pub(crate) commands: Option<f64>,
     pub(crate) input: Option<f64>,
     pub(crate) output: Option<f64>,
 }
 
-/// How a node sees the cluster, as far as all should see the same.
+/// One node's view of slot ownership, on which all nodes should agree.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) struct Opinion {
-    /// Since when.
+pub(crate) struct SlotView {
+    /// When the view was fetched.
     pub(crate) at: Instant,
-    /// Who owns which slots, and with which epoch.
+    /// The config epoch and slot ranges of each primary.
     pub(crate) owners: BTreeMap<NodeId, (Epoch, Vec<(u16, u16)>)>,
-    /// Its own slots on the move.
+    /// The node's own migrating and importing slots.
     pub(crate) marks: Vec<SlotMark>,
 }
 
 impl Member {
-    /// Takes the answer to INFO.
-    pub(crate) fn take_facts(&mut self, now: Now, took: Duration, facts: Facts) {
+    /// Records an INFO reply, and updates the rates and the clock offset.
+    pub(crate) fn record_info(&mut self, now: Now, took: Duration, facts: NodeInfo) {
         let before = self.facts.replace(facts);
         let passed = self.measured.replace(now.instant);
         let Some(facts) = &self.facts else { return };
         if let Some((before, passed)) = before.zip(passed) {
             let seconds = now.instant.since(passed).as_secs_f64();
             let rate = |after: Option<u64>, before: Option<u64>| {
-                // A counter that has gone back was set to zero.
+                // A counter that decreased was reset, so its rate is unknown.
                 let more = after?.checked_sub(before?)?;
                 (seconds > 0.0).then(|| more as f64 / seconds)
             };
-            self.speed = Speed {
+            self.rates = Rates {
                 commands: rate(facts.commands, before.commands),
                 input: rate(facts.input, before.input),
                 output: rate(facts.output, before.output),
             };
         }
-        // It looked at its clock somewhere between the question and the answer: what lies within cannot be told from our time.
+        // The node read its clock during the round trip, so treat an offset of up to half the round
+        // trip as zero.
         let half = i64::try_from(micros(took) / 2).unwrap_or(i64::MAX);
         let ahead = |clock: u64| {
             let ahead = i128::from(clock) - i128::from(now.unix_micros);
@@ -95,7 +96,7 @@ impl Member {
         self.clock_ahead = facts.clock.and_then(ahead);
     }
 
-    /// What runs there, once that is known.
+    /// Returns the server's name and version, if known.
     pub(crate) fn server(&self) -> Option<&str> {
         self.facts.as_ref()?.server.as_deref()
     }
@@ -109,7 +110,7 @@ impl Member {
     }
 }
 
-impl Opinion {
+impl SlotView {
     pub(crate) fn of(at: Instant, nodes: &[NodeLine]) -> Self {
         let owners = nodes.iter().filter(|line| !line.slots.is_empty());
         let myself = nodes.iter().find(|line| is(line, NodeFlags::MYSELF));
@@ -127,7 +128,7 @@ pub(crate) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// Slots as messages have them.
+/// Converts slots to the inclusive ranges used in messages.
 pub(crate) fn ranges(slots: &SlotSet) -> Vec<(u16, u16)> {
     let ranges = slots.ranges();
     ranges

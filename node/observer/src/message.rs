@@ -1,121 +1,122 @@
-//! The stream that describes a cluster. Times are in milliseconds: since 1970, or since a simulation began.
-//! What is not known is left out.
+//! The messages that describe a cluster. Timestamps are in milliseconds since the Unix epoch, or
+//! since the start of a simulation. Unknown values are omitted when serialized.
 
 use core::fmt;
 
 use serde::Serialize;
 use shoal_slots::SLOT_COUNT;
 
-/// The id of a node, as `CLUSTER MYID` tells it. In a simulation, its address.
+/// A node ID as returned by `CLUSTER MYID`, or the node's address in a simulation.
 pub type NodeId = String;
 
-/// One message of the stream. A reader keeps the last of each kind; of nodes the last of each id, and all events.
+/// A message in the observer's output stream. A consumer keeps the latest message of each kind, the
+/// latest state of each node, and all events.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "what", rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Message {
-    /// The cluster as a whole.
+    /// A summary of the cluster.
     Cluster(Cluster),
-    /// Nodes that are new, or of which something changed.
+    /// New, changed or removed nodes.
     Nodes(Nodes),
-    /// Something happened.
+    /// An event, such as a failure or a promotion.
     Event(Event),
-    /// How slots are used.
+    /// Key counts and load by slot.
     Heat(Heat),
-    /// All that is wrong now.
+    /// All current problems.
     Findings(Findings),
-    /// Commands and keys that cost the most.
+    /// Slow commands, large commands and hot keys.
     Commands(Commands),
 }
 
-/// The cluster as a whole.
+/// A summary of the cluster.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Cluster {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
-    /// How a person would call it.
+    /// The display name.
     pub name: String,
-    /// Whether it is real.
+    /// Whether the cluster is simulated.
     pub simulated: bool,
-    /// How many slots have a primary that serves them.
+    /// The number of slots that a primary is serving.
     pub served: usize,
-    /// How many writes a second clients got acknowledged, in a simulation where some write.
+    /// Acknowledged writes per second, in a simulation with writing clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub writes: Option<f64>,
 }
 
-/// Nodes that are new, or of which something changed.
+/// An update that lists new, changed and removed nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Nodes {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
-    /// Each as a whole.
+    /// The complete state of each new or changed node.
     pub nodes: Vec<Node>,
-    /// Those that are members no more.
+    /// The nodes that left the cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gone: Vec<NodeId>,
 }
 
-/// One node.
+/// The state of one node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Node {
-    /// Its id.
+    /// The node ID.
     pub id: NodeId,
-    /// Where clients reach it: `127.0.0.1:7000`.
+    /// The client address, such as `127.0.0.1:7000`.
     pub address: String,
-    /// What it does.
+    /// Whether the node is a primary or a replica.
     pub role: Role,
-    /// Whose data a replica copies.
+    /// A replica's primary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub primary: Option<NodeId>,
-    /// What the others and the observer think of it.
+    /// The node's health, according to its peers and the observer.
     pub health: Health,
-    /// Whether clients get answers from it, where its health does not say so: a suspected node may serve or not.
+    /// Whether the node serves clients, if `health` leaves that open, as for a suspected node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answers: Option<bool>,
-    /// The slots that it owns, as ranges with both ends.
+    /// The slots that the node owns, as inclusive ranges.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<(u16, u16)>,
-    /// Slots that are on their way to another node.
+    /// The slots that are migrating to another node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub moving: Vec<Move>,
     /// Whether a replica is connected to its primary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connected: Option<bool>,
-    /// How many bytes a replica is behind its primary.
+    /// A replica's replication lag in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// Bytes in use.
+    /// Used memory in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<u64>,
     /// `maxmemory`, if there is a limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_max: Option<u64>,
-    /// Keys.
+    /// The number of keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<u64>,
-    /// Clients.
+    /// The number of connected clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clients: Option<u64>,
-    /// Commands a second.
+    /// Commands per second.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rate: Option<f64>,
-    /// Bytes a second from clients.
+    /// Bytes per second received from clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub input: Option<f64>,
-    /// Bytes a second to clients.
+    /// Bytes per second sent to clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub output: Option<f64>,
-    /// How many microseconds the observer waited for the last answer.
+    /// The round-trip time of the observer's last request, in microseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency: Option<u64>,
-    /// What runs there: `shoal 0.1.0`, `redis 7.2.4`, `valkey 9.1.2`.
+    /// The server's name and version, such as `shoal 0.1.0`, `redis 7.2.4` or `valkey 9.1.2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,
 }
 
 impl Node {
-    /// A primary without slots of which nothing else is known.
+    /// Creates a healthy primary with no slots and no statistics.
     #[must_use]
     pub fn new(id: impl Into<NodeId>, address: impl Into<String>) -> Self {
         Self {
@@ -142,55 +143,55 @@ impl Node {
     }
 }
 
-/// A slot that is on its way to another node.
+/// A slot that is migrating to another node.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Move {
-    /// Which.
+    /// The slot number.
     pub slot: u16,
-    /// Who gets it.
+    /// The target node.
     pub to: NodeId,
 }
 
-/// What a node does.
+/// The replication role of a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// It serves slots, or could.
+    /// A primary, with or without slots.
     Primary,
-    /// It copies a primary.
+    /// A replica of a primary.
     Replica,
 }
 
-/// What the others and the observer think of a node.
+/// The health of a node, according to its peers and the observer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Health {
-    /// It answers.
+    /// The node responds and is not flagged.
     Well,
-    /// It answers that it is still loading its data.
+    /// The node responds but is still loading its dataset.
     Loading,
-    /// The observer gets no answer; the other nodes have not said anything yet.
+    /// The node does not respond to the observer, but no peer has flagged it.
     Silent,
-    /// Some node misses it (PFAIL).
+    /// A peer has flagged the node PFAIL.
     Suspected,
-    /// A majority has said that it failed (FAIL).
+    /// The node is flagged FAIL, which a majority of the primaries agreed on.
     Failed,
 }
 
-/// Something happened.
+/// An event in the cluster.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Event {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
-    /// What.
+    /// The kind of event.
     pub kind: Kind,
-    /// To whom, or who says so.
+    /// The affected or reporting nodes, as described for each [`Kind`].
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeId>,
-    /// Who misses them, of [`Kind::Suspected`].
+    /// For [`Kind::Suspected`], the peers that flagged the nodes PFAIL.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub by: Vec<NodeId>,
-    /// What else there is to say.
+    /// Details, as described for each [`Kind`].
     #[serde(skip_serializing_if = "String::is_empty")]
     pub text: String,
 }
@@ -244,122 +245,122 @@ impl fmt::Display for Event {
     }
 }
 
-/// What happened.
+/// The kind of an [`Event`], which determines the meaning of its `nodes` and `text`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Kind {
-    /// A person, or the scenario of a simulation, did something: the text says what.
+    /// An operator or a simulation scenario performed the action in `text`.
     Done,
-    /// A node refused it: the text says why.
+    /// A node rejected an action, for the reason in `text`.
     Refused,
-    /// A node wrote this into its log.
+    /// A node logged `text`.
     Noted,
-    /// Some node misses these (PFAIL).
+    /// The nodes were flagged PFAIL.
     Suspected,
-    /// A majority has said that these failed (FAIL).
+    /// The nodes were flagged FAIL.
     Failed,
-    /// These are trusted again.
+    /// The nodes' PFAIL and FAIL flags were cleared.
     Recovered,
-    /// The first node, a replica, asks for votes.
+    /// The first node, a replica, requested votes.
     Stands,
-    /// The first node votes for the second.
+    /// The first node voted for the second.
     Voted,
-    /// These became primaries with slots.
+    /// The nodes became primaries with slots.
     Promoted,
-    /// These own no slot any more.
+    /// The nodes lost all their slots.
     Replaced,
-    /// Some slots are not served. The text says how many of all still are.
+    /// Some slots are not served. `text` is the number of slots that still are.
     Unserved,
-    /// All slots are served again. The text says how long some were not, in milliseconds.
+    /// All slots are served again. `text` is the length of the outage in milliseconds.
     Served,
-    /// Slots moved from the first node to the second: the text names them.
+    /// The slots listed in `text` moved from the first node to the second.
     Moved,
     /// All nodes agree, and every replica is connected.
     Well,
 }
 
-/// How slots are used, in equal groups of neighbours: 256 groups of 64 slots.
+/// A heat map of the slots, in 256 groups of 64 consecutive slots.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Heat {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
     /// Keys in each group.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub keys: Vec<u64>,
-    /// Commands a second, or microseconds of CPU a second, in each group.
+    /// The load of each group, in commands per second or CPU microseconds per second.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub load: Vec<f64>,
 }
 
-/// All that is wrong now.
+/// All current problems in the cluster.
 #[derive(Clone, Debug, Default, Eq, PartialEq, Serialize)]
 pub struct Findings {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
-    /// The worst first.
+    /// The findings, most severe first.
     pub findings: Vec<Finding>,
 }
 
-/// Something that is wrong, and what to do about it.
+/// A problem found by a health check, with advice on fixing it.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Finding {
-    /// How bad it is.
+    /// The severity.
     pub level: Level,
-    /// What is wrong, in one line.
+    /// A one-line description of the problem.
     pub title: String,
-    /// What to do about it.
+    /// The recommended action.
     pub advice: String,
-    /// Where.
+    /// The affected nodes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<NodeId>,
 }
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// Clients feel it, or data is in danger.
+    /// Clients are affected, or data is at risk.
     Error,
-    /// The next fault will hurt.
+    /// Another failure would affect clients or data.
     Warning,
-    /// Worth knowing.
+    /// Informational.
     Note,
 }
 
-/// Commands and keys that cost the most, in the last minutes.
+/// The recent slow commands, large commands and hot keys of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Commands {
-    /// When.
+    /// The timestamp in milliseconds.
     pub at: u64,
-    /// Slow ones, the newest first.
+    /// Slow commands, newest first.
     pub slow: Vec<Command>,
-    /// Those with large requests or replies, the newest first.
+    /// Commands with large requests or replies, newest first.
     pub large: Vec<Command>,
-    /// The keys that are used the most.
+    /// The most frequently accessed keys.
     pub hot_keys: Vec<HotKey>,
 }
 
-/// One command that cost much.
+/// An entry from a node's slow log or command log.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct Command {
-    /// When it ran.
+    /// The time of execution in milliseconds.
     pub at: u64,
-    /// Where.
+    /// The node that executed the command.
     pub node: NodeId,
-    /// Microseconds, or bytes.
+    /// The duration in microseconds for a slow command, or the size in bytes for a large one.
     pub cost: u64,
-    /// Its beginning.
+    /// The command and its arguments, possibly truncated.
     pub text: String,
 }
 
-/// A key that is used much.
+/// A frequently accessed key.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HotKey {
-    /// Where it is.
+    /// The node that stores the key.
     pub node: NodeId,
-    /// The key; bytes that are no text are escaped as `\x00`.
+    /// The key, with control characters and invalid UTF-8 escaped as `\xNN`.
     pub key: String,
-    /// Uses a second.
+    /// Accesses per second.
     pub rate: f64,
 }

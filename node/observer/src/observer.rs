@@ -1,4 +1,4 @@
-//! Who is asked what next, and what follows from the answers.
+//! The observer state machine, which schedules queries and turns replies into messages.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -8,78 +8,80 @@ use shoal_gossip::wire::NodeFlags;
 use shoal_resp::Frame;
 use shoal_slots::{Instant, NodeId, Now};
 
-use crate::schedule::Agenda;
 use crate::costs::{Costs, List};
 use crate::doctor;
 use crate::events;
-use crate::facts::Facts;
+use crate::facts::NodeInfo;
 use crate::heat::Heat;
 use crate::info::Info;
-use crate::member::{Contact, Opinion, is};
+use crate::member::{Contact, SlotView, is};
 use crate::message::{Cluster, Findings, Message, Nodes};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::question::{Answer, Question, Topic};
+use crate::schedule::Schedule;
 use crate::timeline::Timeline;
 
-/// For so long it is looked closely after something happened: longer than a failover takes.
-const ATTENTION: Duration = Duration::from_secs(30);
-/// Who was chosen to speak for the cluster does so for this time.
-const TURN: Duration = Duration::from_secs(5);
-/// Changes are collected for so long.
-const COLLECT: Duration = Duration::from_millis(200);
-/// How often it is thought about what is wrong.
-const CHECKUP: Duration = Duration::from_secs(2);
-/// How often slots and commands are shown anew.
-const REVIEW: Duration = Duration::from_secs(5);
+/// Duration of fast polling after an event; longer than a failover takes.
+const FAST_POLL_DURATION: Duration = Duration::from_secs(30);
+/// Minimum time between voluntary changes of the reference node.
+const REFERENCE_TERM_MIN: Duration = Duration::from_secs(5);
+/// Delay for batching node changes into one message.
+const BATCH_DELAY: Duration = Duration::from_millis(200);
+/// Interval between health checks.
+const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval between updates of the heat map and the command lists.
+const STATS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Watches a cluster through the answers of its nodes. See the crate for how to drive it.
+/// A state machine that monitors a cluster by querying its nodes. See the crate documentation for
+/// how to drive it.
 #[derive(Debug)]
 pub struct Observer {
-    /// Addresses that were given; the cluster tells the others.
+    /// The initial addresses. Other nodes are discovered through CLUSTER NODES.
     seeds: Vec<String>,
     next_seed: usize,
-    seed_agenda: Agenda,
-    /// Why the last seed gave no picture, and how many in a row did not.
+    seed_schedule: Schedule,
+    /// The last error from a seed. `refusals` counts consecutive seed failures.
     refusal: Option<String>,
     refusals: usize,
-    picture: Picture,
-    agendas: BTreeMap<NodeId, Agenda>,
-    /// Through whose eyes the cluster is seen.
-    speaker: Option<NodeId>,
-    /// Before that there is no better one: nodes that all doubt each other would take turns.
-    keep_speaker: Instant,
-    /// Until when it is looked closely.
-    attentive: Instant,
+    picture: ClusterView,
+    schedules: BTreeMap<NodeId, Schedule>,
+    /// The node whose CLUSTER NODES reply is reported as the state of the cluster.
+    reference: Option<NodeId>,
+    /// Earliest time to pick a better reference node. Prevents flapping between nodes that suspect
+    /// each other.
+    keep_reference_until: Instant,
+    /// End of the fast polling period.
+    fast_until: Instant,
     timeline: Timeline,
     heat: Heat,
     costs: Costs,
     cluster: Option<Cluster>,
     findings: Findings,
-    /// Of these nodes something has changed.
+    /// Nodes that changed since the last `Message::Nodes`.
     changed: BTreeSet<NodeId>,
     gone: Vec<NodeId>,
-    collect: Instant,
-    checkup: Instant,
-    review: Instant,
+    next_batch: Instant,
+    next_health_check: Instant,
+    next_stats: Instant,
     messages: VecDeque<Message>,
 }
 
 impl Observer {
-    /// An observer who knows some nodes of a cluster by their addresses.
+    /// Creates an observer that discovers the cluster through the `seeds` addresses.
     #[must_use]
     pub fn new(seeds: Vec<String>, now: Now) -> Self {
         let now = now.instant;
         Self {
             seeds,
             next_seed: 0,
-            seed_agenda: Agenda::new(now),
+            seed_schedule: Schedule::new(now),
             refusal: None,
             refusals: 0,
-            picture: Picture::default(),
-            agendas: BTreeMap::new(),
-            speaker: None,
-            keep_speaker: now,
-            attentive: now,
+            picture: ClusterView::default(),
+            schedules: BTreeMap::new(),
+            reference: None,
+            keep_reference_until: now,
+            fast_until: now,
             timeline: Timeline::default(),
             heat: Heat::new(now),
             costs: Costs::default(),
@@ -87,18 +89,19 @@ impl Observer {
             findings: Findings::default(),
             changed: BTreeSet::new(),
             gone: Vec::new(),
-            collect: now,
-            checkup: now,
-            review: now,
+            next_batch: now,
+            next_health_check: now,
+            next_stats: now,
             messages: VecDeque::new(),
         }
     }
 
-    /// What to ask now. Every question wants an answer, and no node has two at a time.
+    /// Returns the next request to send. Each request must be completed with
+    /// [`Self::handle_answer`], and a node has at most one in flight.
     #[must_use]
     pub fn poll_question(&mut self, now: Now) -> Option<Question> {
         let now = now.instant;
-        if self.speaker.is_none() && !self.seed_agenda.begin(now, None).is_empty() {
+        if self.reference.is_none() && !self.seed_schedule.begin(now, None).is_empty() {
             let address = self.seeds.get(self.next_seed % self.seeds.len().max(1))?;
             self.next_seed += 1;
             return Some(Question {
@@ -109,19 +112,19 @@ impl Observer {
         }
         if now >= self.heat.due
             && let Some((node, topics)) = self.heat.step(now, &self.picture)
-            && let Some(agenda) = self.agendas.get_mut(&node)
+            && let Some(schedule) = self.schedules.get_mut(&node)
         {
-            agenda.extra = topics;
+            schedule.extra = topics;
         }
-        for (id, agenda) in &mut self.agendas {
+        for (id, schedule) in &mut self.schedules {
             let Some(member) = self.picture.members.get(id) else {
                 continue;
             };
-            // No node can be asked at port 0.
+            // Port 0 means that the node's address is unknown.
             if member.address.ends_with(":0") {
                 continue;
             }
-            let topics = agenda.begin(now, member.server());
+            let topics = schedule.begin(now, member.server());
             if !topics.is_empty() {
                 return Some(Question {
                     address: member.address.clone(),
@@ -133,49 +136,53 @@ impl Observer {
         None
     }
 
-    /// When [`Self::poll_question`] or [`Self::poll_message`] may have something new, if nothing comes in before.
+    /// Returns when to call [`Self::poll_question`] and [`Self::poll_message`] again, if no reply
+    /// arrives first.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let mut next = self.checkup.min(self.review).min(self.heat.due);
-        if self.speaker.is_none() {
-            next = next.min(self.seed_agenda.next());
+        let mut next = self
+            .next_health_check
+            .min(self.next_stats)
+            .min(self.heat.due);
+        if self.reference.is_none() {
+            next = next.min(self.seed_schedule.next());
         }
         if !self.changed.is_empty() {
-            next = next.min(self.collect);
+            next = next.min(self.next_batch);
         }
-        let agendas = self.agendas.values().map(Agenda::next);
-        agendas.fold(next, Instant::min)
+        let schedules = self.schedules.values().map(Schedule::next);
+        schedules.fold(next, Instant::min)
     }
 
-    /// A question was answered, or will not be.
+    /// Handles the replies to a request, or its failure.
     pub fn handle_answer(&mut self, now: Now, question: &Question, answer: Answer) {
         match answer {
-            Answer::Silence(why) => self.miss(now, question, why),
-            Answer::Replies { frames, took } => self.hear(now, question, &frames, took),
+            Answer::Silence(why) => self.handle_failure(now, question, why),
+            Answer::Replies { frames, took } => self.handle_replies(now, question, &frames, took),
         }
     }
 
-    /// A node has closed its connection: it may be gone.
+    /// Handles a closed connection by polling the node immediately, since it may have exited.
     pub fn handle_closed(&mut self, now: Now, address: &str) {
         for (id, member) in &self.picture.members {
             if member.address == address
-                && let Some(agenda) = self.agendas.get_mut(id)
+                && let Some(schedule) = self.schedules.get_mut(id)
             {
-                agenda.hurry(now.instant);
+                schedule.expedite(now.instant);
             }
         }
     }
 
-    /// An operator is doing something to the cluster: what changes is seen sooner.
+    /// Polls faster for the next 30 seconds. Call this when an operator changes the cluster.
     pub fn look_closely(&mut self, now: Now) {
-        let already = self.is_attentive(now.instant);
-        self.attentive = now.instant + ATTENTION;
-        for agenda in self.agendas.values_mut().filter(|_| !already) {
-            agenda.hurry(now.instant);
+        let already = self.is_polling_fast(now.instant);
+        self.fast_until = now.instant + FAST_POLL_DURATION;
+        for schedule in self.schedules.values_mut().filter(|_| !already) {
+            schedule.expedite(now.instant);
         }
     }
 
-    /// What is new.
+    /// Returns the next pending message.
     #[must_use]
     pub fn poll_message(&mut self, now: Now) -> Option<Message> {
         if self.messages.is_empty() {
@@ -184,7 +191,7 @@ impl Observer {
         self.messages.pop_front()
     }
 
-    /// Everything as it is now, for a reader who has just come.
+    /// Returns messages that describe the complete current state, for a new consumer.
     #[must_use]
     pub fn picture(&self, now: Now) -> Vec<Message> {
         let at = millis(now);
@@ -206,74 +213,77 @@ impl Observer {
         messages
     }
 
-    /// What is wrong now.
+    /// Runs the health checks and returns their findings.
     #[must_use]
     pub fn findings(&self, now: Now) -> Findings {
         Findings {
             at: millis(now),
-            findings: doctor::examine(&self.picture, now.instant),
+            findings: doctor::run_checks(&self.picture, now.instant),
         }
     }
 
-    /// Whether every node has answered all that findings need, or does not answer.
+    /// Returns `true` if every node has either answered all queries that the health checks need, or
+    /// is unreachable.
     #[must_use]
     pub fn knows_all(&self) -> bool {
         let mut members = self.picture.members.values();
         !self.picture.members.is_empty()
             && members.all(|member| {
                 let asked =
-                    member.opinion.is_some() && member.facts.is_some() && member.told_settings;
+                    member.view.is_some() && member.facts.is_some() && member.settings_fetched;
                 asked || member.is_silent() || member.address.ends_with(":0")
             })
     }
 
-    /// Why there is no picture, if none of the given nodes has one.
+    /// Returns the last error if every seed has failed and no node is known.
     #[must_use]
     pub fn refusal(&self) -> Option<&str> {
         let refused = self.picture.members.is_empty() && self.refusals >= self.seeds.len();
         self.refusal.as_deref().filter(|_| refused)
     }
 
-    /// One of the given nodes was asked: the next one is asked at once, and all of them again after a pause.
+    /// Finishes a request to a seed. The next seed is tried immediately, with a pause after each
+    /// pass.
     fn end_seed(&mut self, now: Now) {
-        match self.speaker {
+        match self.reference {
             Some(_) => self.refusals = 0,
             None => self.refusals += 1,
         }
-        match self.next_seed.is_multiple_of(self.seeds.len().max(1)) {
-            true => self.seed_agenda.fail(now.instant, false),
-            false => self.seed_agenda = Agenda::new(now.instant),
+        if self.next_seed.is_multiple_of(self.seeds.len().max(1)) {
+            self.seed_schedule.fail(now.instant, false);
+        } else {
+            self.seed_schedule = Schedule::new(now.instant);
         }
     }
 
-    fn miss(&mut self, now: Now, question: &Question, why: String) {
+    fn handle_failure(&mut self, now: Now, question: &Question, why: String) {
         let Some(id) = question.node else {
             self.refusal = Some(format!("{}: {why}", question.address));
             self.end_seed(now);
             return;
         };
-        let attentive = self.is_attentive(now.instant);
-        if let Some(agenda) = self.agendas.get_mut(&id) {
-            agenda.fail(now.instant, attentive);
+        let fast = self.is_polling_fast(now.instant);
+        if let Some(schedule) = self.schedules.get_mut(&id) {
+            schedule.fail(now.instant, fast);
         }
         let Some(member) = self.picture.members.get_mut(&id) else {
             return;
         };
-        let is_news = !member.is_silent();
+        let changed = !member.is_silent();
         member.contact = Contact::Silent(why);
-        member.opinion = None;
-        if is_news {
+        member.view = None;
+        if changed {
             self.look_closely(now);
         }
-        if self.speaker == Some(id) {
-            self.change_speaker(now, None);
+        if self.reference == Some(id) {
+            self.change_reference(now, None);
         }
         self.note_change(now, id);
         self.count_served(now);
     }
 
-    fn hear(&mut self, now: Now, question: &Question, frames: &[Frame], took: Duration) {
-        let attentive = self.is_attentive(now.instant);
+    fn handle_replies(&mut self, now: Now, question: &Question, frames: &[Frame], took: Duration) {
+        let fast = self.is_polling_fast(now.instant);
         let serves = |observer: &Self| {
             let member = question
                 .node
@@ -285,7 +295,7 @@ impl Observer {
         for (topic, frame) in question.topics.iter().zip(frames) {
             match (frame.as_error(), question.node) {
                 (Some(error), node) => {
-                    // It will know more when it has its data.
+                    // LOADING is temporary, so keep polling at the normal interval.
                     if !error.starts_with(b"LOADING") {
                         refused.push(*topic);
                     }
@@ -293,87 +303,94 @@ impl Observer {
                         let error = String::from_utf8_lossy(error);
                         self.refusal = Some(format!("{}: {error}", question.address));
                     }
-                    // A server that does not know the command is asked for single slots.
+                    // Fall back to per-slot key counts if the server lacks SLOT-STATS.
                     if let (Topic::SlotStats(first, _), Some(node)) = (topic, node) {
                         self.heat.refuse_stats(node, *first);
                     }
                     if let (Topic::Settings, Some(node)) = (topic, node) {
-                        self.take_settings(node, frame);
+                        self.record_settings(node, frame);
                     }
                 }
-                (None, None) => self.take_first_view(now, &question.address, frame),
-                (None, Some(node)) => self.take(now, node, *topic, frame, took),
+                (None, None) => self.handle_seed_view(now, &question.address, frame),
+                (None, Some(node)) => self.handle_reply(now, node, *topic, frame, took),
             }
         }
         match question.node {
             None => self.end_seed(now),
             Some(id) => {
-                let speaks = self.speaker == Some(id);
-                if let Some(agenda) = self.agendas.get_mut(&id) {
-                    agenda.speaks = speaks;
-                    agenda.end(now.instant, &question.topics, &refused, attentive);
+                let is_reference = self.reference == Some(id);
+                if let Some(schedule) = self.schedules.get_mut(&id) {
+                    schedule.is_reference = is_reference;
+                    schedule.finish(now.instant, &question.topics, &refused, fast);
                 }
                 if let Some(member) = self.picture.members.get_mut(&id) {
-                    let is_news = member.is_silent();
+                    let changed = member.is_silent();
                     member.contact = Contact::Answers;
                     member.reached = true;
                     if question.topics.iter().all(|topic| topic.is_light()) {
                         member.latency = Some(took);
                     }
-                    if is_news {
+                    if changed {
                         self.look_closely(now);
                     }
                 }
                 self.note_change(now, id);
             }
         }
-        // With many nodes it takes its time.
-        if self.speaker == question.node || serves(self) != served {
+        // Counting is expensive in large clusters, so do it only if the result can change.
+        if self.reference == question.node || serves(self) != served {
             self.count_served(now);
         }
     }
 
-    fn take(&mut self, now: Now, node: NodeId, topic: Topic, frame: &Frame, took: Duration) {
+    fn handle_reply(
+        &mut self,
+        now: Now,
+        node: NodeId,
+        topic: Topic,
+        frame: &Frame,
+        took: Duration,
+    ) {
         let text = || String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
         match topic {
             Topic::Nodes => match parse_nodes(&text()) {
-                Ok(nodes) => self.take_view(now, node, nodes),
+                Ok(nodes) => self.handle_view(now, node, nodes),
                 Err(error) => self.refusal = Some(format!("CLUSTER NODES: {error}")),
             },
             Topic::State => {
-                if self.speaker == Some(node) {
+                if self.reference == Some(node) {
                     self.picture.refuses = Info::from(frame).get("cluster_state") == Some("fail");
                 }
             }
             Topic::Info => {
                 if let Some(member) = self.picture.members.get_mut(&node) {
-                    member.take_facts(now, took, Facts::read(&frame.into()));
+                    member.record_info(now, took, NodeInfo::read(&frame.into()));
                 }
             }
             Topic::Events(_) => {
                 let member = self.picture.members.get(&node);
                 let ahead = member.and_then(|member| member.clock_ahead).unwrap_or(0);
-                let last = events::take(&mut self.timeline, (node, ahead), millis(now), frame);
-                if let Some((agenda, last)) = self.agendas.get_mut(&node).zip(last) {
-                    agenda.last_event = last;
+                let last = events::record(&mut self.timeline, (node, ahead), millis(now), frame);
+                if let Some((schedule, last)) = self.schedules.get_mut(&node).zip(last) {
+                    schedule.last_event = last;
                 }
             }
-            Topic::Settings => self.take_settings(node, frame),
-            Topic::Slow => self.costs.take_commands(node, List::Slow, frame),
-            Topic::LargeRequests => self.costs.take_commands(node, List::LargeRequests, frame),
-            Topic::LargeReplies => self.costs.take_commands(node, List::LargeReplies, frame),
-            Topic::HotKeys => self.costs.take_hot_keys(node, frame),
-            Topic::SlotStats(..) => self.heat.take_stats(now.instant, frame),
-            Topic::KeysInSlot(slot) => self.heat.take_count(slot, frame),
+            Topic::Settings => self.record_settings(node, frame),
+            Topic::Slow => self.costs.record_commands(node, List::Slow, frame),
+            Topic::LargeRequests => self.costs.record_commands(node, List::LargeRequests, frame),
+            Topic::LargeReplies => self.costs.record_commands(node, List::LargeReplies, frame),
+            Topic::HotKeys => self.costs.record_hot_keys(node, frame),
+            Topic::SlotStats(..) => self.heat.record_stats(now.instant, frame),
+            Topic::KeysInSlot(slot) => self.heat.record_count(slot, frame),
         }
     }
 
-    fn take_settings(&mut self, node: NodeId, frame: &Frame) {
+    fn record_settings(&mut self, node: NodeId, frame: &Frame) {
         let Some(member) = self.picture.members.get_mut(&node) else {
             return;
         };
-        // Who may not read them has none to compare.
-        member.told_settings = true;
+        // Set this even if CONFIG GET was rejected, which leaves no settings to compare.
+        member.settings_fetched = true;
         let text = |frame: &Frame| {
             frame
                 .as_bytes()
@@ -385,8 +402,8 @@ impl Observer {
             .collect();
     }
 
-    /// A node that answers at a given address speaks for the cluster.
-    fn take_first_view(&mut self, now: Now, address: &str, frame: &Frame) {
+    /// Handles a seed's CLUSTER NODES reply, and makes that seed the reference node.
+    fn handle_seed_view(&mut self, now: Now, address: &str, frame: &Frame) {
         let text = String::from_utf8_lossy(frame.as_bytes().unwrap_or_default());
         let nodes = match parse_nodes(&text) {
             Ok(nodes) => nodes,
@@ -401,36 +418,37 @@ impl Observer {
         };
         let id = myself.id;
         let member = self.picture.members.entry(id).or_default();
-        // It may be known to the others by an address that leads nowhere from here.
+        // Keep the seed address, because the announced one may be unreachable from here.
         member.address = address.into();
         member.given = true;
-        self.speaker = Some(id);
-        self.take_view(now, id, nodes);
+        self.reference = Some(id);
+        self.handle_view(now, id, nodes);
     }
 
-    fn take_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
-        // Ids of nodes that are not members yet are made up.
+    fn handle_view(&mut self, now: Now, by: NodeId, mut nodes: Vec<NodeLine>) {
+        // Nodes in the handshake state have temporary random IDs.
         nodes.retain(|line| !is(line, NodeFlags::HANDSHAKE));
         if let Some(member) = self.picture.members.get_mut(&by) {
-            member.opinion = Some(Opinion::of(now.instant, &nodes));
+            member.view = Some(SlotView::of(now.instant, &nodes));
         }
-        if self.speaker != Some(by) {
+        if self.reference != Some(by) {
             return;
         }
-        if now.instant >= self.keep_speaker
-            && let Some(other) = self.better_speaker(&nodes)
+        if now.instant >= self.keep_reference_until
+            && let Some(other) = self.better_reference(&nodes)
         {
-            self.keep_speaker = now.instant + TURN;
-            self.change_speaker(now, Some(other));
+            self.keep_reference_until = now.instant + REFERENCE_TERM_MIN;
+            self.change_reference(now, Some(other));
             return;
         }
         let lines: BTreeMap<NodeId, NodeLine> =
             nodes.into_iter().map(|line| (line.id, line)).collect();
         let at = millis(now);
         let before = core::mem::take(&mut self.picture.lines);
-        match before.is_empty() {
-            true => self.timeline.begin(at, &lines),
-            false => self.timeline.compare(at, by, &before, &lines),
+        if before.is_empty() {
+            self.timeline.begin(at, &lines);
+        } else {
+            self.timeline.compare(at, by, &before, &lines);
         }
         for (id, line) in &lines {
             let old = before.get(id);
@@ -445,9 +463,9 @@ impl Observer {
             if !member.given {
                 member.address = address_of(line);
             }
-            let agenda = self.agendas.entry(*id);
-            let agenda = agenda.or_insert_with(|| Agenda::new(now.instant));
-            agenda.follow(line.primary.unwrap_or(*id));
+            let schedule = self.schedules.entry(*id);
+            let schedule = schedule.or_insert_with(|| Schedule::new(now.instant));
+            schedule.follow(line.primary.unwrap_or(*id));
             let differs = |old: &NodeLine| {
                 (old.flags, old.primary, &old.slots) != (line.flags, line.primary, &line.slots)
             };
@@ -458,7 +476,7 @@ impl Observer {
         for id in before.keys().filter(|id| !lines.contains_key(id)) {
             self.gone.push(*id);
             self.picture.members.remove(id);
-            self.agendas.remove(id);
+            self.schedules.remove(id);
             self.changed.remove(id);
             self.costs.forget(*id);
             self.timeline.forget(*id);
@@ -467,33 +485,34 @@ impl Observer {
         self.count_served(now);
     }
 
-    /// Another node, if the speaker is on the smaller side of a divided cluster, or has left it.
-    fn better_speaker(&self, nodes: &[NodeLine]) -> Option<NodeId> {
+    /// Returns a better reference node if the current one is in a minority partition or has left
+    /// the cluster.
+    fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
         let answers = |id: &NodeId| {
             let member = self.picture.members.get(id);
             member.is_some_and(|member| member.contact == Contact::Answers)
         };
         let owners = nodes.iter().filter(|line| !line.slots.is_empty());
-        let doubted = owners.clone().filter(|line| {
+        let suspected = owners.clone().filter(|line| {
             line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL) && answers(&line.id)
         });
-        let lonely = nodes.len() * 2 < self.picture.lines.len();
+        let isolated = nodes.len() * 2 < self.picture.lines.len();
         let missing = self
             .picture
             .lines
             .keys()
-            .filter(|id| lonely && answers(id) && !nodes.iter().any(|line| line.id == **id));
-        let divided = doubted.clone().count() * 2 > owners.count();
-        let doubted = doubted.map(|line| &line.id).filter(|_| divided);
-        doubted.chain(missing).next().copied()
+            .filter(|id| isolated && answers(id) && !nodes.iter().any(|line| line.id == **id));
+        let divided = suspected.clone().count() * 2 > owners.count();
+        let suspected = suspected.map(|line| &line.id).filter(|_| divided);
+        suspected.chain(missing).next().copied()
     }
 
-    /// From now on the cluster is seen through other eyes.
-    fn change_speaker(&mut self, now: Now, other: Option<NodeId>) {
-        if let Some(old) = self.speaker.take() {
+    /// Makes `other` the reference node, or any responsive node if `other` is `None`.
+    fn change_reference(&mut self, now: Now, other: Option<NodeId>) {
+        if let Some(old) = self.reference.take() {
             self.timeline.disregard(old);
-            if let Some(agenda) = self.agendas.get_mut(&old) {
-                agenda.speaks = false;
+            if let Some(schedule) = self.schedules.get_mut(&old) {
+                schedule.is_reference = false;
             }
         }
         let answers = |id: &&NodeId| {
@@ -502,21 +521,21 @@ impl Observer {
         };
         let owners = self.picture.owners().map(|line| &line.id);
         let mut others = owners.chain(self.picture.lines.keys());
-        self.speaker = other.or_else(|| others.find(answers).copied());
-        let agenda = self.speaker.and_then(|id| self.agendas.get_mut(&id));
-        if let Some(agenda) = agenda {
-            agenda.speaks = true;
-            agenda.hurry(now.instant);
+        self.reference = other.or_else(|| others.find(answers).copied());
+        let schedule = self.reference.and_then(|id| self.schedules.get_mut(&id));
+        if let Some(schedule) = schedule {
+            schedule.is_reference = true;
+            schedule.expedite(now.instant);
         }
     }
 
-    fn is_attentive(&self, now: Instant) -> bool {
-        now < self.attentive
+    fn is_polling_fast(&self, now: Instant) -> bool {
+        now < self.fast_until
     }
 
     fn note_change(&mut self, now: Now, node: NodeId) {
         if self.changed.is_empty() {
-            self.collect = now.instant + COLLECT;
+            self.next_batch = now.instant + BATCH_DELAY;
         }
         self.changed.insert(node);
     }
@@ -538,22 +557,22 @@ impl Observer {
         if !self.cluster.as_ref().is_some_and(same) {
             self.cluster = Some(cluster.clone());
             self.messages.push_back(Message::Cluster(cluster));
-            // This is news.
-            self.collect = now.instant;
+            // Publish the pending node changes together with the new slot count.
+            self.next_batch = now.instant;
         }
     }
 
     fn collect_messages(&mut self, now: Now) {
         let at = millis(now);
-        if self.timeline.is_troubled() {
+        if self.timeline.is_disrupted() {
             self.timeline.well(at, self.picture.is_well());
         }
         while let Some(event) = self.timeline.poll() {
             self.messages.push_back(Message::Event(event));
             self.look_closely(now);
-            self.collect = now.instant;
+            self.next_batch = now.instant;
         }
-        if (!self.changed.is_empty() || !self.gone.is_empty()) && now.instant >= self.collect {
+        if (!self.changed.is_empty() || !self.gone.is_empty()) && now.instant >= self.next_batch {
             let changed = core::mem::take(&mut self.changed).into_iter();
             let gone = core::mem::take(&mut self.gone).into_iter();
             self.messages.push_back(Message::Nodes(Nodes {
@@ -562,16 +581,16 @@ impl Observer {
                 gone: gone.map(|id| id.to_string()).collect(),
             }));
         }
-        if now.instant >= self.checkup {
-            self.checkup = now.instant + CHECKUP;
+        if now.instant >= self.next_health_check {
+            self.next_health_check = now.instant + HEALTH_CHECK_INTERVAL;
             let findings = self.findings(now);
             if self.knows_all() && findings.findings != self.findings.findings {
                 self.findings = findings.clone();
                 self.messages.push_back(Message::Findings(findings));
             }
         }
-        if now.instant >= self.review {
-            self.review = now.instant + REVIEW;
+        if now.instant >= self.next_stats {
+            self.next_stats = now.instant + STATS_INTERVAL;
             let heat = self.heat.take_changed(at).map(Message::Heat);
             let commands = self.costs.take_changed(at).map(Message::Commands);
             self.messages.extend(heat.into_iter().chain(commands));
@@ -586,8 +605,9 @@ fn millis(now: Now) -> u64 {
 /// As it is written where clients connect to.
 fn address_of(line: &NodeLine) -> String {
     let (ip, port) = (line.ip.as_str(), line.port);
-    match ip.contains(':') {
-        true => format!("[{ip}]:{port}"),
-        false => format!("{ip}:{port}"),
+    if ip.contains(':') {
+        format!("[{ip}]:{port}")
+    } else {
+        format!("{ip}:{port}")
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster as one node sees it, and what each node says about itself.
+//! The observer's view of the cluster: the reference node's CLUSTER NODES, plus each node's state.
 
 use std::collections::BTreeMap;
 
@@ -9,35 +9,36 @@ use shoal_slots::{Instant, NodeId, SlotSet};
 use crate::member::{Contact, Member, is, micros, ranges};
 use crate::message::{self, Health, Move, Role};
 
-/// All that is known now.
+/// The current state of the observed cluster.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Picture {
-    /// CLUSTER NODES of one node.
+pub(crate) struct ClusterView {
+    /// The reference node's CLUSTER NODES reply.
     pub(crate) lines: BTreeMap<NodeId, NodeLine>,
-    /// The same nodes.
+    /// The polled state of each node in `lines`.
     pub(crate) members: BTreeMap<NodeId, Member>,
-    /// When slots last changed their owners, if they did.
+    /// When a slot last changed its owner.
     pub(crate) changed: Option<Instant>,
-    /// Whether that node refuses commands, since too many slots or nodes are missing.
+    /// Whether the reference node reports `cluster_state:fail`.
     pub(crate) refuses: bool,
 }
 
-impl Picture {
-    /// What is known of a node as one message has it.
+impl ClusterView {
+    /// Returns a node's state as a message.
     pub(crate) fn node(&self, id: NodeId) -> Option<message::Node> {
         let (line, member) = (self.lines.get(&id)?, self.members.get(&id)?);
         let facts = member.facts.as_ref().filter(|_| !member.is_silent());
-        let number = |field: fn(&crate::facts::Facts) -> Option<u64>| facts.and_then(field);
+        let number = |field: fn(&crate::facts::NodeInfo) -> Option<u64>| facts.and_then(field);
         let is_replica = line.primary.is_some();
-        let speed = member.speed;
+        let rates = member.rates;
         let health = self.health(id);
         let rate = |rate: Option<f64>| rate.filter(|_| facts.is_some()).map(tenths);
         Some(message::Node {
             id: id.to_string(),
             address: member.address.clone(),
-            role: match is_replica {
-                true => Role::Replica,
-                false => Role::Primary,
+            role: if is_replica {
+                Role::Replica
+            } else {
+                Role::Primary
             },
             primary: line.primary.map(|primary| primary.to_string()),
             health,
@@ -45,22 +46,22 @@ impl Picture {
                 .then_some(!member.is_silent() && !member.is_loading()),
             slots: ranges(&line.slots),
             moving: self.moving(member),
-            connected: facts.and_then(|facts| facts.follows).filter(|_| is_replica),
+            connected: facts.and_then(|facts| facts.link_up).filter(|_| is_replica),
             lag: self.lag(id),
             memory: number(|facts| facts.memory),
             memory_max: number(|facts| facts.memory_max),
             keys: number(|facts| Some(facts.keys)),
             clients: number(|facts| facts.clients),
-            rate: rate(speed.commands),
-            input: rate(speed.input),
-            output: rate(speed.output),
+            rate: rate(rates.commands),
+            input: rate(rates.input),
+            output: rate(rates.output),
             latency: member.latency.filter(|_| facts.is_some()).map(micros),
             server: member.facts.as_ref().and_then(|facts| facts.server.clone()),
         })
     }
 
     fn moving(&self, member: &Member) -> Vec<Move> {
-        let marks = member.opinion.iter().flat_map(|opinion| &opinion.marks);
+        let marks = member.view.iter().flat_map(|view| &view.marks);
         let moves = marks.filter_map(|mark| match mark {
             SlotMark::Migrating { slot, to } => Some(Move {
                 slot: slot.get(),
@@ -71,7 +72,7 @@ impl Picture {
         moves.collect()
     }
 
-    /// What the others and we think of a node.
+    /// Returns a node's health, from its flags and its last response.
     pub(crate) fn health(&self, id: NodeId) -> Health {
         let flagged = |flag| self.lines.get(&id).is_some_and(|line| is(line, flag));
         let member = self.members.get(&id);
@@ -88,7 +89,7 @@ impl Picture {
         }
     }
 
-    /// How many bytes a replica is behind its primary.
+    /// Returns a replica's replication lag in bytes.
     pub(crate) fn lag(&self, id: NodeId) -> Option<u64> {
         let offset = |id| {
             let member: &Member = self.members.get(&id)?;
@@ -102,7 +103,8 @@ impl Picture {
         Some(offset(primary)?.saturating_sub(offset(id)?))
     }
 
-    /// The slots that clients can use. A node that never answered us may be out of our reach only.
+    /// Returns the slots that clients can use. A node that has never responded counts as serving,
+    /// because it may be unreachable only for the observer.
     pub(crate) fn served(&self) -> SlotSet {
         let mut served = SlotSet::new();
         if self.refuses {
@@ -119,13 +121,14 @@ impl Picture {
         served
     }
 
-    /// Whether every node answers, none is doubted, and every replica is connected.
+    /// Returns `true` if all slots are served, all nodes are healthy and all replicas are
+    /// connected.
     pub(crate) fn is_well(&self) -> bool {
         let well = |id: &NodeId| {
             let member = self.members.get(id);
             let facts = member.and_then(|member| member.facts.as_ref());
-            let follows = facts.is_some_and(|facts| facts.follows != Some(false));
-            self.health(*id) == Health::Well && follows
+            let link_up = facts.is_some_and(|facts| facts.link_up != Some(false));
+            self.health(*id) == Health::Well && link_up
         };
         self.served().is_full() && self.lines.keys().all(well)
     }
@@ -137,12 +140,12 @@ impl Picture {
             .map(|line| line.id)
     }
 
-    /// Primaries with slots.
+    /// Returns the primaries that own slots.
     pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeLine> {
         self.lines.values().filter(|line| !line.slots.is_empty())
     }
 
-    /// How people call a node.
+    /// Returns a node's address for display.
     pub(crate) fn address(&self, id: NodeId) -> String {
         // A node flagged `noaddr` has port 0, and is named by its ID instead.
         let member = self
@@ -152,7 +155,7 @@ impl Picture {
         member.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
 
-    /// Why a node does not answer, if it does not.
+    /// Returns the error from a node that does not respond.
     pub(crate) fn silence(&self, id: NodeId) -> Option<&str> {
         match &self.members.get(&id)?.contact {
             Contact::Silent(why) => Some(why),
@@ -161,7 +164,7 @@ impl Picture {
     }
 }
 
-/// More digits would only make messages long.
+/// Rounds to one decimal place to keep messages short.
 fn tenths(rate: f64) -> f64 {
     (rate * 10.0).round() / 10.0
 }

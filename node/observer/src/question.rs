@@ -1,4 +1,4 @@
-//! What nodes are asked, and how often.
+//! The requests that the observer sends to nodes.
 
 use core::time::Duration;
 
@@ -7,69 +7,61 @@ use shoal_slots::NodeId;
 
 use crate::facts::SECTIONS;
 
-/// What to ask a node next: all of it at once, on one connection.
+/// A batch of commands to pipeline to one node on one connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Question {
-    /// Where the node is: `127.0.0.1:7000`, `[::1]:7000`.
+    /// The node's address, such as `127.0.0.1:7000` or `[::1]:7000`.
     pub address: String,
-    /// Which node that should be; it is not known yet which answers at the first address.
+    /// The node expected at `address`, or `None` for a seed whose ID is not yet known.
     pub(crate) node: Option<NodeId>,
     pub(crate) topics: Vec<Topic>,
 }
 
-/// What the observer should be called (`CLIENT SETNAME`), so that operators know it, and its own commands are not counted among those
-/// that cost the most.
+/// The name that the driver should set with `CLIENT SETNAME`. It identifies the observer to
+/// operators, and excludes its commands from the lists of slow and large commands.
 pub const CLIENT_NAME: &str = "shoal-observer";
 
-/// What became of a question.
+/// The outcome of a [`Question`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Answer {
-    /// A reply to each command, errors among them.
+    /// The node replied to every command, possibly with errors.
     Replies {
-        /// In the order of the commands.
+        /// The replies, in the order of the commands.
         frames: Vec<Frame>,
-        /// How long the node took.
+        /// The round-trip time.
         took: Duration,
     },
-    /// No answer, for this reason.
+    /// The node did not respond, for this reason.
     Silence(String),
 }
 
 impl Question {
-    /// The commands, each with its arguments.
+    /// Returns the commands, each as a list of arguments.
     pub fn commands(&self) -> impl ExactSizeIterator<Item = Vec<String>> {
         self.topics.iter().map(|topic| topic.command())
     }
 }
 
-/// One thing that is worth asking.
+/// A single query. See `command` for the command that each variant sends.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Topic {
-    /// What happened there, since the last event that is known.
+    /// The node's events after this event ID.
     Events(u64),
-    /// How it sees the cluster.
     Nodes,
-    /// Whether it serves.
     State,
-    /// How it is.
     Info,
-    /// What it is set to.
     Settings,
-    /// Commands that took long.
     Slow,
-    /// Commands with large requests.
     LargeRequests,
-    /// Commands with large replies.
     LargeReplies,
-    /// Keys that are used much.
     HotKeys,
-    /// How these slots are used, of a server that counts.
+    /// Statistics for this inclusive range of slots.
     SlotStats(u16, u16),
-    /// How many keys a slot has.
+    /// The number of keys in this slot.
     KeysInSlot(u16),
 }
 
-/// Settings that should be the same on nodes.
+/// The settings that are compared between nodes.
 pub(crate) const SETTINGS: [&str; 6] = [
     "cluster-node-timeout",
     "cluster-replica-validity-factor",
@@ -80,7 +72,8 @@ pub(crate) const SETTINGS: [&str; 6] = [
 ];
 
 impl Topic {
-    /// Whether a node has the answer at hand, so that the time it takes says something about the node.
+    /// Returns `true` if the query is cheap enough for its round trip to measure the node's
+    /// latency.
     pub(crate) const fn is_light(self) -> bool {
         matches!(
             self,
@@ -88,7 +81,8 @@ impl Topic {
         )
     }
 
-    /// Whether a server knows the command. An unknown one would count as an error there.
+    /// Returns `true` if `server` supports the command. Unknown commands would raise its error
+    /// counters.
     pub(crate) fn is_known_by(self, server: &str) -> bool {
         let is = |family: &str| server.starts_with(family);
         match self {

@@ -1,15 +1,15 @@
-//! What real servers said: a cluster of three primaries, the first of which has a replica.
+//! Replies captured from real clusters of three primaries, the first of which has a replica.
 
 use std::collections::BTreeMap;
 
 use shoal_gossip::nodes_conf;
 use shoal_slots::topology;
 
-/// The replies of one family.
+/// The replies of one server implementation.
 pub(crate) struct Replies {
     /// `INFO` of the first primary.
     pub(crate) primary: &'static str,
-    /// `INFO` of its replica.
+    /// `INFO` of that primary's replica.
     pub(crate) replica: &'static str,
     /// `CLUSTER NODES` of the first primary.
     pub(crate) nodes: &'static str,

@@ -1,4 +1,4 @@
-//! When a node is asked for what.
+//! The per-node polling schedule.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use shoal_slots::{Instant, NodeId};
 use crate::member::micros;
 use crate::question::Topic;
 
-/// What is asked for again and again.
+/// The queries that are sent periodically.
 const TOPICS: [Topic; 9] = [
     Topic::Events(0),
     Topic::Nodes,
@@ -20,79 +20,82 @@ const TOPICS: [Topic; 9] = [
     Topic::HotKeys,
 ];
 
-/// A command that a node does not know, or that we may not use, is tried again after this time.
-const REFUSED: Duration = Duration::from_secs(300);
-/// What is due so soon is asked for with the rest.
-const TOGETHER: Duration = Duration::from_millis(20);
-/// When more is known of a node.
-const SOON: Duration = Duration::from_millis(100);
+/// Retry interval for a command that the node does not support or permit.
+const UNSUPPORTED_RETRY: Duration = Duration::from_secs(300);
+/// Queries due within this window are batched with those due now.
+const BATCH_WINDOW: Duration = Duration::from_millis(20);
+/// Delay before reconsidering a query that depends on the still unknown server type.
+const UNKNOWN_SERVER_RETRY: Duration = Duration::from_millis(100);
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
-/// See the module.
+/// The due times of one node's queries.
 #[derive(Clone, Debug)]
-pub(crate) struct Agenda {
+pub(crate) struct Schedule {
     due: [Instant; TOPICS.len()],
-    /// Whether a question is on its way.
-    asked: bool,
-    /// Nothing is asked before, since the node does not answer.
+    /// Whether a request is awaiting its replies.
+    in_flight: bool,
+    /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
-    /// What is asked once, as soon as possible.
+    /// One-off queries to send as soon as possible.
     pub(crate) extra: Vec<Topic>,
-    /// Whether the cluster is seen through its eyes.
-    pub(crate) speaks: bool,
-    /// The last event of its that is known.
+    /// Whether this node is the reference node, whose view of the cluster the observer reports.
+    pub(crate) is_reference: bool,
+    /// ID of the last `CLUSTER EVENTS` entry received from this node.
     pub(crate) last_event: u64,
-    /// Nodes of a shard are asked together, so that their offsets can be compared; shards one after the other.
+    /// Offset within the polling period. Nodes of one shard are polled together, so that their
+    /// replication offsets are comparable, and shards are staggered.
     phase: Duration,
 }
 
-impl Agenda {
+impl Schedule {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             due: [now; TOPICS.len()],
-            asked: false,
+            in_flight: false,
             not_before: now,
             extra: Vec::new(),
-            speaks: false,
+            is_reference: false,
             last_event: 0,
             phase: Duration::ZERO,
         }
     }
 
-    /// Which shard the node belongs to.
+    /// Derives the polling phase from the ID of the shard's primary.
     pub(crate) fn follow(&mut self, primary: NodeId) {
         let [a, b, ..] = *primary.as_bytes();
-        // Two digits make one of 256 moments of a second.
+        // The first two hex digits select one of 256 offsets within a second.
         let digit = |byte: u8| char::from(byte).to_digit(36).unwrap_or(0) % 16;
         self.phase = Duration::from_millis(u64::from(digit(a) * 16 + digit(b)) * 1000 / 256);
     }
 
-    /// When there is something to ask.
+    /// Returns when the next request is due.
     pub(crate) fn next(&self) -> Instant {
-        let due = match self.extra.is_empty() {
-            true => self.due.into_iter().fold(NEVER, Instant::min),
-            false => self.not_before,
+        let due = if self.extra.is_empty() {
+            self.due.into_iter().fold(NEVER, Instant::min)
+        } else {
+            self.not_before
         };
-        if self.asked {
+        if self.in_flight {
             NEVER
         } else {
             due.max(self.not_before)
         }
     }
 
-    /// What to ask for now, if anything; `server` says what runs there, once that is known.
+    /// Returns the queries to send now and marks them in flight. `server` is the server's name and
+    /// version, if known.
     pub(crate) fn begin(&mut self, now: Instant, server: Option<&str>) -> Vec<Topic> {
         let mut topics = Vec::new();
         if now < self.next() {
             return topics;
         }
         for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
-            if *due > now + TOGETHER {
+            if *due > now + BATCH_WINDOW {
                 continue;
             }
-            // As long as it is not known what runs there, it is only asked what all know.
+            // Until the server type is known, send only commands that all servers support.
             if !topic.is_known_by(server.unwrap_or("redis")) {
-                *due = now + server.map_or(SOON, |_| REFUSED);
+                *due = now + server.map_or(UNKNOWN_SERVER_RETRY, |_| UNSUPPORTED_RETRY);
                 continue;
             }
             topics.push(match topic {
@@ -101,27 +104,21 @@ impl Agenda {
             });
         }
         topics.append(&mut self.extra);
-        self.asked = !topics.is_empty();
+        self.in_flight = !topics.is_empty();
         topics
     }
 
-    /// It has answered.
-    pub(crate) fn end(
-        &mut self,
-        now: Instant,
-        asked: &[Topic],
-        refused: &[Topic],
-        attentive: bool,
-    ) {
-        self.asked = false;
+    /// Reschedules the queries of an answered request.
+    pub(crate) fn finish(&mut self, now: Instant, sent: &[Topic], refused: &[Topic], fast: bool) {
+        self.in_flight = false;
         for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
-            let is_it =
+            let matches_topic =
                 |other: &Topic| core::mem::discriminant(other) == core::mem::discriminant(&topic);
-            if refused.iter().any(is_it) {
-                *due = now + REFUSED;
-            } else if asked.iter().any(is_it) {
-                let period = period(topic, self.speaks, attentive);
-                // The next moment of its shard that is not too soon.
+            if refused.iter().any(matches_topic) {
+                *due = now + UNSUPPORTED_RETRY;
+            } else if sent.iter().any(matches_topic) {
+                let period = period(topic, self.is_reference, fast);
+                // Pick the first time in this shard's phase that is at least half a period away.
                 let cycle = micros(period).max(1);
                 let early = micros(self.phase) % cycle;
                 let soon = (now + period / 2).as_micros().saturating_sub(early);
@@ -130,17 +127,17 @@ impl Agenda {
         }
     }
 
-    /// It has not answered.
-    pub(crate) fn fail(&mut self, now: Instant, attentive: bool) {
-        self.asked = false;
-        self.not_before = now + Duration::from_millis(if attentive { 250 } else { 2000 });
-        // It may come back as another server.
+    /// Backs off after the node failed to respond.
+    pub(crate) fn fail(&mut self, now: Instant, fast: bool) {
+        self.in_flight = false;
+        self.not_before = now + Duration::from_millis(if fast { 250 } else { 2000 });
+        // The node may restart as a different server, so repeat every query.
         self.due = [self.not_before; TOPICS.len()];
         self.last_event = 0;
     }
 
-    /// Everything that may have changed is asked for at once.
-    pub(crate) fn hurry(&mut self, now: Instant) {
+    /// Makes all cheap queries due immediately.
+    pub(crate) fn expedite(&mut self, now: Instant) {
         self.not_before = now;
         for (topic, due) in TOPICS.into_iter().zip(&mut self.due) {
             if topic.is_light() {
@@ -150,12 +147,12 @@ impl Agenda {
     }
 }
 
-/// How often it is worth asking.
-fn period(topic: Topic, speaks: bool, attentive: bool) -> Duration {
+/// Returns the polling interval of a query.
+fn period(topic: Topic, is_reference: bool, fast: bool) -> Duration {
     Duration::from_millis(match topic {
-        Topic::Nodes | Topic::State if speaks && attentive => 100,
-        Topic::Events(_) if attentive => 200,
-        Topic::Nodes | Topic::State if speaks => 1000,
+        Topic::Nodes | Topic::State if is_reference && fast => 100,
+        Topic::Events(_) if fast => 200,
+        Topic::Nodes | Topic::State if is_reference => 1000,
         Topic::Events(_) | Topic::Info => 1000,
         Topic::Settings => 60_000,
         _ => 10_000,

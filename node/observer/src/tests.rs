@@ -1,4 +1,4 @@
-//! An observer among servers that say what real ones said.
+//! Tests of the observer against mock servers that replay captured replies.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,14 +11,14 @@ use crate::question::Topic;
 use crate::replies::{REDIS_7, REDIS_8, Replies, SHOAL, VALKEY_9};
 use crate::{Answer, Info, Observer};
 
-/// A cluster that answers from a script.
+/// A mock cluster and its observer.
 struct Servers {
-    /// What nodes answer to INFO, by their ports.
+    /// Each node's INFO reply, keyed by address.
     infos: BTreeMap<String, String>,
     nodes: String,
     settings: BTreeMap<String, Vec<(&'static str, &'static str)>>,
     silent: Vec<String>,
-    /// What nodes of Shoal remember: when, who, what, and of whom.
+    /// `CLUSTER EVENTS` entries: time, reporting node, event name and affected node.
     record: Vec<(u64, String, &'static str, Option<String>)>,
     state: &'static str,
     now: Now,
@@ -58,13 +58,13 @@ impl Servers {
         }
     }
 
-    /// The address of the node whose role and first slot these are; `master` and no slot for the replica's primary.
+    /// Returns the address of the first node whose CLUSTER NODES line contains `pattern`.
     fn at(&self, pattern: &str) -> String {
         let line = self.nodes.lines().find(|line| line.contains(pattern));
         address(line.unwrap())
     }
 
-    /// Changes a line of what one node says about itself.
+    /// Sets one field in a node's INFO reply.
     fn change(&mut self, address: &str, name: &str, value: &str) {
         let info = self.infos.get_mut(address).unwrap();
         let old = info
@@ -77,15 +77,15 @@ impl Servers {
         let error = Frame::error("ERR unknown command");
         match topic {
             Topic::Nodes => {
-                // Every node calls itself `myself`.
+                // Flag the queried node as `myself`.
                 let lines = self.nodes.lines().map(|line| {
                     let line = line.replace("myself,", "");
-                    match crate::tests::address(&line) == address {
-                        true => line
-                            .replace(" master ", " myself,master ")
-                            .replace(" slave ", " myself,slave "),
-                        // Open slots are known to their nodes only.
-                        false => line.split(" [").next().unwrap().to_owned(),
+                    if crate::tests::address(&line) == address {
+                        line.replace(" master ", " myself,master ")
+                            .replace(" slave ", " myself,slave ")
+                    } else {
+                        // A node lists only its own open slots.
+                        line.split(" [").next().unwrap().to_owned()
                     }
                 });
                 Frame::bulk(lines.collect::<Vec<_>>().join("\n"))
@@ -100,9 +100,9 @@ impl Servers {
             }
             Topic::KeysInSlot(slot) => Frame::Integer(i64::from(slot % 3)),
             Topic::Events(since) => {
-                let news = self.record.iter().filter(|(id, ..)| *id > since);
-                let news = news.filter(|(_, by, ..)| *by == address);
-                Frame::array(news.map(|(id, _, name, about)| {
+                let entries = self.record.iter().filter(|(id, ..)| *id > since);
+                let entries = entries.filter(|(_, by, ..)| *by == address);
+                Frame::array(entries.map(|(id, _, name, about)| {
                     let nodes = about.iter().map(|id| Frame::bulk(id.clone()));
                     Frame::array([
                         Frame::Integer(i64::try_from(*id).unwrap()),
@@ -117,23 +117,24 @@ impl Servers {
         }
     }
 
-    /// Answers whatever is asked in this time.
+    /// Runs the observer for `time`, answering all its requests.
     fn run(&mut self, time: Duration) {
         let end = self.now.instant + time;
         while self.now.instant <= end {
             while let Some(question) = self.observer.poll_question(self.now) {
                 self.questions += 1;
                 assert_eq!(question.commands().len(), question.topics.len());
-                let answer = match self.silent.contains(&question.address) {
-                    true => Answer::Silence("no node answers there".into()),
-                    false => Answer::Replies {
+                let answer = if self.silent.contains(&question.address) {
+                    Answer::Silence("no node answers there".into())
+                } else {
+                    Answer::Replies {
                         frames: question
                             .topics
                             .iter()
                             .map(|topic| self.answer(&question.address, *topic))
                             .collect(),
                         took: Duration::from_micros(200),
-                    },
+                    }
                 };
                 self.observer.handle_answer(self.now, &question, answer);
             }
@@ -153,14 +154,14 @@ impl Servers {
         self.observer.findings(self.now)
     }
 
-    /// Whether there is a finding with these words, and what it advises.
-    fn expect(&mut self, level: Level, words: &str) -> String {
+    /// Asserts that a finding's title contains `text`, and returns its advice.
+    fn expect(&mut self, level: Level, text: &str) -> String {
         let findings = self.findings();
         let found = findings
             .findings
             .iter()
-            .find(|finding| finding.title.contains(words));
-        let found = found.unwrap_or_else(|| panic!("{words}: {findings:#?}"));
+            .find(|finding| finding.title.contains(text));
+        let found = found.unwrap_or_else(|| panic!("{text}: {findings:#?}"));
         assert_eq!(found.level, level, "{}", found.title);
         assert!(!found.advice.is_empty());
         found.advice.clone()
@@ -178,7 +179,7 @@ impl Servers {
         self.events().iter().map(|event| event.kind).collect()
     }
 
-    /// The last that was told of a node.
+    /// Returns the last reported state of a node.
     fn node(&self, address: &str) -> Node {
         let nodes = self.seen.iter().rev().find_map(|message| match message {
             Message::Nodes(nodes) => nodes.nodes.iter().find(|node| node.address == address),
@@ -198,7 +199,7 @@ fn clock(info: &str) -> u64 {
 }
 
 #[test]
-fn a_healthy_cluster_of_each_family_is_seen_as_it_is() {
+fn healthy_cluster_is_reported_for_each_server_type() {
     for family in [&REDIS_7, &REDIS_8, &VALKEY_9, &SHOAL] {
         let mut servers = Servers::new(family);
         servers.run(Duration::from_secs(20));
@@ -225,21 +226,21 @@ fn a_healthy_cluster_of_each_family_is_seen_as_it_is() {
 }
 
 #[test]
-fn nodes_are_asked_once_a_second() {
+fn idle_nodes_are_polled_once_per_second() {
     let mut servers = Servers::new(&REDIS_7);
     servers.run(Duration::from_secs(40));
     let before = servers.questions;
     servers.run(Duration::from_secs(30));
     let asked = servers.questions - before;
-    // Four nodes, and the walk over the slots.
+    // One request per second to each of four nodes, plus the slot scan.
     assert!((120..500).contains(&asked), "{asked}");
 }
 
 #[test]
-fn a_failover_can_be_read() {
+fn failover_emits_events_in_order() {
     let mut servers = Servers::new(&VALKEY_9);
     let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
-    // The cluster is seen through the eyes of another one.
+    // Use another primary as the reference node.
     let other = servers.at(" 5461-10922");
     servers.observer = Observer::new(vec![other], servers.now);
     servers.run(Duration::from_secs(5));
@@ -252,9 +253,12 @@ fn a_failover_can_be_read() {
     assert_eq!(servers.node(&primary).health, Health::Silent);
 
     let flagged = |flag: &str| {
-        let lines = old.lines().map(|line| match address(line) == primary {
-            true => line.replace("master", flag),
-            false => line.to_owned(),
+        let lines = old.lines().map(|line| {
+            if address(line) == primary {
+                line.replace("master", flag)
+            } else {
+                line.to_owned()
+            }
         });
         lines.collect::<Vec<_>>().join("\n")
     };
@@ -266,9 +270,12 @@ fn a_failover_can_be_read() {
     assert_eq!(servers.events()[1].by.len(), 1);
 
     let failed = servers.nodes.replace(" 0-5460", "");
-    let lines = failed.lines().map(|line| match address(line) == replica {
-        true => format!("{} 0-5460", line.replace("slave", "master")),
-        false => line.to_owned(),
+    let lines = failed.lines().map(|line| {
+        if address(line) == replica {
+            format!("{} 0-5460", line.replace("slave", "master"))
+        } else {
+            line.to_owned()
+        }
     });
     servers.nodes = lines.collect::<Vec<_>>().join("\n");
     servers.run(Duration::from_millis(300));
@@ -277,21 +284,21 @@ fn a_failover_can_be_read() {
     let took: u64 = servers.events()[5].text.parse().unwrap();
     assert!((1000..1500).contains(&took), "{took}");
 
-    // It comes back, and follows.
+    // The old primary returns as a replica.
     servers.silent.clear();
-    let heir = servers
+    let promoted = servers
         .nodes
         .lines()
         .find(|line| address(line) == replica)
         .unwrap();
-    let heir = heir.split(' ').next().unwrap().to_owned();
-    let lines = servers
-        .nodes
-        .lines()
-        .map(|line| match address(line) == primary {
-            true => line.replace("master,fail -", &format!("slave {heir}")),
-            false => line.replace("slave", "master"),
-        });
+    let promoted = promoted.split(' ').next().unwrap().to_owned();
+    let lines = servers.nodes.lines().map(|line| {
+        if address(line) == primary {
+            line.replace("master,fail -", &format!("slave {promoted}"))
+        } else {
+            line.replace("slave", "master")
+        }
+    });
     servers.nodes = lines.collect::<Vec<_>>().join("\n");
     servers.run(Duration::from_secs(3));
     assert_eq!(servers.kinds()[6..], [Kind::Recovered, Kind::Well]);
@@ -299,28 +306,28 @@ fn a_failover_can_be_read() {
 }
 
 #[test]
-fn what_nodes_remember_is_put_together() {
+fn cluster_events_of_all_nodes_merge_into_one_timeline() {
     let mut servers = Servers::new(&SHOAL);
     let ports = [" 0-5460", " 5461-10922", " slave "].map(|pattern| servers.at(pattern));
     let ids = ports.clone().map(|port| {
         let line = servers.nodes.lines().find(|line| address(line) == port);
         line.unwrap()[..40].to_owned()
     });
-    let ([_, voter, heir], [failed, _, heirs_id]) = (ports, ids);
+    let ([_, voter, promoted], [failed, _, promoted_id]) = (ports, ids);
     let now = servers.now.unix_micros;
-    let mut remember = |ago: u64, by: &String, name, about: Option<&String>| {
+    let mut add_event = |ago: u64, by: &String, name, about: Option<&String>| {
         let row = (now - ago * 1_000_000, by.clone(), name, about.cloned());
         servers.record.push(row);
     };
-    // Yesterday is over; what was a minute ago is told to a reader that comes now.
-    remember(90_000, &voter, "failed", Some(&failed));
-    remember(60, &voter, "suspected", Some(&failed));
-    remember(59, &voter, "failed", Some(&failed));
-    remember(59, &heir, "failed", Some(&failed));
-    remember(58, &heir, "stands", None);
-    remember(57, &voter, "voted", Some(&heirs_id));
-    remember(56, &heir, "promoted", None);
-    remember(50, &voter, "recovered", Some(&failed));
+    // The day-old event is ignored, but those from the last minute are reported.
+    add_event(90_000, &voter, "failed", Some(&failed));
+    add_event(60, &voter, "suspected", Some(&failed));
+    add_event(59, &voter, "failed", Some(&failed));
+    add_event(59, &promoted, "failed", Some(&failed));
+    add_event(58, &promoted, "stands", None);
+    add_event(57, &voter, "voted", Some(&promoted_id));
+    add_event(56, &promoted, "promoted", None);
+    add_event(50, &voter, "recovered", Some(&failed));
     servers.run(Duration::from_secs(3));
     let mut events = servers.events();
     events.sort_by_key(|event| event.at);
@@ -337,11 +344,11 @@ fn what_nodes_remember_is_put_together() {
         ]
     );
     assert_eq!(events[0].nodes, [failed]);
-    assert_eq!(events[3].nodes[1], heirs_id);
+    assert_eq!(events[3].nodes[1], promoted_id);
 }
 
 #[test]
-fn moved_slots_are_told() {
+fn slot_owner_change_emits_moved_event() {
     let mut servers = Servers::new(&SHOAL);
     servers.run(Duration::from_secs(2));
     servers.nodes = servers
@@ -354,7 +361,7 @@ fn moved_slots_are_told() {
 }
 
 #[test]
-fn nothing_is_wrong_with_a_whole_cluster_on_one_machine() {
+fn single_host_cluster_reports_only_topology_findings() {
     for family in [&REDIS_7, &REDIS_8, &VALKEY_9, &SHOAL] {
         let mut servers = Servers::new(family);
         let findings = servers.findings().findings;
@@ -363,14 +370,14 @@ fn nothing_is_wrong_with_a_whole_cluster_on_one_machine() {
             .map(|finding| finding.title.as_str())
             .collect();
         assert_eq!(titles.len(), 2, "{titles:#?}");
-        // Two of the three primaries were started without one.
+        // Two of the three primaries have no replica.
         assert!(titles[0].starts_with("No replica could take over from "));
         assert_eq!(titles[1], "All nodes are on one machine");
     }
 }
 
 #[test]
-fn uncovered_slots_are_found() {
+fn unassigned_slots_are_reported() {
     let mut servers = Servers::new(&REDIS_7);
     servers.nodes = servers.nodes.replace(" 0-5460", " 0-99 200-5460");
     servers.state = "cluster_state:fail\r\n";
@@ -379,17 +386,17 @@ fn uncovered_slots_are_found() {
 }
 
 #[test]
-fn slots_of_a_failed_primary_are_found() {
+fn slots_of_failed_primary_are_reported() {
     let mut servers = Servers::new(&REDIS_7);
     let other = servers.at(" 5461-10922");
     servers.silent.push(other.clone());
-    let lines = servers
-        .nodes
-        .lines()
-        .map(|line| match address(line) == other {
-            true => line.replace("master", "master,fail"),
-            false => line.to_owned(),
-        });
+    let lines = servers.nodes.lines().map(|line| {
+        if address(line) == other {
+            line.replace("master", "master,fail")
+        } else {
+            line.to_owned()
+        }
+    });
     servers.nodes = lines.collect::<Vec<_>>().join("\n");
     let advice = servers.expect(
         Level::Error,
@@ -412,7 +419,7 @@ fn failed_primary_without_address_is_named_by_id() {
 }
 
 #[test]
-fn open_slots_are_found() {
+fn migrating_slot_is_reported() {
     let mut servers = Servers::new(&VALKEY_9);
     let (first, other) = (
         servers.at(" 0-5460"),
@@ -421,7 +428,7 @@ fn open_slots_are_found() {
     servers.nodes = servers
         .nodes
         .replace(" 0-5460", &format!(" 0-5460 [7->-{other}]"));
-    // Only a node itself speaks of its open slots.
+    // Only the node itself reports its open slots.
     let all = servers.nodes.clone();
     assert!(all.contains("myself"));
     let advice = servers.expect(
@@ -447,14 +454,14 @@ fn importing_slot_advice_warns_of_stale_copies() {
 }
 
 #[test]
-fn a_primary_without_replica_is_found() {
+fn primary_without_replica_is_reported() {
     let mut servers = Servers::new(&REDIS_8);
     let bare = servers.at(" 5461-10922");
     servers.expect(Level::Warning, &format!("take over from {bare}"));
 }
 
 #[test]
-fn a_replica_that_does_not_follow_is_found() {
+fn lagging_or_disconnected_replica_is_reported() {
     let mut servers = Servers::new(&REDIS_8);
     let (primary, replica) = (servers.at(" 0-5460"), servers.at(" slave "));
     servers.change(&primary, "master_repl_offset", "99000000");
@@ -471,7 +478,7 @@ fn a_replica_that_does_not_follow_is_found() {
 }
 
 #[test]
-fn replicas_beside_their_primary_are_found() {
+fn replica_on_same_host_as_primary_is_reported() {
     let mut servers = Servers::new(&SHOAL);
     let other = servers.at(" 5461-10922");
     let moved = other.replace("127.0.0.1", "10.0.0.2");
@@ -487,7 +494,7 @@ fn replicas_beside_their_primary_are_found() {
 }
 
 #[test]
-fn clocks_disks_memory_and_clients_are_looked_at() {
+fn clock_disk_memory_and_client_problems_are_reported() {
     let mut servers = Servers::new(&REDIS_7);
     let node = servers.at(" 5461-10922");
     let late = clock(REDIS_7.primary) - 90_000_000;
@@ -517,7 +524,7 @@ fn clocks_disks_memory_and_clients_are_looked_at() {
 }
 
 #[test]
-fn versions_and_settings_are_compared() {
+fn differing_versions_and_settings_are_reported() {
     let mut servers = Servers::new(&VALKEY_9);
     let (node, primary, replica) = (
         servers.at(" 5461-10922"),
@@ -531,7 +538,7 @@ fn versions_and_settings_are_compared() {
             vec![("cluster-node-timeout", "15000"), ("maxmemory", "7")],
         );
     }
-    // Another shard may have another size.
+    // A different `maxmemory` in another shard is not a finding.
     servers.settings.insert(
         node.clone(),
         vec![("cluster-node-timeout", "5000"), ("maxmemory", "9")],
@@ -550,11 +557,11 @@ fn versions_and_settings_are_compared() {
 }
 
 #[test]
-fn a_node_that_only_others_reach_is_found() {
+fn node_unreachable_only_for_observer_is_reported() {
     let mut servers = Servers::new(&SHOAL);
     let node = servers.at(" 5461-10922");
     servers.silent.push(node.clone());
     servers.expect(Level::Warning, &format!("{node} does not answer here"));
-    // Others may well use it.
+    // Clients may still reach the node, so its slots count as served.
     assert!(!servers.kinds().contains(&Kind::Unserved));
 }

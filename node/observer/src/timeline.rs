@@ -1,7 +1,7 @@
 //! Merges the reports of all nodes into one sequence of events.
 //!
-//! Reports come from `CLUSTER NODES` and `CLUSTER EVENTS`, repeatedly and out of order. The timeline
-//! decides which of them change the [`Status`] of a node; each such change is an event.
+//! Reports come from `CLUSTER NODES` and `CLUSTER EVENTS`, repeatedly and out of order. The
+//! timeline decides which of them change the [`Status`] of a node; each such change is an event.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,21 +11,22 @@ use shoal_slots::{NodeId, SLOT_COUNT, SlotSet};
 use crate::message::{Event, Kind};
 use crate::status::{Status, coverage_change};
 
-/// So many nodes are named that miss another. In a large cluster all of them do.
-const DOUBTERS_MAX: usize = 8;
-/// For so many milliseconds a node that has not heard of a doubt yet does not end it.
-const HEARSAY: u64 = 1000;
+/// Maximum number of PFAIL reporters tracked per node. In a large cluster, every node reports.
+const REPORTERS_MAX: usize = 8;
+/// Milliseconds after a PFAIL or FAIL report during which a view without the flag does not count as
+/// a recovery, because the flag may still be spreading.
+const RECOVERY_DELAY_MS: u64 = 1000;
 
-/// See the module.
+/// The deduplicated event queue and the per-node state behind it.
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
     events: VecDeque<Event>,
     nodes: BTreeMap<NodeId, Record>,
-    /// Since when some slots are not served, and how few were.
+    /// The start of the current outage, and the fewest slots served during it.
     outage: Option<(u64, usize)>,
-    /// Something has happened, and not all is well yet.
-    troubled: bool,
-    /// Since when it is watched. Nodes also tell what happened before.
+    /// Whether a disruption has occurred since the last `Kind::Well` event.
+    disrupted: bool,
+    /// When observation began. Nodes also report earlier events.
     began: u64,
 }
 
@@ -42,13 +43,12 @@ struct Record {
 }
 
 impl Timeline {
-    /// The next event.
     pub(crate) fn poll(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// Something that has no state.
-    pub(crate) fn tell(&mut self, at: u64, kind: Kind, nodes: &[NodeId], text: String) {
+    /// Queues an event without changing any node's status.
+    pub(crate) fn emit(&mut self, at: u64, kind: Kind, nodes: &[NodeId], text: String) {
         self.events.push_back(Event::new(at, kind, nodes, text));
     }
 
@@ -58,9 +58,9 @@ impl Timeline {
         let before = *status;
         change(status);
         for kind in status.changes_since(before) {
-            self.tell(at, kind, &[node], String::new());
+            self.emit(at, kind, &[node], String::new());
             if kind != Kind::Recovered {
-                self.trouble(at);
+                self.mark_disrupted(at);
             }
         }
     }
@@ -68,23 +68,24 @@ impl Timeline {
     /// Records that `by` flags `node` PFAIL. Unlike other events, this one repeats per reporter.
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
         let record = self.nodes.entry(node).or_default();
-        // Nodes are asked one after the other: what led to the failure may come after the news of it.
+        // Nodes are polled in turn, so accept a PFAIL report that arrives after the FAIL it
+        // preceded.
         let late = record.status.failed && at >= record.since;
         if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
         }
         record.recovered = None;
-        if record.by.len() < DOUBTERS_MAX && record.by.insert(by) {
+        if record.by.len() < REPORTERS_MAX && record.by.insert(by) {
             record.status.suspected = true;
             record.since = record.since.max(at);
             let mut event = Event::new(at, Kind::Suspected, [node], "");
             event.by = vec![by.to_string()];
             self.events.push_back(event);
-            self.trouble(at);
+            self.mark_disrupted(at);
         }
     }
 
-    /// A majority has said that a node failed.
+    /// Records that a node was flagged FAIL.
     pub(crate) fn failed(&mut self, at: u64, node: NodeId) {
         let record = self.nodes.entry(node).or_default();
         if !record.status.failed && record.recovered.is_none_or(|recovered| at > recovered) {
@@ -93,7 +94,7 @@ impl Timeline {
         }
     }
 
-    /// A node is trusted again.
+    /// Records that a node's PFAIL and FAIL flags were cleared.
     pub(crate) fn recovered(&mut self, at: u64, node: NodeId) {
         if let Some(record) = self.nodes.get_mut(&node)
             && record.status.is_flagged()
@@ -104,26 +105,26 @@ impl Timeline {
         }
     }
 
-    /// `by` does not miss a node.
+    /// Records that `by` does not flag `node`, which may mean that `node` has recovered.
     pub(crate) fn trusted(&mut self, at: u64, node: NodeId, by: NodeId) {
         let Some(record) = self.nodes.get_mut(&node) else {
             return;
         };
         record.by.remove(&by);
         let alone = record.status.failed || record.by.is_empty();
-        if alone && at > record.since.saturating_add(HEARSAY) {
+        if alone && at > record.since.saturating_add(RECOVERY_DELAY_MS) {
             self.recovered(at, node);
         }
     }
 
-    /// What this node thinks is not known any more.
+    /// Drops the PFAIL reports of `by`, whose view is no longer tracked.
     pub(crate) fn disregard(&mut self, by: NodeId) {
         for record in self.nodes.values_mut() {
             record.by.remove(&by);
         }
     }
 
-    /// A node has taken slots, and had none.
+    /// Records that a node owns slots, which is a promotion if it had none.
     pub(crate) fn promoted(&mut self, at: u64, node: NodeId) {
         if at < self.began {
             // The first view may already show the result of this promotion.
@@ -132,17 +133,17 @@ impl Timeline {
         self.update(at, node, |status| status.owns_slots = true);
     }
 
-    /// Takes over what is so already when the observer comes.
+    /// Initializes the statuses from the first view, without emitting events.
     pub(crate) fn begin(&mut self, at: u64, view: &BTreeMap<NodeId, NodeLine>) {
         self.began = at;
         for (id, line) in view {
             let status = Status::from(line);
             self.nodes.entry(*id).or_default().status = status;
-            self.troubled |= status.is_flagged();
+            self.disrupted |= status.is_flagged();
         }
     }
 
-    /// `by` sees the cluster otherwise than it was seen before.
+    /// Emits the events for the change from `before` to `after`, the latest view of node `by`.
     pub(crate) fn compare(
         &mut self,
         at: u64,
@@ -174,11 +175,11 @@ impl Timeline {
                 continue;
             }
             for (to, new) in after.iter().filter(|(to, _)| *to != from) {
-                // A replica that takes the place of its primary was told of.
-                let heir = !owns(before, to) && !owns(after, from);
+                // A failover was already reported as a promotion, not as a slot move.
+                let is_failover = !owns(before, to) && !owns(after, from);
                 let slots = old.slots.intersection(&new.slots);
-                if !heir && !slots.is_empty() {
-                    self.tell(at, Kind::Moved, &[*from, *to], slots.to_string());
+                if !is_failover && !slots.is_empty() {
+                    self.emit(at, Kind::Moved, &[*from, *to], slots.to_string());
                 }
             }
         }
@@ -190,40 +191,39 @@ impl Timeline {
         match coverage_change(fewest, slots.len()) {
             Some(Kind::Served) => {
                 self.outage = None;
-                self.tell(at, Kind::Served, &[], at.saturating_sub(since).to_string());
+                self.emit(at, Kind::Served, &[], at.saturating_sub(since).to_string());
             }
             Some(kind) if slots.len() < fewest => {
                 self.outage = Some((since, slots.len()));
-                self.tell(at, kind, &[], slots.len().to_string());
-                self.troubled = true;
+                self.emit(at, kind, &[], slots.len().to_string());
+                self.disrupted = true;
             }
             _ => {}
         }
     }
 
-    /// Whether all is well now; told if it was not.
+    /// Emits `Kind::Well` if the cluster is healthy again after a disruption.
     pub(crate) fn well(&mut self, at: u64, well: bool) {
         let flagged = self.nodes.values().any(|node| node.status.is_flagged());
-        if self.troubled && well && !flagged && self.outage.is_none() {
-            self.troubled = false;
-            self.tell(at, Kind::Well, &[], String::new());
+        if self.disrupted && well && !flagged && self.outage.is_none() {
+            self.disrupted = false;
+            self.emit(at, Kind::Well, &[], String::new());
         }
     }
 
-    /// A node is no member any more.
+    /// Drops the state of a node that left the cluster.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.disregard(node);
         self.nodes.remove(&node);
     }
 
-    /// All will have to be well again, unless it was over before the observer looked.
-    const fn trouble(&mut self, at: u64) {
-        self.troubled |= at >= self.began;
+    /// Records a disruption, unless it predates the start of observation.
+    const fn mark_disrupted(&mut self, at: u64) {
+        self.disrupted |= at >= self.began;
     }
 
-    /// Whether something is going on.
-    pub(crate) const fn is_troubled(&self) -> bool {
-        self.troubled
+    pub(crate) const fn is_disrupted(&self) -> bool {
+        self.disrupted
     }
 }
 

@@ -1,6 +1,7 @@
-//! What is wrong with a cluster, and what to do about it.
+//! Cluster health checks.
 //!
-//! A rule is a function that looks at the picture. The commands that it advises are those of the manual.
+//! Each rule is a function that inspects the cluster view and reports findings. The advice uses the
+//! commands that the manual documents.
 
 mod nodes;
 mod settings;
@@ -10,29 +11,28 @@ mod slots;
 use shoal_slots::{Instant, NodeId};
 
 use crate::message::{Finding, Level};
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 
-/// So many nodes are named in a line.
+/// Maximum number of nodes listed in one finding's text.
 const NAMES_MAX: usize = 5;
 
-/// What a rule has to say.
 type Findings = Vec<Finding>;
 
-/// Asks every rule; the worst comes first.
-pub(crate) fn examine(picture: &Picture, now: Instant) -> Findings {
-    let rules: [fn(&Picture, Instant, &mut Findings); 16] = [
+/// Runs all rules and returns the findings, most severe first.
+pub(crate) fn run_checks(picture: &ClusterView, now: Instant) -> Findings {
+    let rules: [fn(&ClusterView, Instant, &mut Findings); 16] = [
         slots::without_owner,
         slots::of_failed_primaries,
         slots::refused,
-        nodes::doubted,
+        nodes::flagged,
         nodes::silent,
         nodes::disks,
         nodes::memory,
         nodes::clients,
         slots::disagreement,
-        slots::on_the_move,
+        slots::open,
         shards::without_replica,
-        shards::replicas_that_do_not_follow,
+        shards::lagging_replicas,
         shards::same_host,
         shards::majority,
         nodes::clocks,
@@ -58,8 +58,8 @@ fn finding(level: Level, nodes: &[NodeId], title: String, advice: impl Into<Stri
     }
 }
 
-/// Nodes in a sentence: `127.0.0.1:7000, 127.0.0.1:7001 and 3 more`.
-fn names(picture: &Picture, nodes: &[NodeId]) -> String {
+/// Formats a list of nodes, such as `127.0.0.1:7000, 127.0.0.1:7001 and 3 more`.
+fn names(picture: &ClusterView, nodes: &[NodeId]) -> String {
     let shown = nodes.iter().take(NAMES_MAX);
     let text = shown
         .map(|id| picture.address(*id))
@@ -71,15 +71,15 @@ fn names(picture: &Picture, nodes: &[NodeId]) -> String {
     }
 }
 
-/// The machine that an address is on.
-fn host(picture: &Picture, node: NodeId) -> String {
+/// Returns the host part of a node's address.
+fn host(picture: &ClusterView, node: NodeId) -> String {
     let address = picture.address(node);
     let host = address.rsplit_once(':').map(|(host, _)| host.to_owned());
     host.unwrap_or(address)
 }
 
-/// How redis-cli is told of a node.
-fn cli(picture: &Picture, node: NodeId) -> String {
+/// Returns the redis-cli command line that connects to a node.
+fn cli(picture: &ClusterView, node: NodeId) -> String {
     let address = picture.address(node);
     let (host, port) = address.rsplit_once(':').unwrap_or((&address, "6379"));
     let host = host.trim_matches(['[', ']']);

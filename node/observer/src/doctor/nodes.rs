@@ -1,19 +1,19 @@
-//! What single nodes suffer from.
+//! Health checks of individual nodes.
 
 use shoal_gossip::wire::NodeFlags;
 use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, cli, finding, names};
-use crate::facts::Facts;
+use crate::facts::NodeInfo;
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 
-/// Keys expire by the clock of the node that has them, so nodes should have the same one: microseconds.
-const CLOCKS_APART_MAX: i64 = 1_000_000;
+/// Maximum clock skew in microseconds. Skew matters because keys expire by each node's own clock.
+const CLOCK_SKEW_MAX: i64 = 1_000_000;
 
-/// Nodes that answer, with what they say.
-fn facts(picture: &Picture) -> impl Iterator<Item = (NodeId, &Facts)> {
+/// Returns the responsive nodes with their INFO fields.
+fn facts(picture: &ClusterView) -> impl Iterator<Item = (NodeId, &NodeInfo)> {
     let members = picture
         .members
         .iter()
@@ -21,7 +21,7 @@ fn facts(picture: &Picture) -> impl Iterator<Item = (NodeId, &Facts)> {
     members.filter_map(|(id, member)| Some((*id, member.facts.as_ref()?)))
 }
 
-pub(super) fn doubted(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn flagged(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let flagged = |flag| {
         let lines = picture.lines.values().filter(move |line| is(line, flag));
         lines.map(|line| line.id).collect::<Vec<NodeId>>()
@@ -46,7 +46,7 @@ pub(super) fn doubted(picture: &Picture, _: Instant, findings: &mut Findings) {
     }
 }
 
-pub(super) fn silent(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn silent(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, line) in &picture.lines {
         let known = line.flags.intersects(NodeFlags::FAIL | NodeFlags::PFAIL);
         if let Some(why) = picture.silence(*id).filter(|_| !known) {
@@ -61,7 +61,7 @@ pub(super) fn silent(picture: &Picture, _: Instant, findings: &mut Findings) {
     }
 }
 
-pub(super) fn disks(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn disks(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, facts) in facts(picture) {
         let (address, cli) = (picture.address(id), cli(picture, id));
         let mut complain = |what: &str| {
@@ -75,15 +75,15 @@ pub(super) fn disks(picture: &Picture, _: Instant, findings: &mut Findings) {
         if facts.snapshot_failed {
             complain("last snapshot");
         }
-        if facts.log_failed {
+        if facts.aof_failed {
             complain("append-only log");
         }
     }
 }
 
-pub(super) fn memory(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn memory(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, facts) in facts(picture) {
-        // Who evicts keys is meant to be full.
+        // A node with an eviction policy is expected to be full.
         let (Some(used), Some(max), false) = (facts.memory, facts.memory_max, facts.evicts) else {
             continue;
         };
@@ -94,16 +94,17 @@ pub(super) fn memory(picture: &Picture, _: Instant, findings: &mut Findings) {
                 if full { Level::Error } else { Level::Warning },
                 &[id],
                 format!("{} uses {percent} % of its maxmemory", picture.address(id)),
-                match full {
-                    true => "It refuses writes. Raise maxmemory, delete keys, or move slots to other shards",
-                    false => "Writes are refused when it is full. Raise maxmemory, or move slots to other shards",
+                if full {
+                    "It refuses writes. Raise maxmemory, delete keys, or move slots to other shards"
+                } else {
+                    "Writes are refused when it is full. Raise maxmemory, or move slots to other shards"
                 },
             ));
         }
     }
 }
 
-pub(super) fn clients(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn clients(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, facts) in facts(picture) {
         let (used, max) = (
             facts.clients.unwrap_or(0),
@@ -120,7 +121,7 @@ pub(super) fn clients(picture: &Picture, _: Instant, findings: &mut Findings) {
     }
 }
 
-pub(super) fn clocks(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn clocks(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let ahead = picture
         .members
         .iter()
@@ -133,7 +134,7 @@ pub(super) fn clocks(picture: &Picture, _: Instant, findings: &mut Findings) {
     };
     let odd = ahead
         .iter()
-        .filter(|(ahead, _)| ahead.saturating_sub(median).saturating_abs() > CLOCKS_APART_MAX);
+        .filter(|(ahead, _)| ahead.saturating_sub(median).saturating_abs() > CLOCK_SKEW_MAX);
     let odd: Vec<(i64, NodeId)> = odd.copied().collect();
     if let Some((worst, _)) = odd
         .iter()

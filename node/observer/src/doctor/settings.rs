@@ -1,4 +1,4 @@
-//! Versions and settings that are not the same everywhere.
+//! Checks for versions and settings that differ between nodes.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use shoal_slots::{Instant, NodeId};
 
 use super::{Findings, finding, names};
 use crate::message::Level;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 use crate::question::SETTINGS;
 
-pub(super) fn differ(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn differ(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let versions = picture.members.iter().filter_map(|(id, member)| {
         let facts = member.facts.as_ref()?;
         Some((facts.server.clone()?, *id))
@@ -27,7 +27,7 @@ pub(super) fn differ(picture: &Picture, _: Instant, findings: &mut Findings) {
             .members
             .iter()
             .filter_map(|(id, member)| Some((member.settings.get(name)?.clone(), *id)));
-        // Shards may have machines of different sizes; within one of them a replica must hold what its primary does.
+        // Shards may differ in size, but a replica must be able to hold its primary's data.
         let groups: Vec<Vec<(String, NodeId)>> = match name {
             "maxmemory" => {
                 let mut shards: BTreeMap<NodeId, Vec<(String, NodeId)>> = BTreeMap::new();
@@ -55,9 +55,10 @@ pub(super) fn differ(picture: &Picture, _: Instant, findings: &mut Findings) {
     }
 }
 
-/// Who has which value, and the nodes that do not have the commonest; nothing if all have the same.
+/// Returns a description of the differing values and the nodes that deviate from the most common
+/// one, or `None` if all values are equal.
 fn differences(
-    picture: &Picture,
+    picture: &ClusterView,
     values: impl Iterator<Item = (String, NodeId)>,
 ) -> Option<(String, Vec<NodeId>)> {
     let mut groups: BTreeMap<String, Vec<NodeId>> = BTreeMap::new();

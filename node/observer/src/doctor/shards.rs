@@ -1,4 +1,4 @@
-//! Whether a shard, and the cluster, would survive the next fault.
+//! Checks of whether each shard, and the cluster, would survive another failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,14 +8,14 @@ use shoal_slots::{Instant, NodeId};
 use super::{Findings, cli, finding, host, names};
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 
-/// A replica that is so many bytes behind cannot take over without loss.
+/// Replication lag in bytes above which a replica is reported, because a failover would lose data.
 const LAG_MAX: u64 = 16 << 20;
-/// Fewer primaries cannot agree that one of them has failed.
+/// Minimum number of primaries for a majority to remain when one fails.
 const PRIMARIES_MIN: usize = 3;
 
-pub(super) fn without_replica(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn without_replica(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let alive = |id: &NodeId| {
         let failed = picture
             .lines
@@ -37,7 +37,7 @@ pub(super) fn without_replica(picture: &Picture, _: Instant, findings: &mut Find
     }
 }
 
-pub(super) fn replicas_that_do_not_follow(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn lagging_replicas(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, line) in picture
         .lines
         .iter()
@@ -49,7 +49,7 @@ pub(super) fn replicas_that_do_not_follow(picture: &Picture, _: Instant, finding
         let facts = member.facts.as_ref().filter(|_| !member.is_silent());
         let (address, primary) = (picture.address(*id), picture.address(primary));
         let lag = picture.lag(*id).filter(|lag| *lag > LAG_MAX);
-        if facts.is_some_and(|facts| facts.follows == Some(false)) {
+        if facts.is_some_and(|facts| facts.link_up == Some(false)) {
             findings.push(finding(
                 Level::Warning,
                 &[*id],
@@ -73,7 +73,7 @@ pub(super) fn replicas_that_do_not_follow(picture: &Picture, _: Instant, finding
     }
 }
 
-pub(super) fn same_host(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn same_host(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let hosts: BTreeSet<String> = picture.lines.keys().map(|id| host(picture, *id)).collect();
     if hosts.len() < 2 {
         let ids: Vec<NodeId> = picture.lines.keys().copied().collect();
@@ -102,7 +102,7 @@ pub(super) fn same_host(picture: &Picture, _: Instant, findings: &mut Findings) 
     }
 }
 
-pub(super) fn majority(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn majority(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let owners: Vec<NodeId> = picture.owners().map(|line| line.id).collect();
     if owners.is_empty() {
         return;

@@ -1,4 +1,4 @@
-//! Slots that no node serves, that are open, or about which nodes disagree.
+//! Checks for unserved slots, open slots and disagreement about slot owners.
 
 use core::time::Duration;
 
@@ -9,12 +9,12 @@ use shoal_slots::{Instant, NodeId, SlotSet};
 use super::{Findings, cli, finding, names};
 use crate::member::is;
 use crate::message::Level;
-use crate::picture::Picture;
+use crate::picture::ClusterView;
 
-/// After a change nodes may take so long until they agree.
-const AGREEMENT: Duration = Duration::from_secs(3);
+/// Time that nodes are given to agree after a slot changes its owner.
+const CONVERGENCE_TIME: Duration = Duration::from_secs(3);
 
-pub(super) fn without_owner(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn without_owner(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     let mut owned = SlotSet::new();
     for line in picture.owners() {
         owned.union_with(&line.slots);
@@ -32,7 +32,7 @@ pub(super) fn without_owner(picture: &Picture, _: Instant, findings: &mut Findin
     }
 }
 
-pub(super) fn of_failed_primaries(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn of_failed_primaries(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for line in picture.owners().filter(|line| is(line, NodeFlags::FAIL)) {
         let address = picture.address(line.id);
         let replicas: Vec<NodeId> = picture.replicas(line.id).collect();
@@ -59,7 +59,7 @@ pub(super) fn of_failed_primaries(picture: &Picture, _: Instant, findings: &mut 
     }
 }
 
-pub(super) fn refused(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn refused(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     if picture.refuses {
         findings.push(finding(
             Level::Error,
@@ -70,9 +70,9 @@ pub(super) fn refused(picture: &Picture, _: Instant, findings: &mut Findings) {
     }
 }
 
-pub(super) fn on_the_move(picture: &Picture, _: Instant, findings: &mut Findings) {
+pub(super) fn open(picture: &ClusterView, _: Instant, findings: &mut Findings) {
     for (id, member) in &picture.members {
-        let marks = member.opinion.iter().flat_map(|opinion| &opinion.marks);
+        let marks = member.view.iter().flat_map(|view| &view.marks);
         let (mut leaving, mut coming) = (SlotSet::new(), SlotSet::new());
         for mark in marks {
             match mark {
@@ -108,35 +108,30 @@ pub(super) fn on_the_move(picture: &Picture, _: Instant, findings: &mut Findings
     }
 }
 
-pub(super) fn disagreement(picture: &Picture, now: Instant, findings: &mut Findings) {
+pub(super) fn disagreement(picture: &ClusterView, now: Instant, findings: &mut Findings) {
     if picture
         .changed
-        .is_some_and(|changed| now < changed + AGREEMENT)
+        .is_some_and(|changed| now < changed + CONVERGENCE_TIME)
     {
         return;
     }
-    // What was said before the last change may be right by now.
-    let since = picture.changed.map(|changed| changed + AGREEMENT);
-    let opinions = picture.members.iter().filter_map(|(id, member)| {
-        let opinion = member.opinion.as_ref()?;
+    // Ignore views fetched before the grace period ended, which may be outdated.
+    let since = picture.changed.map(|changed| changed + CONVERGENCE_TIME);
+    let views = picture.members.iter().filter_map(|(id, member)| {
+        let view = member.view.as_ref()?;
         since
-            .is_none_or(|since| opinion.at >= since)
-            .then_some((id, &opinion.owners))
+            .is_none_or(|since| view.at >= since)
+            .then_some((id, &view.owners))
     });
-    let opinions: Vec<_> = opinions.collect();
-    if opinions.windows(2).all(|pair| pair[0].1 == pair[1].1) {
+    let views: Vec<_> = views.collect();
+    if views.windows(2).all(|pair| pair[0].1 == pair[1].1) {
         return;
     }
-    let count = |owners| {
-        opinions
-            .iter()
-            .filter(|(_, others)| *others == owners)
-            .count()
-    };
-    let Some((_, common)) = opinions.iter().max_by_key(|(_, owners)| count(*owners)) else {
+    let count = |owners| views.iter().filter(|(_, others)| *others == owners).count();
+    let Some((_, common)) = views.iter().max_by_key(|(_, owners)| count(*owners)) else {
         return;
     };
-    let odd = opinions.iter().filter(|(_, owners)| owners != common);
+    let odd = views.iter().filter(|(_, owners)| owners != common);
     let odd: Vec<NodeId> = odd.map(|(id, _)| **id).collect();
     if !odd.is_empty() {
         let one = odd.first().map(|id| cli(picture, *id)).unwrap_or_default();
@@ -152,7 +147,7 @@ pub(super) fn disagreement(picture: &Picture, now: Instant, findings: &mut Findi
     }
 }
 
-/// Slots in a line, however many ranges they are.
+/// Formats slots as at most four ranges.
 fn short(slots: &SlotSet) -> String {
     let text = slots.to_string();
     let mut ranges = text.split(' ');

@@ -1,18 +1,14 @@
-//! Prometheus' text form: samples stand together by their name, each name with its kind.
+//! The Prometheus text format, which groups samples by metric name under a `# TYPE` line.
 
 use core::fmt::{Display, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What kind of number a series has.
+/// A Prometheus metric type.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
-    /// It goes up and down.
     Gauge,
-    /// It only grows, until the server starts again.
     Counter,
-    /// How many values lie below certain limits.
     Histogram,
-    /// Percentiles.
     Summary,
 }
 
@@ -27,7 +23,7 @@ impl Kind {
     }
 }
 
-/// All series of a name.
+/// All samples of one metric.
 struct Family {
     kind: Kind,
     samples: String,
@@ -35,7 +31,7 @@ struct Family {
     series: BTreeSet<String>,
 }
 
-/// Series by their names.
+/// Metric families, keyed by name.
 ///
 /// Prometheus rejects the whole page for one malformed line, and names, labels and values all come
 /// from a server's replies. This type therefore sanitizes names, escapes label values, and drops
@@ -44,7 +40,7 @@ struct Family {
 pub(super) struct Families(BTreeMap<String, Family>);
 
 impl Families {
-    /// Adds a sample. A name keeps the kind that it was first given.
+    /// Adds a sample. A metric keeps the type of its first sample.
     pub(super) fn add(
         &mut self,
         kind: Kind,
@@ -55,7 +51,7 @@ impl Families {
         self.add_part(kind, name, "", labels, value);
     }
 
-    /// Adds a sample whose own name is longer than that of its family: `_bucket`, `_sum`, `_count`.
+    /// Adds a sample whose name has a suffix, such as `_bucket`, `_sum` or `_count`.
     pub(super) fn add_part(
         &mut self,
         kind: Kind,
@@ -94,7 +90,7 @@ impl Families {
         }
     }
 
-    /// The whole page.
+    /// Renders all families in the text format.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for (name, family) in &self.0 {
@@ -105,7 +101,7 @@ impl Families {
     }
 }
 
-/// What ends a label, or its line, stands behind a backslash.
+/// Appends a label value, escaping backslashes, quotes and newlines.
 fn escape(text: &str, escaped: &mut String) {
     for char in text.chars() {
         match char {
@@ -122,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn samples_of_a_name_stand_together_and_labels_stay_labels() {
+    fn text_groups_samples_by_name_and_escapes_labels() {
         let mut families = Families::default();
         families.add(Kind::Gauge, "keys", &[("db", "db0")], 3);
         families.add(Kind::Counter, "hits", &[], 7);

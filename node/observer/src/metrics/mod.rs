@@ -1,4 +1,5 @@
-//! What Prometheus is told of a node: the series of redis_exporter, made of the same replies, so that panels and alerts go on working.
+//! Prometheus metrics for a node. The series match those of redis_exporter and derive from the same
+//! replies, so that existing dashboards and alerts keep working.
 
 mod families;
 mod series;
@@ -12,7 +13,7 @@ use families::Families;
 use families::Kind::{Counter, Gauge, Histogram, Summary};
 use series::series;
 
-/// What a node is asked. The replies go to [`page`] in this order; a node that does not know a command may refuse it.
+/// The commands whose replies [`page`] expects, in this order. Error replies are allowed.
 pub const QUESTIONS: [&[&str]; 10] = [
     &["INFO", "ALL"],
     &[
@@ -36,45 +37,44 @@ pub const QUESTIONS: [&[&str]; 10] = [
     &["COMMANDLOG", "LEN", "large-reply"],
 ];
 
-/// The page for Prometheus: what `replies` say to [`QUESTIONS`], at this time in seconds since 1970.
+/// Renders the Prometheus page from the `replies` to [`QUESTIONS`]. `now` is Unix time in seconds.
 ///
 /// Series whose query failed are omitted. `redis_up` is 0 if `INFO` failed.
 #[must_use]
 pub fn page(now: u64, replies: &[Frame]) -> String {
     let mut page = Page::default();
-    let reply = |place: usize| {
+    let reply = |index: usize| {
         replies
-            .get(place)
+            .get(index)
             .filter(|reply| reply.as_error().is_none())
     };
     let info = reply(0).map(Info::from).unwrap_or_default();
     page.gauge("up", &[], u8::from(info != Info::default()));
     let config = reply(1).map(pairs).unwrap_or_default();
-    page.take_info(now, &info);
-    page.take_config(&config);
+    page.add_info(now, &info);
+    page.add_config(&config);
     for (field, value) in reply(2).map(Info::from).unwrap_or_default().fields() {
-        page.take_field(field, value);
+        page.add_field(field, value);
     }
-    page.take_databases(&info, &config);
-    page.take_slow_log(reply(3), reply(4));
-    page.take_spikes(reply(5));
-    page.take_latencies(reply(6));
+    page.add_databases(&info, &config);
+    page.add_slow_log(reply(3), reply(4));
+    page.add_spikes(reply(5));
+    page.add_latencies(reply(6));
     let logs = ["slow", "large_request", "large_reply"];
-    for (place, log) in (7..).zip(logs) {
-        if let Some(len) = reply(place).and_then(Frame::as_integer) {
+    for (index, log) in (7..).zip(logs) {
+        if let Some(len) = reply(index).and_then(Frame::as_integer) {
             page.gauge(&format!("commandlog_{log}_length"), &[], len);
         }
     }
     page.families.text()
 }
 
-/// Labels of a series.
 type Labels<'a> = &'a [(&'a str, &'a str)];
 
 #[derive(Default)]
 struct Page {
     families: Families,
-    /// Calls and microseconds of each command.
+    /// The call count and total microseconds of each command.
     commands: BTreeMap<String, (f64, f64)>,
 }
 
@@ -87,14 +87,14 @@ impl Page {
         self.families.add(Counter, &redis(name), labels, value);
     }
 
-    /// A field that is a series by itself, if it is one.
-    fn take_field(&mut self, field: &str, value: &str) {
+    /// Adds the series for a numeric field, if the field has one.
+    fn add_field(&mut self, field: &str, value: &str) {
         if let (Some((kind, name)), Some(value)) = (series(field), number(value)) {
             self.families.add(kind, &redis(name), &[], value);
         }
     }
 
-    fn take_info(&mut self, now: u64, info: &Info) {
+    fn add_info(&mut self, now: u64, info: &Info) {
         let of = |field: &str| info.get(field).unwrap_or_default();
         let primary = [
             ("master_host", of("master_host")),
@@ -102,20 +102,20 @@ impl Page {
         ];
         for (field, value) in info.fields() {
             if let Some(command) = field.strip_prefix("cmdstat_") {
-                self.take_command(command, value);
+                self.add_command(command, value);
             } else if let Some(error) = field.strip_prefix("errorstat_") {
                 let count = Info::subfield(value, "count").unwrap_or("0");
                 self.counter("errors_total", &[("err", error)], count);
             } else if field.starts_with("slave") && value.starts_with("ip=") {
-                self.take_replica(value);
+                self.add_replica(value);
             } else {
-                self.take_field(field, value);
+                self.add_field(field, value);
             }
         }
-        // Percentiles come after the counts that belong to them.
+        // Percentiles need the call counts, so add them in a second pass.
         for (field, value) in info.fields() {
             if let Some(command) = field.strip_prefix("latency_percentiles_usec_") {
-                self.take_percentiles(command, value);
+                self.add_percentiles(command, value);
             }
         }
         if let Some(uptime) = info.number("uptime_in_seconds") {
@@ -159,8 +159,8 @@ impl Page {
         }
     }
 
-    /// `calls=2,usec=31,usec_per_call=15.50,rejected_calls=0,failed_calls=0`
-    fn take_command(&mut self, command: &str, value: &str) {
+    /// Adds a `cmdstat_*` field, such as `calls=2,usec=31,rejected_calls=0,failed_calls=0`.
+    fn add_command(&mut self, command: &str, value: &str) {
         let labels = [("cmd", command)];
         let count = |name| Info::subfield(value, name).and_then(number);
         let (calls, micros) = (count("calls").unwrap_or(0.0), count("usec").unwrap_or(0.0));
@@ -177,8 +177,8 @@ impl Page {
         }
     }
 
-    /// `p50=1.003,p99=15.039`
-    fn take_percentiles(&mut self, command: &str, value: &str) {
+    /// Adds a command's latency percentiles, such as `p50=1.003,p99=15.039`.
+    fn add_percentiles(&mut self, command: &str, value: &str) {
         const NAME: &str = "redis_latency_percentiles_usec";
         let Some((calls, micros)) = self.commands.get(command).copied() else {
             return;
@@ -198,8 +198,8 @@ impl Page {
             .add_part(Summary, NAME, "_count", &labels, calls);
     }
 
-    /// `ip=10.0.0.2,port=6379,state=online,offset=98,lag=0`
-    fn take_replica(&mut self, value: &str) {
+    /// Adds a `slaveN` field, such as `ip=10.0.0.2,port=6379,state=online,offset=98,lag=0`.
+    fn add_replica(&mut self, value: &str) {
         let of = |name| Info::subfield(value, name).unwrap_or_default();
         let labels = [
             ("slave_ip", of("ip")),
@@ -210,8 +210,8 @@ impl Page {
         self.gauge("connected_slave_lag_seconds", &labels, of("lag"));
     }
 
-    /// Databases without a key have no line in `INFO`, and are there all the same.
-    fn take_databases(&mut self, info: &Info, config: &[(String, String)]) {
+    /// Adds per-database key counts, including zeros for the empty databases that `INFO` omits.
+    fn add_databases(&mut self, info: &Info, config: &[(String, String)]) {
         let databases = match info.get("cluster_enabled") {
             Some("1") => Some(1),
             _ => value(config, "databases").and_then(|count| count.parse().ok()),
@@ -236,7 +236,7 @@ impl Page {
         }
     }
 
-    fn take_config(&mut self, config: &[(String, String)]) {
+    fn add_config(&mut self, config: &[(String, String)]) {
         for (name, value) in config {
             let is_series = name.starts_with("commandlog-");
             let is_limit = ["io-threads", "maxclients", "maxmemory", "repl-backlog-size"];
@@ -247,8 +247,8 @@ impl Page {
             }
         }
         let limits = value(config, "client-output-buffer-limit").unwrap_or_default();
-        let words: Vec<&str> = limits.split(' ').collect();
-        for limit in words.chunks_exact(4) {
+        let tokens: Vec<&str> = limits.split(' ').collect();
+        for limit in tokens.chunks_exact(4) {
             if let [class, hard, soft, seconds] = limit {
                 const BYTES: &str = "config_client_output_buffer_limit_bytes";
                 const SECONDS: &str = "config_client_output_buffer_limit_overcome_seconds";
@@ -259,7 +259,7 @@ impl Page {
         }
     }
 
-    fn take_slow_log(&mut self, len: Option<&Frame>, last: Option<&Frame>) {
+    fn add_slow_log(&mut self, len: Option<&Frame>, last: Option<&Frame>) {
         if let Some(len) = len.and_then(Frame::as_integer) {
             self.gauge("slowlog_length", &[], len);
         }
@@ -270,14 +270,14 @@ impl Page {
             .first()
             .and_then(Frame::as_items)
             .unwrap_or_default();
-        let number = |place| entry.get(place).and_then(Frame::as_integer).unwrap_or(0);
+        let number = |index| entry.get(index).and_then(Frame::as_integer).unwrap_or(0);
         self.gauge("slowlog_last_id", &[], number(0));
         let seconds = number(2) as f64 / 1e6;
         self.gauge("last_slow_execution_duration_seconds", &[], seconds);
     }
 
-    /// Each event of the latency monitor: its name, when it was slow last, for how many milliseconds.
-    fn take_spikes(&mut self, spikes: Option<&Frame>) {
+    /// Adds a `LATENCY LATEST` reply: each event's name, last time and duration in milliseconds.
+    fn add_spikes(&mut self, spikes: Option<&Frame>) {
         for spike in spikes.and_then(Frame::as_items).unwrap_or_default() {
             if let Some([event, at, took, ..]) = spike.as_items()
                 && let (Some(event), Some(at)) = (event.as_bytes(), at.as_integer())
@@ -291,8 +291,8 @@ impl Page {
         }
     }
 
-    /// Each command: how many calls, and how many of them took at most so many microseconds.
-    fn take_latencies(&mut self, latencies: Option<&Frame>) {
+    /// Adds a `LATENCY HISTOGRAM` reply: each command's calls and cumulative microsecond buckets.
+    fn add_latencies(&mut self, latencies: Option<&Frame>) {
         const NAME: &str = "redis_commands_latencies_usec";
         let commands = latencies.and_then(Frame::as_items).unwrap_or_default();
         for command in commands.chunks_exact(2) {
@@ -325,7 +325,7 @@ impl Page {
         }
     }
 
-    /// The time of a command with that of its subcommands.
+    /// Returns the total microseconds spent in a command and its subcommands.
     fn micros_of(&self, command: &str) -> f64 {
         let all = self.commands.iter();
         let of_it =
@@ -338,7 +338,7 @@ fn redis(name: &str) -> String {
     format!("redis_{name}")
 }
 
-/// A value as a number, if it is one or says whether something is well.
+/// Parses a finite number, or maps a status such as `ok` or `err` to 1 or 0.
 fn number(text: &str) -> Option<f64> {
     match text {
         "ok" | "true" => Some(1.0),
@@ -347,7 +347,7 @@ fn number(text: &str) -> Option<f64> {
     }
 }
 
-/// What `CONFIG GET` answers.
+/// Parses a `CONFIG GET` reply into name-value pairs.
 fn pairs(reply: &Frame) -> Vec<(String, String)> {
     let text = |frame: &Frame| {
         frame

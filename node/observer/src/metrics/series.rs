@@ -1,8 +1,9 @@
-//! What the fields of `INFO` and `CLUSTER INFO` are called as series: as redis_exporter calls them, whose panels and alerts people have.
+//! The mapping from `INFO` and `CLUSTER INFO` fields to redis_exporter's metric names.
 
 use super::families::Kind::{self, Counter, Gauge};
 
-/// The field, its kind, and its series without the prefix `redis_`. In the order of the fields.
+/// Each field with its metric type and its name without `redis_`. Sorted by field for binary
+/// search.
 #[rustfmt::skip]
 const SERIES: &[(&str, Kind, &str)] = &[
     ("acl_access_denied_auth", Counter, "acl_access_denied_auth_total"),
@@ -161,7 +162,7 @@ const SERIES: &[(&str, Kind, &str)] = &[
     ("watching_clients", Gauge, "watching_clients"),
 ];
 
-/// The kind and name of the series that a field becomes.
+/// Returns the metric type and name for a field.
 pub(super) fn series(field: &str) -> Option<(Kind, &str)> {
     match SERIES.binary_search_by_key(&field, |(field, ..)| field) {
         Ok(at) => SERIES.get(at).map(|(_, kind, name)| (*kind, *name)),
@@ -174,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_found_and_no_two_share_a_name() {
+    fn series_table_is_sorted_with_unique_names() {
         assert!(SERIES.is_sorted_by_key(|(field, ..)| field));
         let mut names: Vec<_> = SERIES.iter().map(|(.., name)| name).collect();
         names.sort_unstable();
