@@ -1,4 +1,4 @@
-//! How fast the stream is written, read by replicas that keep up, and found by replicas that come back.
+//! Benchmarks for appending to the backlog, feeding replicas and seeking to an offset.
 
 use std::hint::black_box;
 

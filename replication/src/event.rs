@@ -202,7 +202,7 @@ pub enum DisconnectReason {
     NotApplicable,
     /// The driver called [`crate::Replica::stop`].
     Stopped,
-    /// The server is not the node named by [`Replica::expect_primary`](crate::Replica::expect_primary).
+    /// The server is not the node named by [`crate::Replica::expect_primary`].
     WrongPrimary {
         /// The server's node ID, or `None` if it does not run in cluster mode.
         found: Option<NodeId>,

@@ -470,7 +470,7 @@ impl Primary {
         };
         let Some(front) = peer.queue.front_mut() else {
             peer.cursor = peer.cursor.advance(written as u64);
-            // Free the chunks that only this replica needed now, instead of at the next append.
+            // Trim now, so that chunks pinned by this replica do not linger until the next append.
             if self.stream.is_overfull() {
                 self.stream.trim(self.slowest());
             }

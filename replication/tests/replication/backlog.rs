@@ -1,4 +1,4 @@
-//! The backlog against the simplest thing that could be right: a vector of everything.
+//! A property test that compares the backlog with a `Vec` of all appended bytes.
 
 use proptest::prelude::*;
 use shoal_replication::{BACKLOG_SIZE_MIN, Backlog};
@@ -7,10 +7,10 @@ use shoal_slots::ReplOffset;
 #[derive(Clone, Debug)]
 enum Step {
     Append(usize),
-    /// Trim with a reader this far behind the end.
+    /// Trim with the slowest replica this many bytes before the end.
     Trim(Option<u64>),
     Resize(u64),
-    /// Read this far behind the end.
+    /// Read at this many bytes before the end.
     Read(u64),
 }
 
@@ -27,7 +27,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
 
     #[test]
-    fn reads_what_a_vector_would(start in prop_oneof![Just(0u64), 0..u64::from(u32::MAX)], steps in prop::collection::vec(step(), 1..60)) {
+    fn backlog_matches_vec_model(start in prop_oneof![Just(0u64), 0..u64::from(u32::MAX)], steps in prop::collection::vec(step(), 1..60)) {
         let mut backlog = Backlog::new(64 * 1024, ReplOffset(start));
         let mut all: Vec<u8> = Vec::new();
         for step in steps {
@@ -66,7 +66,7 @@ proptest! {
                 }
             }
             prop_assert_eq!(backlog.end().0, start + all.len() as u64);
-            // Up to 256 places are kept, whatever they are needed for.
+            // The chunk queue may keep up to 256 unused entries.
             let queue = 64 * (backlog.len() / BACKLOG_SIZE_MIN + 256);
             prop_assert!(backlog.memory() as u64 <= backlog.len() + 2 * BACKLOG_SIZE_MIN + queue);
         }

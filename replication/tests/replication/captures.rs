@@ -1,5 +1,5 @@
-//! Recorded conversations of Redis 7.0.15, 7.2.6 and Valkey 8.0.1 replayed: what a real primary sent goes into
-//! `Replica`, what real replicas sent goes into `Primary`, and the answers are compared with the recorded ones.
+//! Replays traffic captured from Redis 7.0.15, Redis 7.2.6 and Valkey 8.0.1. A real primary's bytes
+//! go into `Replica`, a real replica's into `Primary`, and the output is compared with the capture.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ fn read(server: &str, case: &str, side: &str) -> Option<Vec<u8>> {
     std::fs::read(path.join(format!("{case}.from-{side}.bin"))).ok()
 }
 
-/// The recorded pair of directions.
+/// Returns the captured bytes from the primary and from the replica.
 fn recorded(server: &str, case: &str) -> Option<(Vec<u8>, Vec<u8>)> {
     Some((
         read(server, case, "primary")?,
@@ -50,14 +50,14 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// A replica set up as the recorded one was.
+/// Creates a replica with the configuration and history that the captured commands imply.
 fn replica_like(sent: &[Command]) -> Replica {
     let mut config = ReplicaConfig::new(0);
     let (mut history, mut hand_over) = (None, false);
     for command in sent {
-        let words: Vec<String> = command.iter().map(|word| text(word)).collect();
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        match words[..] {
+        let args: Vec<String> = command.iter().map(|arg| text(arg)).collect();
+        let args: Vec<&str> = args.iter().map(String::as_str).collect();
+        match args[..] {
             ["AUTH", password] => {
                 config.credentials = Some(Credentials {
                     user: None,
@@ -80,7 +80,7 @@ fn replica_like(sent: &[Command]) -> Replica {
                     replid,
                     offset: ReplOffset(next - 1),
                 });
-                hand_over = words.len() == 4;
+                hand_over = args.len() == 4;
             }
             _ => {}
         }
@@ -92,7 +92,6 @@ fn replica_like(sent: &[Command]) -> Replica {
     replica
 }
 
-/// What came out of a replay.
 #[derive(Default)]
 struct Outcome {
     sent: Vec<u8>,
@@ -137,8 +136,8 @@ fn replay(replica: &mut Replica, primary_bytes: &[u8], chunk: usize) -> Outcome 
     outcome
 }
 
-/// The answers one by one, as they came; then the rest, cut behind the mark: a primary sends nothing more before it
-/// has an ACK, and a recording in one piece has lost that.
+/// Splits a capture after each reply line and after the EOF marker. A real primary waits for an ACK
+/// after the marker, but the capture does not record that pause.
 fn parts(bytes: &[u8]) -> Vec<&[u8]> {
     let (mut rest, mut parts) = (bytes, Vec::new());
     while matches!(rest.first(), Some(b'+' | b'-' | b'\n')) {
@@ -155,8 +154,9 @@ fn parts(bytes: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// Replays a case into a `Replica` for all servers, and checks everything that does not depend on time.
-fn check(case: &str, look: impl Fn(&Outcome, &Replica)) {
+/// Replays each server's capture of `case` into a `Replica` and checks the timing-independent
+/// output.
+fn check(case: &str, verify: impl Fn(&Outcome, &Replica)) {
     let mut seen = 0;
     for server in SERVERS {
         let Some((from_primary, from_replica)) = recorded(server, case) else {
@@ -187,7 +187,7 @@ fn check(case: &str, look: impl Fn(&Outcome, &Replica)) {
                     "{server} {case}: {ours:?} was never sent"
                 );
             }
-            // Every place that was acknowledged is one that we pass through, too.
+            // This replica must pass through every offset that the real one acknowledged.
             for theirs in recorded.iter().filter(|c| is_ack(c) && chunk == 1) {
                 let offset: u64 = text(&theirs[2]).parse().unwrap();
                 assert!(
@@ -196,7 +196,7 @@ fn check(case: &str, look: impl Fn(&Outcome, &Replica)) {
                 );
             }
             whole.push(outcome.sent.clone());
-            look(&outcome, &replica);
+            verify(&outcome, &replica);
         }
         assert!(
             whole.windows(2).all(|pair| pair[0] == pair[1]),
@@ -215,7 +215,7 @@ fn is_rdb(outcome: &Outcome) {
 }
 
 #[test]
-fn full_synchronisations() {
+fn captured_full_resyncs_replay() {
     for case in [
         "full-diskless",
         "full-diskless-delayed",
@@ -237,7 +237,7 @@ fn full_synchronisations() {
 }
 
 #[test]
-fn getack_is_answered_with_the_offset_before_it() {
+fn getack_reply_excludes_getack_bytes() {
     check("full-diskless", |outcome, replica| {
         let acks: Vec<Command> = commands(&outcome.sent).into_iter().filter(is_ack).collect();
         assert_eq!(
@@ -250,7 +250,7 @@ fn getack_is_answered_with_the_offset_before_it() {
 }
 
 #[test]
-fn partial_synchronisations() {
+fn captured_partial_resyncs_replay() {
     check("partial", |outcome, replica| {
         assert!(
             outcome
@@ -281,8 +281,8 @@ fn partial_synchronisations() {
 }
 
 #[test]
-fn refusals() {
-    let left = |outcome: &Outcome, with: &[u8]| {
+fn captured_error_replies_disconnect_replica() {
+    let assert_disconnected = |outcome: &Outcome, with: &[u8]| {
         let last = outcome.events.last();
         let Some(ReplicaEvent::Disconnect(
             DisconnectReason::Refused(line)
@@ -294,11 +294,17 @@ fn refusals() {
         };
         assert!(line.starts_with(with), "{}", text(line));
     };
-    check("auth-missing", |outcome, _| left(outcome, b"-NOAUTH"));
-    check("auth-wrong", |outcome, _| left(outcome, b"-WRONGPASS"));
-    check("loading", |outcome, _| left(outcome, b"-LOADING"));
+    check("auth-missing", |outcome, _| {
+        assert_disconnected(outcome, b"-NOAUTH")
+    });
+    check("auth-wrong", |outcome, _| {
+        assert_disconnected(outcome, b"-WRONGPASS")
+    });
+    check("loading", |outcome, _| {
+        assert_disconnected(outcome, b"-LOADING")
+    });
     check("nomasterlink", |outcome, replica| {
-        left(outcome, b"-NOMASTERLINK");
+        assert_disconnected(outcome, b"-NOMASTERLINK");
         assert!(
             replica.history().is_some(),
             "what we have is still worth offering"
@@ -308,8 +314,8 @@ fn refusals() {
     });
 }
 
-/// Sends recorded commands of a replica to a `Primary` and returns the lines it answers.
-fn answers(sent: &[u8]) -> String {
+/// Sends a replica's captured commands to a `Primary` and returns its output.
+fn primary_output(sent: &[u8]) -> String {
     let mut config = PrimaryConfig::new();
     config.diskless_sync_delay = std::time::Duration::ZERO;
     let mut primary = Primary::new(config, 1);
@@ -346,32 +352,36 @@ fn answers(sent: &[u8]) -> String {
 }
 
 #[test]
-fn replconf_errors_are_answered_word_for_word() {
+fn replconf_errors_match_redis() {
     for server in ["redis-7.0.15", "redis-7.2.6"] {
         let (from_primary, from_replica) = recorded(server, "replconf-errors").unwrap();
-        assert_eq!(answers(&from_replica), text(&from_primary), "{server}");
+        assert_eq!(
+            primary_output(&from_replica),
+            text(&from_primary),
+            "{server}"
+        );
     }
 }
 
 #[test]
-fn command_line_tools_get_their_snapshot() {
+fn redis_cli_sync_requests_receive_snapshot() {
     for server in SERVERS {
-        let rdb = answers(&read(server, "cli-rdb", "replica").unwrap());
+        let rdb = primary_output(&read(server, "cli-rdb", "replica").unwrap());
         assert!(
             rdb.starts_with("+OK\r\n+OK\r\n$EOF:") && rdb.ends_with("closed"),
             "{rdb}"
         );
-        let functions = answers(&read(server, "cli-functions-rdb", "replica").unwrap());
+        let functions = primary_output(&read(server, "cli-functions-rdb", "replica").unwrap());
         assert!(
             functions.starts_with("+OK\r\n+OK\r\n+OK\r\n$EOF:") && functions.ends_with("closed"),
             "{functions}"
         );
-        let replica = answers(&read(server, "cli-replica", "replica").unwrap());
+        let replica = primary_output(&read(server, "cli-replica", "replica").unwrap());
         assert!(
             replica.starts_with("+OK\r\n+OK\r\n$EOF:") && !replica.ends_with("closed"),
             "{replica}"
         );
     }
-    // `--cluster backup` sends nothing but SYNC.
-    assert_eq!(answers(b"SYNC\r\n"), "$3\r\nRDB");
+    // `--cluster backup` sends only SYNC.
+    assert_eq!(primary_output(b"SYNC\r\n"), "$3\r\nRDB");
 }

@@ -1,7 +1,6 @@
-//! Elections among pure machines: shards lose their primaries, replicas stand, primaries vote, over ordered links
-//! with random delays, with votes that take time to reach the disk, and with voters that restart.
+//! Simulated elections with random link delays, slow vote persistence and voter restarts.
 //!
-//! Checked on every run: no epoch has two winners, and every shard that lost its primary gets a new one.
+//! Every run checks that no epoch has two winners and that every failed primary is replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,7 +12,7 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset};
 
 const NODE_TIMEOUT: Duration = Duration::from_millis(2000);
 
-/// What a run is like.
+/// The parameters of a run.
 #[derive(Clone, Copy)]
 struct Setting {
     timing: Timing,
@@ -21,9 +20,9 @@ struct Setting {
     replicas: usize,
     killed: usize,
     delay_ms_max: u64,
-    /// How many of 100 requests and votes get lost.
+    /// Percentage of vote requests and votes that are lost.
     loss_percent: u64,
-    /// Voters crash and come back with what is on their disk.
+    /// Whether voters crash and restart from their persisted state.
     restarts: bool,
 }
 
@@ -53,7 +52,7 @@ enum Event {
     Persisted {
         node: usize,
         epoch: Epoch,
-        life: u32,
+        incarnation: u32,
     },
     Restarts(usize),
     Cron,
@@ -67,12 +66,12 @@ struct Node {
     offset: ReplOffset,
     heard: BTreeMap<usize, (ReplOffset, Instant)>,
     failed: BTreeMap<usize, Instant>,
-    /// Whom this node takes for the primary of each shard, and with which epoch.
+    /// The primary and config epoch of each shard, in this node's view.
     view: Vec<(usize, Epoch)>,
     election: Election,
     voter: Voter,
     on_disk: Epoch,
-    life: u32,
+    incarnation: u32,
 }
 
 struct Run {
@@ -82,12 +81,12 @@ struct Run {
     sequence: u64,
     queue: BTreeMap<(u64, u64), Event>,
     nodes: Vec<Node>,
-    /// Who is primary of each shard, and with which epoch.
+    /// The actual primary and config epoch of each shard.
     primaries: Vec<(usize, Epoch)>,
     victims: Vec<usize>,
     links: BTreeMap<(usize, usize), u64>,
     winners: BTreeMap<Epoch, usize>,
-    /// When each shard had its primary back, in microseconds after the first FAIL.
+    /// When each shard got a new primary, in microseconds after the failure.
     recovered: BTreeMap<usize, u64>,
 }
 
@@ -110,7 +109,7 @@ impl Run {
                 election: Election::new(setting.timing, seed ^ (index as u64) << 20),
                 voter: Voter::new(setting.timing, Epoch(0)),
                 on_disk: Epoch(0),
-                life: 0,
+                incarnation: 0,
             })
             .collect();
         let primaries = (0..setting.shards)
@@ -133,7 +132,7 @@ impl Run {
         run
     }
 
-    /// The primaries of the first shards die; everybody learns it within a moment, one by one.
+    /// Kills the first `killed` primaries. Each node learns of it after a random delay.
     fn begin(&mut self) {
         for shard in 0..self.setting.killed {
             self.nodes[shard].alive = false;
@@ -220,7 +219,11 @@ impl Run {
             Event::Arrives(message) if self.nodes[message.to].alive => self.receive(message),
             Event::Arrives(_) => {}
             Event::LearnsFail { node, shard } => self.learn_fail(node, shard),
-            Event::Persisted { node, epoch, life } if self.nodes[node].life == life => {
+            Event::Persisted {
+                node,
+                epoch,
+                incarnation,
+            } if self.nodes[node].incarnation == incarnation => {
                 self.nodes[node].on_disk = self.nodes[node].on_disk.max(epoch);
                 self.nodes[node].voter.persisted(epoch);
                 self.serve_voter(node);
@@ -230,11 +233,11 @@ impl Run {
                 let timing = self.setting.timing;
                 let it = &mut self.nodes[node];
                 it.voter = Voter::new(timing, it.on_disk);
-                it.life += 1;
+                it.incarnation += 1;
             }
             Event::Cron => {
                 for node in 0..self.nodes.len() {
-                    self.stand(node);
+                    self.poll_election(node);
                 }
                 self.push(self.now + 5_000, Event::Cron);
             }
@@ -242,11 +245,11 @@ impl Run {
     }
 
     fn learn_fail(&mut self, node: usize, shard: usize) {
-        // A shard that already has a new primary has nobody to mark.
+        // Ignore the failure if this node already knows the shard's new primary.
         if self.nodes[node].view[shard].0 == shard {
             let now = self.now().instant;
             self.nodes[node].failed.entry(shard).or_insert(now);
-            self.stand(node);
+            self.poll_election(node);
         }
     }
 
@@ -262,7 +265,7 @@ impl Run {
         match body {
             Body::Pong { offset } => {
                 self.nodes[to].heard.insert(from, (offset, now.instant));
-                self.stand(to);
+                self.poll_election(to);
             }
             Body::Fail(id) => {
                 let shard = (0..self.setting.shards)
@@ -301,7 +304,7 @@ impl Run {
         }
     }
 
-    /// Whether the node takes itself for a primary.
+    /// Returns `true` if the node is a primary in its own view.
     fn is_primary(&self, node: usize) -> bool {
         self.nodes[node]
             .view
@@ -345,8 +348,15 @@ impl Run {
             match action {
                 VoterAction::Persist { epoch } => {
                     let when = self.now + self.below(5_000);
-                    let life = self.nodes[node].life;
-                    self.push(when, Event::Persisted { node, epoch, life });
+                    let incarnation = self.nodes[node].incarnation;
+                    self.push(
+                        when,
+                        Event::Persisted {
+                            node,
+                            epoch,
+                            incarnation,
+                        },
+                    );
                 }
                 VoterAction::SendVote { to, epoch } => {
                     assert!(
@@ -402,7 +412,7 @@ impl Run {
         }
     }
 
-    fn stand(&mut self, node: usize) {
+    fn poll_election(&mut self, node: usize) {
         if node >= self.setting.shards
             && self.nodes[node]
                 .failed
@@ -484,7 +494,7 @@ fn setting(timing: Timing) -> Setting {
     }
 }
 
-/// The time until all were recovered, for each seed, sorted.
+/// Returns the sorted times, one per seed, until all shards had recovered.
 fn times(seeds: u64, setting: Setting) -> Vec<Duration> {
     let last = |run: Run| Duration::from_micros(run.recovered.values().copied().max().unwrap());
     let mut times: Vec<Duration> = (0..seeds)
@@ -495,7 +505,7 @@ fn times(seeds: u64, setting: Setting) -> Vec<Duration> {
 }
 
 #[test]
-fn never_two_winners_whatever_gets_lost() {
+fn epoch_has_one_winner_despite_loss_and_restarts() {
     for timing in [Timing::redis(NODE_TIMEOUT), Timing::shoal(NODE_TIMEOUT)] {
         for seed in 0..150 {
             let mut setting = setting(timing);
@@ -505,7 +515,7 @@ fn never_two_winners_whatever_gets_lost() {
             setting.loss_percent = seed % 20;
             setting.delay_ms_max = 1 + seed % 100;
             setting.restarts = seed % 2 == 0;
-            // So many lost votes take time; data that is too old is another matter.
+            // Heavy loss prolongs elections, so disable the unrelated data age check.
             setting.timing.validity_factor = 0;
             Run::new(seed, setting).run();
         }
@@ -513,7 +523,7 @@ fn never_two_winners_whatever_gets_lost() {
 }
 
 #[test]
-fn early_starts_save_the_fixed_delay() {
+fn early_start_skips_fixed_election_delay() {
     let redis = times(200, setting(Timing::redis(NODE_TIMEOUT)));
     let shoal = times(200, setting(Timing::shoal(NODE_TIMEOUT)));
     let median = |times: &[Duration]| times[times.len() / 2];
@@ -535,7 +545,7 @@ fn early_starts_save_the_fixed_delay() {
 }
 
 #[test]
-fn the_replica_with_the_most_data_wins() {
+fn replica_with_highest_offset_wins() {
     for timing in [Timing::redis(NODE_TIMEOUT), Timing::shoal(NODE_TIMEOUT)] {
         for seed in 0..300 {
             let mut setting = setting(timing);
@@ -561,15 +571,15 @@ fn sixty_three_of_128_shards_recover() {
     for seed in 0..5 {
         let run = Run::new(seed, setting).run();
         let last = run.recovered.values().max().unwrap();
-        // 25 ms for each, and some that have to ask again. A whole attempt would take twenty seconds.
+        // Allow 25 ms per shard plus some retries. A second attempt would take 20 seconds.
         assert!(*last < 4_000_000, "took {last} µs");
         assert_eq!(run.winners.len(), 63);
     }
 }
 
 #[test]
-fn a_lost_vote_costs_a_moment_and_no_attempt() {
-    // Three primaries of which one is dead: both others must vote.
+fn lost_vote_is_recovered_within_same_attempt() {
+    // With one of three primaries down, both remaining votes are needed.
     let mut setting = setting(Timing::shoal(NODE_TIMEOUT));
     (setting.replicas, setting.loss_percent) = (1, 10);
     let times = times(300, setting);
@@ -582,7 +592,7 @@ fn a_lost_vote_costs_a_moment_and_no_attempt() {
 }
 
 #[test]
-fn the_same_seed_replays_the_same_run() {
+fn same_seed_reproduces_run() {
     let run = || {
         let run = Run::new(
             9,

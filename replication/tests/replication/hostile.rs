@@ -1,5 +1,6 @@
-//! Row 30 of the list of bad inputs: a hostile primary. Whatever it sends, the replica neither panics nor reserves
-//! what has not arrived; it leaves, says why, and does not ask for the same bytes again.
+//! Row 30 of the list of bad inputs: a hostile primary. The replica never panics or allocates for
+//! bytes that have not arrived. It disconnects with a reason and does not request the same bytes
+//! again.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ fn history() -> History {
     }
 }
 
-/// A replica whose PSYNC has just been sent.
-fn asked() -> Replica {
+/// Returns a replica that has just sent PSYNC.
+fn awaiting_psync() -> Replica {
     let mut replica = Replica::new(ReplicaConfig::new(7000), Some(history()), at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
@@ -36,14 +37,14 @@ fn feed(replica: &mut Replica, bytes: &[u8]) {
 }
 
 fn streaming() -> Replica {
-    let mut replica = asked();
+    let mut replica = awaiting_psync();
     feed(&mut replica, b"+CONTINUE\r\n");
     assert_eq!(replica.link(), LinkState::Up);
     while replica.poll_event().is_some() {}
     replica
 }
 
-fn left(replica: &mut Replica) -> Option<DisconnectReason> {
+fn disconnect_reason(replica: &mut Replica) -> Option<DisconnectReason> {
     std::iter::from_fn(|| replica.poll_event()).find_map(|event| match event {
         ReplicaEvent::Disconnect(reason) => Some(reason),
         _ => None,
@@ -51,16 +52,16 @@ fn left(replica: &mut Replica) -> Option<DisconnectReason> {
 }
 
 fn line_error(line: &str) -> LineError {
-    let mut replica = asked();
+    let mut replica = awaiting_psync();
     feed(&mut replica, format!("{line}\r\n").as_bytes());
-    match left(&mut replica) {
+    match disconnect_reason(&mut replica) {
         Some(DisconnectReason::Line(error)) => error,
         other => panic!("{line}: {other:?}"),
     }
 }
 
 #[test]
-fn row_30_lengths_of_run_ids() {
+fn row_30_invalid_replication_id_is_rejected() {
     for id in [
         "",
         "x",
@@ -90,7 +91,7 @@ fn row_30_lengths_of_run_ids() {
 }
 
 #[test]
-fn row_30_huge_offsets() {
+fn row_30_out_of_range_offset_is_rejected() {
     for (offset, error) in [
         ("9223372036854775808", LineError::OffsetOutOfRange),
         ("18446744073709551616", LineError::OffsetOutOfRange),
@@ -106,8 +107,8 @@ fn row_30_huge_offsets() {
             "{offset}"
         );
     }
-    // The greatest one is taken, and then the stream has no room.
-    let mut replica = asked();
+    // The maximum offset is accepted, but the first command overflows it.
+    let mut replica = awaiting_psync();
     feed(
         &mut replica,
         format!("+FULLRESYNC {ID} {}\r\n$1\r\nR*1\r\n$1\r\nX\r\n", i64::MAX).as_bytes(),
@@ -116,19 +117,19 @@ fn row_30_huge_offsets() {
     assert!(replica.next_command(at(1)).is_none());
     let exhausted = StreamError::OffsetExhausted(ReplOffset(i64::MAX as u64));
     assert_eq!(
-        left(&mut replica),
+        disconnect_reason(&mut replica),
         Some(DisconnectReason::Stream(exhausted))
     );
 }
 
 #[test]
-fn row_30_a_line_without_end() {
-    let mut replica = asked();
+fn row_30_unterminated_line_disconnects() {
+    let mut replica = awaiting_psync();
     for _ in 0..1000 {
         feed(&mut replica, &[b'+'; 100]);
     }
     assert_eq!(
-        left(&mut replica),
+        disconnect_reason(&mut replica),
         Some(DisconnectReason::Line(LineError::TooLong { max: 4096 }))
     );
     assert_eq!(replica.link(), LinkState::Down);
@@ -140,8 +141,8 @@ fn row_30_a_line_without_end() {
 }
 
 #[test]
-fn row_30_payload_headers() {
-    let mut replica = asked();
+fn row_30_malformed_payload_header_disconnects() {
+    let mut replica = awaiting_psync();
     feed(&mut replica, format!("+FULLRESYNC {ID} 7\r\n").as_bytes());
     assert_eq!(
         replica.history(),
@@ -162,13 +163,16 @@ fn row_30_payload_headers() {
         "x",
     ] {
         assert!(PayloadHeader::parse(header.as_bytes()).is_err(), "{header}");
-        let mut replica = asked();
+        let mut replica = awaiting_psync();
         feed(
             &mut replica,
             format!("+FULLRESYNC {ID} 7\r\n{header}\r\n").as_bytes(),
         );
         assert!(
-            matches!(left(&mut replica), Some(DisconnectReason::Line(_))),
+            matches!(
+                disconnect_reason(&mut replica),
+                Some(DisconnectReason::Line(_))
+            ),
             "{header}"
         );
     }
@@ -176,14 +180,14 @@ fn row_30_payload_headers() {
     feed(&mut replica, &[b'm'; 41]);
     feed(&mut replica, b"\r\n");
     assert!(matches!(
-        left(&mut replica),
+        disconnect_reason(&mut replica),
         Some(DisconnectReason::Line(LineError::BadPayloadHeader))
     ));
 }
 
 #[test]
-fn row_30_a_claimed_length_reserves_nothing() {
-    let mut replica = asked();
+fn row_30_announced_length_is_not_preallocated() {
+    let mut replica = awaiting_psync();
     feed(
         &mut replica,
         format!("+FULLRESYNC {ID} 7\r\n${}\r\nabc", i64::MAX).as_bytes(),
@@ -198,10 +202,10 @@ fn row_30_a_claimed_length_reserves_nothing() {
 }
 
 #[test]
-fn row_30_the_mark_is_found_at_every_cut_and_only_at_the_end() {
+fn row_30_eof_marker_matches_only_at_end_for_any_split() {
     let mark = [b'M'; 40];
     let mut body = b"REDIS0011 ".to_vec();
-    // Half a mark, a whole one, one byte too many, and then the real one.
+    // The body contains half a marker, a whole marker and a marker with one extra byte.
     for len in [20, 40, 41] {
         body.extend_from_slice(&vec![b'M'; len]);
         body.push(b'.');
@@ -212,10 +216,10 @@ fn row_30_the_mark_is_found_at_every_cut_and_only_at_the_end() {
     let header = stream.len();
     stream.extend_from_slice(&body);
     stream.extend_from_slice(&mark);
-    // (A cut exactly behind a copy of the mark is taken for the end; servers take it so, too.)
+    // Skip splits right after a copy of the marker, which Redis also mistakes for the end.
     let fake_end = header + 10 + 21 + 40;
     for cut in (1..stream.len()).filter(|cut| !(fake_end..fake_end + 43).contains(cut)) {
-        let mut replica = asked();
+        let mut replica = awaiting_psync();
         feed(&mut replica, &stream[..cut]);
         feed(&mut replica, &stream[cut..]);
         let mut got = Vec::new();
@@ -232,7 +236,7 @@ fn row_30_the_mark_is_found_at_every_cut_and_only_at_the_end() {
 }
 
 #[test]
-fn row_30_a_stream_that_is_none_costs_the_history() {
+fn row_30_malformed_stream_discards_history() {
     for bytes in [
         &b"*1\r\n+PING\r\n"[..],
         b"*1\r\n$-1\r\n",
@@ -242,7 +246,7 @@ fn row_30_a_stream_that_is_none_costs_the_history() {
         let mut replica = streaming();
         feed(&mut replica, bytes);
         assert!(replica.next_command(at(1)).is_none());
-        let reason = left(&mut replica);
+        let reason = disconnect_reason(&mut replica);
         assert!(
             matches!(reason, Some(DisconnectReason::Stream(_))),
             "{reason:?}"
@@ -257,7 +261,7 @@ fn row_30_a_stream_that_is_none_costs_the_history() {
 }
 
 #[test]
-fn row_30_nothing_can_be_continued_that_we_do_not_have() {
+fn row_30_continue_without_history_is_rejected() {
     let mut replica = Replica::new(ReplicaConfig::new(7000), None, at(0));
     replica.handle_connected(at(0));
     feed(&mut replica, b"+PONG\r\n+OK\r\n+OK\r\n");
@@ -270,14 +274,14 @@ fn row_30_nothing_can_be_continued_that_we_do_not_have() {
         format!("+CONTINUE {ID}\r\n*1\r\n$7\r\nFLUSHDB\r\n").as_bytes(),
     );
     assert_eq!(
-        left(&mut replica),
+        disconnect_reason(&mut replica),
         Some(DisconnectReason::Line(LineError::Unexpected))
     );
     assert!(replica.next_command(at(1)).is_none());
 }
 
 #[test]
-fn row_30_words_survive_writing_and_reading() {
+fn row_30_psync_replies_and_payload_headers_round_trip() {
     let replies = [
         PsyncReply::KeepWaiting,
         PsyncReply::FullResync(history()),
@@ -310,8 +314,8 @@ fn row_30_words_survive_writing_and_reading() {
 }
 
 #[test]
-fn row_30_bytes_pile_up_only_while_the_driver_loads() {
-    let mut replica = asked();
+fn row_30_input_buffer_is_bounded_while_loading() {
+    let mut replica = awaiting_psync();
     feed(
         &mut replica,
         format!("+FULLRESYNC {ID} 7\r\n$3\r\nRDB").as_bytes(),
@@ -322,12 +326,15 @@ fn row_30_bytes_pile_up_only_while_the_driver_loads() {
     }
     replica.discard_history();
     replica.snapshot_failed(at(5));
-    assert_eq!(left(&mut replica), Some(DisconnectReason::LoadFailed));
+    assert_eq!(
+        disconnect_reason(&mut replica),
+        Some(DisconnectReason::LoadFailed)
+    );
     assert_eq!(replica.history(), None);
 }
 
 #[test]
-fn a_large_command_is_given_back_when_it_was_applied() {
+fn large_command_buffer_is_freed_after_apply() {
     const LEN: usize = 4 << 20;
     let command = [
         format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${LEN}\r\n").as_bytes(),
@@ -335,7 +342,7 @@ fn a_large_command_is_given_back_when_it_was_applied() {
         b"\r\n",
     ]
     .concat();
-    // Alone, and with the beginning of the next one behind it.
+    // Test the command alone, and followed by the start of another.
     for next in [&b""[..], b"*1\r\n$4\r\nPI"] {
         let mut replica = streaming();
         let mut input = BytesMut::from(&[&command, next].concat()[..]);
@@ -344,13 +351,13 @@ fn a_large_command_is_given_back_when_it_was_applied() {
         replica.applied();
         assert!(replica.next_command(at(1)).is_none());
         assert_eq!(replica.poll_stream().unwrap().len(), command.len());
-        // No other owner has a share of that memory.
+        // Reclaiming succeeds only if nothing else references the allocation.
         assert!(input.try_reclaim(LEN));
     }
 }
 
 #[test]
-fn a_command_that_cannot_be_applied_ends_the_copy() {
+fn failed_command_forces_full_resync_with_backoff() {
     let mut replica = streaming();
     let mut pause = Duration::from_secs(1);
     for attempt in 0..4 {
@@ -358,9 +365,12 @@ fn a_command_that_cannot_be_applied_ends_the_copy() {
         assert!(replica.next_command(at(1)).is_some());
         replica.refuse(at(1));
         assert!(replica.next_command(at(1)).is_none());
-        assert_eq!(left(&mut replica), Some(DisconnectReason::NotApplicable));
+        assert_eq!(
+            disconnect_reason(&mut replica),
+            Some(DisconnectReason::NotApplicable)
+        );
         assert_eq!((replica.link(), replica.history()), (LinkState::Down, None));
-        // Each time it is longer until everything is copied anew.
+        // The delay before the next full resync doubles each time.
         assert_eq!(
             replica.poll_timeout(),
             Some(at(1).instant + pause),

@@ -1,4 +1,4 @@
-//! A primary and a replica, alone and as a pair.
+//! Integration tests of replication and failover.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 
@@ -12,4 +12,4 @@ mod identity;
 mod manual;
 mod pair;
 mod primary;
-mod waking;
+mod wakeups;

@@ -1,5 +1,4 @@
-//! `CLUSTER FAILOVER` in its three forms, votes and their refusals in order, and replica migration: small machines,
-//! stepped by hand.
+//! Step-by-step tests of `CLUSTER FAILOVER`, elections, voting and replica migration.
 
 use std::time::Duration;
 
@@ -53,7 +52,7 @@ fn election_facts() -> ElectionFacts {
 }
 
 #[test]
-fn the_plain_form_moves_the_role_at_exactly_the_final_offset() {
+fn manual_failover_starts_election_at_final_offset() {
     let timing = Timing::redis(T);
     let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
     replica
@@ -100,7 +99,7 @@ fn the_plain_form_moves_the_role_at_exactly_the_final_offset() {
     assert!(replica.may_start());
     assert_eq!(actions(&mut replica), [ManualAction::StartElection]);
 
-    // The election starts without delay, with FORCEACK, though the primary is alive.
+    // The election starts without delay and sets FORCEACK, because the primary has not failed.
     let mut election = Election::new(timing, 1);
     let facts = ElectionFacts {
         primary_failed: false,
@@ -145,7 +144,7 @@ fn the_plain_form_moves_the_role_at_exactly_the_final_offset() {
 }
 
 #[test]
-fn force_and_takeover_leave_the_primary_out() {
+fn force_and_takeover_do_not_contact_primary() {
     let mut manual = ManualFailover::new(Timing::redis(T));
     let down = ManualFacts {
         primary_failed: true,
@@ -167,16 +166,16 @@ fn force_and_takeover_leave_the_primary_out() {
 }
 
 #[test]
-fn an_operator_who_asks_for_what_is_under_way_does_not_set_it_back() {
+fn plain_request_does_not_restart_forced_failover() {
     let mut manual = ManualFailover::new(Timing::redis(T));
     let facts = replica_facts();
-    // The primary said: I end, take my place.
+    // A primary that shuts down requests a forced failover.
     manual.request(at(0), ManualKind::Force, &facts).unwrap();
     actions(&mut manual);
     manual.request(at(1), ManualKind::Plain, &facts).unwrap();
     assert_eq!(actions(&mut manual), []);
     assert!(manual.may_start());
-    // The other way round the operator's is speeded up.
+    // In the opposite order, FORCE replaces the plain failover.
     manual.end(ManualEnd::Done);
     manual.request(at(2), ManualKind::Plain, &facts).unwrap();
     assert!(!manual.may_start());
@@ -185,7 +184,7 @@ fn an_operator_who_asks_for_what_is_under_way_does_not_set_it_back() {
 }
 
 #[test]
-fn refused_with_the_reference_texts() {
+fn manual_failover_errors_match_redis() {
     let mut manual = ManualFailover::new(Timing::redis(T));
     let text = |result: Result<(), ManualRefusal>| result.unwrap_err().to_string();
     let mut request = |kind, facts| text(manual.request(at(0), kind, &facts));
@@ -218,19 +217,19 @@ fn refused_with_the_reference_texts() {
         let down = "Master is down or failed, please use CLUSTER FAILOVER FORCE";
         assert_eq!(request(ManualKind::Plain, facts), down);
     }
-    let stranger = PauseFacts {
+    let other_node = PauseFacts {
         from_my_replica: false,
         ..PAUSE
     };
     assert_eq!(
-        manual.start_received(at(0), id('x'), &stranger),
+        manual.start_received(at(0), id('x'), &other_node),
         Err(PauseRefusal::NotMyReplica)
     );
     assert!(!manual.is_active());
 }
 
 #[test]
-fn both_sides_give_up_after_five_seconds() {
+fn manual_failover_times_out_on_both_sides() {
     let timing = Timing::redis(T);
     let (mut replica, mut primary) = (ManualFailover::new(timing), ManualFailover::new(timing));
     replica
@@ -259,7 +258,7 @@ fn both_sides_give_up_after_five_seconds() {
 }
 
 #[test]
-fn an_operator_may_try_again_at_once() {
+fn manual_failover_retry_skips_election_retry_delay() {
     let mut election = Election::new(Timing::redis(Duration::from_secs(15)), 1);
     let alive = |manual| ElectionFacts {
         primary_failed: false,
@@ -284,7 +283,7 @@ fn an_operator_may_try_again_at_once() {
 }
 
 #[test]
-fn who_may_not_stand_learns_why() {
+fn ineligible_replica_reports_refusal_reason() {
     let timing = Timing::redis(T);
     let down = |millis| PrimaryLink::Down {
         since: at(millis).instant,
@@ -316,14 +315,14 @@ fn who_may_not_stand_learns_why() {
     };
     let reason = refusal(33_000, &|facts| facts.link = old.link);
     assert_eq!(reason, ElectionRefusal::DataTooOld { age, max });
-    // A second earlier it stands.
+    // One second earlier, the data is recent enough.
     let mut election = Election::new(timing, 1);
     election.primary_failed(at(32_000), &old);
     assert_eq!(election.poll_action(), Some(ElectionAction::AnnounceOffset));
 }
 
 #[test]
-fn a_better_rival_shifts_the_time_and_silence_costs_the_early_start() {
+fn election_is_delayed_by_better_or_silent_sibling() {
     let mut election = Election::new(Timing::shoal(T), 1);
     let sibling = |offset, heard| Sibling {
         id: id('s'),
@@ -379,7 +378,7 @@ fn a_better_rival_shifts_the_time_and_silence_costs_the_early_start() {
 }
 
 #[test]
-fn an_attempt_that_failed_is_repeated_after_twice_its_timeout() {
+fn failed_election_is_retried_after_twice_its_timeout() {
     let mut election = Election::new(Timing::redis(T), 3);
     let facts = ElectionFacts {
         link: PrimaryLink::Up {
@@ -451,13 +450,13 @@ fn candidacy(from: char, epoch: u64) -> (VoteRequest, VoterFacts) {
 }
 
 #[test]
-fn votes_are_refused_in_order_and_given_once_per_epoch() {
+fn voter_applies_checks_in_order_and_votes_once_per_epoch() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let (request, good) = candidacy('r', 5);
     let candidate = good.candidate.unwrap();
     let (slot, owner, epoch) = (Slot::new(9).unwrap(), id('o'), Epoch(4));
     let newer = Some((slot, owner, epoch));
-    // Everything is wrong at first; with each step the first fault is mended and the next one is named.
+    // Start with every check failing, then fix one at a time to reveal the next refusal.
     let alive = Candidate {
         is_replica: false,
         primary: None,
@@ -548,7 +547,7 @@ fn votes_are_refused_in_order_and_given_once_per_epoch() {
 }
 
 #[test]
-fn a_vote_is_repeated_for_who_has_it_and_for_nobody_else() {
+fn vote_is_resent_only_to_same_candidate() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let (request, facts) = candidacy('r', 5);
     let vote = Some(VoterAction::SendVote {
@@ -576,7 +575,7 @@ fn a_vote_is_repeated_for_who_has_it_and_for_nobody_else() {
 }
 
 #[test]
-fn a_vote_of_the_past_is_no_reason_against_a_primary_that_was_elected_since() {
+fn vote_pause_is_skipped_if_primary_was_reelected() {
     let mut voter = Voter::new(Timing::redis(T), Epoch(3));
     let mut ask = |millis, epoch, config_epoch| {
         let (mut request, mut facts) = candidacy('r', epoch);
@@ -585,7 +584,7 @@ fn a_vote_of_the_past_is_no_reason_against_a_primary_that_was_elected_since() {
         voter.consider(at(millis), &request, &facts)
     };
     assert_eq!(ask(0, 5, 1), Ok(()));
-    // p lost its role in epoch 5 and won it back in epoch 6.
+    // `p` was replaced in epoch 5 and re-elected in epoch 6.
     assert_eq!(ask(100, 7, 6), Ok(()));
     let ago = Duration::from_millis(100);
     let refused = Err(VoteRefusal::VotedRecently { ago });
@@ -593,7 +592,7 @@ fn a_vote_of_the_past_is_no_reason_against_a_primary_that_was_elected_since() {
 }
 
 #[test]
-fn who_had_a_vote_in_vain_gets_another_and_its_siblings_wait() {
+fn vote_pause_exempts_same_candidate_but_not_siblings() {
     let mut voter = Voter::new(Timing::shoal(T), Epoch(3));
     let mut ask = |millis, epoch, from| {
         let (request, facts) = candidacy(from, epoch);
@@ -606,7 +605,7 @@ fn who_had_a_vote_in_vain_gets_another_and_its_siblings_wait() {
     assert_eq!(ask(0, 5, 'r'), Ok(()));
     assert_eq!(ask(100, 6, 's'), refused(100));
     assert_eq!(ask(200, 7, 'r'), Ok(()));
-    // Asking again and again keeps nobody else away for ever.
+    // Repeated votes for `r` do not extend the pause for `s`.
     assert_eq!(ask(300, 8, 's'), refused(300));
     let pause = u64::try_from(2 * T.as_millis()).unwrap();
     assert_eq!(ask(pause, 9, 's'), Ok(()));
@@ -628,7 +627,7 @@ fn primary(letter: char, replicas: &[(char, bool)]) -> PrimaryFacts {
 }
 
 #[test]
-fn one_spare_replica_moves_to_the_orphan_after_five_seconds() {
+fn spare_replica_migrates_to_orphaned_primary_after_delay() {
     let mut migration = Migration::new(Timing::redis(T));
     let mut facts = MigrationFacts {
         myself: id('c'),
@@ -664,7 +663,7 @@ fn one_spare_replica_moves_to_the_orphan_after_five_seconds() {
         None
     );
     assert_eq!(check(&|_| ()), Some(id('o')));
-    // A primary that never had replicas is nobody's orphan, and the time starts again.
+    // A primary that never had replicas is not an orphan, so the migration delay restarts.
     facts.primaries[0].migrate_to = false;
     assert_eq!(migration.target(at(7000), &facts), None);
     facts.primaries[0].migrate_to = true;

@@ -1,4 +1,4 @@
-//! Primaries and replicas talking over pipes that cut their words anywhere.
+//! Primaries and replicas connected by pipes that split the bytes at random positions.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn worlds(nodes: usize) -> impl Iterator<Item = World> {
 }
 
 #[test]
-fn a_full_synchronisation_then_the_stream() {
+fn replica_follows_stream_after_full_resync() {
     for mut world in worlds(2) {
         world.write(0, 0, "before", "1");
         assert_eq!(
@@ -33,11 +33,11 @@ fn a_full_synchronisation_then_the_stream() {
             world.write(0, i % 3, &format!("key{i}"), "value");
             world.run(7);
         }
-        world.settle(1);
+        world.catch_up(1);
         world.assert_same(0, 1);
         assert_eq!(world.full_syncs(1), 1);
         world.run(12_000);
-        world.settle(1);
+        world.catch_up(1);
         let replica = world.nodes[0].primary.replicas().next().unwrap();
         assert_eq!((replica.stage, replica.port), (ReplicaStage::Online, 7001));
         assert_eq!(
@@ -49,7 +49,7 @@ fn a_full_synchronisation_then_the_stream() {
 }
 
 #[test]
-fn the_counted_form_for_replicas_that_need_it() {
+fn disk_based_sync_sends_length_prefixed_snapshot() {
     for seed in 0..SEEDS {
         let mut config = quick_config();
         config.diskless_sync = false;
@@ -58,11 +58,11 @@ fn the_counted_form_for_replicas_that_need_it() {
         world.follow(1, 0);
         world.run(20);
         world.write(0, 0, "during", "2");
-        world.settle(1);
+        world.catch_up(1);
         world.assert_same(0, 1);
         assert!(
             world.nodes[1]
-                .told
+                .replica_events
                 .iter()
                 .any(|e| matches!(e, ReplicaEvent::SnapshotStart { len: Some(_), .. }))
         );
@@ -70,10 +70,10 @@ fn the_counted_form_for_replicas_that_need_it() {
 }
 
 #[test]
-fn a_broken_link_continues_where_it_was() {
+fn broken_link_resumes_with_partial_resync() {
     for mut world in worlds(2) {
         world.follow(1, 0);
-        world.settle(1);
+        world.catch_up(1);
         for i in 0..30 {
             world.write(0, 0, &format!("key{i}"), "value");
             if i % 10 == 5 {
@@ -81,7 +81,7 @@ fn a_broken_link_continues_where_it_was() {
                 world.cut(1);
             }
         }
-        world.settle(1);
+        world.catch_up(1);
         world.assert_same(0, 1);
         assert_eq!(world.full_syncs(1), 1);
         assert!(
@@ -92,10 +92,10 @@ fn a_broken_link_continues_where_it_was() {
 }
 
 #[test]
-fn transactions_are_applied_whole_or_not_at_all() {
+fn interrupted_transaction_is_applied_atomically() {
     for mut world in worlds(2) {
         world.follow(1, 0);
-        world.settle(1);
+        world.catch_up(1);
         let before = world.nodes[1].primary.offset();
         let mut transaction = Vec::new();
         write_command(&mut transaction, &[b"MULTI"]);
@@ -113,7 +113,7 @@ fn transactions_are_applied_whole_or_not_at_all() {
         let mut exec = Vec::new();
         write_command(&mut exec, &[b"EXEC"]);
         world.nodes[0].primary.feed(0, &exec);
-        world.settle(1);
+        world.catch_up(1);
         assert_eq!(
             world.nodes[1].data.len(),
             2,
@@ -124,50 +124,50 @@ fn transactions_are_applied_whole_or_not_at_all() {
 }
 
 #[test]
-fn sub_replicas_get_the_same_bytes() {
+fn sub_replica_receives_identical_stream() {
     for mut world in worlds(3) {
         world.follow(1, 0);
         world.follow(2, 1);
-        world.settle(1);
-        world.settle(2);
+        world.catch_up(1);
+        world.catch_up(2);
         for i in 0..10 {
             world.write(0, i % 2, &format!("key{i}"), "value");
         }
-        world.settle(1);
-        world.settle(2);
+        world.catch_up(1);
+        world.catch_up(2);
         world.assert_same(0, 2);
-        // The middle one loses its link: those below stay, and nobody copies everything again.
+        // The middle node loses its link, but no node needs another full resync.
         let full = (world.full_syncs(1), world.full_syncs(2));
         world.cut(1);
         world.write(0, 0, "late", "1");
-        world.settle(1);
-        world.settle(2);
+        world.catch_up(1);
+        world.catch_up(2);
         world.assert_same(0, 2);
         assert_eq!((world.full_syncs(1), world.full_syncs(2)), full);
     }
 }
 
 #[test]
-fn promotion_keeps_everybody_partial() {
+fn promotion_allows_partial_resync_for_all_nodes() {
     for mut world in worlds(4) {
         for node in 1..4 {
             world.follow(node, 0);
         }
         world.write(0, 0, "a", "1");
         for node in 1..4 {
-            world.settle(node);
+            world.catch_up(node);
         }
         let old = world.nodes[0].primary.replid();
         world.promote(1);
         assert_eq!(world.nodes[1].primary.replid2(), old);
         world.write(1, 0, "b", "2");
         world.follow(2, 1);
-        world.settle(2);
-        // The old primary comes back: what it has is a prefix of the new history.
+        world.catch_up(2);
+        // The old primary rejoins, and its history is a prefix of the new one.
         world.follow(0, 1);
-        world.settle(0);
-        // And so does somebody two names behind, through the old primary.
-        world.settle(3);
+        world.catch_up(0);
+        // Its own replica, which still has the old replication ID, also resumes partially.
+        world.catch_up(3);
         for node in [0, 2, 3] {
             world.assert_same(1, node);
         }
@@ -186,16 +186,16 @@ fn promotion_keeps_everybody_partial() {
 }
 
 #[test]
-fn a_primary_that_went_its_own_way_must_copy_everything() {
+fn diverged_primary_needs_full_resync() {
     for mut world in worlds(2) {
         world.follow(1, 0);
         world.write(0, 0, "a", "1");
-        world.settle(1);
+        world.catch_up(1);
         world.promote(1);
         world.write(0, 0, "lost", "x");
         world.write(1, 0, "kept", "y");
         world.follow(0, 1);
-        world.settle(0);
+        world.catch_up(0);
         world.assert_same(1, 0);
         assert_eq!(world.full_syncs(0), 1);
         assert_eq!(world.nodes[1].primary.stats().partial_refused, 1);
@@ -203,7 +203,7 @@ fn a_primary_that_went_its_own_way_must_copy_everything() {
 }
 
 #[test]
-fn two_that_wait_share_one_snapshot() {
+fn waiting_replicas_share_one_snapshot() {
     for seed in 0..SEEDS {
         let mut config = quick_config();
         config.diskless_sync_delay = Duration::from_secs(2);
@@ -212,8 +212,8 @@ fn two_that_wait_share_one_snapshot() {
         world.follow(1, 0);
         world.run(1_000);
         world.follow(2, 0);
-        world.settle(1);
-        world.settle(2);
+        world.catch_up(1);
+        world.catch_up(2);
         world.assert_same(0, 1);
         world.assert_same(0, 2);
         let snapshots = world.nodes[0]
@@ -226,18 +226,18 @@ fn two_that_wait_share_one_snapshot() {
 }
 
 #[test]
-fn nothing_is_served_below_a_broken_link() {
+fn disconnected_replica_refuses_sub_replicas() {
     let mut world = World::new(1, 3, quick_config());
     world.follow(1, 0);
-    world.settle(1);
-    // A replica of a replica whose own link never comes up.
+    world.catch_up(1);
+    // Create a replication cycle, in which neither link can come up.
     world.follow(0, 2);
     world.follow(2, 0);
     world.run(20_000);
-    let refused = world.nodes[2].told.iter().any(|event| {
+    let refused = world.nodes[2].replica_events.iter().any(|event| {
         matches!(event, ReplicaEvent::Disconnect(DisconnectReason::Refused(line)) if line.starts_with(b"-NOMASTERLINK"))
     });
-    assert!(refused, "{:?}", world.nodes[2].told);
+    assert!(refused, "{:?}", world.nodes[2].replica_events);
     assert_eq!(
         world.nodes[2].replica.as_ref().unwrap().link(),
         LinkState::Down
@@ -245,7 +245,7 @@ fn nothing_is_served_below_a_broken_link() {
 }
 
 #[test]
-fn row_33_a_value_larger_than_every_limit_does_not_loop() {
+fn row_33_oversized_value_causes_no_resync_loop() {
     let mut config = quick_config();
     config.backlog_size = 16 * 1024;
     config.lag_limit = LagLimit {
@@ -257,15 +257,15 @@ fn row_33_a_value_larger_than_every_limit_does_not_loop() {
     world.chunk = 4096;
     world.window = 4096;
     world.follow(1, 0);
-    world.settle(1);
+    world.catch_up(1);
     let value = "x".repeat(1_000_000);
     world.write(0, 0, "big", &value);
     for i in 0..50 {
         world.write(0, 0, &format!("small{i}"), "1");
-        world.turn();
+        world.step();
     }
     world.run(5_000);
-    world.settle(1);
+    world.catch_up(1);
     world.assert_same(0, 1);
     assert_eq!(
         world.full_syncs(1),
@@ -273,19 +273,19 @@ fn row_33_a_value_larger_than_every_limit_does_not_loop() {
         "the first synchronisation is the only one"
     );
     assert_eq!(world.nodes[0].primary.stats().lag_cuts, 0);
-    // More stream, and the chunks of the big value are given back.
+    // Further writes push the large value out of the backlog.
     for i in 0..2000 {
         world.write(0, 0, &format!("more{i}"), "0123456789");
     }
-    world.settle(1);
+    world.catch_up(1);
     world.write(0, 0, "end", &"y".repeat(40_000));
-    world.settle(1);
+    world.catch_up(1);
     world.run(2_000);
     assert!(world.nodes[0].primary.backlog().unwrap().memory() < 200_000);
 }
 
 #[test]
-fn who_lags_too_far_is_cut_off_and_comes_back() {
+fn replica_over_lag_limit_is_disconnected_and_resyncs() {
     let mut config = quick_config();
     config.backlog_size = 16 * 1024;
     config.lag_limit = LagLimit {
@@ -295,14 +295,14 @@ fn who_lags_too_far_is_cut_off_and_comes_back() {
     };
     let mut world = World::new(4, 2, config);
     world.follow(1, 0);
-    world.settle(1);
+    world.catch_up(1);
     for i in 0..2000 {
         world.write(0, 0, &format!("key{i}"), &"v".repeat(100));
     }
     let stats = world.nodes[0].primary.stats();
     assert_eq!(stats.lag_cuts, 1);
     world.chunk = 1 << 16;
-    world.settle(1);
+    world.catch_up(1);
     world.assert_same(0, 1);
     assert_eq!(world.full_syncs(1), 2);
     let cut = |event: &PrimaryEvent| {
@@ -318,10 +318,10 @@ fn who_lags_too_far_is_cut_off_and_comes_back() {
 }
 
 #[test]
-fn acks_answer_wait_and_pauses_keep_the_offset_still() {
+fn getack_triggers_ack_and_pause_freezes_offset() {
     let mut world = World::new(5, 2, quick_config());
     world.follow(1, 0);
-    world.settle(1);
+    world.catch_up(1);
     world.write(0, 0, "a", "1");
     let target = world.nodes[0].primary.offset();
     assert_eq!(world.nodes[0].primary.count_acked(target), 0);
@@ -346,13 +346,13 @@ fn acks_answer_wait_and_pauses_keep_the_offset_still() {
 }
 
 #[test]
-fn a_history_nobody_comes_for_is_forgotten() {
+fn backlog_is_freed_after_ttl_without_replicas() {
     let mut config = quick_config();
     config.backlog_ttl = Duration::from_secs(10);
     let mut world = World::new(6, 2, config);
     world.follow(1, 0);
     world.write(0, 0, "a", "1");
-    world.settle(1);
+    world.catch_up(1);
     let history = world.nodes[0].primary.history();
     world.promote(1);
     world.run(15_000);
@@ -370,13 +370,13 @@ fn a_history_nobody_comes_for_is_forgotten() {
 }
 
 #[test]
-fn a_silent_primary_is_left_and_a_silent_replica_is_closed() {
+fn stalled_link_times_out_on_both_sides() {
     let mut world = World::new(7, 2, quick_config());
     world.follow(1, 0);
-    world.settle(1);
+    world.catch_up(1);
     world.chunk = 0;
     world.window = 0;
-    // Nothing moves: both sides notice after repl-timeout.
+    // With no bytes delivered, both sides disconnect after `repl-timeout`.
     let end = world.now + 70_000_000;
     while world.now < end {
         world.now += 500_000;
@@ -400,17 +400,17 @@ fn a_silent_primary_is_left_and_a_silent_replica_is_closed() {
 }
 
 #[test]
-fn the_same_seed_replays_the_same_run() {
+fn same_seed_reproduces_run() {
     let run = || {
         let mut world = World::new(11, 3, quick_config());
         world.follow(1, 0);
         world.follow(2, 1);
         world.write(0, 0, "a", "1");
-        world.settle(2);
+        world.catch_up(2);
         (
             world.now,
             world.nodes[0].primary.history(),
-            format!("{:?}", world.nodes[2].told),
+            format!("{:?}", world.nodes[2].replica_events),
         )
     };
     assert_eq!(run(), run());

@@ -1,4 +1,4 @@
-//! What a primary sends, and when: newlines, headers, payloads and the stream behind them.
+//! The content and timing of a primary's output: keepalives, headers, snapshots and the stream.
 
 use bytes::Bytes;
 use shoal_replication::{
@@ -37,7 +37,7 @@ fn attach(
     primary.psync(now, key, PsyncRequest::new(history), Upstream::None)
 }
 
-/// Everything this replica can be sent now.
+/// Drains and returns the replica's pending output.
 fn output(primary: &mut Primary, now: Now, key: ReplicaKey) -> String {
     let mut all = Vec::new();
     loop {
@@ -69,7 +69,7 @@ fn with_online_replica() -> Primary {
     primary
 }
 
-/// Calls the timers at every full second.
+/// Calls `handle_timeout` at each of these seconds.
 fn run(primary: &mut Primary, seconds: std::ops::RangeInclusive<u64>) {
     for second in seconds {
         primary.handle_timeout(at(second * 1000));
@@ -77,7 +77,7 @@ fn run(primary: &mut Primary, seconds: std::ops::RangeInclusive<u64>) {
 }
 
 #[test]
-fn a_marked_payload_is_followed_by_silence_until_the_ack() {
+fn stream_is_withheld_after_eof_marker_until_ack() {
     let mut primary = primary(true);
     let own = primary.history();
     assert_eq!(
@@ -137,7 +137,7 @@ fn a_marked_payload_is_followed_by_silence_until_the_ack() {
 }
 
 #[test]
-fn a_counted_payload_can_be_joined_until_its_length_is_known() {
+fn replica_joins_disk_snapshot_before_length_is_sent() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     assert_eq!(
@@ -168,7 +168,7 @@ fn a_counted_payload_can_be_joined_until_its_length_is_known() {
         "the earlier offset and the stream since"
     );
     assert_eq!(stage(&primary, B), Some(ReplicaStage::Online));
-    // The database is selected again behind every snapshot.
+    // SELECT is repeated after every snapshot.
     attach(&mut primary, at(3000), ReplicaKey(3), None);
     primary.full_sync_started(at(3000)).unwrap();
     primary.feed(0, SET);
@@ -176,7 +176,7 @@ fn a_counted_payload_can_be_joined_until_its_length_is_known() {
 }
 
 #[test]
-fn snapshots_that_fail_or_that_nobody_wants() {
+fn failed_abandoned_and_unstarted_snapshots_emit_events() {
     let mut primary = primary(false);
     attach(&mut primary, at(0), A, None);
     primary.full_sync_started(at(0)).unwrap();
@@ -190,7 +190,7 @@ fn snapshots_that_fail_or_that_nobody_wants() {
     assert!(!primary.snapshot_running());
     primary.snapshot_chunk(Bytes::from_static(b"late"));
     primary.snapshot_done(at(4));
-    // A driver that does not come round to it is asked again each second.
+    // `SnapshotWanted` repeats every second until the driver starts the snapshot.
     attach(&mut primary, at(5), A, None);
     assert!(events(&mut primary).contains(&PrimaryEvent::SnapshotWanted));
     run(&mut primary, 2..=3);
@@ -205,7 +205,7 @@ fn snapshots_that_fail_or_that_nobody_wants() {
 }
 
 #[test]
-fn who_reads_different_forms_gets_different_snapshots() {
+fn hash_field_ttls_split_snapshots_by_replica_version() {
     let mut config = PrimaryConfig::new();
     config.accept_version = true;
     let mut primary = Primary::new(config, 7);
@@ -221,7 +221,7 @@ fn who_reads_different_forms_gets_different_snapshots() {
     }
     let wanted = primary.snapshot_wanted(at(5000)).unwrap();
     assert_eq!(wanted.reader, None, "all read the same");
-    // The first one comes while they wait.
+    // The first hash field with a TTL is written while the replicas wait.
     primary.set_timed_fields(true);
     let reason = CloseReason::NeedsUpgrade;
     let closed = PrimaryEvent::Close {
@@ -242,7 +242,7 @@ fn who_reads_different_forms_gets_different_snapshots() {
 }
 
 #[test]
-fn filters_and_hand_overs_are_checked() {
+fn sync_validates_filter_and_failover_requests() {
     let mut primary = primary(true);
     assert_eq!(
         replconf(&mut primary, A, &["rdb-filter-only", ""]),
@@ -296,7 +296,7 @@ fn filters_and_hand_overs_are_checked() {
 }
 
 #[test]
-fn the_old_name_is_valid_up_to_the_change_and_no_further() {
+fn previous_replid_is_valid_only_up_to_promotion_offset() {
     let mut primary = primary(true);
     primary.become_replica();
     primary.feed_stream(&[b'x'; 100]);
@@ -326,7 +326,7 @@ fn the_old_name_is_valid_up_to_the_change_and_no_further() {
 }
 
 #[test]
-fn a_changed_ping_period_counts_at_once() {
+fn ping_period_change_applies_immediately() {
     const PING: &str = "*1\r\n$4\r\nping\r\n";
     let mut primary = primary(true);
     attach(&mut primary, at(0), A, None);
@@ -348,7 +348,7 @@ fn a_changed_ping_period_counts_at_once() {
 }
 
 #[test]
-fn replicas_that_come_later_do_not_make_the_first_one_wait_longer() {
+fn later_replica_does_not_extend_diskless_sync_delay() {
     let mut primary = primary(true);
     attach(&mut primary, at(0), A, None);
     attach(&mut primary, at(3000), B, None);
@@ -361,17 +361,17 @@ fn replicas_that_come_later_do_not_make_the_first_one_wait_longer() {
 }
 
 #[test]
-fn lags_are_whole_seconds() {
+fn count_good_truncates_lag_to_whole_seconds() {
     let primary = with_online_replica();
     assert_eq!(stage(&primary, A), Some(ReplicaStage::Online));
-    // Replicas acknowledge once in a second and a little.
+    // ACKs arrive slightly more than a second apart.
     let second = std::time::Duration::from_secs(1);
     assert_eq!(primary.count_good(at(1999), second), 1);
     assert_eq!(primary.count_good(at(2000), second), 0);
 }
 
 #[test]
-fn what_a_replica_has_read_is_not_kept_until_the_next_command() {
+fn backlog_shrinks_as_soon_as_replica_catches_up() {
     let mut primary = with_online_replica();
     primary.feed(0, &vec![b'x'; 32 << 20]);
     let held = |primary: &Primary| primary.backlog().unwrap().memory();

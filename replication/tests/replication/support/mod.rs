@@ -1,7 +1,7 @@
-//! A few nodes, each a `Primary` and perhaps a `Replica`, joined by in-memory pipes that cut the bytes
-//! wherever the seed says.
+//! A test harness of nodes, each with a `Primary` and an optional `Replica`. In-memory pipes
+//! connect them and split the bytes at seeded random positions.
 //!
-//! The data set of a node is the list of commands it has applied, so "the same data" means "the same history".
+//! A node's dataset is the list of commands that it has applied, so equal data means equal history.
 #![allow(dead_code, unreachable_pub)]
 
 use std::collections::BTreeMap;
@@ -14,7 +14,6 @@ use shoal_replication::*;
 use shoal_resp::{Args, Limits, Progress, RequestParser, write_args, write_command};
 use shoal_slots::{Instant, Now, ReplOffset};
 
-/// One server.
 pub struct Node {
     pub primary: Primary,
     pub replica: Option<Replica>,
@@ -22,13 +21,13 @@ pub struct Node {
     /// Commands applied, with their database.
     pub data: Vec<(u32, Vec<u8>)>,
     pub events: Vec<PrimaryEvent>,
-    pub told: Vec<ReplicaEvent>,
+    pub replica_events: Vec<ReplicaEvent>,
     /// The snapshot being received.
     arriving: Vec<u8>,
-    /// The snapshot being sent, and how much of it is.
+    /// The snapshot being sent, and the number of bytes sent so far.
     sending: Option<(Vec<u8>, usize)>,
-    /// How many turns the loading of a snapshot takes.
-    pub load_turns: u32,
+    /// Number of steps that loading a snapshot takes.
+    pub load_steps: u32,
     loading: Option<u32>,
 }
 
@@ -38,7 +37,7 @@ struct Link {
     to: usize,
     key: ReplicaKey,
     parser: RequestParser,
-    /// Written by the replica, not yet delivered; delivered, not yet parsed.
+    /// Bytes from the replica that are in flight. `received` holds those delivered but not parsed.
     upward: Vec<u8>,
     received: Vec<u8>,
     /// Replies of the primary's command loop.
@@ -52,9 +51,9 @@ pub struct World {
     next_link: u64,
     pub now: u64,
     rng: Pcg64Mcg,
-    /// The most bytes that move at once.
+    /// Maximum number of bytes delivered per step and direction.
     pub chunk: usize,
-    /// Bytes in flight that a link holds before it stops taking more.
+    /// Maximum number of bytes in flight from a primary.
     pub window: usize,
 }
 
@@ -69,10 +68,10 @@ impl World {
             follows: None,
             data: Vec::new(),
             events: Vec::new(),
-            told: Vec::new(),
+            replica_events: Vec::new(),
             arriving: Vec::new(),
             sending: None,
-            load_turns: 2,
+            load_steps: 2,
             loading: None,
         };
         Self {
@@ -97,7 +96,7 @@ impl World {
         (self.rng.next_u64() % bound.max(1) as u64) as usize
     }
 
-    /// A client writes.
+    /// Executes `SET` on a primary.
     pub fn write(&mut self, node: usize, db: u32, key: &str, value: &str) {
         let mut command = Vec::new();
         write_command(&mut command, &[b"SET", key.as_bytes(), value.as_bytes()]);
@@ -152,7 +151,7 @@ impl World {
         }
     }
 
-    /// Removes a replica's connections without telling the replica.
+    /// Removes a replica's connections without notifying the replica.
     fn hang_up(&mut self, node: usize) {
         let gone: Vec<u64> = self
             .links
@@ -170,15 +169,15 @@ impl World {
     pub fn run(&mut self, millis: u64) {
         let end = self.now + millis * 1000;
         while self.now < end {
-            self.turn();
+            self.step();
             self.now += 1 + self.below(5_000) as u64;
         }
     }
 
-    /// Runs until the replica has everything its primary has.
-    pub fn settle(&mut self, node: usize) {
+    /// Runs until the replica has caught up with its primary.
+    pub fn catch_up(&mut self, node: usize) {
         for _ in 0..20_000 {
-            self.turn();
+            self.step();
             self.now += 1 + self.below(20_000) as u64;
             let primary = self.nodes[node].follows.expect("a replica");
             let (it, its) = (&self.nodes[node], &self.nodes[primary]);
@@ -193,7 +192,10 @@ impl World {
                 return;
             }
         }
-        panic!("node {node} never caught up: {:?}", self.nodes[node].told);
+        panic!(
+            "node {node} never caught up: {:?}",
+            self.nodes[node].replica_events
+        );
     }
 
     pub fn assert_same(&self, a: usize, b: usize) {
@@ -205,17 +207,17 @@ impl World {
         assert_eq!(a.history(), b.history());
     }
 
-    /// How often the node was told to start a full synchronisation.
+    /// Returns the number of full resyncs that the node has started as a replica.
     pub fn full_syncs(&self, node: usize) -> usize {
         self.nodes[node]
-            .told
+            .replica_events
             .iter()
             .filter(|e| matches!(e, ReplicaEvent::FullSync { .. }))
             .count()
     }
 
-    /// One turn of everybody's loop.
-    pub fn turn(&mut self) {
+    /// Runs one event-loop iteration on every node.
+    pub fn step(&mut self) {
         let now = self.now();
         for index in 0..self.nodes.len() {
             self.nodes[index].timeouts(now);
@@ -260,9 +262,9 @@ impl World {
         };
         let node = &mut self.nodes[index];
         node.drain_stream(&mut replica);
-        if let Some(turns) = &mut node.loading {
-            *turns = turns.saturating_sub(1);
-            if *turns == 0 {
+        if let Some(steps) = &mut node.loading {
+            *steps = steps.saturating_sub(1);
+            if *steps == 0 {
                 node.loading = None;
                 node.data = decode(&node.arriving);
                 replica.snapshot_loaded(now, None);
@@ -271,7 +273,7 @@ impl World {
             }
         }
         while let Some(event) = replica.poll_event() {
-            self.nodes[index].told.push(event.clone());
+            self.nodes[index].replica_events.push(event.clone());
             self.handle_replica_event(index, &mut replica, event);
         }
         let node = &mut self.nodes[index];
@@ -311,7 +313,7 @@ impl World {
                 self.nodes[index].arriving.extend_from_slice(&bytes)
             }
             ReplicaEvent::SnapshotDone => {
-                self.nodes[index].loading = Some(self.nodes[index].load_turns)
+                self.nodes[index].loading = Some(self.nodes[index].load_steps)
             }
             ReplicaEvent::Continue {
                 renamed: Some(replid),
@@ -320,7 +322,7 @@ impl World {
         }
     }
 
-    /// Moves up to a chunk in each direction and lets both ends look at it.
+    /// Delivers up to `chunk` bytes in each direction.
     fn move_bytes(&mut self, id: u64) {
         let now = self.now();
         let (up_len, down_len) = (1 + self.below(self.chunk), 1 + self.below(self.chunk));
@@ -357,7 +359,7 @@ impl World {
 }
 
 impl Node {
-    /// What was processed goes to the sub-replicas, unchanged.
+    /// Forwards the processed stream to sub-replicas.
     fn drain_stream(&mut self, replica: &mut Replica) {
         while let Some(raw) = replica.poll_stream() {
             self.primary.feed_stream(&raw);
@@ -412,7 +414,7 @@ impl Node {
         }
     }
 
-    /// The command loop of a server, as far as replication needs it.
+    /// Parses and executes the commands received from a replica.
     fn serve_connection(&mut self, now: Now, link: &mut Link) {
         loop {
             match link
@@ -448,7 +450,7 @@ impl Node {
     }
 }
 
-/// What a server answers to the commands of a replica.
+/// Executes a replica's command and returns the reply.
 pub fn execute(
     primary: &mut Primary,
     now: Now,
@@ -483,7 +485,7 @@ pub fn execute(
     }
 }
 
-/// The tests' own snapshot format: database, length, bytes.
+/// Encodes a test snapshot as a sequence of database, length and command bytes.
 fn encode(data: &[(u32, Vec<u8>)]) -> Vec<u8> {
     let mut out = b"SNAPSHOT".to_vec();
     for (db, command) in data {
@@ -506,7 +508,7 @@ fn decode(bytes: &[u8]) -> Vec<(u32, Vec<u8>)> {
     data
 }
 
-/// Redis' defaults, but without waiting five seconds for more replicas.
+/// Returns the Redis defaults without the diskless sync delay.
 pub fn quick_config() -> PrimaryConfig {
     let mut config = PrimaryConfig::new();
     config.diskless_sync_delay = Duration::ZERO;

@@ -1,4 +1,4 @@
-//! An election never asks to be woken at a time that has passed: its driver would keep a core busy.
+//! An election never returns a deadline in the past, which would make its driver busy-loop.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn at(millis: u64) -> Now {
     }
 }
 
-/// A replica whose primary failed in the first second; two votes win.
+/// Returns the state of a replica whose primary failed at one second, with a quorum of two.
 fn facts(current_epoch: Epoch) -> ElectionFacts {
     let primary = NodeId::parse(&[b'1'; 40]).unwrap();
     ElectionFacts {
@@ -38,7 +38,7 @@ fn facts(current_epoch: Epoch) -> ElectionFacts {
     }
 }
 
-/// Wakes the election when it wants, until `end`. Returns how often.
+/// Fires the election's timers until `end`, and returns the number of wakeups.
 fn sleep_until(end: Now, mut now: Now, election: &mut Election, facts: &ElectionFacts) -> u32 {
     let mut woken = 0;
     while let Some(due) = election.poll_timeout().filter(|due| *due <= end.instant) {
@@ -51,17 +51,17 @@ fn sleep_until(end: Now, mut now: Now, election: &mut Election, facts: &Election
 }
 
 #[test]
-fn without_votes() {
+fn election_without_votes_wakes_rarely() {
     let facts = facts(Epoch(7));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);
-    // Some ten tries, each with a few looks at whether the votes went elsewhere.
+    // About ten attempts, each with a few resends.
     let woken = sleep_until(at(100_000), at(1000), &mut election, &facts);
     assert!((20..200).contains(&woken), "{woken}");
 }
 
 #[test]
-fn after_the_process_stood_still() {
+fn deadline_is_in_future_after_process_pause() {
     let facts = facts(Epoch(7));
     let mut election = Election::new(Timing::redis(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);
@@ -69,14 +69,14 @@ fn after_the_process_stood_still() {
         election.status(at(1000)),
         ElectionStatus::Scheduled { .. }
     ));
-    // Too late to ask in this try, too early for the next.
+    // Resume after this attempt has expired but before the next is due.
     let late = at(7000);
     election.handle_timeout(late, &facts);
     assert!(sleep_until(at(30_000), late, &mut election, &facts) > 0);
 }
 
 #[test]
-fn without_a_further_epoch() {
+fn deadline_is_in_future_when_epochs_are_exhausted() {
     let facts = facts(Epoch(u64::MAX));
     let mut election = Election::new(Timing::shoal(NODE_TIMEOUT), 1);
     election.primary_failed(at(1000), &facts);
