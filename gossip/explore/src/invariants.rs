@@ -70,7 +70,7 @@ impl Summary {
 }
 
 /// Checks that no two nodes were elected in the same epoch. If `unique_epochs` is set, also checks
-/// that no two nodes serve a slot with the same epoch, which bumps without consensus allow.
+/// that no two nodes serve a slot with the same epoch. An epoch bump without votes can break that.
 pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Result<(), String> {
     for (index, one) in members.iter().enumerate() {
         for other in members.iter().skip(index + 1) {

@@ -222,11 +222,11 @@ impl Process {
         while let Some(output) = self.node.poll_output() {
             match output {
                 Output::Transmit(transmit) => {
-                    let peers = Who::all().find(|who| {
+                    let recipient = Who::all().find(|who| {
                         let (outbound, inbound) = self.links[who.index()];
                         outbound == Some(transmit.link) || inbound == Some(transmit.link)
                     });
-                    if let Some(to) = peers {
+                    if let Some(to) = recipient {
                         record.check_packet(to, &transmit.packet, outcome);
                         outcome.send(to, transmit.packet);
                     }

@@ -30,8 +30,8 @@ pub(crate) struct Costs {
 }
 
 impl Costs {
-    /// Records a SLOWLOG or COMMANDLOG reply: `[[id, seconds, cost, [argument, …], client address,
-    /// client name], …]`.
+    /// Records a SLOWLOG or COMMANDLOG reply, whose entries have the form
+    /// `[id, seconds, cost, [argument, …], client address, client name]`.
     pub(crate) fn record_commands(&mut self, node: NodeId, list: List, reply: &Frame) {
         let rows = reply.as_items().unwrap_or_default().iter().take(ROWS_MAX);
         let commands = rows.filter_map(|row| {

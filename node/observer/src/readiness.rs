@@ -3,9 +3,9 @@
 //! A ready node serves clients and, if it is a replica, can take over from its primary. A rolling
 //! restart can therefore stop the next node once the previous one is ready.
 //!
-//! The check requires standard fields only, so it also works with Redis and Valkey. Callers must send
-//! `CLUSTER INFO` before `INFO`: a restarted primary reports `cluster_state:ok` as soon as it is
-//! demoted, and an earlier `INFO` would still show it as a primary.
+//! The check requires standard fields only, so it also works with Redis and Valkey. Callers must
+//! send `CLUSTER INFO` before `INFO`: a restarted primary reports `cluster_state:ok` as soon as it
+//! is demoted, and an earlier `INFO` would still show it as a primary.
 
 use crate::Info;
 
