@@ -16,13 +16,13 @@ mod frame;
 mod grammar;
 mod items;
 mod limits;
+#[cfg(test)]
+mod linear_time;
 mod number;
 mod reply;
 mod request;
 mod simple;
 mod strtod;
-#[cfg(test)]
-mod work;
 
 pub use args::{ArgRange, Args, ArgsIter};
 pub use command::{write_args, write_command};

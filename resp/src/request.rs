@@ -13,16 +13,16 @@
 //! unseen, we want them to be CR LF.
 
 mod ahead;
-mod words;
+mod inline;
 
 use alloc::vec::Vec;
 
 pub use ahead::{RequestBatch, WholeRequest};
-pub use words::split_words;
+pub use inline::split_words;
 
 use crate::number::{canonical_integer, short_header};
 use crate::{ArgRange, Args, Limits, RequestError};
-use words::{split_plain, split_quoted};
+use inline::{split_plain, split_quoted};
 
 /// Above this many arguments the list is given back after the request.
 const RANGES_KEPT_MAX: usize = 4096;

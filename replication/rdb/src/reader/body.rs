@@ -12,8 +12,8 @@ use crate::cursor::Stop;
 use crate::error::{ModuleName, RdbErrorKind};
 use crate::header::Family;
 use crate::item::{Attributes, Item};
-use crate::pass_over::PassOver;
 use crate::record::text;
+use crate::skip::PassOver;
 use crate::types::{VERSION_MAX, ValueType, opcode};
 use crate::value::Value;
 

@@ -18,7 +18,7 @@ use crate::error::{RdbError, RdbErrorKind};
 use crate::header::{Family, Header};
 use crate::input::Input;
 use crate::item::{Attributes, Checksum, Item, Limits};
-use crate::pass_over::PassOver;
+use crate::skip::PassOver;
 use crate::template::Templates;
 use crate::types::VERSION_WITH_CHECKSUM;
 
