@@ -1,7 +1,7 @@
-//! Throughput beside the two codecs that Rust programs use today, over the same bytes in the same run:
-//! `redis-protocol` (all three of its RESP2 decoders) and the parser of `redis`.
+//! Throughput compared with two other Rust codecs on the same input: `redis-protocol` (all three
+//! RESP2 decoders) and the parser of `redis`.
 //!
-//! `cargo bench -p shoal-resp` measures, `cargo bench -p shoal-resp -- --test` only runs everything once.
+//! Measure with `cargo bench -p shoal-resp`. Add `-- --test` to run each benchmark only once.
 
 #![allow(missing_docs)]
 
@@ -13,7 +13,7 @@ use shoal_resp::{
     Decoder, Frame, Limits, Progress, ReplyWriter, RequestParser, Version, encode, write_command,
 };
 
-/// `commands` small commands as clients pipeline them: two SET, then a GET, of keys of a few bytes.
+/// Returns a pipeline of `commands` small commands, with two SETs for each GET.
 fn pipeline(commands: usize) -> Vec<u8> {
     let mut out = Vec::new();
     for index in 0..commands {
@@ -26,7 +26,6 @@ fn pipeline(commands: usize) -> Vec<u8> {
     out
 }
 
-/// Parses every request of `input` in place.
 fn parse_all(parser: &mut RequestParser, mut input: &[u8]) {
     while let Ok(Progress::Request { consumed }) = parser.parse(input) {
         black_box(&parser.args(input));
@@ -35,7 +34,6 @@ fn parse_all(parser: &mut RequestParser, mut input: &[u8]) {
     assert!(input.is_empty());
 }
 
-/// Decodes every frame of `input`.
 fn decode_all(input: &Bytes) -> usize {
     let mut decoder = Decoder::new(Limits::default());
     let mut buffer = BytesMut::from(&input[..]);
@@ -73,7 +71,7 @@ fn requests(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// The same bytes through the other crates.
+/// Benchmarks the other crates on the same input.
 fn peers(
     group: &mut criterion::BenchmarkGroup<'_, criterion::measurement::WallTime>,
     commands: usize,
@@ -125,7 +123,7 @@ fn peers(
             b.iter(|| {
                 let mut rest = black_box(&input[..]);
                 let mut parser = redis::Parser::new();
-                // The parser reads ahead, so that only the number of commands tells when all is parsed.
+                // This parser buffers ahead, so `rest` cannot show when it has finished.
                 for _ in 0..commands {
                     black_box(&parser.parse_value(&mut rest).expect("a value"));
                 }
@@ -134,7 +132,7 @@ fn peers(
     );
 }
 
-/// One bulk string of a megabyte that arrives in reads of 16 KiB.
+/// Benchmarks a 1 MiB bulk string that arrives in reads of 16 KiB.
 fn big_bulk(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("big bulk in 16 KiB reads");
     let mut input = Vec::new();
@@ -164,7 +162,6 @@ fn big_bulk(criterion: &mut Criterion) {
     group.finish();
 }
 
-/// Replies: arrays within arrays, and what one GET costs to answer.
 fn replies(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("replies");
     let mut frame = Frame::bulk(&b"leaf"[..]);

@@ -1,26 +1,26 @@
-//! The arguments of one request: ranges of a buffer that the caller owns.
+//! Borrowed request arguments.
 //!
-//! `Args` is two words of pointer each way and `Copy`, so that a command handler takes it by value; nothing is
-//! copied or counted per argument.
+//! `Args` holds at most two slices and is `Copy`, so command handlers take it by value. Arguments
+//! are neither copied nor reference-counted.
 
 use core::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
 
-/// Where one argument lies in its buffer.
+/// The byte range of one argument in a buffer.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct ArgRange {
-    /// First byte.
+    /// Index of the first byte.
     pub start: usize,
-    /// One past the last byte.
+    /// Index one past the last byte.
     pub end: usize,
 }
 
-/// The arguments of a request, the command's name first.
+/// The arguments of a request, starting with the command name.
 #[derive(Clone, Copy, Debug)]
 pub struct Args<'a>(Source<'a>);
 
-/// Where the arguments come from. The first is the hot one.
+/// The storage of the arguments. The hot path uses `Ranges`.
 #[derive(Clone, Copy, Debug)]
 enum Source<'a> {
     Ranges {
@@ -32,28 +32,28 @@ enum Source<'a> {
 }
 
 impl<'a> Args<'a> {
-    /// Arguments that are ranges of `buffer`. A range that does not lie in it reads as absent.
+    /// Creates arguments from ranges of `buffer`. An out-of-bounds range reads as `None`.
     #[inline]
     #[must_use]
     pub fn from_ranges(buffer: &'a [u8], ranges: &'a [ArgRange]) -> Self {
         Self(Source::Ranges { buffer, ranges })
     }
 
-    /// Arguments that lie anywhere, for tests and rewritten commands.
+    /// Creates arguments from separate slices, as for tests and rewritten commands.
     #[inline]
     #[must_use]
     pub fn from_slices(slices: &'a [&'a [u8]]) -> Self {
         Self(Source::Slices(slices))
     }
 
-    /// Arguments that were kept beyond their buffer.
+    /// Creates arguments from [`Bytes`] values, which can outlive the input buffer.
     #[inline]
     #[must_use]
     pub fn from_bytes(shared: &'a [Bytes]) -> Self {
         Self(Source::Shared(shared))
     }
 
-    /// How many there are, the command's name included.
+    /// Returns the number of arguments, including the command name.
     #[inline]
     #[must_use]
     pub fn len(self) -> usize {
@@ -64,14 +64,14 @@ impl<'a> Args<'a> {
         }
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no arguments.
     #[inline]
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 
-    /// The argument at `index`.
+    /// Returns the argument at `index`, or `None` if it is out of bounds.
     #[inline]
     #[must_use]
     pub fn get(self, index: usize) -> Option<&'a [u8]> {
@@ -85,21 +85,21 @@ impl<'a> Args<'a> {
         }
     }
 
-    /// The command's name.
+    /// Returns the first argument, which is the command name.
     #[inline]
     #[must_use]
     pub fn first(self) -> Option<&'a [u8]> {
         self.get(0)
     }
 
-    /// The last argument.
+    /// Returns the last argument.
     #[inline]
     #[must_use]
     pub fn last(self) -> Option<&'a [u8]> {
         self.get(self.len().checked_sub(1)?)
     }
 
-    /// Part of the arguments, such as `args.slice(2..)`. What reaches beyond the end is cut off.
+    /// Returns a subrange, such as `args.slice(2..)`. The range is clamped to the argument count.
     #[must_use]
     pub fn slice(self, range: impl RangeBounds<usize>) -> Self {
         let len = self.len();
@@ -123,7 +123,7 @@ impl<'a> Args<'a> {
         })
     }
 
-    /// The arguments in order.
+    /// Returns an iterator over the arguments.
     #[inline]
     #[must_use]
     pub fn iter(self) -> ArgsIter<'a> {
@@ -145,7 +145,7 @@ impl<'a> IntoIterator for Args<'a> {
     }
 }
 
-/// Two requests are equal when their arguments are, wherever these lie.
+/// Compares the argument values, regardless of how they are stored.
 impl PartialEq for Args<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())
@@ -154,7 +154,7 @@ impl PartialEq for Args<'_> {
 
 impl Eq for Args<'_> {}
 
-/// The arguments of a request, one after the other.
+/// An iterator over the arguments of a request.
 #[derive(Clone, Debug)]
 pub struct ArgsIter<'a> {
     args: Args<'a>,
@@ -202,7 +202,7 @@ mod tests {
     const SLICES: [&[u8]; 4] = [b"SET", b"key", b"", b"EX"];
 
     #[test]
-    fn the_three_sources_read_alike() {
+    fn all_sources_yield_same_arguments() {
         let buffer = b"SET key  EX";
         let ranges = [(0, 3), (4, 7), (8, 8), (9, 11)].map(|(start, end)| ArgRange { start, end });
         let shared = SLICES.map(Bytes::from_static);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn slices_are_cut_at_the_end() {
+    fn slice_clamps_range_to_length() {
         let args = Args::from_slices(&SLICES);
         assert_eq!(args.slice(1..3), Args::from_slices(&SLICES[1..3]));
         assert_eq!(args.slice(..), args);
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_outside_of_the_buffer_is_absent() {
+    fn get_with_out_of_bounds_range_returns_none() {
         let ranges = [ArgRange { start: 2, end: 9 }, ArgRange { start: 3, end: 1 }];
         let args = Args::from_ranges(b"abc", &ranges);
         assert_eq!((args.get(0), args.get(1)), (None, None));

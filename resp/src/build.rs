@@ -1,13 +1,12 @@
-//! Putting frames together from their parts in the order of the wire: the explicit stack of open aggregates.
+//! Non-recursive construction of nested frames in wire order, using a stack of open aggregates.
 
 use alloc::vec::Vec;
 
 use crate::{Attributed, DecodeError, Frame, Items, Pairs};
 
-/// The shortest element there is (`_\r\n`): so many bytes at least must arrive for each one.
+/// Length in bytes of the shortest possible element, `_\r\n`.
 const ELEMENT_LEN_MIN: usize = 3;
 
-/// What an aggregate becomes when it is whole.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Kind {
     Array,
@@ -18,7 +17,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// The kind of an aggregate; leaves count as arrays, and theirs is never asked for.
+    /// Returns the type of an aggregate. Callers never pass a leaf, which would yield `Array`.
     pub(crate) fn of(frame: &Frame) -> Self {
         match frame {
             Frame::Map(_) => Self::Map,
@@ -29,7 +28,6 @@ impl Kind {
         }
     }
 
-    /// An aggregate without children.
     pub(crate) fn finish_empty(self) -> Frame {
         self.finish(Vec::new())
     }
@@ -46,37 +44,38 @@ impl Kind {
     }
 }
 
-/// An aggregate whose end was not yet seen.
+/// An aggregate that is still incomplete.
 #[derive(Debug)]
 struct Open {
     kind: Kind,
     frames: Items,
-    /// Frames that may still come, and must unless it is streamed.
+    /// Number of frames still expected. For a streamed aggregate, this is only an upper limit.
     missing: usize,
-    /// Whether an end mark closes it, rather than the last frame.
+    /// Whether the aggregate ends with a `.` terminator instead of having a declared length.
     streamed: bool,
 }
 
-/// Open aggregates, the innermost last.
+/// A stack of incomplete aggregates, with the innermost on top.
 #[derive(Debug, Default)]
 pub(crate) struct Builder {
     open: Vec<Open>,
-    /// Slots reserved for frames that have not arrived.
-    promised: usize,
+    /// Capacity preallocated for frames that have not arrived yet.
+    preallocated: usize,
 }
 
 impl Builder {
-    /// How many aggregates are open.
     pub(crate) fn depth(&self) -> usize {
         self.open.len()
     }
 
-    /// Opens an aggregate of `len` frames, not zero. Room is made for as many as `available` bytes of input can hold
-    /// besides what was promised before: what a header claims is only a claim.
+    /// Opens an aggregate of `len` frames, which must be nonzero.
+    ///
+    /// Because `len` is untrusted, the total preallocated capacity is limited to the number of
+    /// frames that could fit in `available` bytes of input.
     pub(crate) fn open(&mut self, kind: Kind, len: usize, available: usize) {
-        let justified = (available / ELEMENT_LEN_MIN).saturating_sub(self.promised);
+        let justified = (available / ELEMENT_LEN_MIN).saturating_sub(self.preallocated);
         let reserved = len.min(justified);
-        self.promised += reserved;
+        self.preallocated += reserved;
         let frames = Items(Vec::with_capacity(reserved));
         self.open.push(Open {
             kind,
@@ -86,7 +85,6 @@ impl Builder {
         });
     }
 
-    /// Opens an aggregate that goes on until its end mark, for at most `max` frames.
     pub(crate) fn open_streamed(&mut self, kind: Kind, max: usize) {
         self.open.push(Open {
             kind,
@@ -96,8 +94,8 @@ impl Builder {
         });
     }
 
-    /// Adds a whole frame to the innermost aggregate, and closes those that it completes. Returns it, or the
-    /// outermost aggregate, when nothing is open any more.
+    /// Adds a frame to the innermost aggregate and closes every aggregate that this completes.
+    /// Returns the top-level frame once it is complete.
     pub(crate) fn push(&mut self, mut frame: Frame) -> Result<Option<Frame>, DecodeError> {
         while let Some(innermost) = self.open.last_mut() {
             let Some(missing) = innermost.missing.checked_sub(1) else {
@@ -105,7 +103,7 @@ impl Builder {
             };
             innermost.missing = missing;
             innermost.frames.0.push(frame);
-            self.promised = self.promised.saturating_sub(1);
+            self.preallocated = self.preallocated.saturating_sub(1);
             if missing > 0 || innermost.streamed {
                 return Ok(None);
             }
@@ -114,18 +112,17 @@ impl Builder {
                 None => return Ok(None),
             }
         }
-        self.promised = 0;
+        self.preallocated = 0;
         Ok(Some(frame))
     }
 
-    /// Takes the innermost aggregate off the stack.
     fn close(&mut self) -> Option<Frame> {
         self.open
             .pop()
             .map(|open| open.kind.finish(open.frames.into_vec()))
     }
 
-    /// Ends the innermost aggregate, which must be a streamed one; the frame still has to be pushed.
+    /// Closes the innermost aggregate, which must be streamed. The caller must `push` the result.
     pub(crate) fn end_streamed(&mut self) -> Result<Frame, DecodeError> {
         let innermost = self.open.last().filter(|open| open.streamed);
         let innermost = innermost.ok_or(DecodeError::UnexpectedEnd)?;

@@ -1,4 +1,4 @@
-//! Writing a request: what clients send, and what a primary feeds to its replicas.
+//! Request encoding, used by clients and for the replication stream.
 
 use alloc::vec::Vec;
 
@@ -10,7 +10,7 @@ pub fn write_command(out: &mut Vec<u8>, args: &[&[u8]]) {
     write_args(out, Args::from_slices(args));
 }
 
-/// As [`write_command`], for arguments that lie in a buffer.
+/// Like [`write_command`], but takes [`Args`].
 pub fn write_args(out: &mut Vec<u8>, args: Args<'_>) {
     push_header(out, b'*', args.len());
     for argument in args {

@@ -1,8 +1,7 @@
-//! Replies (and any other RESP), one whole frame after the other.
+//! An incremental decoder for replies and any other RESP frames.
 //!
-//! The decoder takes what it has understood off the input at once and keeps open aggregates on a stack of its own,
-//! so that it goes on where it stopped: no byte is looked at twice, and no nesting uses the thread's stack. Bulk
-//! strings are shared with the input, not copied.
+//! The decoder consumes input as it parses and keeps incomplete aggregates on an explicit stack, so
+//! it never rescans a byte and never recurses. Bulk strings share the input buffer without copying.
 
 mod lines;
 mod payload;
@@ -16,33 +15,33 @@ use crate::{DecodeError, Frame, Limits};
 use lines::{one_line, scalar};
 use payload::whole_payload;
 
-/// Finds frames in the bytes of one peer.
+/// Decodes frames from the byte stream of one connection.
 #[derive(Debug)]
 pub struct Decoder {
     limits: Limits,
     state: State,
-    /// So many bytes at the front of the input are known to hold no end of line.
+    /// Number of bytes at the start of the input already searched for a line terminator.
     scanned: usize,
     builder: Builder,
-    /// What arrived of a streamed string.
+    /// The chunks of a streamed string received so far.
     chunks: BytesMut,
     failed: Option<DecodeError>,
     #[cfg(test)]
     pub(crate) work: u64,
 }
 
-/// What the front of the input is.
+/// The element that the decoder expects next.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum State {
-    /// The line that begins a frame.
+    /// The first line of a frame.
     Line,
-    /// The line that begins a chunk of a streamed string.
+    /// The header of a chunk of a streamed string.
     ChunkLine,
-    /// So many bytes of payload, and CR LF.
+    /// A payload of the given length in bytes, followed by CRLF.
     Payload(Payload, usize),
 }
 
-/// What a payload is for.
+/// The type of a length-prefixed payload.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Payload {
     Bulk,
@@ -51,18 +50,17 @@ enum Payload {
     Chunk,
 }
 
-/// What one line or payload brought.
 enum Step {
     /// A frame without children.
     Leaf(Frame),
-    /// A header; what belongs to it comes next.
+    /// A header or chunk was consumed, and the frame continues.
     Opened,
-    /// Nothing: the input ends before it does.
+    /// More input is needed.
     Wait,
 }
 
 impl Decoder {
-    /// A decoder at the start of a connection.
+    /// Creates a decoder for a new connection.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -77,17 +75,19 @@ impl Decoder {
         }
     }
 
-    /// The limits, to change them between two calls.
+    /// Returns a mutable reference to the limits, which may be changed between calls.
     pub fn limits_mut(&mut self) -> &mut Limits {
         &mut self.limits
     }
 
-    /// Takes the next whole frame off the front of `input`. `Ok(None)` asks for more bytes, to be added at the end of
-    /// what is left in `input`: parts of a frame may have been taken already.
+    /// Removes and returns the next complete frame from `input`.
+    ///
+    /// Returns `Ok(None)` if more bytes are needed. Part of the frame may already have been
+    /// consumed, so append the new bytes to the remaining `input`.
     ///
     /// # Errors
-    /// [`DecodeError`] if the bytes are not RESP or beyond the limits. The stream cannot be resynchronised, and
-    /// every further call returns the same error: close.
+    /// Returns [`DecodeError`] if the input is not valid RESP or exceeds a limit. The stream cannot
+    /// be resynchronized and all later calls return the same error, so close the connection.
     pub fn decode(&mut self, input: &mut BytesMut) -> Result<Option<Frame>, DecodeError> {
         if let Some(error) = self.failed {
             return Err(error);
@@ -111,20 +111,20 @@ impl Decoder {
         }
     }
 
-    /// Remembers the error: what comes behind it means nothing.
+    /// Stores the error so that all later calls return it.
     #[cold]
     fn fail(&mut self, error: DecodeError) -> DecodeError {
         self.failed = Some(error);
         error
     }
 
-    /// Whether a frame has begun and not ended. At the end of a stream that means it was cut off.
+    /// Returns whether a frame is partially decoded. At end of stream, this indicates truncation.
     #[must_use]
     pub fn is_inside_frame(&self) -> bool {
         self.state != State::Line || self.builder.depth() > 0
     }
 
-    /// Reads the line that begins a frame.
+    /// Decodes the first line of a frame, with a fast path for short `$`, `*` and `:` headers.
     #[inline]
     fn header(&mut self, input: &mut BytesMut) -> Result<Step, DecodeError> {
         let Some(&kind) = input.first() else {
@@ -149,11 +149,11 @@ impl Decoder {
                 _ => self.counted(kind, number as u64, input),
             };
         }
-        self.careful_header(input)
+        self.header_slow(input)
     }
 
-    /// As [`header`](Self::header), for every kind and every spelling.
-    fn careful_header(&mut self, input: &mut BytesMut) -> Result<Step, DecodeError> {
+    /// The slow path of [`header`](Self::header), which handles every type and number format.
+    fn header_slow(&mut self, input: &mut BytesMut) -> Result<Step, DecodeError> {
         let Some(&kind) = input.first() else {
             return Ok(Step::Wait);
         };
@@ -176,7 +176,7 @@ impl Decoder {
         }
     }
 
-    /// Reads what follows the type of a counted kind: its number, `?` or the null's `-1`.
+    /// Parses the length of a string or aggregate: a number, `?` (streamed) or `-1` (null).
     fn long_header(
         &mut self,
         kind: u8,
@@ -195,7 +195,7 @@ impl Decoder {
         }
     }
 
-    /// Begins a payload or an aggregate of known length; `input` is what follows the header.
+    /// Starts a payload or an aggregate of known length. `input` holds the bytes after the header.
     fn counted(&mut self, kind: u8, number: u64, input: &BytesMut) -> Result<Step, DecodeError> {
         let aggregate = match kind {
             b'$' => return self.begin_payload(Payload::Bulk, number),
@@ -223,7 +223,6 @@ impl Decoder {
         Ok(Step::Opened)
     }
 
-    /// Whether one more aggregate may be opened.
     fn check_depth(&self) -> Result<(), DecodeError> {
         let max = self.limits.depth_max;
         if self.builder.depth() < max {
@@ -233,7 +232,7 @@ impl Decoder {
         }
     }
 
-    /// Begins a string or aggregate whose length only its end will tell.
+    /// Starts a streamed string or aggregate, whose length is not declared.
     fn streamed(&mut self, kind: u8) -> Result<Step, DecodeError> {
         let max = usize::try_from(self.limits.multibulk_len_max).unwrap_or(usize::MAX);
         let (aggregate, max) = match kind {

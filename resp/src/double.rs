@@ -1,16 +1,17 @@
-//! Doubles as the reference servers spell them: 7.2, and 7.0 where it is asked for.
+//! Formatting of doubles as in Redis 7.2 and, optionally, Redis 7.0.
 //!
-//! Whole numbers that a double holds exactly are written as integers. Others get the shortest digits that read back
-//! as the same number: plainly while that stays short, else with an exponent (`1.5e+21`, `1e-7`).
+//! Integral values up to 2^62 are written as integers. Other values use the shortest digits that
+//! round-trip, in fixed notation if that is short and otherwise with an exponent (`1.5e+21`,
+//! `1e-7`).
 
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::vec::Vec;
 
-/// Whole numbers up to this magnitude (2^62) are written without an exponent.
+/// Integral values up to this magnitude (2^62) are written without an exponent.
 const WHOLE_MAX: f64 = 4_611_686_018_427_387_904.0;
 
-/// Appends the spelling of `value`: `inf`, `-inf`, `nan`, or its shortest digits.
+/// Appends `value` as `inf`, `-inf`, `nan`, an integer, or the shortest decimal that round-trips.
 pub fn push_double(out: &mut Vec<u8>, value: f64) {
     let magnitude = value.abs();
     if magnitude <= WHOLE_MAX && magnitude == (magnitude as u64) as f64 {
@@ -23,8 +24,8 @@ pub fn push_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// As [`push_double`], but large whole numbers have an exponent like all others: what Redis prints where it does
-/// not look for whole numbers first.
+/// Like [`push_double`], but large integral values also get an exponent. Matches the places where
+/// Redis formats a double without its special case for integers.
 pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     if value.is_nan() {
         return out.extend_from_slice(b"nan");
@@ -44,7 +45,7 @@ pub fn push_shortest_double(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Splits a decimal text into its significant digits and the power of ten of the last one.
+/// Returns the significant digits of `text`, their count, and the last digit's power of ten.
 fn significant(text: &[u8]) -> ([u8; 32], usize, i32) {
     let (mut digits, mut count) = ([b'0'; 32], 0usize);
     let (mut exponent, mut after_point) = (0i32, false);
@@ -55,8 +56,8 @@ fn significant(text: &[u8]) -> ([u8; 32], usize, i32) {
             b'.' => after_point = true,
             _ => {
                 exponent -= i32::from(after_point);
-                if let Some(place) = digits.get_mut(count).filter(|_| count > 0 || byte != b'0') {
-                    *place = byte;
+                if let Some(digit) = digits.get_mut(count).filter(|_| count > 0 || byte != b'0') {
+                    *digit = byte;
                     count += 1;
                 }
             }
@@ -73,7 +74,7 @@ fn significant(text: &[u8]) -> ([u8; 32], usize, i32) {
     (digits, count, exponent)
 }
 
-/// Writes `digits` times ten to the `exponent`, in the form that the reference server chooses.
+/// Writes `digits * 10^exponent`, choosing between fixed and scientific notation as Redis does.
 fn push_shortest(out: &mut Vec<u8>, digits: &[u8], exponent: i32) {
     let count = digits.len() as i32;
     let scientific = exponent + count - 1;
@@ -87,7 +88,7 @@ fn push_shortest(out: &mut Vec<u8>, digits: &[u8], exponent: i32) {
     }
 }
 
-/// `digits` with a point after the first `whole` of them; leading zeros where that is not positive.
+/// Writes `digits` with a decimal point after `whole` digits, zero-padded if `whole <= 0`.
 fn push_plain_fraction(out: &mut Vec<u8>, digits: &[u8], whole: i32) {
     match usize::try_from(whole) {
         Ok(whole @ 1..) => {
@@ -120,7 +121,7 @@ fn push_scientific(out: &mut Vec<u8>, digits: &[u8], exponent: i32) {
     );
 }
 
-/// What C's `%.17g` prints, which is the spelling of version 7.0: often a digit or two more than needed.
+/// Formats `value` like C's `%.17g`, as Redis 7.0 does. This often has more digits than needed.
 #[must_use]
 pub fn seventeen_digits(value: f64) -> Vec<u8> {
     const DIGITS: i32 = 17;
@@ -143,7 +144,6 @@ pub fn seventeen_digits(value: f64) -> Vec<u8> {
     text.into_bytes()
 }
 
-/// A number without the zeros that its fraction ends in.
 fn without_zeros(text: &str) -> &str {
     if text.contains('.') {
         text.trim_end_matches('0').trim_end_matches('.')
@@ -157,14 +157,14 @@ mod tests {
     use super::*;
     use std::string::String;
 
-    fn spelled(value: f64) -> String {
+    fn formatted(value: f64) -> String {
         let mut out = Vec::new();
         push_double(&mut out, value);
         String::from_utf8(out).unwrap()
     }
 
     #[test]
-    fn the_reference_servers_spelling() {
+    fn push_double_matches_redis() {
         let table = [
             (0.0, "0"),
             (-0.0, "-0"),
@@ -191,21 +191,21 @@ mod tests {
             (f64::NAN, "nan"),
         ];
         for (value, text) in table {
-            assert_eq!(spelled(value), text);
+            assert_eq!(formatted(value), text);
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn every_double_reads_back(bits: u64) {
+        fn push_double_round_trips(bits: u64) {
             let value = f64::from_bits(bits);
-            let back: f64 = spelled(value).parse().unwrap();
+            let back: f64 = formatted(value).parse().unwrap();
             proptest::prop_assert!(back.to_bits() == bits || (back.is_nan() && value.is_nan()));
         }
     }
 
     #[test]
-    fn the_spelling_of_version_7_0() {
+    fn seventeen_digits_matches_redis_7_0() {
         for (value, text) in [
             (0.1, "0.10000000000000001"),
             (-1.5, "-1.5"),
@@ -226,7 +226,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn seventeen_digits_read_back(bits: u64) {
+        fn seventeen_digits_round_trips(bits: u64) {
             let value = f64::from_bits(bits);
             if value.is_finite() {
                 let text = String::from_utf8(seventeen_digits(value)).unwrap();

@@ -1,11 +1,12 @@
-//! Writing frames. Whatever frame exists can be written in either version; a loop, however deep it nests.
+//! Non-recursive encoding of any frame in either protocol version.
 
 use alloc::vec::Vec;
 
 use crate::{Frame, ReplyWriter, Version};
 
-/// Appends `frame` to `out` in the words of `version`. In RESP2 attributes are left out, and the types that it lacks
-/// become what the reference server sends instead.
+/// Appends `frame` to `out`, encoded in protocol `version`.
+///
+/// In RESP2, attributes are omitted and RESP3-only types are converted as Redis converts them.
 pub fn encode(frame: &Frame, version: Version, out: &mut Vec<u8>) {
     let mut writer = ReplyWriter::new(out, version);
     let mut current = core::slice::from_ref(frame).iter();

@@ -1,57 +1,56 @@
-//! Why bytes are not RESP. Every variant is fatal for its connection: after it, it is unknown where the
-//! next request or reply would begin.
+//! Protocol errors. All are fatal to the connection, because the next message boundary is lost.
 
 use alloc::format;
 use alloc::vec::Vec;
 
-/// Why a request was refused. `Display` is the reference server's text, to be sent as `-ERR <text>`.
+/// An error from parsing a request. `Display` prints Redis' message, to be sent as `-ERR <text>`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// The number after `*` is not a number, or too large.
+    /// The argument count after `*` is malformed or too large.
     #[error("Protocol error: invalid multibulk length")]
     InvalidMultibulkLength,
-    /// More arguments than a client may send before it has authenticated.
+    /// The request has more arguments than an unauthenticated client may send.
     #[error("Protocol error: unauthenticated multibulk length")]
     UnauthenticatedMultibulkLength,
-    /// The line after `*` does not end.
+    /// The `*` header line exceeds the length limit.
     #[error("Protocol error: too big mbulk count string")]
     TooBigMultibulkCount,
-    /// The line after `$` does not end.
+    /// The `$` header line exceeds the length limit.
     #[error("Protocol error: too big bulk count string")]
     TooBigBulkCount,
-    /// An argument starts with another byte than `$`.
+    /// An argument does not start with `$`.
     #[error("Protocol error: expected '$', got '{}'", printable(*.got))]
     ExpectedBulk {
-        /// The byte that came instead.
+        /// The unexpected byte.
         got: u8,
     },
-    /// The number after `$` is not a number, negative, too large, or not where the argument ends.
+    /// The length after `$` is malformed, negative or too large, or no CRLF follows the payload.
     #[error("Protocol error: invalid bulk length")]
     InvalidBulkLength,
-    /// A longer argument than a client may send before it has authenticated.
+    /// An argument is longer than an unauthenticated client may send.
     #[error("Protocol error: unauthenticated bulk length")]
     UnauthenticatedBulkLength,
-    /// An inline request does not end.
+    /// An inline request exceeds the length limit.
     #[error("Protocol error: too big inline request")]
     TooBigInline,
-    /// A quote of an inline request is not closed, or is followed by something else than a space.
+    /// An inline request has an unclosed quote, or a closing quote not followed by whitespace.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// The unfinished request holds more than `query_buffer_max`. The reference server closes such a
-    /// connection without a word: see [`RequestError::is_silent`].
+    /// The request exceeds `query_buffer_max`. Redis closes the connection without a reply; see
+    /// [`RequestError::is_silent`].
     #[error("Protocol error: query buffer limit exceeded")]
     QueryBufferTooLong,
 }
 
 impl RequestError {
-    /// Writes the error reply, byte for byte as the reference server does. Nothing if it stays silent.
+    /// Appends the same error reply as Redis, or nothing if the error [is silent](Self::is_silent).
     pub fn write_reply(self, out: &mut Vec<u8>) {
         if self.is_silent() {
             return;
         }
         match self {
-            // The byte as it came, which `Display` can only show as a character.
+            // Write the raw byte, because `Display` would encode it as UTF-8.
             Self::ExpectedBulk { got } => {
                 out.extend_from_slice(b"-ERR Protocol error: expected '$', got '");
                 out.push(if matches!(got, b'\r' | b'\n') {
@@ -65,90 +64,90 @@ impl RequestError {
         }
     }
 
-    /// Whether the connection is closed without an answer.
+    /// Returns whether the connection should be closed without an error reply.
     #[must_use]
     pub fn is_silent(self) -> bool {
         self == Self::QueryBufferTooLong
     }
 }
 
-/// Why a byte stream is not RESP.
+/// An error from decoding a RESP frame.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
-    /// No frame begins with this byte.
+    /// The first byte of a frame is not a RESP type marker.
     #[error("unknown type byte {0:#04x}")]
     UnknownType(u8),
-    /// A length is not a number, or negative.
+    /// A length is malformed or negative.
     #[error("invalid length")]
     BadLength,
     /// A string is longer than `bulk_len_max`.
     #[error("bulk length {got} exceeds the limit of {max}")]
     BulkTooLong {
-        /// The length in the header.
+        /// The declared length in bytes.
         got: u64,
-        /// The limit.
+        /// The limit in bytes.
         max: u64,
     },
     /// An aggregate has more elements than `multibulk_len_max`.
     #[error("{got} elements exceed the limit of {max}")]
     TooManyElements {
-        /// The number in the header.
+        /// The declared number of elements.
         got: u64,
-        /// The limit.
+        /// The maximum number of elements.
         max: u64,
     },
     /// Aggregates nest deeper than `depth_max`.
     #[error("aggregates nest deeper than {max}")]
     TooDeep {
-        /// The limit.
+        /// The maximum depth.
         max: usize,
     },
     /// A line is longer than `line_len_max`.
     #[error("line longer than {max} bytes")]
     LineTooLong {
-        /// The limit.
+        /// The limit in bytes.
         max: usize,
     },
-    /// A CR without LF, or a LF without CR.
+    /// A line contains a CR without LF, or an LF without CR.
     #[error("line not ended by CR LF")]
     BadLineEnd,
-    /// Something else than CR LF stands where the length says that a string ends.
+    /// A string of the declared length is not followed by CRLF.
     #[error("string not ended by CR LF")]
     BadPayloadEnd,
-    /// `:` without an integer of 64 bits.
+    /// The text after `:` is not a 64-bit integer.
     #[error("invalid integer")]
     BadInteger,
-    /// `#` with something else than `t` or `f`.
+    /// The text after `#` is neither `t` nor `f`.
     #[error("invalid boolean")]
     BadBoolean,
-    /// `,` without a number.
+    /// The text after `,` is not a valid double.
     #[error("invalid double")]
     BadDouble,
-    /// `(` without an integer.
+    /// The text after `(` is not an integer.
     #[error("invalid big number")]
     BadBigNumber,
-    /// `_` with something behind it.
+    /// The null marker `_` is followed by other bytes on its line.
     #[error("invalid null")]
     BadNull,
-    /// A verbatim string without its format and colon.
+    /// A verbatim string does not start with a three-byte format and a colon.
     #[error("invalid verbatim string")]
     BadVerbatim,
-    /// Something else than `;` within a streamed string.
+    /// A chunk of a streamed string does not start with `;`.
     #[error("expected a chunk of a streamed string, got {0:#04x}")]
     ExpectedChunk(u8),
-    /// `.` where no streamed aggregate is open.
+    /// The terminator `.` appears outside a streamed aggregate.
     #[error("end mark outside of a streamed aggregate")]
     UnexpectedEnd,
     /// A streamed aggregate has more elements than `multibulk_len_max`.
     #[error("too many elements in a streamed aggregate")]
     StreamTooLong,
-    /// A streamed map that ends after a key.
+    /// A streamed map ends with a key that has no value.
     #[error("map with a key that has no value")]
     OddMap,
 }
 
-/// The byte as the reference server shows it; its error replies turn line breaks into spaces.
+/// Replaces CR and LF with a space, as Redis does in error replies.
 fn printable(byte: u8) -> char {
     match byte {
         b'\r' | b'\n' => ' ',

@@ -1,7 +1,7 @@
-//! One value type for both versions of the protocol.
+//! The value type for both RESP2 and RESP3.
 //!
-//! Aggregates hold their children in [`Items`], [`Pairs`] or [`Attributed`], whose drop, clone and comparison are
-//! loops: how deep a peer nests its arrays never decides how much of our stack is used.
+//! Aggregates hold their children in [`Items`], [`Pairs`] or [`Attributed`], which drop, clone and
+//! compare without recursion, so deeply nested input cannot overflow the stack.
 
 use core::fmt;
 
@@ -9,68 +9,68 @@ use bytes::Bytes;
 
 use crate::{Attributed, BigNumber, Items, Pairs, SimpleStr};
 
-/// Any reply that exists in RESP2 or RESP3, and so also any request.
+/// A RESP2 or RESP3 value, which can represent any reply or request.
 #[derive(Clone)]
 pub enum Frame {
-    /// `+`: a text of one line.
+    /// A simple string (`+`): one line of text.
     Simple(SimpleStr),
-    /// `-`: an error of one line, its code first.
+    /// A simple error (`-`): one line that starts with the error code.
     Error(SimpleStr),
-    /// `:`
+    /// An integer (`:`).
     Integer(i64),
-    /// `$`: any bytes.
+    /// A bulk string (`$`) of arbitrary bytes.
     Bulk(Bytes),
-    /// `_`, or `$-1` in RESP2.
+    /// A null: `_` in RESP3, `$-1` in RESP2.
     Null,
-    /// `*-1` in RESP2, which has a null of its own for arrays; `_` in RESP3.
+    /// A null array: `*-1` in RESP2, `_` in RESP3.
     NullArray,
-    /// `*`
+    /// An array (`*`).
     Array(Items),
-    /// `#`
+    /// A boolean (`#`).
     Boolean(bool),
-    /// `,`
+    /// A double (`,`).
     Double(f64),
-    /// `(`: an integer of any length.
+    /// A big number (`(`): an integer of any length.
     BigNumber(BigNumber),
-    /// `!`: an error of any bytes.
+    /// A bulk error (`!`) of arbitrary bytes.
     BulkError(Bytes),
-    /// `=`: a text and what it is written in.
+    /// A verbatim string (`=`): text with a format tag.
     Verbatim {
-        /// `txt` or `mkd`.
+        /// The format: `txt` for plain text or `mkd` for Markdown.
         format: [u8; 3],
         /// The text.
         text: Bytes,
     },
-    /// `%`
+    /// A map (`%`).
     Map(Pairs),
-    /// `~`
+    /// A set (`~`).
     Set(Items),
-    /// `>`: a message that answers no request.
+    /// A push (`>`): an out-of-band message that is not the reply to a request.
     Push(Items),
-    /// `|`: a frame with auxiliary data about it.
+    /// A frame with attributes (`|`), which are auxiliary key-value pairs.
     Attributed(Attributed),
 }
 
 impl Frame {
-    /// A bulk string.
+    /// Creates a bulk string.
     #[must_use]
     pub fn bulk(payload: impl Into<Bytes>) -> Self {
         Self::Bulk(payload.into())
     }
 
-    /// An error such as `ERR syntax error`; a CR or LF in it becomes a space.
+    /// Creates a simple error such as `ERR syntax error`. CR and LF are replaced with spaces.
     #[must_use]
     pub fn error(text: &str) -> Self {
         Self::Error(SimpleStr::lossy(text.as_bytes()))
     }
 
-    /// An array.
+    /// Creates an array.
     #[must_use]
     pub fn array(items: impl IntoIterator<Item = Frame>) -> Self {
         Self::Array(items.into_iter().collect())
     }
 
-    /// The frame itself, without attributes.
+    /// Returns the frame without its attributes, if it has any.
     #[must_use]
     pub fn value(&self) -> &Frame {
         let mut frame = self;
@@ -80,7 +80,7 @@ impl Frame {
         frame
     }
 
-    /// The text of a string of any kind.
+    /// Returns the contents of a simple, bulk or verbatim string.
     #[must_use]
     pub fn as_bytes(&self) -> Option<&[u8]> {
         match self.value() {
@@ -91,7 +91,7 @@ impl Frame {
         }
     }
 
-    /// The number, of an integer.
+    /// Returns the value of an integer frame.
     #[must_use]
     pub fn as_integer(&self) -> Option<i64> {
         match self.value() {
@@ -100,7 +100,7 @@ impl Frame {
         }
     }
 
-    /// The text of an error.
+    /// Returns the message of a simple or bulk error.
     #[must_use]
     pub fn as_error(&self) -> Option<&[u8]> {
         match self.value() {
@@ -110,7 +110,7 @@ impl Frame {
         }
     }
 
-    /// The elements of an array, set or push.
+    /// Returns the elements of an array, set or push.
     #[must_use]
     pub fn as_items(&self) -> Option<&[Frame]> {
         match self.value() {
@@ -119,7 +119,7 @@ impl Frame {
         }
     }
 
-    /// The pairs of a map, or of the array of twice the length that stands for it in RESP2.
+    /// Returns the pairs of a map, or of an array of even length, which is how RESP2 encodes a map.
     pub fn as_pairs(&self) -> Option<impl ExactSizeIterator<Item = (&Frame, &Frame)>> {
         let flat = match self.value() {
             Self::Map(pairs) => pairs.flat(),
@@ -129,13 +129,12 @@ impl Frame {
         Some(crate::items::pairs_of(flat))
     }
 
-    /// Whether there is no value.
+    /// Returns whether the frame is a null or a null array.
     #[must_use]
     pub fn is_null(&self) -> bool {
         matches!(self.value(), Self::Null | Self::NullArray)
     }
 
-    /// The direct children, whatever the kind.
     pub(crate) fn children(&self) -> Option<&Items> {
         match self {
             Self::Array(items) | Self::Set(items) | Self::Push(items) => Some(items),
@@ -145,7 +144,6 @@ impl Frame {
         }
     }
 
-    /// The direct children, to take them out.
     pub(crate) fn children_mut(&mut self) -> Option<&mut Items> {
         match self {
             Self::Array(items) | Self::Set(items) | Self::Push(items) => Some(items),
@@ -155,7 +153,7 @@ impl Frame {
         }
     }
 
-    /// Whether both are equal apart from what their children hold.
+    /// Compares type, payload and number of children, but not the children themselves.
     pub(crate) fn same_head(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Simple(a), Self::Simple(b)) | (Self::Error(a), Self::Error(b)) => a == b,
@@ -178,7 +176,6 @@ impl Frame {
         }
     }
 
-    /// The name of the kind, for `Debug`.
     fn kind(&self) -> &'static str {
         match self {
             Self::Simple(_) => "Simple",
@@ -200,7 +197,7 @@ impl Frame {
         }
     }
 
-    /// Writes the kind and the payload, without children.
+    /// Writes the variant name and the payload, without children.
     pub(crate) fn fmt_head(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.kind())?;
         match self {
@@ -216,7 +213,7 @@ impl Frame {
     }
 }
 
-/// Doubles are equal when their bits are, and all NaN are one: what was read equals what was written.
+/// Compares doubles bitwise and treats all NaNs as equal, so that frames round-trip as equal.
 impl PartialEq for Frame {
     fn eq(&self, other: &Self) -> bool {
         let children = self.children().map(|items| &items[..]).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! The grammar of single lines and of the verbatim payload, in nom. Lines come in whole and without their CR LF, so
-//! that nothing here is ever incomplete.
+//! nom parsers for single-line values and the verbatim string prefix. Each receives a complete line
+//! without its CRLF, so input is never incomplete.
 
 use nom::Parser;
 use nom::branch::alt;
@@ -8,21 +8,20 @@ use nom::character::complete::{digit1, i64 as integer_token, one_of};
 use nom::combinator::{all_consuming, map_opt, opt, recognize, rest, value};
 use nom::number::complete::recognize_float;
 
-/// nom's result, without a trace of where it failed: the caller knows the kind of the line.
+/// A nom result without error details, since the caller picks the error from the frame type.
 type Parsed<'a, T> = nom::IResult<&'a [u8], T, ()>;
 
-/// `-12`; the sign may be a plus.
+/// Parses an integer with an optional `+` or `-` sign.
 pub(crate) fn integer(line: &[u8]) -> Option<i64> {
     finish(all_consuming(integer_token).parse(line))
 }
 
-/// `t` or `f`.
 pub(crate) fn boolean(line: &[u8]) -> Option<bool> {
     finish(all_consuming(alt((value(true, tag("t")), value(false, tag("f"))))).parse(line))
 }
 
-/// `1.5e3`, `inf`, `-inf`, `nan`. Infinity has to be said: a number too large for a double is refused. What is no number may
-/// have a note behind it, `nan(ind)`, as the C libraries of some systems print it.
+/// Parses a double such as `1.5e3`, `inf`, `-inf` or `nan`. Rejects a number that overflows to
+/// infinity. Accepts a NaN suffix such as `nan(ind)`, which some C libraries print.
 pub(crate) fn double(line: &[u8]) -> Option<f64> {
     let infinite = alt((
         value(f64::INFINITY, tag_no_case("inf")),
@@ -49,12 +48,12 @@ fn finite(line: &[u8]) -> Parsed<'_, f64> {
     .parse(line)
 }
 
-/// Decimal digits of any number, with an optional sign.
+/// Returns whether `line` is an optional sign followed by one or more decimal digits.
 pub(crate) fn is_big_number(line: &[u8]) -> bool {
     finish(all_consuming(recognize((opt(one_of("+-")), digit1))).parse(line)).is_some()
 }
 
-/// `txt:` and the text: the format, and how many bytes it took.
+/// Returns the three-byte format of a verbatim payload such as `txt:hello`.
 pub(crate) fn verbatim(payload: &[u8]) -> Option<[u8; 3]> {
     let (format, _, _) = finish((take(3usize), tag(":"), rest).parse(payload))?;
     format.try_into().ok()
@@ -69,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_26_numbers_and_their_spellings() {
+    fn row_26_integer_and_double_syntax_is_validated() {
         let integers: [(&[u8], Option<i64>); 8] = [
             (b"0", Some(0)),
             (b"+5", Some(5)),
@@ -126,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn row_26_big_numbers_booleans_and_verbatim() {
+    fn row_26_big_number_boolean_and_verbatim_syntax_is_validated() {
         for text in [
             &b"3492890328409238509324850943850943825024385"[..],
             b"-1",

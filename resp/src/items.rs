@@ -1,5 +1,5 @@
-//! The children of aggregates. Everything that must visit all descendants (drop, clone, comparison, `Debug`) walks an
-//! explicit stack, because the depth is the peer's choice.
+//! Containers for the children of aggregate frames. Drop, clone, comparison and `Debug` use an
+//! explicit stack, because the peer controls the nesting depth.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -8,20 +8,20 @@ use core::ops::Deref;
 use crate::Frame;
 use crate::build::{Builder, Kind};
 
-/// The elements of an array, set or push, in the order of the wire.
+/// The elements of an array, set or push, in wire order.
 #[derive(Default)]
 pub struct Items(pub(crate) Vec<Frame>);
 
-/// The pairs of a map, in the order of the wire; keys may repeat. The number of frames is even.
+/// The key-value pairs of a map, stored flat in wire order. Keys may repeat.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Pairs(pub(crate) Items);
 
-/// A frame and the pairs that say something about it. The number of frames is odd, the value the last.
+/// A frame and its attributes. Stored as the attribute pairs followed by the value.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Attributed(pub(crate) Items);
 
 impl Items {
-    /// The elements, to move them out.
+    /// Converts the elements into a `Vec`.
     #[must_use]
     pub fn into_vec(mut self) -> Vec<Frame> {
         core::mem::take(&mut self.0)
@@ -83,7 +83,7 @@ impl Drop for Items {
                     .filter(|items| !items.is_empty())
                     .map(|items| core::mem::take(&mut items.0)),
             );
-            // Here `frames` is dropped; none of its aggregates has a child any more.
+            // Dropping `frames` here cannot recurse, because its aggregates are now empty.
         }
     }
 }
@@ -101,7 +101,7 @@ impl Clone for Items {
                     builder.open(Kind::of(frame), items.len(), usize::MAX);
                     None
                 }
-                // A leaf, or an aggregate without children: its clone goes no deeper.
+                // Cloning a leaf or an empty aggregate does not recurse further.
                 _ => builder.push(frame.clone()).ok().flatten(),
             };
             if let Some(Frame::Array(copy)) = finished {
@@ -146,30 +146,30 @@ impl fmt::Debug for Items {
 }
 
 impl Pairs {
-    /// How many pairs there are.
+    /// Returns the number of pairs.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len() / 2
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no pairs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The pairs in order.
+    /// Returns an iterator over the key-value pairs.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&Frame, &Frame)> {
         pairs_of(&self.0)
     }
 
-    /// Key, value, key, value, …
+    /// Returns the keys and values as one alternating list.
     #[must_use]
     pub fn flat(&self) -> &Items {
         &self.0
     }
 
-    /// Key, value, key, value, … to move them out.
+    /// Converts the pairs into one alternating list of keys and values.
     #[must_use]
     pub fn into_flat(self) -> Items {
         self.0
@@ -196,7 +196,7 @@ impl Attributed {
         Self(Items(frames))
     }
 
-    /// What is said about the value.
+    /// Returns an iterator over the attribute pairs.
     pub fn attributes(&self) -> impl ExactSizeIterator<Item = (&Frame, &Frame)> {
         pairs_of(
             self.0
@@ -206,35 +206,35 @@ impl Attributed {
         )
     }
 
-    /// The value.
+    /// Returns the frame that the attributes describe.
     #[must_use]
     pub fn value(&self) -> &Frame {
-        // There always is one; the null only spares us a panic that cannot happen.
+        // The list is never empty; the fallback only avoids an `unwrap`.
         self.0.last().unwrap_or(&Frame::Null)
     }
 
-    /// The value, to move it out.
+    /// Returns the frame and discards its attributes.
     #[must_use]
     pub fn into_value(self) -> Frame {
         self.0.into_vec().pop().unwrap_or(Frame::Null)
     }
 }
 
-/// A flat list as pairs; a last one without partner is left out.
+/// Groups a flat list into pairs, ignoring an unpaired last element.
 pub(crate) fn pairs_of(flat: &[Frame]) -> impl ExactSizeIterator<Item = (&Frame, &Frame)> {
     flat.as_chunks().0.iter().map(|[key, value]| (key, value))
 }
 
-/// Whether two lists of frames are equal, with all their descendants.
+/// Compares two lists of frames deeply.
 pub(crate) fn same(left: &[Frame], right: &[Frame]) -> bool {
-    // Equal heads fix the number of children, so that the two walks stay in step.
+    // `same_head` compares the number of children, so the two traversals stay aligned.
     left.len() == right.len()
         && Walk::new(left)
             .zip(Walk::new(right))
             .all(|(a, b)| a.same_head(b))
 }
 
-/// All descendants, each before its children.
+/// A pre-order iterator over frames and all their descendants.
 pub(crate) struct Walk<'a> {
     current: core::slice::Iter<'a, Frame>,
     outer: Vec<core::slice::Iter<'a, Frame>>,

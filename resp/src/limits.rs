@@ -1,45 +1,44 @@
-//! How much one peer may make us hold, and which of the two protocols it speaks.
+//! Per-connection size limits and the protocol version.
 //!
-//! The numbers are the reference server's. A limit is checked against what a header *claims*, before a
-//! byte of the payload is waited for; memory is only ever taken for bytes that have arrived.
+//! The defaults are those of Redis. Limits are checked against the length that a header declares,
+//! before the payload arrives. Memory is allocated only for bytes that have been received.
 
-/// Arguments a request may have before its client has authenticated.
 const UNAUTHENTICATED_ARGUMENTS_MAX: u64 = 10;
-/// Bytes one argument may have before its client has authenticated.
+/// Maximum argument length in bytes for an unauthenticated client.
 const UNAUTHENTICATED_BULK_MAX: u64 = 16_384;
 
-/// The version of the protocol that a client speaks. It starts with RESP2; `HELLO 3` changes it.
+/// The protocol version of a connection. Connections start in RESP2 and switch with `HELLO 3`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Version {
-    /// The protocol of Redis 2 to 5: five types.
+    /// The protocol of Redis 2 to 5, which has five types.
     #[default]
     Resp2,
-    /// The protocol since Redis 6: maps, sets, doubles, booleans, pushes, attributes.
+    /// The protocol of Redis 6 and later. Adds maps, sets, doubles, booleans, pushes, attributes.
     Resp3,
 }
 
-/// Ceilings for one connection, for requests as well as for replies.
+/// Size limits for the requests and replies of one connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Longest bulk string in bytes (`proto-max-bulk-len`). Higher lets one client hold more memory.
+    /// Maximum bulk string length in bytes (`proto-max-bulk-len`). Bounds a client's memory use.
     pub bulk_len_max: u64,
-    /// Most elements of one request or of one aggregate reply.
+    /// Maximum number of elements in a request or an aggregate reply.
     pub multibulk_len_max: u64,
-    /// Longest inline request, and longest header line of a request, in bytes.
+    /// Maximum length in bytes of an inline request or of a request's header line.
     pub inline_len_max: usize,
-    /// Most bytes that one unfinished request may hold (`client-query-buffer-limit`).
+    /// Maximum number of bytes buffered for one request (`client-query-buffer-limit`).
     pub query_buffer_max: usize,
-    /// Longest line of a reply (simple strings, errors, numbers), in bytes.
+    /// Maximum length in bytes of a reply line, such as a simple string, error or number.
     pub line_len_max: usize,
-    /// How deep aggregates of a reply may nest.
+    /// Maximum nesting depth of aggregates in a reply.
     pub depth_max: usize,
-    /// Whether the client still has to authenticate: then a request has at most 10 arguments of at most
-    /// 16384 bytes each.
+    /// Whether the client has yet to authenticate, which limits a request to 10 arguments of at
+    /// most 16384 bytes each.
     pub unauthenticated: bool,
-    /// Whether every line and every bulk string must end in CR LF. The reference server skips the two
-    /// bytes without looking, which lets a proxy and the server disagree about where a request ends;
-    /// `false` restores that.
+    /// Whether header lines and bulk strings must end in CRLF. Redis skips these two bytes
+    /// unchecked, so a proxy and the server can disagree about where a request ends. Set this to
+    /// `false` for the behavior of Redis.
     pub check_line_ends: bool,
 }
 
@@ -59,7 +58,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// What a client may send before it has authenticated: small requests, and a megabyte in all.
+    /// Returns the limits for an unauthenticated client: small requests of at most 1 MiB in total.
     #[must_use]
     pub fn unauthenticated() -> Self {
         Self {
@@ -69,7 +68,8 @@ impl Limits {
         }
     }
 
-    /// What our own primary may send: its bulk strings were already accepted there, under its own limit.
+    /// Returns the limits for the replication stream from a primary. Sizes are unrestricted,
+    /// because the primary has already accepted each command under its own limits.
     #[must_use]
     pub fn primary_link() -> Self {
         Self {
@@ -79,7 +79,6 @@ impl Limits {
         }
     }
 
-    /// The longest argument that is acceptable at this moment.
     #[inline]
     pub(crate) fn bulk_len_bound(&self) -> u64 {
         if self.unauthenticated {
@@ -89,7 +88,6 @@ impl Limits {
         }
     }
 
-    /// The most arguments that are acceptable at this moment.
     #[inline]
     pub(crate) fn multibulk_len_bound(&self) -> u64 {
         if self.unauthenticated {

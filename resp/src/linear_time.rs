@@ -1,5 +1,5 @@
-//! Row 24 of bad input, re-parsing that grows with the square of the length: both parsers count the bytes they look
-//! at, and the count stays in proportion to the input however it is cut.
+//! Tests that parsing takes linear time (row 24 of `fuzz/bad-input.md`). Both parsers count the
+//! bytes that they scan, and the count must be proportional to the input however it is split.
 
 use std::vec::Vec;
 
@@ -7,11 +7,11 @@ use bytes::BytesMut;
 
 use crate::{Decoder, Limits, Progress, RequestParser, write_command};
 
-/// What one byte may cost, and what one read may cost besides.
+/// The allowed work per input byte, and the extra work allowed per read.
 const PER_BYTE: u64 = 3;
 const PER_READ: u64 = 16;
 
-/// Inputs in which a naive parser starts over with every read.
+/// Returns inputs that a naive parser would rescan from the start after every read.
 fn inputs() -> Vec<Vec<u8>> {
     let mut small = Vec::new();
     for _ in 0..500 {

@@ -1,7 +1,7 @@
-//! Decimal numbers, as the reference server reads them.
+//! Decimal integer parsing with the rules of Redis.
 
-/// Reads a decimal integer in the one form that Redis takes for a number: no sign but `-`, no leading zeros, no spaces, 64 bits.
-/// So the text can be made again from the number.
+/// Parses a 64-bit decimal integer in the canonical form that Redis requires: no `+` sign, leading
+/// zeros or whitespace. Formatting the result reproduces the input exactly.
 ///
 /// ```
 /// assert_eq!(shoal_resp::canonical_integer(b"-12"), Some(-12));
@@ -38,11 +38,11 @@ pub fn canonical_integer(text: &[u8]) -> Option<i64> {
     }
 }
 
-/// Reads `<kind><digits>\r\n` off the front of `rest` when it is short, complete and well formed: the number and the
-/// bytes it took. Everything else is `None`, and left to the careful reader.
+/// Parses a short, complete, well-formed `<kind><digits>\r\n` header, and returns the number and
+/// the header length. Returns `None` for any other input, which the slow path must handle.
 #[inline(always)]
 pub(crate) fn short_header(rest: &[u8], kind: u8) -> Option<(usize, usize)> {
-    // One digit is by far the most frequent: its four bytes are compared as one word.
+    // Single-digit headers are by far the most common, so compare all four bytes as one `u32`.
     let bytes = rest.first_chunk::<4>()?;
     let word = u32::from_le_bytes(*bytes);
     let digit = bytes[1].wrapping_sub(b'0');
@@ -59,7 +59,7 @@ pub(crate) fn short_header(rest: &[u8], kind: u8) -> Option<(usize, usize)> {
     longer_length(rest.get(1..)?).map(|(number, taken)| (number, taken + 1))
 }
 
-/// Three to nine digits: no overflow possible in 32 bits.
+/// Parses three to nine digits and a CRLF. Nine digits cannot overflow 32 bits.
 fn longer_length(rest: &[u8]) -> Option<(usize, usize)> {
     let mut value = 0usize;
     for (index, &byte) in rest.iter().enumerate().take(10) {
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_strict_spelling_is_a_number() {
+    fn canonical_integer_rejects_other_forms() {
         let good: [(&[u8], i64); 6] = [
             (b"0", 0),
             (b"7", 7),
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn the_short_reader_agrees_with_the_careful_one() {
+    fn short_header_accepts_only_complete_canonical_headers() {
         for value in (0..2000usize).chain([65535, 999_999, 999_999_999]) {
             let text = std::format!("${value}\r\n+");
             assert_eq!(

@@ -1,7 +1,7 @@
-//! Replies, written straight into the connection's output buffer: the server's second hot path.
+//! Reply encoding directly into a connection's output buffer. This is a hot path.
 //!
-//! One call per value, in the words of RESP3; for a client that speaks RESP2 the same calls write what the
-//! reference server would send it (a map as an array of twice the length, a double as a bulk string, …).
+//! There is one method per RESP3 type. For a RESP2 client, each method writes the fallback that
+//! Redis uses: for example, a flat array for a map and a bulk string for a double.
 
 use alloc::vec::Vec;
 
@@ -18,12 +18,12 @@ pub struct ReplyWriter<'a> {
     seventeen_digits: bool,
 }
 
-/// A place in the output, to go back to.
+/// A saved position in the output buffer.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct ReplyMark(usize);
 
 impl<'a> ReplyWriter<'a> {
-    /// Appends to `out` for a client that speaks `version`.
+    /// Creates a writer that appends to `out` in protocol `version`.
     #[inline]
     #[must_use]
     pub fn new(out: &'a mut Vec<u8>, version: Version) -> Self {
@@ -35,7 +35,7 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// The same; doubles have all 17 digits if `on`, as version 7.0 wrote them.
+    /// Sets whether doubles are written with 17 significant digits, as in Redis 7.0.
     #[inline]
     #[must_use]
     pub fn with_seventeen_digits(self, on: bool) -> Self {
@@ -63,7 +63,7 @@ impl<'a> ReplyWriter<'a> {
         self.out.len() > self.limit
     }
 
-    /// The version in which replies are written.
+    /// Returns the protocol version in which replies are written.
     #[inline]
     #[must_use]
     pub fn version(&self) -> Version {
@@ -75,7 +75,7 @@ impl<'a> ReplyWriter<'a> {
         self.version = version;
     }
 
-    /// A writer for the same output, to hand on.
+    /// Returns a writer with the same buffer and settings and a shorter lifetime.
     #[inline]
     pub fn reborrow(&mut self) -> ReplyWriter<'_> {
         ReplyWriter {
@@ -86,67 +86,68 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// How many bytes the output holds, those of earlier replies included.
+    /// Returns the length of the output buffer in bytes, including earlier replies.
     #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
         self.out.len()
     }
 
-    /// Whether the output holds nothing.
+    /// Returns whether the output buffer is empty.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.out.is_empty()
     }
 
-    /// The place where the next reply will begin.
+    /// Returns the position at which the next value will be written.
     #[inline]
     #[must_use]
     pub fn mark(&self) -> ReplyMark {
         ReplyMark(self.out.len())
     }
 
-    /// Takes back everything beyond `len` bytes.
+    /// Shortens the output buffer to `len` bytes.
     pub fn truncate(&mut self, len: usize) {
         self.out.truncate(len);
     }
 
-    /// What was written since `mark`.
+    /// Returns the bytes written since `mark`.
     #[must_use]
     pub fn since(&self, mark: ReplyMark) -> &[u8] {
         self.out.get(mark.0..).unwrap_or_default()
     }
 
-    /// `+OK`.
+    /// Writes `+OK`.
     #[inline]
     pub fn ok(&mut self) {
         self.raw(b"+OK\r\n");
     }
 
-    /// A simple string. A CR or LF in it becomes a space.
+    /// Writes a simple string. CR and LF are replaced with spaces.
     #[inline]
     pub fn simple(&mut self, text: &str) {
         self.line(b'+', text.as_bytes());
     }
 
-    /// An error with its code, such as `ERR syntax error`; the dash is ours. A CR or LF becomes a space.
+    /// Writes an error. `text` starts with the code and has no leading dash, as in
+    /// `ERR syntax error`. CR and LF are replaced with spaces.
     pub fn error(&mut self, text: &str) {
         self.line(b'-', text.as_bytes());
     }
 
-    /// As [`error`](Self::error), for a text that quotes bytes of the client.
+    /// Like [`error`](Self::error), but takes bytes, for messages that quote client input.
     pub fn error_bytes(&mut self, text: &[u8]) {
         self.line(b'-', text);
     }
 
-    /// A text that is known to be one line.
+    /// Writes a [`SimpleStr`] as a simple string.
     #[inline]
     pub fn simple_str(&mut self, text: &SimpleStr) {
         self.line(b'+', text.as_bytes());
     }
 
-    /// An error of any bytes. RESP2 has only errors of one line: there a CR or LF becomes a space.
+    /// Writes a bulk error. In RESP2, writes a simple error with CR and LF replaced with spaces.
     pub fn bulk_error(&mut self, text: &[u8]) {
         match self.version {
             Version::Resp2 => self.line(b'-', text),
@@ -158,13 +159,13 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// A bulk string.
+    /// Writes a bulk string.
     #[inline]
     pub fn bulk(&mut self, payload: &[u8]) {
         self.append(|out| push_bulk(out, payload));
     }
 
-    /// A bulk string that lies in several pieces.
+    /// Writes the concatenation of `pieces` as one bulk string.
     pub fn bulk_of(&mut self, pieces: &[&[u8]]) {
         let len = pieces.iter().map(|piece| piece.len()).sum();
         self.append(|out| {
@@ -177,7 +178,7 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// An integer.
+    /// Writes an integer.
     #[inline]
     pub fn integer(&mut self, value: i64) {
         self.append(|out| match value {
@@ -187,13 +188,13 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// An integer in the form of a bulk string.
+    /// Writes an integer as a bulk string.
     #[inline]
     pub fn bulk_integer(&mut self, value: i64) {
         self.bulk(itoa::Buffer::new().format(value).as_bytes());
     }
 
-    /// The absence of a value.
+    /// Writes a null, which is the null bulk string in RESP2.
     #[inline]
     pub fn null(&mut self) {
         self.raw(match self.version {
@@ -202,7 +203,7 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// The absence of an array; RESP3 has one null for both.
+    /// Writes a null array. In RESP3, this is the same as [`null`](Self::null).
     #[inline]
     pub fn null_array(&mut self) {
         self.raw(match self.version {
@@ -211,13 +212,13 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// The header of an array; its `len` elements follow.
+    /// Writes an array header. The caller must then write `len` elements.
     #[inline]
     pub fn array(&mut self, len: usize) {
         self.header(b'*', len);
     }
 
-    /// The header of a map; `pairs` keys and values follow.
+    /// Writes a map header. The caller must then write `pairs` key-value pairs.
     #[inline]
     pub fn map(&mut self, pairs: usize) {
         match self.version {
@@ -226,20 +227,22 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// The header of a set; its `len` elements follow.
+    /// Writes a set header. The caller must then write `len` elements.
     #[inline]
     pub fn set(&mut self, len: usize) {
         self.aggregate(b'~', len);
     }
 
-    /// The header of a push message; its `len` elements follow.
+    /// Writes a push header. The caller must then write `len` elements.
     #[inline]
     pub fn push(&mut self, len: usize) {
         self.aggregate(b'>', len);
     }
 
-    /// The header of an attribute; `pairs` keys and values follow, then the reply that they describe. RESP2 has
-    /// no attributes: `false` says that nothing was written, and the pairs must be left out too.
+    /// Writes an attribute header. The caller must then write `pairs` key-value pairs, followed by
+    /// the reply that they describe.
+    ///
+    /// In RESP2, writes nothing and returns `false`; the caller must then omit the pairs.
     #[must_use = "in RESP2 the pairs must be left out"]
     pub fn attribute(&mut self, pairs: usize) -> bool {
         let known = self.version == Version::Resp3;
@@ -249,7 +252,7 @@ impl<'a> ReplyWriter<'a> {
         known
     }
 
-    /// A boolean.
+    /// Writes a boolean, which is the integer 0 or 1 in RESP2.
     #[inline]
     pub fn boolean(&mut self, value: bool) {
         self.raw(match (self.version, value) {
@@ -260,7 +263,8 @@ impl<'a> ReplyWriter<'a> {
         });
     }
 
-    /// A double, in the shortest spelling that reads back as the same number (unless the writer was told otherwise).
+    /// Writes a double in the shortest form that round-trips, unless
+    /// [`with_seventeen_digits`](Self::with_seventeen_digits) is set.
     pub fn double(&mut self, value: f64) {
         if self.seventeen_digits {
             return self.double_text(&seventeen_digits(value));
@@ -286,7 +290,7 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// A number of any length, in decimal digits. A CR or LF in it becomes a space.
+    /// Writes a big number from its decimal digits. In RESP3, CR and LF are replaced with spaces.
     pub fn big_number(&mut self, digits: &str) {
         match self.version {
             Version::Resp2 => self.bulk(digits.as_bytes()),
@@ -294,7 +298,7 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// A text and its format, `txt` or `mkd`.
+    /// Writes a verbatim string with the given format, `txt` or `mkd`.
     pub fn verbatim(&mut self, format: &[u8; 3], text: &[u8]) {
         match self.version {
             Version::Resp2 => self.bulk(text),
@@ -308,24 +312,24 @@ impl<'a> ReplyWriter<'a> {
         }
     }
 
-    /// Bytes that are RESP already.
+    /// Appends bytes that are already encoded as RESP.
     #[inline]
     pub fn raw(&mut self, encoded: &[u8]) {
         self.append(|out| out.extend_from_slice(encoded));
     }
 
-    /// Puts the header of an array in front of what was written since `mark`, for lists whose length is known
-    /// only afterwards. Costs a move of those bytes.
+    /// Inserts an array header at `mark`, for arrays whose length is known only after their
+    /// elements are written. Moves all bytes written since `mark`.
     pub fn array_since(&mut self, mark: ReplyMark, len: usize) {
         self.header_since(mark, |writer| writer.array(len));
     }
 
-    /// As [`array_since`](Self::array_since), for a set.
+    /// Like [`array_since`](Self::array_since), but inserts a set header.
     pub fn set_since(&mut self, mark: ReplyMark, len: usize) {
         self.header_since(mark, |writer| writer.set(len));
     }
 
-    /// As [`array_since`](Self::array_since), for a map.
+    /// Like [`array_since`](Self::array_since), but inserts a map header.
     pub fn map_since(&mut self, mark: ReplyMark, pairs: usize) {
         self.header_since(mark, |writer| writer.map(pairs));
     }
@@ -334,7 +338,7 @@ impl<'a> ReplyWriter<'a> {
         let body_end = self.out.len();
         write(&mut self.reborrow());
         if let Some(tail) = self.out.get_mut(mark.0..) {
-            // The header was written behind the body; turn the two around in place.
+            // The header was appended after the body, so swap the two in place.
             let body_len = body_end.saturating_sub(mark.0).min(tail.len());
             tail.rotate_left(body_len);
         }
@@ -371,10 +375,9 @@ impl<'a> ReplyWriter<'a> {
     }
 }
 
-/// Appends `<kind><len>\r\n`.
 #[inline]
 pub(crate) fn push_header(out: &mut Vec<u8>, kind: u8, len: usize) {
-    // Most headers have one or two digits: one append of a fixed size each.
+    // Most lengths have one or two digits and need only one fixed-size append.
     let (tens, ones) = ((len / 10) as u8, (len % 10) as u8);
     match len {
         0..10 => out.extend_from_slice(&[kind, b'0' + ones, b'\r', b'\n']),
@@ -383,7 +386,6 @@ pub(crate) fn push_header(out: &mut Vec<u8>, kind: u8, len: usize) {
     }
 }
 
-/// Appends a bulk string.
 #[inline]
 pub(crate) fn push_bulk(out: &mut Vec<u8>, payload: &[u8]) {
     out.reserve(payload.len() + 32);
@@ -392,7 +394,6 @@ pub(crate) fn push_bulk(out: &mut Vec<u8>, payload: &[u8]) {
     out.extend_from_slice(b"\r\n");
 }
 
-/// Appends `<kind><number>\r\n`.
 #[inline]
 pub(crate) fn push_number(out: &mut Vec<u8>, kind: u8, value: impl itoa::Integer) {
     let mut digits = itoa::Buffer::new();

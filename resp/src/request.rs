@@ -1,16 +1,15 @@
-//! Requests, parsed in place: the server's hottest path.
+//! The zero-copy request parser, which is the server's hottest path.
 //!
-//! A request is an array of bulk strings, or a line of words (inline). The parser remembers how far it read, so
-//! that neither a bulk string nor a line that arrives in many pieces is ever looked at twice; arguments come out as
-//! ranges of the caller's buffer, in a list that is used again for the next request.
+//! A request is either an array of bulk strings (multibulk) or a line of text (inline). The parser
+//! saves its position, so input that arrives in pieces is never rescanned. Arguments are returned
+//! as ranges of the caller's buffer, in a list that is reused for each request.
 //!
-//! There are two ways through the grammar of arrays. The short one takes arguments that are here as a whole and spelled
-//! as clients spell them; whatever it does not recognise it leaves untouched to the careful one, which knows
-//! partial input and every error.
+//! For multibulk requests, a fast path handles complete, well-formed arguments. It leaves
+//! everything else to a slow path, which handles partial input and reports errors.
 //!
-//! What the reference server accepts is accepted and what it refuses is refused, with its texts. One thing is
-//! stricter unless [`Limits::check_line_ends`] is off: it skips the two bytes after a number or a bulk string
-//! unseen, we want them to be CR LF.
+//! The parser accepts the same input as Redis and uses the same error messages, with one exception.
+//! Redis skips the two bytes after a length or bulk string unchecked, whereas this parser requires
+//! CRLF unless [`Limits::check_line_ends`] is off.
 
 mod ahead;
 mod inline;
@@ -24,32 +23,31 @@ use crate::number::{canonical_integer, short_header};
 use crate::{ArgRange, Args, Limits, RequestError};
 use inline::{split_plain, split_quoted};
 
-/// Above this many arguments the list is given back after the request.
+/// The argument list is freed after a request if its capacity exceeds this number of entries.
 const RANGES_KEPT_MAX: usize = 4096;
-/// Above this many bytes the buffer of unquoted inline arguments is given back.
+/// The buffer for unquoted inline arguments is freed if its capacity exceeds this number of bytes.
 const UNQUOTED_KEPT_MAX: usize = 4096;
 
-/// What one call of [`RequestParser::parse`] found.
+/// The result of [`RequestParser::parse`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Progress {
-    /// A whole request, `consumed` bytes long; its arguments are at [`RequestParser::args`].
+    /// A complete request. Call [`RequestParser::args`] for its arguments.
     Request {
-        /// Bytes to take off the front of the input.
+        /// The number of bytes to remove from the start of the input.
         consumed: usize,
     },
-    /// A request without arguments (`*0`, `*-1`, a blank line): nothing to execute and nothing to answer.
+    /// An empty request (`*0`, `*-1` or a blank line), which is ignored and gets no reply.
     Skipped {
-        /// Bytes to take off the front of the input.
+        /// The number of bytes to remove from the start of the input.
         consumed: usize,
     },
-    /// The request goes on beyond the input.
+    /// More input is needed.
     Incomplete,
 }
 
-/// Where the next byte belongs.
+/// The part of a request that the parser expects next.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Stage {
-    /// At the first byte of a request.
     Start,
     /// In the line `*<count>`.
     Count,
@@ -61,32 +59,32 @@ enum Stage {
     Payload(usize),
 }
 
-/// Finds requests in the bytes of one client.
+/// An incremental parser for the requests of one client.
 #[derive(Clone, Debug)]
 pub struct RequestParser {
     limits: Limits,
     stage: Stage,
-    /// Where the unfinished part begins: everything before it needs no second look.
+    /// Number of bytes of the current request that are already parsed.
     position: usize,
-    /// From `position` on, so many bytes are known to hold no end of line.
+    /// Number of bytes after `position` already searched for a line terminator.
     scanned: usize,
-    /// Arguments still to come.
+    /// Number of arguments still expected.
     missing: usize,
     ranges: Vec<ArgRange>,
-    /// Arguments of an inline request that had quotes, without them.
+    /// The arguments of an inline request that contains quotes, with quotes and escapes resolved.
     unquoted: Vec<u8>,
     source: Source,
     #[cfg(test)]
     pub(crate) work: u64,
 }
 
-/// A header line: its number, if it is one, and where the next line begins.
+/// A header line: its number, if valid, and the offset of the next line.
 struct Line {
     value: Option<i64>,
     after: usize,
 }
 
-/// In what the ranges lie, and so which form the request had.
+/// The form of the last request, which determines the buffer that `ranges` refers to.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Source {
     Multibulk,
@@ -95,7 +93,7 @@ enum Source {
 }
 
 impl RequestParser {
-    /// A parser at the start of a connection.
+    /// Creates a parser for a new connection.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -112,29 +110,30 @@ impl RequestParser {
         }
     }
 
-    /// The limits in force.
+    /// Returns the current limits.
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// The limits, to change them between two calls.
+    /// Returns a mutable reference to the limits, which may be changed between calls.
     pub fn limits_mut(&mut self) -> &mut Limits {
         &mut self.limits
     }
 
-    /// Looks for one request at the front of `input`.
+    /// Parses one request from the start of `input`.
     ///
-    /// `input` is everything that was not yet consumed. Until the request is whole it may grow between
-    /// calls, but its front must stay; after [`Progress::Request`] or [`Progress::Skipped`] the next call starts
-    /// behind the consumed bytes.
+    /// `input` must hold all unconsumed bytes. After [`Progress::Incomplete`], call again with the
+    /// same bytes plus new ones. After [`Progress::Request`] or [`Progress::Skipped`], the next
+    /// `input` must start after the consumed bytes.
     ///
     /// # Errors
-    /// [`RequestError`] if the bytes are no request. Answer with its text and close: the stream cannot be resumed.
+    /// Returns [`RequestError`] if the input is invalid. The stream cannot be resumed, so send the
+    /// error and close the connection.
     #[inline]
     pub fn parse(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         if self.stage == Stage::Start {
-            self.forget_last();
+            self.clear_arguments();
             if let Some((count, taken)) = short_header(input, b'*')
                 && count != 0
                 && count as u64 <= self.limits.multibulk_len_bound()
@@ -146,7 +145,7 @@ impl RequestParser {
         self.resume(input)
     }
 
-    /// The arguments of the request that [`parse`](Self::parse) just found in the same `input`.
+    /// Returns the arguments that [`parse`](Self::parse) just found in the same `input`.
     #[inline]
     #[must_use]
     pub fn args<'a>(&'a self, input: &'a [u8]) -> Args<'a> {
@@ -158,26 +157,29 @@ impl RequestParser {
         Args::from_ranges(buffer, &self.ranges)
     }
 
-    /// Where the arguments lie in the input; `None` after an inline request that had quotes.
+    /// Returns the argument ranges in the input, or `None` for an inline request with quotes.
     #[must_use]
     pub fn ranges(&self) -> Option<&[ArgRange]> {
         (self.source != Source::InlineUnquoted).then_some(&self.ranges[..])
     }
 
-    /// Whether the last request was a line of words, and so cannot be passed on to replicas as it is.
+    /// Returns whether the last request was inline, and so must be re-encoded for replicas.
     #[must_use]
     pub fn is_inline(&self) -> bool {
         self.source != Source::Multibulk
     }
 
-    /// How many bytes of the unfinished request are done with: its complete arguments, and their lengths.
+    /// Returns the number of bytes of the incomplete request parsed so far, including headers.
     #[must_use]
     pub const fn bytes_parsed(&self) -> usize {
         self.position
     }
 
-    /// How many bytes are still missing from the bulk string that is arriving, of which `available` bytes of
-    /// input are here. A hint for reading: an attacker may claim any number, so never reserve it blindly.
+    /// Returns the number of bytes missing from the current bulk string, given `available` bytes of
+    /// input, or `None` outside a bulk string.
+    ///
+    /// This is only a hint for sizing reads. The client controls the value, so cap it before
+    /// allocating.
     #[must_use]
     pub fn bytes_wanted(&self, available: usize) -> Option<usize> {
         match self.stage {
@@ -191,7 +193,8 @@ impl RequestParser {
         }
     }
 
-    /// Gives memory back, for a connection that falls idle. Its arguments are forgotten.
+    /// Frees the internal buffers of an idle connection, discarding the last request's arguments.
+    /// Does nothing in the middle of a request.
     pub fn release(&mut self) {
         if self.stage == Stage::Start {
             self.ranges = Vec::new();
@@ -200,7 +203,7 @@ impl RequestParser {
     }
 
     #[inline]
-    fn forget_last(&mut self) {
+    fn clear_arguments(&mut self) {
         if self.ranges.capacity() > RANGES_KEPT_MAX || self.unquoted.capacity() > UNQUOTED_KEPT_MAX
         {
             self.release();
@@ -208,7 +211,7 @@ impl RequestParser {
         self.ranges.clear();
     }
 
-    /// Goes on where the input ended last time, or where the short way did not lead.
+    /// The slow path: resumes an incomplete request, or parses one that the fast path declined.
     #[cold]
     fn resume(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         match self.stage {
@@ -219,12 +222,12 @@ impl RequestParser {
             },
             Stage::Inline => self.inline(input),
             Stage::Count => self.count(input),
-            Stage::Length => self.careful_arguments(input, None),
-            Stage::Payload(len) => self.careful_arguments(input, Some(len)),
+            Stage::Length => self.arguments_slow(input, None),
+            Stage::Payload(len) => self.arguments_slow(input, Some(len)),
         }
     }
 
-    /// Reads `missing` arguments from `at` on, as far as the short way leads.
+    /// Parses `missing` arguments starting at offset `at`, falling back to the slow path if needed.
     #[inline]
     fn arguments(
         &mut self,
@@ -241,7 +244,7 @@ impl RequestParser {
             let Some(range) = whole_argument(input, at, bound) else {
                 self.position = at;
                 self.missing = missing;
-                return self.careful_arguments(input, None);
+                return self.arguments_slow(input, None);
             };
             self.ranges.push(range);
             missing -= 1;
@@ -253,7 +256,7 @@ impl RequestParser {
         Ok(Progress::Request { consumed: at })
     }
 
-    /// Reads the line `*<count>` with care.
+    /// Parses the `*<count>` line on the slow path.
     fn count(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         self.source = Source::Multibulk;
         let Some(line) = self.line(input, RequestError::TooBigMultibulkCount)? else {
@@ -275,12 +278,13 @@ impl RequestParser {
         }
         self.missing = usize::try_from(count).map_err(|_| RequestError::InvalidMultibulkLength)?;
         self.position = line.after;
-        self.careful_arguments(input, None)
+        self.arguments_slow(input, None)
     }
 
-    /// Reads arguments from `position` on; `open` is the length of one whose header was read before.
+    /// Parses arguments from `position` on the slow path. `open` is the length of an argument whose
+    /// header is already parsed.
     #[cold]
-    fn careful_arguments(
+    fn arguments_slow(
         &mut self,
         input: &[u8],
         mut open: Option<usize>,
@@ -291,7 +295,7 @@ impl RequestParser {
             {
                 self.work += 12;
             }
-            // After an argument that came in pieces the next ones are usually whole.
+            // Retry the fast path, since the arguments after a fragmented one are usually complete.
             if open.is_none()
                 && let Some(range) = whole_argument(input, self.position, bound)
             {
@@ -324,7 +328,7 @@ impl RequestParser {
         })
     }
 
-    /// Reads the line `$<length>` at `position` and goes behind it.
+    /// Parses the `$<length>` line at `position` and advances past it.
     fn length(&mut self, input: &[u8]) -> Result<Option<usize>, RequestError> {
         let Some(line) = self.line(input, RequestError::TooBigBulkCount)? else {
             return Ok(None);
@@ -345,7 +349,6 @@ impl RequestParser {
             .map_err(|_| RequestError::InvalidBulkLength)
     }
 
-    /// Reads a line of words; one without any is skipped.
     fn inline(&mut self, input: &[u8]) -> Result<Progress, RequestError> {
         let Some(end) = self.find_end(input, b'\n', RequestError::TooBigInline)? else {
             return self.incomplete(input, 0, Stage::Inline);
@@ -361,13 +364,14 @@ impl RequestParser {
             split_quoted(line, &mut self.unquoted, &mut self.ranges)?;
         }
         let consumed = end + 1;
-        self.finish(match self.ranges.is_empty() {
-            true => Progress::Skipped { consumed },
-            false => Progress::Request { consumed },
+        self.finish(if self.ranges.is_empty() {
+            Progress::Skipped { consumed }
+        } else {
+            Progress::Request { consumed }
         })
     }
 
-    /// Reads the header line at `position`, once its end is here.
+    /// Parses the header line at `position`, or returns `None` if it is incomplete.
     fn line(&mut self, input: &[u8], too_big: RequestError) -> Result<Option<Line>, RequestError> {
         let rest = input.get(self.position..).unwrap_or_default();
         let Some(end) = self.find_end(rest, b'\r', too_big)? else {
@@ -378,7 +382,7 @@ impl RequestParser {
             return Ok(None);
         };
         self.scanned = 0;
-        // The first byte is the type, which the caller looks at.
+        // The caller checks the first byte, which is the type marker.
         let digits = rest.get(1..end).unwrap_or_default();
         let well_ended = line_feed == b'\n' || !self.limits.check_line_ends;
         let value = if well_ended {
@@ -392,8 +396,8 @@ impl RequestParser {
         }))
     }
 
-    /// Finds `wanted` in `rest`. As in the reference server, a NUL byte hides everything behind it, so
-    /// that the line never ends and grows too big.
+    /// Finds `wanted` in `rest`. As in Redis, the search stops at a NUL byte, so such a line never
+    /// ends and eventually exceeds the length limit.
     fn find_end(
         &mut self,
         rest: &[u8],
@@ -411,13 +415,13 @@ impl RequestParser {
             return Err(too_big);
         }
         if ended.is_none() {
-            // A NUL stays in view: the next call finds it at once.
+            // Do not advance past a NUL, so that the next call stops there again.
             self.scanned = found.unwrap_or(rest.len());
         }
         Ok(ended)
     }
 
-    /// Remembers our place until more bytes arrive.
+    /// Saves the parser state until more input arrives.
     fn incomplete(
         &mut self,
         input: &[u8],
@@ -432,7 +436,7 @@ impl RequestParser {
         Ok(Progress::Incomplete)
     }
 
-    /// Returns to the start, whatever form the request had: no trace of it must colour the next one.
+    /// Resets the parser for the next request and checks the query buffer limit.
     fn finish(&mut self, progress: Progress) -> Result<Progress, RequestError> {
         self.stage = Stage::Start;
         self.position = 0;
@@ -448,7 +452,7 @@ impl RequestParser {
     }
 }
 
-/// The argument at `at`, if it is here as a whole, well formed and within `bound`.
+/// Returns the argument at offset `at` if it is complete, well formed and at most `bound` bytes.
 #[inline(always)]
 fn whole_argument(input: &[u8], at: usize, bound: u64) -> Option<ArgRange> {
     let (len, taken) = short_header(input.get(at..)?, b'$')?;
@@ -458,8 +462,8 @@ fn whole_argument(input: &[u8], at: usize, bound: u64) -> Option<ArgRange> {
     whole.then_some(ArgRange { start, end })
 }
 
-/// Whether these are the first words of an HTTP request (`POST …`, `Host: …`): a browser was tricked into
-/// talking to us, and the connection must be closed without executing what follows.
+/// Returns whether the request starts with `POST` or `Host:`, a sign of a cross-protocol attack
+/// through a web browser. The caller must close the connection without executing further input.
 #[must_use]
 pub fn is_cross_protocol(args: Args<'_>) -> bool {
     args.first().is_some_and(|name| {

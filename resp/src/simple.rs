@@ -1,16 +1,15 @@
-//! Texts that stand in one line. A CR or LF in them would let their author write replies of their own, so the type
-//! cannot hold one.
+//! Single-line string types. They cannot contain CR or LF, which would allow reply injection.
 
 use alloc::vec::Vec;
 use core::fmt;
 
 use bytes::Bytes;
 
-/// Why a text is no [`SimpleStr`]: it has more than one line.
+/// The error returned when the text for a [`SimpleStr`] contains CR or LF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("a line break at byte {at}")]
 pub struct LineBreak {
-    /// Where the CR or LF stands.
+    /// The byte offset of the first CR or LF.
     pub at: usize,
 }
 
@@ -19,10 +18,10 @@ pub struct LineBreak {
 pub struct SimpleStr(Bytes);
 
 impl SimpleStr {
-    /// Takes a text of one line.
+    /// Creates a simple string from one line of text.
     ///
     /// # Errors
-    /// [`LineBreak`] if it has a CR or LF.
+    /// Returns [`LineBreak`] if `text` contains CR or LF.
     pub fn new(text: impl Into<Bytes>) -> Result<Self, LineBreak> {
         let text = text.into();
         match memchr::memchr2(b'\r', b'\n', &text) {
@@ -31,7 +30,7 @@ impl SimpleStr {
         }
     }
 
-    /// Takes any text; every CR and LF becomes a space.
+    /// Creates a simple string, replacing each CR and LF with a space.
     #[must_use]
     pub fn lossy(text: &[u8]) -> Self {
         let mut line = Vec::with_capacity(text.len());
@@ -39,13 +38,13 @@ impl SimpleStr {
         Self(line.into())
     }
 
-    /// The text.
+    /// Returns the text as a byte slice.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The text, shared.
+    /// Converts the string into its underlying buffer.
     #[must_use]
     pub fn into_bytes(self) -> Bytes {
         self.0
@@ -64,20 +63,20 @@ impl fmt::Debug for SimpleStr {
     }
 }
 
-/// Why a text is no [`BigNumber`].
+/// The error returned when the text for a [`BigNumber`] is not a decimal integer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("not a decimal integer")]
 pub struct NotANumber;
 
-/// An integer of any length in decimal digits, as it was spelled.
+/// An integer of any length, stored as its original decimal text.
 #[derive(Clone, Eq, Hash, PartialEq)]
 pub struct BigNumber(Bytes);
 
 impl BigNumber {
-    /// Takes digits, with a sign before them or not.
+    /// Creates a big number from decimal digits with an optional sign.
     ///
     /// # Errors
-    /// [`NotANumber`] if there is no digit, or anything else.
+    /// Returns [`NotANumber`] if `digits` has no digits or contains any other byte.
     pub fn new(digits: impl Into<Bytes>) -> Result<Self, NotANumber> {
         let digits = digits.into();
         if crate::grammar::is_big_number(&digits) {
@@ -87,10 +86,10 @@ impl BigNumber {
         }
     }
 
-    /// The sign and the digits.
+    /// Returns the sign and digits.
     #[must_use]
     pub fn as_str(&self) -> &str {
-        // Only ASCII came in.
+        // `new` accepts only ASCII, so the fallback is unreachable.
         core::str::from_utf8(&self.0).unwrap_or("0")
     }
 }
@@ -101,7 +100,7 @@ impl fmt::Debug for BigNumber {
     }
 }
 
-/// Appends `text`; every CR and LF becomes a space.
+/// Appends `text`, replacing each CR and LF with a space.
 #[inline]
 pub(crate) fn push_one_line(out: &mut Vec<u8>, text: &[u8]) {
     let start = out.len();

@@ -111,18 +111,18 @@ fn read_decimal(text: &[u8]) -> Option<DoublePrefix> {
 fn read_hex(text: &[u8]) -> Option<DoublePrefix> {
     let mantissa = mantissa_end(text, 2, u8::is_ascii_hexdigit)?;
     let len = exponent_end(text, mantissa, b'p');
-    let (mut bits, mut exponent, mut lost, mut behind_point) = (0u64, 0i64, false, false);
+    let (mut bits, mut exponent, mut lost, mut after_point) = (0u64, 0i64, false, false);
     for &byte in text.get(2..mantissa)? {
         let Some(digit) = char::from(byte).to_digit(16) else {
-            behind_point = true;
+            after_point = true;
             continue;
         };
         if bits >> 60 == 0 {
             bits = (bits << 4) | u64::from(digit);
-            exponent -= if behind_point { 4 } else { 0 };
+            exponent -= if after_point { 4 } else { 0 };
         } else {
             lost |= digit != 0;
-            exponent += if behind_point { 0 } else { 4 };
+            exponent += if after_point { 0 } else { 4 };
         }
     }
     let scale = text.get(mantissa + 1..len).unwrap_or_default();
@@ -209,7 +209,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn hexadecimal_digits_are_exact(bits in 0u64..1 << 53, exponent in -1060i64..900) {
+        fn hexadecimal_floats_parse_exactly(bits in 0u64..1 << 53, exponent in -1060i64..900) {
             let value = scaled(bits, false, exponent);
             let text = format!("0x{bits:x}p{exponent}");
             let read = parse_double_prefix(text.as_bytes()).filter(|read| !read.out_of_range);

@@ -1,56 +1,55 @@
-//! Looking ahead finds the same requests as looking at one after the other, whatever the bytes.
+//! Tests that look-ahead parsing finds the same requests as sequential parsing, for any input.
 
 use proptest::prelude::*;
 use shoal_resp::{Limits, Progress, RequestBatch, RequestError, RequestParser};
 
-/// A request or an error, in the order in which a server meets them.
-type Met = Result<Vec<Vec<u8>>, RequestError>;
+type Parsed = Result<Vec<Vec<u8>>, RequestError>;
 
-/// One after the other.
-fn one_by_one(limits: Limits, input: &[u8]) -> (Vec<Met>, usize) {
-    let (mut parser, mut met, mut done) = (RequestParser::new(limits), Vec::new(), 0);
+/// Parses without look-ahead. Returns the results and the number of bytes consumed.
+fn one_by_one(limits: Limits, input: &[u8]) -> (Vec<Parsed>, usize) {
+    let (mut parser, mut results, mut done) = (RequestParser::new(limits), Vec::new(), 0);
     loop {
         let rest = &input[done..];
         match parser.parse(rest) {
             Ok(Progress::Request { consumed }) => {
-                met.push(Ok(parser.args(rest).iter().map(<[u8]>::to_vec).collect()));
+                results.push(Ok(parser.args(rest).iter().map(<[u8]>::to_vec).collect()));
                 done += consumed;
             }
             Ok(Progress::Skipped { consumed }) => done += consumed,
-            Ok(Progress::Incomplete) => return (met, done),
+            Ok(Progress::Incomplete) => return (results, done),
             Err(error) => {
-                met.push(Err(error));
-                return (met, done);
+                results.push(Err(error));
+                return (results, done);
             }
         }
     }
 }
 
-/// Batches, and whatever ends a batch by itself.
-fn in_batches(limits: Limits, input: &[u8]) -> (Vec<Met>, usize) {
+/// Parses in batches, using `parse` for each request that ends a batch.
+fn in_batches(limits: Limits, input: &[u8]) -> (Vec<Parsed>, usize) {
     let (mut parser, mut batch) = (RequestParser::new(limits), RequestBatch::default());
-    let (mut met, mut done) = (Vec::new(), 0);
+    let (mut results, mut done) = (Vec::new(), 0);
     loop {
         let rest = &input[done..];
         parser.parse_ahead(rest, &mut batch);
         assert_eq!(batch.iter(rest).count(), batch.len());
         assert!(batch.len() <= RequestBatch::CAPACITY);
         for request in batch.iter(rest) {
-            met.push(Ok(request.args.iter().map(<[u8]>::to_vec).collect()));
+            results.push(Ok(request.args.iter().map(<[u8]>::to_vec).collect()));
             assert!(input[done..].starts_with(request.bytes));
             done += request.bytes.len();
         }
         let rest = &input[done..];
         match parser.parse(rest) {
             Ok(Progress::Request { consumed }) => {
-                met.push(Ok(parser.args(rest).iter().map(<[u8]>::to_vec).collect()));
+                results.push(Ok(parser.args(rest).iter().map(<[u8]>::to_vec).collect()));
                 done += consumed;
             }
             Ok(Progress::Skipped { consumed }) => done += consumed,
-            Ok(Progress::Incomplete) => return (met, done),
+            Ok(Progress::Incomplete) => return (results, done),
             Err(error) => {
-                met.push(Err(error));
-                return (met, done);
+                results.push(Err(error));
+                return (results, done);
             }
         }
     }
@@ -69,10 +68,10 @@ fn pieces() -> impl Strategy<Value = Vec<u8>> {
     ]
 }
 
-fn encode(words: Vec<Vec<u8>>) -> Vec<u8> {
-    let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+fn encode(args: Vec<Vec<u8>>) -> Vec<u8> {
+    let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
     let mut out = Vec::new();
-    shoal_resp::write_command(&mut out, &words);
+    shoal_resp::write_command(&mut out, &args);
     out
 }
 
@@ -80,24 +79,23 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn batches_hold_what_is_found_one_by_one(
+    fn batched_parsing_matches_sequential_parsing(
         pieces in prop::collection::vec(pieces(), 0..150),
         cut in 0usize..30,
-        locked in any::<bool>(),
+        unauthenticated in any::<bool>(),
         query_buffer_max in prop_oneof![Just(50usize), Just(1 << 30)],
     ) {
         let mut input = pieces.concat();
         input.truncate(input.len().saturating_sub(cut));
-        let mut limits = if locked { Limits::unauthenticated() } else { Limits::default() };
+        let mut limits = if unauthenticated { Limits::unauthenticated() } else { Limits::default() };
         limits.query_buffer_max = query_buffer_max;
-        // The last request may be cut off; what a parser says of it depends on how much it has seen before, not on
-        // batches, so both see the same.
+        // The last request may be truncated, but both parsers get the same bytes of it.
         prop_assert_eq!(in_batches(limits, &input), one_by_one(limits, &input));
     }
 }
 
 #[test]
-fn in_the_middle_of_a_request_nothing_is_found() {
+fn parse_ahead_in_partial_request_returns_empty_batch() {
     let mut parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let request = b"*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
@@ -111,7 +109,7 @@ fn in_the_middle_of_a_request_nothing_is_found() {
 }
 
 #[test]
-fn a_batch_is_bounded() {
+fn batch_stops_at_capacity() {
     let parser = RequestParser::new(Limits::default());
     let mut batch = RequestBatch::default();
     let input = b"*1\r\n$4\r\nPING\r\n".repeat(RequestBatch::CAPACITY + 1);

@@ -1,5 +1,5 @@
-//! Replies of both versions: the specification's examples, real servers' bytes, and hostile ones, each cut at every
-//! byte.
+//! Tests of RESP2 and RESP3 replies: examples from the specification, captures from real servers
+//! and malformed input, each split at every byte.
 
 #![allow(clippy::unwrap_used)]
 
@@ -33,7 +33,7 @@ fn decode(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -
     (found, None)
 }
 
-/// Decodes `input` whole, byte by byte, and cut in two at every byte; all must agree.
+/// Decodes `input` whole, byte by byte, and split in two at many offsets. The results must agree.
 fn decode_all_ways(input: &[u8]) -> Decoded {
     let whole = decode(Limits::default(), input, []);
     assert_eq!(
@@ -86,7 +86,7 @@ fn map(pairs: impl IntoIterator<Item = (Frame, Frame)>) -> Frame {
     Frame::Map(pairs.into_iter().collect())
 }
 
-/// Bytes, the frame they are, and what RESP2 makes of it.
+/// Returns test vectors: the RESP3 encoding, the frame, and the RESP2 encoding.
 fn vectors() -> Vec<(&'static str, Frame, &'static str)> {
     let verbatim = Frame::Verbatim {
         format: *b"txt",
@@ -174,7 +174,7 @@ fn vectors() -> Vec<(&'static str, Frame, &'static str)> {
 }
 
 #[test]
-fn every_type_in_both_versions() {
+fn every_type_decodes_and_encodes_in_both_versions() {
     for (resp3, frame, resp2) in vectors() {
         assert_eq!(one(resp3.as_bytes()), frame, "{resp3:?}");
         assert_eq!(
@@ -196,14 +196,14 @@ fn every_type_in_both_versions() {
 }
 
 #[test]
-fn all_types_in_one_stream() {
+fn concatenated_frames_decode_in_order() {
     let stream: String = vectors().into_iter().map(|(resp3, _, _)| resp3).collect();
     let frames: Vec<Frame> = vectors().into_iter().map(|(_, frame, _)| frame).collect();
     assert_eq!(decode_all_ways(stream.as_bytes()), (frames, None));
 }
 
 #[test]
-fn real_servers_replies_come_out_as_they_went_in() {
+fn captured_replies_round_trip_byte_for_byte() {
     let captures: [(&[u8], Version); 6] = [
         (
             include_bytes!("captures/redis-7.0.15.resp2"),
@@ -244,7 +244,7 @@ fn real_servers_replies_come_out_as_they_went_in() {
 }
 
 #[test]
-fn accessors_see_through_attributes_and_versions() {
+fn accessors_ignore_attributes_and_protocol_version() {
     let resp3 = one(b"|1\r\n+a\r\n:1\r\n%1\r\n$1\r\nk\r\n:7\r\n");
     let resp2 = one(b"*2\r\n$1\r\nk\r\n:7\r\n");
     for frame in [&resp3, &resp2] {
@@ -262,7 +262,7 @@ fn accessors_see_through_attributes_and_versions() {
 }
 
 #[test]
-fn row_17_no_line_break_gets_into_a_line() {
+fn row_17_line_breaks_cannot_inject_replies() {
     for text in ["a\r\nb", "\r", "\n", "a\n"] {
         assert!(SimpleStr::new(text).is_err(), "{text:?}");
         assert_eq!(
@@ -294,7 +294,7 @@ fn row_17_no_line_break_gets_into_a_line() {
 }
 
 #[test]
-fn row_22_depth_uses_no_stack() {
+fn row_22_deep_nesting_does_not_overflow_stack() {
     let depth = 200_000;
     for open in ["*1\r\n", "%1\r\n:1\r\n", "|1\r\n:1\r\n:1\r\n", "*?\r\n"] {
         let mut limits = Limits::default();
@@ -316,12 +316,12 @@ fn row_22_depth_uses_no_stack() {
         let input = [open.repeat(depth).as_bytes(), b":1\r\n", close.as_bytes()].concat();
         let (frames, error) = decode(limits, &input, []);
         assert_eq!((frames.len(), error), (1, None), "{open:?}");
-        // Encoding, cloning, comparing, printing and dropping are loops as well.
+        // Encoding, cloning, comparing, formatting and dropping must not recurse either.
         let copy = frames.clone();
         assert!(copy == frames);
         assert!(written(&frames[0], Version::Resp3).len() > depth);
         assert!(format!("{:?}", frames[0]).len() > depth);
-        // A decoder that is dropped half-way holds as much.
+        // Dropping a decoder that holds an incomplete frame must not recurse either.
         let mut half = Decoder::new(limits);
         assert_eq!(
             half.decode(&mut BytesMut::from(open.repeat(depth).as_bytes())),
@@ -332,7 +332,7 @@ fn row_22_depth_uses_no_stack() {
 }
 
 #[test]
-fn row_26_streamed_types() {
+fn row_26_streamed_types_decode_within_limits() {
     assert_eq!(
         one(b"$?\r\n;4\r\nHell\r\n;6\r\no worl\r\n;1\r\nd\r\n;0\r\n"),
         bulk("Hello world")
@@ -359,7 +359,7 @@ fn row_26_streamed_types() {
     assert_error(b"$?\r\n;-1\r\n", DecodeError::BadLength);
     assert_error(b">?\r\n", DecodeError::BadLength);
 
-    // Without an end they reach the same limits as those of known length.
+    // Streamed types have the same limits as types with a declared length.
     let mut limits = Limits::default();
     (limits.multibulk_len_max, limits.bulk_len_max) = (3, 8);
     let endless = decode(limits, b"*?\r\n:1\r\n:1\r\n:1\r\n:1\r\n", []);
@@ -370,7 +370,7 @@ fn row_26_streamed_types() {
 }
 
 #[test]
-fn row_26_attribute_before_push_before_reply() {
+fn row_26_attribute_attaches_to_push_not_to_next_reply() {
     let (frames, error) = decode_all_ways(b"|1\r\n+a\r\n:1\r\n>1\r\n+pong\r\n+OK\r\n");
     assert_eq!((frames.len(), error), (2, None));
     assert!(matches!(frames[0].value(), Frame::Push(items) if items.len() == 1));
@@ -378,7 +378,7 @@ fn row_26_attribute_before_push_before_reply() {
 }
 
 #[test]
-fn row_26_malformed_scalars() {
+fn row_26_malformed_scalars_are_rejected() {
     for (bytes, error) in [
         ("#x\r\n", DecodeError::BadBoolean),
         ("_x\r\n", DecodeError::BadNull),
@@ -406,7 +406,7 @@ fn row_26_malformed_scalars() {
 }
 
 #[test]
-fn row_18_and_23_lengths_beyond_the_limits() {
+fn row_18_and_23_lengths_over_limits_are_rejected() {
     for (bytes, got) in [
         ("*2147483648\r\n", 1u64 << 31),
         ("%4294967295\r\n", 4_294_967_295),
@@ -483,15 +483,15 @@ proptest! {
     }
 
     #[test]
-    fn what_is_written_reads_back(frames in prop::collection::vec(any_frame(), 0..4), step in 1usize..50) {
+    fn encoded_frames_round_trip(frames in prop::collection::vec(any_frame(), 0..4), step in 1usize..50) {
         let input: Vec<u8> = frames.iter().flat_map(|frame| written(frame, Version::Resp3)).collect();
         let decoded = decode(Limits::default(), &input, (0..input.len()).step_by(step));
         prop_assert_eq!(decoded, (frames.clone(), None));
         for frame in &frames {
             let resp2 = written(frame, Version::Resp2);
-            let (poorer, error) = decode(Limits::default(), &resp2, []);
-            prop_assert_eq!((poorer.len(), error), (1, None));
-            prop_assert_eq!(written(&poorer[0], Version::Resp2), resp2);
+            let (downgraded, error) = decode(Limits::default(), &resp2, []);
+            prop_assert_eq!((downgraded.len(), error), (1, None));
+            prop_assert_eq!(written(&downgraded[0], Version::Resp2), resp2);
             prop_assert_eq!(&frame.clone(), frame);
         }
     }

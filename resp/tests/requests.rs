@@ -1,5 +1,5 @@
-//! Requests as a server meets them: good ones, bad ones with the reference server's texts, and every one of them cut
-//! at every byte. The texts were observed on redis-server 7.0.15.
+//! Tests of valid and invalid requests, each split at every byte. The expected error messages were
+//! captured from Redis 7.0.15.
 
 #![allow(clippy::panic)]
 
@@ -8,19 +8,18 @@ use shoal_resp::{
     Args, Limits, Progress, RequestError, RequestParser, is_cross_protocol, write_args,
 };
 
-/// What came out of a stream of bytes.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Served {
+struct Parsed {
     requests: Vec<Vec<Vec<u8>>>,
     skipped: usize,
     error: Option<RequestError>,
 }
 
-/// Feeds `input` in reads that end at each of `ends`. Like a connection's buffer, the bytes seen so far are moved
-/// away from the front as they are consumed.
-fn serve(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -> Served {
-    let (mut parser, mut served, mut buffer) =
-        (RequestParser::new(limits), Served::default(), Vec::new());
+/// Feeds `input` in reads that end at each of `ends`. Consumed bytes are removed from the start of
+/// the buffer, as on a real connection.
+fn parse(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) -> Parsed {
+    let (mut parser, mut parsed, mut buffer) =
+        (RequestParser::new(limits), Parsed::default(), Vec::new());
     let mut read = 0;
     for end in ends.into_iter().chain([input.len()]) {
         buffer.extend_from_slice(&input[read..end]);
@@ -28,39 +27,39 @@ fn serve(limits: Limits, input: &[u8], ends: impl IntoIterator<Item = usize>) ->
         loop {
             match parser.parse(&buffer) {
                 Ok(Progress::Request { consumed }) => {
-                    served
+                    parsed
                         .requests
                         .push(parser.args(&buffer).iter().map(<[u8]>::to_vec).collect());
                     buffer.drain(..consumed);
                 }
                 Ok(Progress::Skipped { consumed }) => {
-                    served.skipped += 1;
+                    parsed.skipped += 1;
                     buffer.drain(..consumed);
                 }
                 Ok(Progress::Incomplete) => break,
                 Err(error) => {
-                    served.error = Some(error);
-                    return served;
+                    parsed.error = Some(error);
+                    return parsed;
                 }
             }
         }
     }
-    served
+    parsed
 }
 
-/// Serves `input` whole, byte by byte, and (if it is short) cut in two at every byte; all must agree.
-fn serve_all_ways(limits: Limits, input: &[u8]) -> Served {
-    let whole = serve(limits, input, []);
+/// Parses `input` whole, byte by byte, and split in two at many offsets. The results must agree.
+fn parse_all_ways(limits: Limits, input: &[u8]) -> Parsed {
+    let whole = parse(limits, input, []);
     assert_eq!(
         whole,
-        serve(limits, input, 0..input.len()),
+        parse(limits, input, 0..input.len()),
         "byte by byte: {}",
         input.escape_ascii()
     );
     for cut in 0..input.len().min(300) {
         assert_eq!(
             whole,
-            serve(limits, input, [cut]),
+            parse(limits, input, [cut]),
             "cut at {cut}: {}",
             input.escape_ascii()
         );
@@ -68,28 +67,27 @@ fn serve_all_ways(limits: Limits, input: &[u8]) -> Served {
     whole
 }
 
-fn words(requests: &[&[&str]]) -> Vec<Vec<Vec<u8>>> {
+fn to_args(requests: &[&[&str]]) -> Vec<Vec<Vec<u8>>> {
     requests
         .iter()
-        .map(|words| words.iter().map(|word| word.as_bytes().to_vec()).collect())
+        .map(|args| args.iter().map(|arg| arg.as_bytes().to_vec()).collect())
         .collect()
 }
 
-/// Asserts that `input` is exactly these requests.
 fn assert_requests(input: &[u8], requests: &[&[&str]]) {
-    let served = serve_all_ways(Limits::default(), input);
+    let parsed = parse_all_ways(Limits::default(), input);
     assert_eq!(
-        (served.requests, served.error),
-        (words(requests), None),
+        (parsed.requests, parsed.error),
+        (to_args(requests), None),
         "{}",
         input.escape_ascii()
     );
 }
 
-/// Asserts that `input` is answered with this error, under these limits.
+/// Asserts that parsing `input` with `limits` fails with the protocol error `text`.
 fn assert_error(limits: Limits, input: &[u8], text: &str) {
-    let served = serve_all_ways(limits, input);
-    let error = served
+    let parsed = parse_all_ways(limits, input);
+    let error = parsed
         .error
         .unwrap_or_else(|| panic!("accepted: {}", input.escape_ascii()));
     assert_eq!(
@@ -101,7 +99,7 @@ fn assert_error(limits: Limits, input: &[u8], text: &str) {
 }
 
 #[test]
-fn pipelines_of_both_forms() {
+fn multibulk_and_inline_requests_can_be_pipelined() {
     assert_requests(b"*1\r\n$4\r\nPING\r\n", &[&["PING"]]);
     assert_requests(
         b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$0\r\n\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\nPING\r\nGET  k \n",
@@ -113,31 +111,31 @@ fn pipelines_of_both_forms() {
 }
 
 #[test]
-fn what_real_replicas_send() {
+fn captured_replica_requests_round_trip() {
     let captures: [&[u8]; 3] = [
         include_bytes!("captures/redis-7.0.15.replica"),
         include_bytes!("captures/redis-7.2.6.replica"),
         include_bytes!("captures/valkey-8.0.1.replica"),
     ];
     for capture in captures {
-        let served = serve_all_ways(Limits::default(), capture);
-        assert_eq!(served.error, None);
-        assert!(served.requests.len() > 50);
-        assert!(served.requests.iter().any(|request| request[0] == b"PSYNC"));
+        let parsed = parse_all_ways(Limits::default(), capture);
+        assert_eq!(parsed.error, None);
+        assert!(parsed.requests.len() > 50);
+        assert!(parsed.requests.iter().any(|request| request[0] == b"PSYNC"));
         let mut written = Vec::new();
-        for request in &served.requests {
+        for request in &parsed.requests {
             let slices: Vec<&[u8]> = request.iter().map(Vec::as_slice).collect();
             write_args(&mut written, Args::from_slices(&slices));
         }
         assert_eq!(
-            serve(Limits::default(), &written, []).requests,
-            served.requests
+            parse(Limits::default(), &written, []).requests,
+            parsed.requests
         );
     }
 }
 
 #[test]
-fn row_13_limits_before_authentication() {
+fn row_13_unauthenticated_requests_have_lower_limits() {
     let limits = Limits::unauthenticated();
     assert_error(limits, b"*11\r\n", "unauthenticated multibulk length");
     assert_error(limits, b"*10\r\n$16385\r\n", "unauthenticated bulk length");
@@ -146,10 +144,10 @@ fn row_13_limits_before_authentication() {
     let mut allowed = b"*2\r\n$4\r\nAUTH\r\n$16384\r\n".to_vec();
     allowed.extend_from_slice(&[b'p'; 16384]);
     allowed.extend_from_slice(b"\r\n");
-    assert_eq!(serve(limits, &allowed, []).requests.len(), 1);
-    // Words of a line are not counted: the line as a whole is limited.
+    assert_eq!(parse(limits, &allowed, []).requests.len(), 1);
+    // The argument count limit does not apply to inline requests, whose line length is limited.
     assert_eq!(
-        serve(limits, b"a a a a a a a a a a a a\r\n", []).requests[0].len(),
+        parse(limits, b"a a a a a a a a a a a a\r\n", []).requests[0].len(),
         12
     );
 
@@ -159,32 +157,32 @@ fn row_13_limits_before_authentication() {
 }
 
 #[test]
-fn row_13_a_query_buffer_has_a_ceiling_and_the_connection_is_closed_silently() {
+fn row_13_query_buffer_over_limit_fails_without_reply() {
     let mut limits = Limits::default();
     limits.query_buffer_max = 64;
-    let served = serve_all_ways(
+    let parsed = parse_all_ways(
         limits,
         b"*2\r\n$4\r\nECHO\r\n$60\r\nxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
     );
-    assert_eq!(served.error, None);
+    assert_eq!(parsed.error, None);
     let input = format!("*2\r\n$4\r\nECHO\r\n$60\r\n{}\r\n", "x".repeat(60));
-    let served = serve_all_ways(limits, input.as_bytes());
-    assert_eq!(served.error, Some(RequestError::QueryBufferTooLong));
+    let parsed = parse_all_ways(limits, input.as_bytes());
+    assert_eq!(parsed.error, Some(RequestError::QueryBufferTooLong));
     let mut reply = Vec::new();
     RequestError::QueryBufferTooLong.write_reply(&mut reply);
     assert!(reply.is_empty());
 }
 
 #[test]
-fn row_14_empty_requests_leave_nothing_behind() {
+fn row_14_empty_requests_are_skipped_without_affecting_later_ones() {
     let input = b"*0\r\n\r\n*-1\r\nPING\r\n  \r\n*1\r\n$4\r\nPING\r\n\n*-5\r\n*1\r\n$4\r\nQUIT\r\n";
-    let served = serve_all_ways(Limits::default(), input);
-    assert_eq!(served.requests, words(&[&["PING"], &["PING"], &["QUIT"]]));
-    assert_eq!((served.skipped, served.error), (6, None));
+    let parsed = parse_all_ways(Limits::default(), input);
+    assert_eq!(parsed.requests, to_args(&[&["PING"], &["PING"], &["QUIT"]]));
+    assert_eq!((parsed.skipped, parsed.error), (6, None));
 }
 
 #[test]
-fn malformed_headers_get_the_reference_servers_texts() {
+fn malformed_headers_return_redis_error_messages() {
     for count in [
         "x",
         "",
@@ -208,7 +206,7 @@ fn malformed_headers_get_the_reference_servers_texts() {
     assert_error(Limits::default(), b"*1\r\n\n\r\n", "expected '$', got ' '");
     assert_error(Limits::default(), b"*1\r\n*1\r\n", "expected '$', got '*'");
     let mut reply = Vec::new();
-    let error = serve(Limits::default(), b"*1\r\n\xff\r\n", [])
+    let error = parse(Limits::default(), b"*1\r\n\xff\r\n", [])
         .error
         .unwrap();
     error.write_reply(&mut reply);
@@ -219,7 +217,7 @@ fn malformed_headers_get_the_reference_servers_texts() {
 }
 
 #[test]
-fn row_18_bulk_lengths_at_the_edges() {
+fn row_18_out_of_range_bulk_lengths_are_rejected_without_overflow() {
     let lengths = [
         "2147483647",
         "9223372036854775807",
@@ -237,40 +235,40 @@ fn row_18_bulk_lengths_at_the_edges() {
             "invalid bulk length",
         );
     }
-    // With the limit raised as far as it goes, the longest length is waited for, and nothing wraps.
+    // With the maximum limit, the parser waits for the payload, and no length overflows.
     for length in ["536870912", "2147483647", "9223372036854775807"] {
         let input = format!("*1\r\n${length}\r\nabc\r\n");
-        let served = serve_all_ways(Limits::primary_link(), input.as_bytes());
-        assert_eq!(served, Served::default(), "{length}");
+        let parsed = parse_all_ways(Limits::primary_link(), input.as_bytes());
+        assert_eq!(parsed, Parsed::default(), "{length}");
     }
 }
 
 #[test]
-fn lines_that_do_not_end() {
+fn unterminated_lines_over_limit_are_rejected() {
     let long = [b'1'; 65537];
     let cases: [(&[u8], &str); 4] = [
         (b"*", "too big mbulk count string"),
         (b"*1\r\n$", "too big bulk count string"),
         (b"a", "too big inline request"),
-        // A NUL hides the end of its line, as it does from the reference server.
+        // As in Redis, a NUL byte hides the line terminator that follows it.
         (b"PING\0\r\n", "too big inline request"),
     ];
     for (start, text) in cases {
         let input = [start, &long[..]].concat();
-        let served = serve(Limits::default(), &input, []);
+        let parsed = parse(Limits::default(), &input, []);
         assert_eq!(
-            served.error.unwrap().to_string(),
+            parsed.error.unwrap().to_string(),
             format!("Protocol error: {text}")
         );
-        assert_eq!(served, serve(Limits::default(), &input, 0..input.len()));
+        assert_eq!(parsed, parse(Limits::default(), &input, 0..input.len()));
     }
     for start in [&b"*1\0\r\n"[..], b"PING\0\r\nPING\r\n", b"*1\r\n$4\0\r\n"] {
-        assert_eq!(serve_all_ways(Limits::default(), start), Served::default());
+        assert_eq!(parse_all_ways(Limits::default(), start), Parsed::default());
     }
 }
 
 #[test]
-fn line_ends_are_checked_unless_told_otherwise() {
+fn crlf_is_required_unless_check_is_disabled() {
     let hidden = b"*1\r\n$4\r\nPINGxx*1\r\n$4\r\nPING\r\n";
     assert_error(Limits::default(), hidden, "invalid bulk length");
     assert_error(
@@ -286,16 +284,16 @@ fn line_ends_are_checked_unless_told_otherwise() {
     let mut limits = Limits::default();
     limits.check_line_ends = false;
     for lenient in [&hidden[..], b"*1\rX$4\rYPINGzz*1\r\n$4\r\nPING\r\n"] {
-        let served = serve_all_ways(limits, lenient);
+        let parsed = parse_all_ways(limits, lenient);
         assert_eq!(
-            (served.requests, served.error),
-            (words(&[&["PING"], &["PING"]]), None)
+            (parsed.requests, parsed.error),
+            (to_args(&[&["PING"], &["PING"]]), None)
         );
     }
 }
 
 #[test]
-fn row_20_inline_quotes_and_escapes() {
+fn row_20_inline_quotes_and_escapes_parse_as_in_redis() {
     let cases: [(&[u8], &[&str]); 14] = [
         (b"set a b", &["set", "a", "b"]),
         (b" \x0bset\ta ", &["set", "a"]),
@@ -338,13 +336,13 @@ fn row_20_inline_quotes_and_escapes() {
 }
 
 #[test]
-fn row_20_http_is_recognised() {
-    let served = serve(
+fn row_20_http_requests_are_detected() {
+    let parsed = parse(
         Limits::default(),
         b"POST / HTTP/1.1\r\nHost: x\r\nhost:y\r\nGET /\r\n",
         [],
     );
-    let crossing: Vec<bool> = served
+    let crossing: Vec<bool> = parsed
         .requests
         .iter()
         .map(|request| is_cross_protocol(Args::from_slices(&[&request[0]])))
@@ -355,7 +353,7 @@ fn row_20_http_is_recognised() {
 }
 
 #[test]
-fn the_parser_says_where_arguments_lie_and_how_much_is_missing() {
+fn parser_reports_argument_ranges_and_missing_bytes() {
     let mut parser = RequestParser::new(Limits::default());
     let input = b"*2\r\n$4\r\nECHO\r\n$1000\r\nabc";
     assert_eq!(parser.parse(input), Ok(Progress::Incomplete));
@@ -384,9 +382,9 @@ fn any_request() -> impl Strategy<Value = Vec<Vec<u8>>> {
 }
 
 proptest! {
-    /// Row 19: the buffer that grows by reads and shrinks by requests never loses its place.
+    /// The parser must keep its position while reads extend the buffer and requests are drained.
     #[test]
-    fn row_19_the_buffer_and_the_model_agree(
+    fn row_19_requests_survive_any_read_boundaries(
         requests in prop::collection::vec(any_request(), 0..8),
         mut ends in prop::collection::vec(any::<prop::sample::Index>(), 0..20),
     ) {
@@ -397,15 +395,15 @@ proptest! {
         }
         let mut ends: Vec<usize> = ends.drain(..).map(|end| end.index(input.len() + 1)).collect();
         ends.sort_unstable();
-        let served = serve(Limits::default(), &input, ends);
-        prop_assert_eq!(served, Served { requests, skipped: 0, error: None });
+        let parsed = parse(Limits::default(), &input, ends);
+        prop_assert_eq!(parsed, Parsed { requests, skipped: 0, error: None });
     }
 
     #[test]
-    fn any_bytes_give_the_same_answer_however_they_are_cut(
+    fn arbitrary_bytes_parse_identically_with_any_split(
         input in "[*$\r\n\\-0123 \"'\\\\xPING\0]{0,60}",
     ) {
-        serve_all_ways(Limits::default(), input.as_bytes());
-        serve_all_ways(Limits::unauthenticated(), input.as_bytes());
+        parse_all_ways(Limits::default(), input.as_bytes());
+        parse_all_ways(Limits::unauthenticated(), input.as_bytes());
     }
 }

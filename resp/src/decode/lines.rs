@@ -1,4 +1,4 @@
-//! Lines whose end may not have arrived, and the values that a line is.
+//! Line scanning, and decoding of single-line frames.
 
 use bytes::{Bytes, BytesMut};
 
@@ -6,7 +6,8 @@ use super::Decoder;
 use crate::{BigNumber, DecodeError, Frame, SimpleStr, grammar};
 
 impl Decoder {
-    /// Where the line at the front of `input` ends. Each byte is looked at once, however often this is called.
+    /// Returns the index of the first line's CRLF, or `None` if the line is incomplete. Repeated
+    /// calls resume the search instead of rescanning.
     pub(super) fn find_line_end(&mut self, input: &BytesMut) -> Result<Option<usize>, DecodeError> {
         let fresh = input.get(self.scanned..).unwrap_or_default();
         let found = memchr::memchr2(b'\r', b'\n', fresh).map(|index| self.scanned + index);
@@ -34,17 +35,16 @@ impl Decoder {
     }
 }
 
-/// The text of a simple string or error.
+/// Converts a line into the text of a simple string or error.
 pub(super) fn one_line(line: BytesMut) -> Result<SimpleStr, DecodeError> {
     let text = match &line[..] {
-        // The most frequent reply of all needs no share of the buffer.
+        // Avoid holding a reference to the input buffer for the most frequent reply.
         b"OK" => Bytes::from_static(b"OK"),
         _ => line.freeze(),
     };
     SimpleStr::new(text).map_err(|_| DecodeError::BadLineEnd)
 }
 
-/// Reads a line that is a value by itself.
 pub(super) fn scalar(kind: u8, line: Bytes) -> Result<Frame, DecodeError> {
     match kind {
         b':' => grammar::integer(&line)

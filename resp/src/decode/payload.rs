@@ -1,4 +1,7 @@
-//! Strings with a length: they are waited for as a whole, and shared with the input. Streamed strings come in chunks.
+//! Decoding of length-prefixed strings.
+//!
+//! A string is returned only once it is complete, and shares the input buffer. The chunks of a
+//! streamed string are copied.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -19,7 +22,6 @@ impl Decoder {
         Ok(Step::Opened)
     }
 
-    /// Takes the payload once it is all here.
     pub(super) fn payload(
         &mut self,
         input: &mut BytesMut,
@@ -39,7 +41,7 @@ impl Decoder {
             return Ok(Step::Opened);
         }
         self.state = State::Line;
-        // An empty string needs no share of the buffer.
+        // Avoid holding a reference to the input buffer for an empty string.
         let payload = if len == 0 {
             Bytes::new()
         } else {
@@ -59,7 +61,7 @@ impl Decoder {
         }))
     }
 
-    /// Reads `;<len>`; length zero ends the streamed string.
+    /// Parses the chunk header `;<len>`. A length of zero ends the streamed string.
     pub(super) fn chunk_header(&mut self, input: &mut BytesMut) -> Result<Step, DecodeError> {
         match input.first() {
             None => return Ok(Step::Wait),
@@ -86,7 +88,8 @@ impl Decoder {
     }
 }
 
-/// Takes a bulk string off the input, if it is here as a whole: one share of the buffer and nothing else.
+/// Splits a complete, nonempty bulk string off `input` with a single buffer split. Returns `None`
+/// if the general path must handle it.
 #[inline]
 pub(super) fn whole_payload(
     input: &mut BytesMut,

@@ -1,10 +1,10 @@
-//! Requests found ahead of their execution: as many whole ones as the input holds.
+//! Look-ahead parsing of pipelined requests.
 //!
-//! A server that executes a pipeline can look at all of it first, and have the memory that it will need on its way to
-//! the processor. Only requests that need no thought are taken: arrays of few bulk strings that are here
-//! as a whole and within the limits. The first one of any other kind ends the batch and is left to
-//! [`RequestParser::parse`], which then says what it is; so looking ahead changes no answer. Its bytes are the only ones
-//! that are looked at twice, and only in the read in which it begins.
+//! Parsing a pipeline before executing it lets the server prefetch the keys into the CPU cache. A
+//! batch includes only complete multibulk requests that have few arguments and are within the
+//! limits. The first other request ends the batch and is left to [`RequestParser::parse`], so
+//! look-ahead never changes a result. Only that request is scanned twice, and only during the read
+//! in which it starts.
 
 use alloc::vec::Vec;
 
@@ -12,69 +12,70 @@ use super::{RequestParser, Stage, whole_argument};
 use crate::number::short_header;
 use crate::{ArgRange, Args};
 
-/// A request with more arguments than this is not looked for: there is enough to do for it alone.
+/// Requests with more arguments are not batched, since one of them is enough work by itself.
 const ARGUMENTS_MAX: usize = 64;
 
-/// Whole requests at the front of an input, found by [`RequestParser::parse_ahead`].
+/// Complete requests from the start of an input buffer, found by [`RequestParser::parse_ahead`].
 ///
-/// To be used again for the next input: its memory is bounded by [`RequestBatch::CAPACITY`] requests of 64 arguments.
+/// A batch is meant to be reused. Its memory is bounded by [`RequestBatch::CAPACITY`] requests of
+/// 64 arguments each.
 #[derive(Clone, Debug, Default)]
 pub struct RequestBatch {
     /// The arguments of all requests.
     ranges: Vec<ArgRange>,
-    /// Where each request ends.
+    /// The end of each request.
     ends: Vec<End>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct End {
-    /// Among the ranges.
+    /// End index in `RequestBatch::ranges`.
     ranges: usize,
-    /// In the input.
+    /// End offset in the input.
     bytes: usize,
 }
 
 /// One request of a batch.
 #[derive(Clone, Copy, Debug)]
 pub struct WholeRequest<'a> {
-    /// Its arguments; there is at least one.
+    /// The arguments, of which there is at least one.
     pub args: Args<'a>,
-    /// All its bytes.
+    /// The RESP encoding of the whole request.
     pub bytes: &'a [u8],
 }
 
 impl RequestBatch {
-    /// How many requests a batch has at most: enough to hide how slow memory is, few enough that what was
-    /// fetched for the last is still there when its turn comes.
+    /// The maximum number of requests in a batch. Large enough to hide memory latency, and small
+    /// enough that prefetched data is still cached when the last request executes.
     pub const CAPACITY: usize = 64;
 
-    /// How many requests there are.
+    /// Returns the number of requests.
     #[inline]
     #[must_use]
     pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    /// Forgets all but the first `len` requests.
+    /// Keeps the first `len` requests and drops the rest.
     pub fn truncate(&mut self, len: usize) {
         self.ends.truncate(len);
     }
 
-    /// Whether none was found.
+    /// Returns whether the batch has no requests.
     #[inline]
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.ends.is_empty()
     }
 
-    /// Whether there may be more requests of the same kind behind these.
+    /// Returns whether the batch is at capacity, so that the input may hold more complete requests.
     #[inline]
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.ends.len() >= Self::CAPACITY
     }
 
-    /// The requests, which were found in this very `input`.
+    /// Returns an iterator over the requests, which must have been parsed from this `input`.
     #[inline]
     pub fn iter<'a>(&'a self, input: &'a [u8]) -> impl Iterator<Item = WholeRequest<'a>> {
         let mut start = End::default();
@@ -97,9 +98,11 @@ impl RequestBatch {
 }
 
 impl RequestParser {
-    /// Fills `batch` with the whole requests at the front of `input`, up to the first one that is
-    /// incomplete, empty, inline, unusually long or wrong. Does not change the parser; in the middle of a request
-    /// nothing is found.
+    /// Fills `batch` with the complete requests at the start of `input`, without changing the
+    /// parser.
+    ///
+    /// Stops at the first request that is incomplete, empty, inline, unusually long or invalid. The
+    /// batch is empty if the parser is in the middle of a request.
     #[inline]
     pub fn parse_ahead(&self, input: &[u8], batch: &mut RequestBatch) {
         batch.clear();
@@ -121,7 +124,7 @@ impl RequestParser {
         }
     }
 
-    /// The end of the request that begins at `start`, whose arguments are added to `ranges`.
+    /// Parses the request at `start`, appends its arguments to `ranges`, and returns its end.
     #[inline]
     fn whole_request(
         &self,

@@ -1,10 +1,11 @@
-//! The words of an inline request: a line as a person types it into a terminal, with quotes and escapes.
+//! The tokenizer for inline requests, which are plain text lines with optional quotes and escapes.
 
 use alloc::vec::Vec;
 
 use crate::{ArgRange, RequestError};
 
-/// The words of a line as of an inline request, quotes and escapes resolved; `None` if its quotes do not match.
+/// Splits `line` into arguments like an inline request, resolving quotes and escapes. Returns
+/// `None` if the quotes are unbalanced.
 ///
 /// ```
 /// assert_eq!(shoal_resp::split_words(b"#!lua name='my lib'"), Some(vec![b"#!lua".to_vec(), b"name=my lib".to_vec()]));
@@ -14,19 +15,19 @@ use crate::{ArgRange, RequestError};
 pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let (mut text, mut ranges) = (Vec::new(), Vec::new());
     split_quoted(line, &mut text, &mut ranges).ok()?;
-    let word = |range: &ArgRange| text.get(range.start..range.end).map(<[u8]>::to_vec);
-    ranges.iter().map(word).collect()
+    let token = |range: &ArgRange| text.get(range.start..range.end).map(<[u8]>::to_vec);
+    ranges.iter().map(token).collect()
 }
 
-/// Splits `line`, which has no quotes, at its spaces.
+/// Splits a `line` that has no quotes at whitespace.
 pub(in crate::request) fn split_plain(line: &[u8], ranges: &mut Vec<ArgRange>) {
     let mut at = 0;
-    while let Some(start) = next_word(line, at) {
+    while let Some(start) = next_token(line, at) {
         let len = line
             .get(start..)
             .unwrap_or_default()
             .iter()
-            .take_while(|&&byte| !ends_word(byte))
+            .take_while(|&&byte| !ends_token(byte))
             .count();
         ranges.push(ArgRange {
             start,
@@ -36,17 +37,17 @@ pub(in crate::request) fn split_plain(line: &[u8], ranges: &mut Vec<ArgRange>) {
     }
 }
 
-/// Splits `line` at its spaces and writes the arguments, without quotes and escapes, into `text`; the ranges are
-/// relative to `text`.
+/// Splits `line` at whitespace and appends the arguments to `text`, with quotes and escapes
+/// resolved. The ranges refer to `text`.
 pub(in crate::request) fn split_quoted(
     line: &[u8],
     text: &mut Vec<u8>,
     ranges: &mut Vec<ArgRange>,
 ) -> Result<(), RequestError> {
     let mut at = 0;
-    while let Some(start) = next_word(line, at) {
+    while let Some(start) = next_token(line, at) {
         let begin = text.len();
-        at = word(line, start, text)?;
+        at = token(line, start, text)?;
         ranges.push(ArgRange {
             start: begin,
             end: text.len(),
@@ -55,19 +56,19 @@ pub(in crate::request) fn split_quoted(
     Ok(())
 }
 
-/// Where the next word begins, at or after `at`.
-fn next_word(line: &[u8], at: usize) -> Option<usize> {
+fn next_token(line: &[u8], at: usize) -> Option<usize> {
     let skipped = line.get(at..)?.iter().position(|&byte| !is_space(byte))?;
     Some(at + skipped)
 }
 
-/// Reads one word from `at` on; returns where it ended. Quotes may begin anywhere in a word but must end it.
-fn word(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
+/// Appends the token at `at` to `text` and returns its end. A quote may open anywhere in a token,
+/// but the closing quote ends the token.
+fn token(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     while let Some(&byte) = line.get(at) {
         match byte {
             b'"' => return closed(line, double_quoted(line, at + 1, text)?),
             b'\'' => return closed(line, single_quoted(line, at + 1, text)?),
-            byte if ends_word(byte) => break,
+            byte if ends_token(byte) => break,
             byte => text.push(byte),
         }
         at += 1;
@@ -75,7 +76,7 @@ fn word(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, Request
     Ok(at)
 }
 
-/// A closing quote must be followed by a space or the end of the line.
+/// Checks that a closing quote is followed by whitespace or the end of the line.
 fn closed(line: &[u8], at: usize) -> Result<usize, RequestError> {
     match line.get(at) {
         Some(&byte) if !is_space(byte) => Err(RequestError::UnbalancedQuotes),
@@ -83,7 +84,7 @@ fn closed(line: &[u8], at: usize) -> Result<usize, RequestError> {
     }
 }
 
-/// Reads up to and beyond the closing `"`, with C's escapes.
+/// Reads through the closing `"`, resolving C-style escapes.
 fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
@@ -105,7 +106,7 @@ fn double_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize
     }
 }
 
-/// Reads up to and beyond the closing `'`, in which only `\'` is an escape.
+/// Reads through the closing `'`. The only escape is `\'`.
 fn single_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize, RequestError> {
     loop {
         match line.get(at..).unwrap_or_default() {
@@ -123,7 +124,6 @@ fn single_quoted(line: &[u8], mut at: usize, text: &mut Vec<u8>) -> Result<usize
     }
 }
 
-/// What a backslash and this letter stand for.
 fn unescape(letter: u8) -> u8 {
     match letter {
         b'n' => b'\n',
@@ -142,12 +142,12 @@ fn hex_value(digit: u8) -> u8 {
     }
 }
 
-/// Spaces between words, as C's `isspace` has them.
+/// Matches C's `isspace`.
 fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t'..=b'\r')
 }
 
-/// What ends a word that has no quotes; vertical tab and form feed do not.
-fn ends_word(byte: u8) -> bool {
+/// Returns whether `byte` ends an unquoted token. Vertical tab and form feed do not.
+fn ends_token(byte: u8) -> bool {
     matches!(byte, b' ' | b'\n' | b'\r' | b'\t')
 }
