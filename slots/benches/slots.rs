@@ -1,4 +1,4 @@
-//! What routing costs: hashing keys (beside another crate's hashing), deciding, walking sets, patching maps.
+//! Benchmarks for key hashing (compared with `redis-protocol`), routing, slot sets and slot maps.
 
 use std::hint::black_box;
 
@@ -114,11 +114,11 @@ fn map(c: &mut Criterion) {
     let slot = Slot::of_key(b"foo");
     let mut group = c.benchmark_group("slot_map");
     group.bench_function("lookup", |b| b.iter(|| map.primary(black_box(slot))));
-    let mut turn = 0;
+    let mut next = 0;
     group.bench_function("patch, 1000 primaries", |b| {
         b.iter(|| {
-            turn = (turn + 1) % addresses.len();
-            map.patch(slot, addresses[turn].clone())
+            next = (next + 1) % addresses.len();
+            map.patch(slot, addresses[next].clone())
         });
     });
     group.finish();

@@ -1,9 +1,9 @@
-//! Where a client connects to: a host and a port, as redirections and topology replies name them.
+//! Node addresses as they appear in redirections and topology replies.
 
 use alloc::string::{String, ToString};
 use core::fmt;
 
-/// A host (address or name) and a port.
+/// A host (IP address or name) and a port.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Address {
     /// An IPv4 or IPv6 address without brackets, or a host name.
@@ -13,7 +13,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// An address of these parts.
+    /// Creates an address.
     #[must_use]
     pub fn new(host: impl Into<String>, port: u16) -> Self {
         Self {
@@ -24,25 +24,25 @@ impl Address {
 }
 
 impl fmt::Display for Address {
-    /// `host:port`, also for IPv6, as the servers write it.
+    /// Formats as `host:port`. As in Redis, IPv6 addresses get no brackets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host, self.port)
     }
 }
 
-/// What a server says about a node's host. It depends on `cluster-preferred-endpoint-type`.
+/// A node's host as reported by a server. The form depends on `cluster-preferred-endpoint-type`.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub enum Host {
-    /// This address or name.
+    /// An IP address or host name.
     Named(String),
-    /// The server does not say: use the host that you reached the answering node at.
+    /// An empty host, which means the host of the connection that returned the reply.
     Same,
-    /// The node has no name yet (`?`): nothing to connect to.
+    /// The placeholder `?`: the node has no host name yet, so clients cannot connect to it.
     Unknown,
 }
 
 impl Host {
-    /// Reads the host of a redirection or of a topology reply.
+    /// Parses the host in a redirection or topology reply.
     #[must_use]
     pub fn parse(text: &str) -> Self {
         match text {
@@ -52,7 +52,8 @@ impl Host {
         }
     }
 
-    /// The host to connect to, told by a node that was reached at `connected_host`.
+    /// Returns the host to connect to, or `None` if it is unknown. `connected_host` is the host of
+    /// the connection that returned the reply.
     #[must_use]
     pub fn resolve<'a>(&'a self, connected_host: &'a str) -> Option<&'a str> {
         match self {

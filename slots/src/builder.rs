@@ -1,5 +1,7 @@
-//! How the control plane puts a [`ClusterView`] together. The builder always has this node first, so a view
-//! without it cannot be made, and what the data plane asks on every command is computed here, once.
+//! The builder with which the control plane creates a [`ClusterView`].
+//!
+//! Every view contains this node, at index 0. The builder precomputes the slot sets that the data
+//! plane checks on every command.
 
 use alloc::vec::Vec;
 
@@ -10,10 +12,9 @@ use crate::slot::Slot;
 use crate::table::{NodeIndex, SlotTable};
 use crate::view::{ClusterState, ClusterView, RouteOptions};
 
-/// The builder puts this node first.
 const MYSELF: NodeIndex = NodeIndex::FIRST;
 
-/// Collects the parts of a [`ClusterView`].
+/// A builder for a [`ClusterView`].
 #[derive(Clone, Debug)]
 pub struct ViewBuilder {
     nodes: Vec<ViewNode>,
@@ -32,50 +33,50 @@ impl ViewBuilder {
         }
     }
 
-    /// The place of this node: always the first.
+    /// Returns the index of this node, which is always the first.
     #[must_use]
     pub const fn myself(&self) -> NodeIndex {
         MYSELF
     }
 
-    /// Makes room for so many more nodes.
+    /// Reserves capacity for `nodes` more nodes.
     pub fn reserve(&mut self, nodes: usize) {
         self.nodes.reserve(nodes);
     }
 
-    /// Adds another node; its place, or `None` when there are 65535 already.
+    /// Adds a node and returns its index, or `None` if the view already has 65535 nodes.
     pub fn add(&mut self, node: ViewNode) -> Option<NodeIndex> {
         let index = NodeIndex::new(self.nodes.len())?;
         self.nodes.push(node);
         Some(index)
     }
 
-    /// A node added before, to complete it (its `primary` may have been added after it).
+    /// Returns a mutable reference to a node, for example to set a `primary` that was added later.
     pub fn node_mut(&mut self, index: NodeIndex) -> Option<&mut ViewNode> {
         self.nodes.get_mut(index.get())
     }
 
-    /// Owners and marks, to fill in.
+    /// Returns a mutable reference to the table of slot owners and migration states.
     pub const fn table_mut(&mut self) -> &mut SlotTable {
         &mut self.table
     }
 
-    /// Says whether the cluster serves; without this it does not.
+    /// Sets the cluster state. The default is [`ClusterState::Fail`].
     pub const fn state(&mut self, state: ClusterState) -> &mut Self {
         self.state = state;
         self
     }
 
-    /// Says how commands are routed; without this as the reference servers do by default.
+    /// Sets the routing options. The defaults are those of Redis.
     pub const fn options(&mut self, options: RouteOptions) -> &mut Self {
         self.options = options;
         self
     }
 
-    /// The view. Owners and marks that name no node of it count as no node.
+    /// Builds the view. Owners and migration states with an out-of-range node index are cleared.
     #[must_use]
     pub fn build(mut self) -> ClusterView {
-        self.drop_strangers();
+        self.clear_invalid_indices();
         let me = self.nodes.first().cloned();
         // The builder starts with a node and never removes one.
         let me = me.unwrap_or_else(|| ViewNode::new(NodeId::ZERO, "", 0));
@@ -98,13 +99,13 @@ impl ViewBuilder {
         }
     }
 
-    fn drop_strangers(&mut self) {
+    fn clear_invalid_indices(&mut self) {
         let count = self.nodes.len();
-        let strange = |node: NodeIndex| node.get() >= count;
-        // This runs for every slot that moves, and nearly always there is nothing to drop.
-        let named = |(slot, node): (Slot, NodeIndex)| strange(node).then_some(slot);
-        let migrating: Vec<Slot> = self.table.migrations().filter_map(named).collect();
-        let importing: Vec<Slot> = self.table.imports().filter_map(named).collect();
+        let is_invalid = |node: NodeIndex| node.get() >= count;
+        // This runs once per migrated slot, and there is almost never anything to clear.
+        let invalid_slot = |(slot, node): (Slot, NodeIndex)| is_invalid(node).then_some(slot);
+        let migrating: Vec<Slot> = self.table.migrations().filter_map(invalid_slot).collect();
+        let importing: Vec<Slot> = self.table.imports().filter_map(invalid_slot).collect();
         self.table.drop_owners_from(count);
         for slot in migrating {
             self.table.set_migrating(slot, None);
@@ -118,16 +119,16 @@ impl ViewBuilder {
         if self.state == ClusterState::Fail {
             return (SlotSet::new(), SlotSet::new());
         }
-        let marked: SlotSet = self
+        let open: SlotSet = self
             .table
             .migrations()
             .chain(self.table.imports())
             .map(|(slot, _)| slot)
             .collect();
-        let plain = self.table.slots_of(MYSELF).difference(&marked);
+        let plain = self.table.slots_of(MYSELF).difference(&open);
         let mut plain_reads = plain.clone();
         if let (Role::Replica, Some(primary)) = (me.role, me.primary) {
-            plain_reads.union_with(&self.table.slots_of(primary).difference(&marked));
+            plain_reads.union_with(&self.table.slots_of(primary).difference(&open));
         }
         (plain, plain_reads)
     }

@@ -1,5 +1,4 @@
-//! Identities and counters that travel between nodes. Each is a type of its own, so that an epoch is
-//! never passed where an offset belongs.
+//! IDs and counters that nodes exchange. Distinct types prevent mixing up epochs and offsets.
 
 use core::cmp::Ordering;
 use core::fmt;
@@ -7,7 +6,7 @@ use core::str::FromStr;
 
 use rand_core::Rng;
 
-/// Why a text is not a node id.
+/// The error returned when text is not a valid node, shard or replication ID.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("not 40 characters of 0-9 and a-z")]
 pub struct ParseIdError;
@@ -21,7 +20,7 @@ macro_rules! forty_characters {
         impl Ord for $name {
             #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                // By bytes, eight at a time. Two ids nearly always differ in their first ones, or are the same.
+                // Compare eight bytes at a time. Distinct IDs rarely share the first eight.
                 let mut words = self.words().zip(other.words());
                 let differing = words.find(|(ours, theirs)| ours != theirs);
                 differing.map_or(Ordering::Equal, |(ours, theirs)| ours.cmp(&theirs))
@@ -36,21 +35,21 @@ macro_rules! forty_characters {
         }
 
         impl $name {
-            /// Reads the 40 characters as they stand on the wire. Like the reference servers, digits and
-            /// all lower-case letters are accepted, not only hexadecimal ones.
+            /// Parses the 40-character wire form. As in Redis, all digits and lowercase letters are
+            /// accepted, not only hexadecimal digits.
             ///
             /// # Errors
-            /// [`ParseIdError`] if the length is not 40 or another character occurs.
+            /// Returns [`ParseIdError`] if the length is not 40 or any other character occurs.
             #[inline]
             pub fn parse(text: &[u8]) -> Result<Self, ParseIdError> {
                 let bytes: [u8; 40] = text.try_into().map_err(|_| ParseIdError)?;
-                // Without branches, which random digits and letters would defeat.
+                // Branchless, because random digits and letters would defeat branch prediction.
                 let is_wrong = |b: &u8| (b.wrapping_sub(b'0') > 9) & (b.wrapping_sub(b'a') > b'z' - b'a');
                 let wrong = bytes.iter().fold(0, |wrong, b| wrong | u8::from(is_wrong(b)));
                 if wrong == 0 { Ok(Self(bytes)) } else { Err(ParseIdError) }
             }
 
-            /// Draws a new id: 40 hexadecimal digits.
+            /// Generates a random ID of 40 hexadecimal digits.
             #[must_use]
             pub fn random<R: Rng + ?Sized>(rng: &mut R) -> Self {
                 let mut raw = [0u8; 20];
@@ -69,14 +68,14 @@ macro_rules! forty_characters {
                 self.0.as_chunks().0.iter().map(|word| u64::from_be_bytes(*word))
             }
 
-            /// The 40 characters.
+            /// Returns the ID as a string.
             #[must_use]
             pub fn as_str(&self) -> &str {
-                // Only ASCII gets in, so this never falls back.
+                // An ID is always ASCII, so the fallback is unreachable.
                 core::str::from_utf8(&self.0).unwrap_or_default()
             }
 
-            /// The 40 characters as they stand on the wire.
+            /// Returns the ID in its 40-byte wire form.
             #[must_use]
             pub const fn as_bytes(&self) -> &[u8; 40] {
                 &self.0
@@ -106,28 +105,28 @@ macro_rules! forty_characters {
 }
 
 forty_characters! {
-    /// A node's name in the cluster, made once and kept in nodes.conf. Ordered by bytes, which decides
-    /// epoch collisions.
+    /// The ID of a node, generated once and stored in nodes.conf. IDs are ordered bytewise, which
+    /// breaks ties in config epoch collisions.
     NodeId
 }
 
 forty_characters! {
-    /// The name of a shard: a primary and its replicas (Redis 7.2 and later).
+    /// The ID of a shard, which is a primary and its replicas (Redis 7.2 and later).
     ShardId
 }
 
 forty_characters! {
-    /// The name of a replication history (`master_replid`).
+    /// A replication ID (`master_replid`), which identifies a replication history.
     ReplId
 }
 
 impl ReplId {
-    /// "No history": 40 zeros, as INFO shows an unset second id.
+    /// The all-zero ID, which INFO shows for an unset `master_replid2`.
     pub const NONE: Self = Self([b'0'; 40]);
 }
 
 impl NodeId {
-    /// 40 zeros: no node's name.
+    /// The all-zero ID, which identifies no node.
     pub const ZERO: Self = Self([b'0'; 40]);
 }
 
@@ -136,7 +135,7 @@ impl NodeId {
 pub struct Epoch(pub u64);
 
 impl Epoch {
-    /// The next epoch, or `None` when the counter is exhausted (only a forged packet gets it there).
+    /// Returns the next epoch, or `None` on overflow, which only a forged packet can cause.
     #[must_use]
     pub const fn next(self) -> Option<Self> {
         match self.0.checked_add(1) {
@@ -152,12 +151,12 @@ impl fmt::Display for Epoch {
     }
 }
 
-/// A position in a replication history: how many bytes of the stream were produced or processed.
+/// A replication offset: the number of bytes of the replication stream produced or processed.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ReplOffset(pub u64);
 
 impl ReplOffset {
-    /// The position `bytes` further on. Saturates.
+    /// Returns the offset advanced by `bytes`, saturating on overflow.
     #[must_use]
     pub const fn advance(self, bytes: u64) -> Self {
         Self(self.0.saturating_add(bytes))

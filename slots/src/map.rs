@@ -1,4 +1,4 @@
-//! A client's slot map: which address serves a slot, kept current by MOVED errors between refreshes.
+//! A client-side map from slots to addresses, updated from MOVED errors between full refreshes.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,19 +9,18 @@ use crate::address::Address;
 use crate::slot::{SLOT_COUNT, Slot};
 use crate::topology::Topology;
 
-/// A shard as the map keeps it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct MapShard {
     primary: Address,
     replicas: Vec<Address>,
-    /// How many slots point here; a shard without slots is reused, so patches never grow the map without
-    /// bound.
+    /// Number of slots assigned to this shard. Entries without slots are reused, so that patches
+    /// cannot grow the map without bound.
     slots: u16,
 }
 
 const UNOWNED: u16 = u16::MAX;
 
-/// Which address serves which slot.
+/// A client-side map from each slot to the addresses of its primary and replicas.
 ///
 /// ```
 /// use shoal_slots::{Address, Patch, Redirect, Slot, SlotMap};
@@ -39,21 +38,22 @@ pub struct SlotMap {
     shards: Vec<MapShard>,
 }
 
-/// What a MOVED changed, which tells a client how urgently it should ask for the whole topology.
+/// The effect of a MOVED error on the map, which indicates how urgently to refresh the topology.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Patch {
-    /// Nothing: the map said so already (the request was sent on an older map).
+    /// The map already had this address. The request was routed with an older map.
     Unchanged,
-    /// The address was a replica of the slot's shard: a failover. All slots of the shard follow.
+    /// The address was a replica in the slot's shard, which implies a failover. All slots of the
+    /// shard now map to the address.
     Promoted,
-    /// The slot went to another known primary: resharding.
+    /// The slot moved to another known primary, as during resharding.
     SlotMoved,
-    /// An address that the map did not know as a primary. Refresh soon.
+    /// The address was not a known primary. The client should refresh the topology soon.
     NewNode,
 }
 
 impl SlotMap {
-    /// A map that knows nothing.
+    /// Creates an empty map.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -62,8 +62,8 @@ impl SlotMap {
         }
     }
 
-    /// The map of a topology told by a node that was reached at `connected_host`. Nodes without a usable
-    /// address are left out, and the slots of a shard without a usable primary stay unknown.
+    /// Creates a map from a topology that the node at `connected_host` returned. Omits nodes
+    /// without a usable address. The slots of a shard without a usable primary stay unassigned.
     #[must_use]
     pub fn from_topology(topology: &Topology, connected_host: &str, tls: bool) -> Self {
         let mut map = Self::new();
@@ -78,7 +78,7 @@ impl SlotMap {
                 .iter()
                 .filter_map(|node| node.address(connected_host, tls))
                 .collect();
-            let Some(place) = map.add(MapShard {
+            let Some(index) = map.add(MapShard {
                 primary,
                 replicas,
                 slots: 0,
@@ -89,27 +89,27 @@ impl SlotMap {
                 for number in range.start().get()..=range.end().get() {
                     Slot::new(number)
                         .into_iter()
-                        .for_each(|slot| map.point(slot, place));
+                        .for_each(|slot| map.assign(slot, index));
                 }
             }
         }
         map
     }
 
-    /// The address that takes the writes of a slot.
+    /// Returns the address of the primary that owns `slot`.
     #[inline]
     #[must_use]
     pub fn primary(&self, slot: Slot) -> Option<&Address> {
         self.shard(slot).map(|shard| &shard.primary)
     }
 
-    /// The addresses that may serve reads of a slot after READONLY.
+    /// Returns the addresses of the replicas that can serve reads of `slot` after READONLY.
     #[must_use]
     pub fn replicas(&self, slot: Slot) -> &[Address] {
         self.shard(slot).map_or(&[], |shard| &shard.replicas)
     }
 
-    /// The primaries that own at least one slot.
+    /// Returns the primaries that own at least one slot.
     pub fn primaries(&self) -> impl Iterator<Item = &Address> {
         self.shards
             .iter()
@@ -117,37 +117,37 @@ impl SlotMap {
             .map(|shard| &shard.primary)
     }
 
-    /// How many slots have a known owner; 16384 when the map is complete.
+    /// Returns the number of slots with a known owner, which is 16384 for a complete map.
     #[must_use]
     pub fn covered(&self) -> usize {
         self.shard_of
             .iter()
-            .filter(|&&place| place != UNOWNED)
+            .filter(|&&index| index != UNOWNED)
             .count()
     }
 
-    /// The runs of neighbouring slots with the same primary, ascending.
+    /// Returns the ranges of consecutive slots with the same primary, in ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = (RangeInclusive<Slot>, &Address)> {
         let mut slots = Slot::all().peekable();
         core::iter::from_fn(move || {
-            let (start, place) =
-                slots.find_map(|slot| self.place(slot).map(|place| (slot, place)))?;
+            let (start, index) =
+                slots.find_map(|slot| self.shard_index(slot).map(|index| (slot, index)))?;
             let mut end = start;
-            while let Some(next) = slots.next_if(|&slot| self.place(slot) == Some(place)) {
+            while let Some(next) = slots.next_if(|&slot| self.shard_index(slot) == Some(index)) {
                 end = next;
             }
             self.shards
-                .get(usize::from(place))
+                .get(usize::from(index))
                 .map(|shard| (start..=end, &shard.primary))
         })
     }
 
-    /// Follows a MOVED. A failover (the address is one of the shard's replicas) is followed for the whole
-    /// shard, so that one MOVED repairs all its slots.
+    /// Applies a MOVED error. If `address` is a replica in the slot's shard, assumes a failover and
+    /// updates all slots of that shard.
     pub fn patch(&mut self, slot: Slot, address: Address) -> Patch {
         if let Some(shard) = self
-            .place(slot)
-            .and_then(|place| self.shards.get_mut(usize::from(place)))
+            .shard_index(slot)
+            .and_then(|index| self.shards.get_mut(usize::from(index)))
         {
             if shard.primary == address {
                 return Patch::Unchanged;
@@ -165,54 +165,54 @@ impl SlotMap {
             .shards
             .iter()
             .position(|shard| shard.slots > 0 && shard.primary == address);
-        if let Some(place) = known.and_then(|place| u16::try_from(place).ok()) {
-            self.point(slot, place);
+        if let Some(index) = known.and_then(|index| u16::try_from(index).ok()) {
+            self.assign(slot, index);
             return Patch::SlotMoved;
         }
-        if let Some(place) = self.add(MapShard {
+        if let Some(index) = self.add(MapShard {
             primary: address,
             replicas: Vec::new(),
             slots: 0,
         }) {
-            self.point(slot, place);
+            self.assign(slot, index);
         }
         Patch::NewNode
     }
 
-    /// Forgets who serves a slot.
+    /// Clears the owner of `slot`.
     pub fn forget(&mut self, slot: Slot) {
-        self.point(slot, UNOWNED);
+        self.assign(slot, UNOWNED);
     }
 
-    fn place(&self, slot: Slot) -> Option<u16> {
-        // A `Slot` is below 16384, so the place exists.
-        Some(self.shard_of[slot.index()]).filter(|&place| place != UNOWNED)
+    fn shard_index(&self, slot: Slot) -> Option<u16> {
+        // A `Slot` is below 16384, so the index is in bounds.
+        Some(self.shard_of[slot.index()]).filter(|&index| index != UNOWNED)
     }
 
     fn shard(&self, slot: Slot) -> Option<&MapShard> {
-        self.shards.get(usize::from(self.place(slot)?))
+        self.shards.get(usize::from(self.shard_index(slot)?))
     }
 
-    /// Puts the shard where one without slots was, or at the end.
+    /// Stores the shard, reusing an entry without slots if possible, and returns its index.
     fn add(&mut self, shard: MapShard) -> Option<u16> {
         let free = self.shards.iter().position(|old| old.slots == 0);
-        let place = free.unwrap_or(self.shards.len());
-        let index = u16::try_from(place)
+        let position = free.unwrap_or(self.shards.len());
+        let index = u16::try_from(position)
             .ok()
             .filter(|&index| index != UNOWNED)?;
-        match self.shards.get_mut(place) {
+        match self.shards.get_mut(position) {
             Some(old) => *old = shard,
             None => self.shards.push(shard),
         }
         Some(index)
     }
 
-    fn point(&mut self, slot: Slot, place: u16) {
-        let old = core::mem::replace(&mut self.shard_of[slot.index()], place);
+    fn assign(&mut self, slot: Slot, index: u16) {
+        let old = core::mem::replace(&mut self.shard_of[slot.index()], index);
         if let Some(shard) = self.shards.get_mut(usize::from(old)) {
             shard.slots = shard.slots.saturating_sub(1);
         }
-        if let Some(shard) = self.shards.get_mut(usize::from(place)) {
+        if let Some(shard) = self.shards.get_mut(usize::from(index)) {
             shard.slots += 1;
         }
     }

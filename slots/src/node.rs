@@ -1,70 +1,70 @@
-//! A node as clients are told of it: its addresses, its role, its health.
+//! The addresses, role and health of a node, as reported to clients.
 
 use alloc::string::String;
 
 use crate::ids::NodeId;
 use crate::table::NodeIndex;
 
-/// What a node is in its shard.
+/// The role of a node in its shard.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum Role {
-    /// Owns slots and takes writes (`master` on the wire).
+    /// A node that can own slots and accepts writes (`master` on the wire).
     Primary,
-    /// Copies a primary (`slave` or `replica` on the wire).
+    /// A node that replicates a primary (`slave` or `replica` on the wire).
     Replica,
 }
 
-/// What clients are told to connect to (`cluster-preferred-endpoint-type`).
+/// The kind of host that is advertised to clients (`cluster-preferred-endpoint-type`).
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum EndpointType {
-    /// The address.
+    /// The IP address.
     #[default]
     Ip,
-    /// The announced host name; `?` for a node that has none.
+    /// The announced host name, or `?` for a node that has none.
     Hostname,
-    /// Nothing: the client uses the host that it is connected to.
+    /// An empty host, so that the client reuses the host that it is connected to.
     Unknown,
 }
 
-/// What a node asks of others on the cluster bus, where a secret may seal packets (`cluster-auth`).
+/// The policy for authenticating cluster bus packets with a shared-secret MAC (`cluster-auth`).
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum ClusterAuth {
-    /// Nothing: packets are neither sealed nor is a seal looked at.
+    /// MACs are neither sent nor verified.
     #[default]
     Off,
-    /// Nothing yet: its own packets are sealed; those of others need not be.
+    /// Outgoing packets carry a MAC, but incoming packets without one are accepted.
     Prefer,
-    /// That their packets are sealed as well.
+    /// Both outgoing and incoming packets must carry a MAC.
     Require,
 }
 
-/// A node as clients are told of it.
+/// The client-visible description of a node.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ViewNode {
-    /// Its name.
+    /// The node ID.
     pub id: NodeId,
-    /// Its address as text; empty while unknown.
+    /// The IP address, or an empty string if it is unknown.
     pub ip: String,
-    /// The port for plain connections; 0 if there is none.
+    /// The port for plaintext connections, or 0 if there is none.
     pub port: u16,
-    /// The port for TLS connections; 0 if there is none.
+    /// The port for TLS connections, or 0 if there is none.
     pub tls_port: u16,
     /// The port of the cluster bus.
     pub bus_port: u16,
-    /// Its announced host name; empty if it has none.
+    /// The announced host name, or an empty string if there is none.
     pub hostname: String,
-    /// What it is in its shard.
+    /// The role of the node in its shard.
     pub role: Role,
-    /// The primary it copies, if it is a replica and that primary is known.
+    /// The index of the node's primary, if the node is a replica and its primary is known.
     pub primary: Option<NodeIndex>,
-    /// The majority says that it is down (FAIL).
+    /// Whether a majority of voters has reported the node as unreachable (FAIL).
     pub failing: bool,
-    /// This node alone doubts it (PFAIL).
+    /// Whether the local node cannot reach the node, without confirmation by a majority (PFAIL).
     pub suspected: bool,
 }
 
 impl ViewNode {
-    /// A primary about which nothing but the name and the address is known.
+    /// Creates a healthy primary with the default bus port, and no TLS port or host name.
     #[must_use]
     pub fn new(id: NodeId, ip: impl Into<String>, port: u16) -> Self {
         Self {
@@ -81,7 +81,8 @@ impl ViewNode {
         }
     }
 
-    /// The port for a client: of its own kind, or the other one where the node has only that.
+    /// Returns the TLS port if `tls` is set, or else the plaintext port. Falls back to the other
+    /// port if the node has only that one.
     #[must_use]
     pub const fn client_port(&self, tls: bool) -> u16 {
         let (wanted, other) = if tls {
@@ -98,7 +99,7 @@ impl ViewNode {
         self.port != 0 || self.tls_port != 0
     }
 
-    /// The host for a client, as a redirection writes it.
+    /// Returns the host to use in redirections to this node.
     #[must_use]
     pub fn client_host(&self, endpoint: EndpointType) -> &str {
         match endpoint {

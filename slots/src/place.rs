@@ -1,4 +1,4 @@
-//! Where a node may be found: a name to be looked up, and ports.
+//! Unresolved node addresses: a host name with optional ports.
 
 use alloc::string::String;
 
@@ -8,20 +8,19 @@ use alloc::string::String;
 pub struct NamedPlace {
     /// A host name, or an address.
     pub host: String,
-    /// The port for clients; 0 if it is not said, and then the same as that of the node that looks.
+    /// The client port, or 0 if omitted, in which case a node assumes its own port.
     pub port: u16,
-    /// The port of the bus; 0 if it is not said. It is 10000 above the other one if only that is.
+    /// The cluster bus port. Defaults to the client port plus 10000, or 0 if both are omitted.
     pub bus_port: u16,
 }
 
-/// What the bus adds to the client port.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
 impl NamedPlace {
-    /// Reads the text of one, as `cluster-seeds` has them.
+    /// Parses one entry of `cluster-seeds`. Returns `None` if it is invalid.
     #[must_use]
-    pub fn parse(word: &[u8]) -> Option<Self> {
-        let text = core::str::from_utf8(word).ok()?;
+    pub fn parse(entry: &[u8]) -> Option<Self> {
+        let text = core::str::from_utf8(entry).ok()?;
         let (host, ports) = match text.strip_prefix('[') {
             Some(rest) => {
                 let (host, rest) = rest.split_once(']')?;
@@ -78,39 +77,39 @@ mod tests {
 
     #[test]
     fn bare_port_parses_as_local_port() {
-        for (word, explicit) in [
+        for (entry, explicit) in [
             ("7000", "127.0.0.1:7000"),
             ("7000@7001", "127.0.0.1:7000@7001"),
         ] {
             let expected = NamedPlace::parse(explicit.as_bytes()).unwrap();
-            assert_eq!(NamedPlace::parse(word.as_bytes()), Some(expected));
+            assert_eq!(NamedPlace::parse(entry.as_bytes()), Some(expected));
         }
     }
 
     #[test]
     fn bare_number_as_host_is_rejected() {
-        for word in ["0", "70000", "7000:7000"] {
-            assert_eq!(NamedPlace::parse(word.as_bytes()), None, "{word}");
+        for entry in ["0", "70000", "7000:7000"] {
+            assert_eq!(NamedPlace::parse(entry.as_bytes()), None, "{entry}");
         }
     }
 
     #[test]
-    fn a_place_is_a_host_with_or_without_ports() {
-        for (word, host, port, bus_port) in [
+    fn parse_accepts_host_with_optional_ports() {
+        for (entry, host, port, bus_port) in [
             ("db", "db", 0, 0),
             ("db.example:7000", "db.example", 7000, 17_000),
             ("10.0.0.1:7000@7001", "10.0.0.1", 7000, 7001),
             ("[::1]:7000", "::1", 7000, 17_000),
             ("[::1]", "::1", 0, 0),
         ] {
-            let place = NamedPlace::parse(word.as_bytes()).unwrap();
+            let parsed = NamedPlace::parse(entry.as_bytes()).unwrap();
             assert_eq!(
-                (place.host.as_str(), place.port, place.bus_port),
+                (parsed.host.as_str(), parsed.port, parsed.bus_port),
                 (host, port, bus_port),
-                "{word}"
+                "{entry}"
             );
         }
-        for word in [
+        for entry in [
             "",
             ":7000",
             "db:",
@@ -124,7 +123,7 @@ mod tests {
             "[::1",
             "[::1]7000",
         ] {
-            assert_eq!(NamedPlace::parse(word.as_bytes()), None, "{word}");
+            assert_eq!(NamedPlace::parse(entry.as_bytes()), None, "{entry}");
         }
     }
 }

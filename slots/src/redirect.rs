@@ -1,53 +1,53 @@
-//! The client's side of a redirection: reading MOVED and ASK errors.
+//! Client-side parsing of MOVED and ASK errors.
 //!
-//! After MOVED a client changes its map ([`SlotMap::patch`](crate::SlotMap::patch)) and sends the command
-//! again to the new node. After ASK it leaves the map alone, sends ASKING and the command to the named node,
-//! and the next command for that slot goes to the old place again.
+//! After MOVED, a client updates its map ([`SlotMap::patch`](crate::SlotMap::patch)) and resends
+//! the command to the new node. After ASK, it sends ASKING and the command to the named node but
+//! does not update the map, so later commands for that slot still go to the original node.
 
 use crate::address::{Address, Host};
 use crate::slot::Slot;
 
-/// A redirection, read from an error reply.
+/// A redirection parsed from an error reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Redirect {
-    /// Whether the whole slot went there or just this request should.
+    /// Whether the redirection applies to the slot permanently or only to this request.
     pub kind: RedirectKind,
     /// The slot of the request.
     pub slot: Slot,
-    /// The host to go to.
+    /// The host of the target node.
     pub host: Host,
-    /// The port to go to.
+    /// The port of the target node.
     pub port: u16,
 }
 
 /// The two redirections of Redis Cluster.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub enum RedirectKind {
-    /// The slot belongs to that node from now on.
+    /// The target node now owns the slot.
     Moved,
-    /// Only this request, after ASKING.
+    /// Only this request should go to the target node, preceded by ASKING.
     Ask,
 }
 
 impl Redirect {
-    /// Reads the text of an error reply, with or without its dash. `None` if it is not a redirection, or one
-    /// that names no slot or port.
+    /// Parses an error reply, with or without its leading dash. Returns `None` if the error is not
+    /// a redirection or has an invalid slot or port.
     #[must_use]
     pub fn parse(error: &[u8]) -> Option<Self> {
         let error = core::str::from_utf8(error).ok()?;
-        let mut words = error
+        let mut tokens = error
             .strip_prefix('-')
             .unwrap_or(error)
             .trim_end()
             .split(' ');
-        let kind = match words.next()? {
+        let kind = match tokens.next()? {
             "MOVED" => RedirectKind::Moved,
             "ASK" => RedirectKind::Ask,
             _ => return None,
         };
-        let slot = Slot::new(words.next()?.parse().ok()?)?;
+        let slot = Slot::new(tokens.next()?.parse().ok()?)?;
         // An IPv6 host has colons of its own, so the port follows the last one.
-        let (host, port) = words.next()?.rsplit_once(':')?;
+        let (host, port) = tokens.next()?.rsplit_once(':')?;
         let port = port.parse().ok().filter(|&port| port != 0)?;
         Some(Self {
             kind,
@@ -57,7 +57,8 @@ impl Redirect {
         })
     }
 
-    /// The address to go to, if the answering node was reached at `connected_host`.
+    /// Returns the target address, or `None` if its host is unknown. `connected_host` is the host
+    /// of the connection that returned the error.
     #[must_use]
     pub fn address(&self, connected_host: &str) -> Option<Address> {
         Some(Address::new(self.host.resolve(connected_host)?, self.port))
@@ -78,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_of_every_form() {
+    fn parse_accepts_every_host_form() {
         use RedirectKind::{Ask, Moved};
         for (error, kind, slot, address) in [
             (

@@ -1,8 +1,8 @@
-//! Where a command runs: here, elsewhere, or nowhere now.
+//! Command routing: whether to execute a command locally, redirect it or reject it.
 //!
-//! [`route`] is a pure function of a [`ClusterView`], what kind of command it is, its keys and which of them
-//! exist here. The order of its questions is observable (a request may be wrong in several ways at once),
-//! and follows the reference servers step by step. The texts are compared byte for byte with captured ones.
+//! [`route`] is a pure function of a [`ClusterView`], the kind of command, its keys, and which keys
+//! exist locally. The checks run in the same order as in Redis, because the order is observable
+//! when several errors apply. Tests compare the error messages with captured Redis replies.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -12,33 +12,33 @@ use crate::node::{EndpointType, Role, ViewNode};
 use crate::slot::Slot;
 use crate::view::{ClusterState, ClusterView};
 
-/// What a command does to its keys, as far as routing cares.
+/// The classification of a command for routing.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum CommandKind {
-    /// Does not carry the write flag. EVAL belongs here: what its script writes is judged call by call.
+    /// A command without the write flag. Includes EVAL, whose calls are checked one by one.
     #[default]
     Read,
-    /// Carries the write flag; for EXEC: any of the queued commands does.
+    /// A command with the write flag, or an EXEC whose transaction contains such a command.
     Write,
-    /// SSUBSCRIBE, SUNSUBSCRIBE, SPUBLISH: the keys are channels, which never exist or miss.
+    /// SSUBSCRIBE, SUNSUBSCRIBE or SPUBLISH. The keys are channels, so existence is not checked.
     ShardPubSub,
 }
 
-/// A command to be routed, apart from its keys.
+/// The properties of a command and its client that affect routing, other than the keys.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct RouteRequest {
-    /// What it does to its keys.
+    /// The kind of command.
     pub kind: CommandKind,
-    /// The client said READONLY.
+    /// Whether the client has sent READONLY.
     pub readonly_client: bool,
-    /// The client said ASKING just before, or the command implies it (RESTORE-ASKING).
+    /// Whether the previous command was ASKING, or the command implies it (RESTORE-ASKING).
     pub asking: bool,
-    /// It is MIGRATE, which may always work on a slot on the move.
+    /// Whether the command is MIGRATE, which always runs locally on a migrating or importing slot.
     pub is_migrate: bool,
 }
 
 impl RouteRequest {
-    /// A request of this kind by a client without READONLY and ASKING.
+    /// Creates a request of the given kind, with all flags cleared.
     #[must_use]
     pub const fn of(kind: CommandKind) -> Self {
         Self {
@@ -50,7 +50,7 @@ impl RouteRequest {
     }
 }
 
-/// Why no node can serve a request now.
+/// The reason for a CLUSTERDOWN error.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq, thiserror::Error)]
 pub enum DownReason {
     /// No node owns the slot, or the address of the node that serves it is unknown.
@@ -59,35 +59,35 @@ pub enum DownReason {
     /// The cluster is down.
     #[error("CLUSTERDOWN The cluster is down")]
     Cluster,
-    /// The cluster is down, and this node is configured to go on with reads; this is not one.
+    /// The cluster is down and only reads are allowed (`cluster-allow-reads-when-down`).
     #[error("CLUSTERDOWN The cluster is down and only accepts read commands")]
     ReadOnly,
 }
 
-/// The decision about one request.
+/// The routing decision for one request.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Route<'v> {
-    /// Run it here.
+    /// Execute the request on this node.
     Local,
-    /// The slot belongs to another node, for good.
+    /// Reply with MOVED: another node owns the slot.
     Moved {
         /// The slot of the request.
         slot: Slot,
-        /// Its owner.
+        /// The owner of the slot.
         node: &'v ViewNode,
     },
-    /// The slot is on its way to another node, which must be asked for this one request.
+    /// Reply with ASK: the slot is migrating, and this one request must go to the target.
     Ask {
         /// The slot of the request.
         slot: Slot,
-        /// Where the slot is moving.
+        /// The target of the migration.
         node: &'v ViewNode,
     },
-    /// Some keys are here and some already moved: no node can serve them together now.
+    /// Reply with TRYAGAIN: a migration has split the keys between two nodes.
     TryAgain,
-    /// The keys live in different slots.
+    /// Reply with CROSSSLOT: the keys hash to different slots.
     CrossSlot,
-    /// No node can serve it.
+    /// Reply with CLUSTERDOWN: no node can serve the request.
     Down(DownReason),
 }
 
@@ -95,14 +95,15 @@ const TRY_AGAIN: &str = "TRYAGAIN Multiple keys request during rehashing of slot
 const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot";
 
 impl Route<'_> {
-    /// The error to answer, without the leading dash; `None` if the request runs here. `tls` says whether
-    /// the client's connection is encrypted, which decides the port it is told.
+    /// Returns the error reply without its leading dash, or `None` for a local request. `tls` is
+    /// whether the client uses TLS, and selects the port in a redirection.
     #[must_use]
     pub fn error_text(&self, endpoint: EndpointType, tls: bool) -> Option<String> {
         self.error_text_with(|node| node.client_host(endpoint), tls)
     }
 
-    /// The same for a client that reaches all nodes at one host, as through published ports.
+    /// Like [`error_text`](Self::error_text), but redirects to `host`, for a client that reaches
+    /// all nodes at one host, such as through published container ports.
     #[must_use]
     pub fn error_text_at(&self, host: &str, tls: bool) -> Option<String> {
         self.error_text_with(|_| host, tls)
@@ -126,8 +127,8 @@ impl Route<'_> {
         }
     }
 
-    /// What a script is told instead when a command inside it is not for this node. Scripts do not follow
-    /// redirections, so the texts name no node.
+    /// Returns the error for a command called from a script, or `None` for a local request. Scripts
+    /// do not follow redirections, so the message names no node.
     #[must_use]
     pub const fn script_error_text(&self) -> Option<&'static str> {
         match self {
@@ -143,8 +144,10 @@ impl Route<'_> {
     }
 }
 
-/// The slot in which all keys live, if it is the same for all and this node simply serves it: the fast way
-/// around [`route`], without allocation and without asking which keys exist. `None` means "ask `route`".
+/// The fast path of [`route`], which neither allocates nor looks up keys.
+///
+/// Returns the slot if all keys hash to it and [`ClusterView::serves_plainly`] is true for it. On
+/// `None`, the caller must use [`route`].
 #[inline]
 #[must_use]
 pub fn plain_slot<'k>(
@@ -156,8 +159,10 @@ pub fn plain_slot<'k>(
     if plain { Some(slot) } else { None }
 }
 
-/// Decides where a command with these keys runs. `present` says whether a key exists here (an expired one
-/// does not); it is asked only about slots on the move. Without keys a command runs anywhere.
+/// Decides where a command with the given keys runs. A command without keys runs locally.
+///
+/// `present` must return whether a key exists locally and has not expired. It is called only for
+/// migrating or importing slots.
 pub fn route<'v, 'k>(
     view: &'v ClusterView,
     request: &RouteRequest,
@@ -177,8 +182,8 @@ pub fn route<'v, 'k>(
     if let Some(reason) = refused_while_down(view, request.kind) {
         return Route::Down(reason);
     }
-    let on_the_move = route_on_the_move(view, request, slot, keys, present);
-    on_the_move.unwrap_or_else(|| route_settled(view, request, slot, owner))
+    let open_slot_route = route_open_slot(view, request, slot, keys, present);
+    open_slot_route.unwrap_or_else(|| route_by_owner(view, request, slot, owner))
 }
 
 fn refused_while_down(view: &ClusterView, kind: CommandKind) -> Option<DownReason> {
@@ -192,11 +197,11 @@ fn refused_while_down(view: &ClusterView, kind: CommandKind) -> Option<DownReaso
     }
 }
 
-/// Which of the request's keys exist here.
+/// A summary of which of the request's keys exist locally.
 struct Presence {
     some_present: bool,
     some_missing: bool,
-    /// More than one distinct key.
+    /// Whether the request has more than one distinct key.
     several: bool,
 }
 
@@ -225,18 +230,18 @@ impl Presence {
     }
 }
 
-/// The answer for a slot with a mark, where the mark decides.
-fn route_on_the_move<'v, 'k>(
+/// Routes a request for a migrating or importing slot. Returns `None` if ownership alone decides.
+fn route_open_slot<'v, 'k>(
     view: &'v ClusterView,
     request: &RouteRequest,
     slot: Slot,
     keys: impl Iterator<Item = &'k [u8]> + Clone,
     present: impl FnMut(&[u8]) -> bool,
 ) -> Option<Route<'v>> {
-    // A replica that learnt of its primary's migration answers ASK to those reads it would have served.
+    // A replica that knows of its primary's migration also replies ASK to reads it would serve.
     let serves = view.is_mine(slot) || serves_as_replica(view, request, slot);
     let migrating = view.migrating(slot).filter(|_| serves);
-    // An import must not make a replica take writes.
+    // An importing slot must not make a replica accept writes.
     let importing = migrating.is_none()
         && view.importing(slot).is_some()
         && (view.my_role() == Role::Primary || request.kind != CommandKind::Write);
@@ -258,8 +263,7 @@ fn route_on_the_move<'v, 'k>(
     }
 }
 
-/// The answer for a slot that stays where it is.
-fn route_settled<'v>(
+fn route_by_owner<'v>(
     view: &'v ClusterView,
     request: &RouteRequest,
     slot: Slot,
@@ -272,7 +276,7 @@ fn route_settled<'v>(
     }
 }
 
-/// Returns `redirection`, or an error that clients retry if `target` has no address to send them to.
+/// Returns `redirection`, or a retryable CLUSTERDOWN error if `target` has no address.
 const fn redirect<'v>(target: &ViewNode, redirection: Route<'v>) -> Route<'v> {
     if target.has_address() {
         redirection
@@ -290,8 +294,8 @@ fn serves_as_replica(view: &ClusterView, request: &RouteRequest, slot: Slot) -> 
     may && view.is_my_primarys(slot)
 }
 
-/// What a client that is blocked on a key of this slot must be told, because the slot or the cluster changed
-/// under it; `None` while it may go on waiting.
+/// Returns the error with which to unblock a client that is blocked on a key in `slot`, after a
+/// change of slot owner or cluster state. Returns `None` if the client can stay blocked.
 #[must_use]
 pub fn route_blocked<'v>(
     view: &'v ClusterView,

@@ -1,85 +1,92 @@
-//! Names from a time when tests could switch rules off in running nodes. Nothing does that any more: whether a rule is needed is
-//! shown by changing the code (`fuzz/mutants`). Programs that use the names still compile, and every rule holds.
+//! Obsolete switches that once let tests disable protocol rules in running nodes.
+//!
+//! All rules are now always enabled, and the mutation patches in `fuzz/mutants` show that each is
+//! needed. These types remain only for source compatibility.
 
-/// A rule of clusters. Each names the fault that it prevents.
+/// A cluster protocol rule. Each variant documents the fault that the rule prevents.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Rule {
-    /// A replica stands for election only with data that its primary gave it. Without it an empty one can win.
+    /// A replica must sync with its primary before an election. Otherwise an empty one could win.
     DataBeforeElection,
-    /// Shards that fail together ask for votes one after the other, and soon again if others had them. Without it their
-    /// votes split.
+    /// Shards that fail together stagger their elections, and retry soon after losing the votes to
+    /// another shard. Otherwise the vote splits.
     ShardsTakeTurns,
-    /// Of replicas with the same data the one with the smaller id goes first. Without it they take each other's votes.
+    /// Among equally up-to-date replicas, the smaller ID goes first. Otherwise they split the vote.
     EqualsTakeTurns,
-    /// A candidate that missed an epoch is told. Without it every vote is refused for ever.
+    /// A candidate with a stale epoch is sent an update. Otherwise it is denied votes forever.
     OutdatedCandidatesAreTold,
-    /// Replicas know which slots are on the move. Without it a failover loses what was moved.
+    /// Replicas track migrating and importing slots. Otherwise a failover loses the migrated keys.
     ReplicasKnowOpenSlots,
-    /// A slot that its owner gave up goes to the node that imports it. Without it no node serves it.
+    /// A slot that its owner released goes to the importing node. Otherwise no node serves it.
     GivenUpSlotsAreTaken,
-    /// Others are told who was forgotten. Without it they bring the node back.
+    /// CLUSTER FORGET is propagated to other nodes. Otherwise their gossip adds the node again.
     ForgettingIsTold,
-    /// MEET is repeated until it is answered. Without it nodes stay half met.
+    /// MEET is resent until acknowledged. Otherwise only one of the two nodes knows the other.
     MeetIsRepeated,
-    /// Of two primaries with one epoch, one takes another. Without it both keep a slot.
+    /// If two primaries share a config epoch, one takes a new epoch. Otherwise both keep a slot.
     EqualEpochsAreSettled,
-    /// Nodes of clusters with other names are not let in. Without it one MEET makes one cluster of two.
+    /// Nodes with a different cluster name are rejected. Otherwise one MEET merges two clusters.
     ClustersStayApart,
-    /// A known node is where it speaks from. Without it no node finds a node that has moved.
+    /// A known node's address is updated from its packets. Otherwise a node that moves is lost.
     AddressesAreLearnt,
-    /// A replica that had failed and was elected is there. Without it the next one stands against it.
+    /// A failed replica that wins an election is considered reachable. Otherwise another replica
+    /// starts an election against it.
     TheElectedIsThere,
-    /// A voter knows after a restart in which epoch it voted last. Without it it votes twice.
+    /// A voter persists the epoch of its last vote. Otherwise it could vote twice after a restart.
     VoteIsRemembered,
-    /// A vote is on disk before it is sent. Without it a crash takes it back.
+    /// A vote is saved to disk before it is sent. Otherwise a crash could erase the record of it.
     VoteIsSavedFirst,
-    /// No replica gets a vote for slots that belong to a newer owner. Without it that owner is voted out.
+    /// A vote is denied if a claimed slot has a newer owner. Otherwise that owner is displaced.
     ClaimIsChecked,
-    /// A slot goes to the claimant with the greater configEpoch only. Without it the old primary takes its slots back.
+    /// Only a greater config epoch wins a slot. Otherwise an old primary reclaims its slots.
     NewerClaimWins,
-    /// What a packet says about currentEpoch can only raise ours. Without it epochs are used twice.
+    /// A packet can only raise this node's current epoch. Otherwise epochs are reused.
     EpochOnlyGrows,
-    /// A node that closes an import takes a new configEpoch with the slot. Without it the slot goes back.
+    /// Completing an import takes a new config epoch. Otherwise the slot reverts to the source.
     ImportTakesEpoch,
-    /// A claim of the old owner that has never stopped does not take a slot back. Without it the moved keys are gone.
+    /// The old owner's uninterrupted claim cannot reclaim a slot. Otherwise migrated keys are lost.
     OldClaimIsNoNews,
-    /// A node that has lost the last slot of its shard follows the node that took it. Without it it is left alone.
+    /// A node whose shard loses its last slot replicates the new owner. Otherwise it is orphaned.
     LoserFollows,
-    /// A node that was cut off asks all peers again before it has doubts. Without it the doubts of those who were cut off from
-    /// each other become a majority when they meet again, and primaries fail that are there.
+    /// After a partition, a node pings all peers again before suspecting them. Otherwise stale
+    /// failure reports form a majority when the partition heals, and healthy primaries get FAIL.
     DoubtsBeginAnew,
-    /// Who is not elected asks again soon. Without it two candidates of one epoch cost twice the time of an election.
+    /// A candidate that loses retries soon. Otherwise a split vote doubles the election time.
     VotesAreAskedForAgain,
-    /// A node that still doubts what a majority has decided is told. Without it a replica never learns that it is needed.
+    /// FAIL is resent to nodes that report only PFAIL. Otherwise a replica may never fail over.
     VerdictsAreRepeated,
-    /// Nodes meet when an operator says so, once. Without it a node that was forgotten comes back by itself.
+    /// Nodes meet only once, on an operator's command. Otherwise a forgotten node rejoins.
     OperatorsIntroduce,
-    /// A node that copies all data anew knows only the moves that its primary tells of. Without it a slot stays open for ever.
+    /// A full resync replaces a replica's migration states. Otherwise a slot stays open forever.
     OldMovesAreForgotten,
-    /// A node that cannot be reached is dialled less and less often. Without it that is most of what is left to do when half of a
-    /// large cluster is gone.
+    /// Reconnection to an unreachable node backs off. Otherwise connection attempts dominate the
+    /// load when half of a large cluster is down.
     DialsBecomeRare,
-    /// Replicas know the shard of a primary that no node can ask. Without it newcomers see two shards, and never one.
+    /// Replicas supply the shard ID of an unreachable primary. Otherwise new nodes permanently see
+    /// two shards instead of one.
     ReplicasNameTheShard,
-    /// A slot that its owner leaves out goes to a node that claims it. Without it the old owner's next epoch keeps it from them.
+    /// A slot that its owner no longer claims goes to any claimant. Otherwise the old owner's next
+    /// epoch blocks the claim.
     WhatIsLeftOutIsFree,
-    /// What was on its way while its sender was elected says nothing about the sender any more. Without it old news make a
-    /// replica of the new primary again.
+    /// Packets sent before their sender was elected do not change its role. Otherwise a delayed
+    /// packet demotes the new primary to a replica.
     OldNewsAreOld,
-    /// A replica whose primary is gone and has nothing copies the one that has the slots of its shard. Without it it stays alone.
+    /// A replica of an unreachable primary without slots follows the new owner of its shard's
+    /// slots. Otherwise the replica is orphaned.
     StragglersReturn,
-    /// Who asks for a failover that is going on already does not begin it anew. Without it two who ask wait for each other.
+    /// A request does not restart a running failover. Otherwise two requesters block each other.
     OneFailoverAtATime,
-    /// A replica takes over as soon as its primary says that it ends. Without it every voter has to miss the primary first.
+    /// A replica takes over as soon as its primary announces a shutdown. Otherwise every voter must
+    /// first detect the failure.
     HeirsDoNotWait,
-    /// A replica that is reset is of a shard of its own. Without it two primaries are in one shard.
+    /// A replica that is reset gets a new shard ID. Otherwise one shard has two primaries.
     ResetLeavesTheShard,
-    /// A key that MIGRATE brings a second time is no obstacle. Without it a lost answer leaves the slot open.
+    /// A key that MIGRATE delivers twice is accepted. Otherwise a lost reply leaves the slot open.
     SecondArrivalsAreFine,
 }
 
-/// Which rules hold: all.
+/// The set of enabled rules, which always contains every rule.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Rules {}
 

@@ -1,15 +1,14 @@
-//! A set of slots as a bitmap: the form that travels in bus headers, and the unit in which slots are
-//! claimed, moved and dropped.
+//! A set of slots, stored as the bitmap that cluster bus headers carry.
 //!
-//! Slot `n` is bit `n % 8` (counted from the least significant) of byte `n / 8`, the order of the bus, so
-//! reading a header is a copy. The set has a fixed size and never allocates.
+//! Slot `n` is bit `n % 8` (least significant first) of byte `n / 8`. This is the wire format, so
+//! decoding is a plain copy. The set has a fixed size and never allocates.
 
 use core::iter::FusedIterator;
 use core::ops::RangeInclusive;
 
 use crate::slot::{SLOT_COUNT, Slot};
 
-/// Bytes of the bitmap: one bit for each of the 16384 slots.
+/// The size of the bitmap in bytes, with one bit for each of the 16384 slots.
 pub const SLOT_BYTES: usize = SLOT_COUNT as usize / 8;
 
 const WORD_BYTES: usize = 8;
@@ -29,39 +28,39 @@ const WORD_BYTES: usize = 8;
 pub struct SlotSet([u8; SLOT_BYTES]);
 
 impl SlotSet {
-    /// The set without slots.
+    /// Creates an empty set.
     #[must_use]
     pub const fn new() -> Self {
         Self([0; SLOT_BYTES])
     }
 
-    /// The set of all slots.
+    /// Creates a set of all slots.
     #[must_use]
     pub const fn full() -> Self {
         Self([0xff; SLOT_BYTES])
     }
 
-    /// The set that a bitmap in bus order describes. Every bitmap is a set.
+    /// Creates a set from a bitmap in the cluster bus format. Every bitmap is valid.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; SLOT_BYTES]) -> Self {
         Self(bytes)
     }
 
-    /// The bitmap in bus order.
+    /// Returns the bitmap in the cluster bus format.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; SLOT_BYTES] {
         &self.0
     }
 
-    /// Whether the slot is in the set.
+    /// Returns whether the set contains `slot`.
     #[inline]
     #[must_use]
     pub const fn contains(&self, slot: Slot) -> bool {
-        // A `Slot` is below 16384, so the byte exists.
+        // A `Slot` is below 16384, so the index is in bounds.
         self.0[slot.index() / 8] & (1 << (slot.index() % 8)) != 0
     }
 
-    /// Adds the slot; says whether it was new.
+    /// Adds `slot` and returns whether it was newly inserted.
     #[inline]
     pub const fn insert(&mut self, slot: Slot) -> bool {
         let new = !self.contains(slot);
@@ -69,22 +68,22 @@ impl SlotSet {
         new
     }
 
-    /// Takes the slot out; says whether it was there.
+    /// Removes `slot` and returns whether it was present.
     #[inline]
     pub const fn remove(&mut self, slot: Slot) -> bool {
-        let there = self.contains(slot);
+        let present = self.contains(slot);
         self.0[slot.index() / 8] &= !(1 << (slot.index() % 8));
-        there
+        present
     }
 
-    /// Adds every slot of the range (nothing, if it ends before it starts).
+    /// Adds every slot in `range`. Does nothing if the range is empty.
     pub fn insert_range(&mut self, range: RangeInclusive<Slot>) {
         let (start, end) = (range.start().index(), range.end().index());
         if end < start {
             return;
         }
         let (from_start, to_end) = (0xff << (start % 8), 0xff >> (7 - end % 8));
-        // Slots are below 16384, so the bytes exist.
+        // Slots are below 16384, so the indices are in bounds.
         let (first, last) = (start / 8, end / 8);
         if first == last {
             self.0[first] |= from_start & to_end;
@@ -95,27 +94,27 @@ impl SlotSet {
         }
     }
 
-    /// How many slots are in the set.
+    /// Returns the number of slots in the set.
     #[must_use]
     pub fn len(&self) -> usize {
-        // Most words are empty, and not every processor has an instruction to count bits.
+        // Skip zero words, which are common, because not every CPU has a popcount instruction.
         let words = self.words().filter(|word| *word != 0);
         words.map(|word| word.count_ones() as usize).sum()
     }
 
-    /// Whether the set has no slots.
+    /// Returns whether the set is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words().all(|word| word == 0)
     }
 
-    /// Whether all 16384 slots are in the set.
+    /// Returns whether the set contains all 16384 slots.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.words().all(|word| word == u64::MAX)
     }
 
-    /// The lowest slot.
+    /// Returns the lowest slot, or `None` if the set is empty.
     #[must_use]
     pub fn first(&self) -> Option<Slot> {
         self.iter().next()
@@ -126,12 +125,12 @@ impl SlotSet {
         self.combine(other, |a, b| a | b);
     }
 
-    /// Takes all slots of `other` out.
+    /// Removes all slots of `other`.
     pub fn subtract(&mut self, other: &Self) {
         self.combine(other, |a, b| a & !b);
     }
 
-    /// The slots of either set.
+    /// Returns the slots that are in either set.
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
         let mut result = self.clone();
@@ -139,7 +138,7 @@ impl SlotSet {
         result
     }
 
-    /// The slots of this set that are not in `other`.
+    /// Returns the slots of this set that are not in `other`.
     #[must_use]
     pub fn difference(&self, other: &Self) -> Self {
         let mut result = self.clone();
@@ -147,7 +146,7 @@ impl SlotSet {
         result
     }
 
-    /// The slots that are in both sets.
+    /// Returns the slots that are in both sets.
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
         let mut result = self.clone();
@@ -155,27 +154,27 @@ impl SlotSet {
         result
     }
 
-    /// Whether some slot is in both sets.
+    /// Returns whether the sets have a slot in common.
     #[must_use]
     pub fn intersects(&self, other: &Self) -> bool {
-        // Without a branch for each word.
+        // Folding instead of returning early avoids a branch per word.
         let common = self.words().zip(other.words()).map(|(a, b)| a & b);
         common.fold(0, |any, word| any | word) != 0
     }
 
-    /// Whether every slot of this set is in `other`.
+    /// Returns whether every slot of this set is in `other`.
     #[must_use]
     pub fn is_subset(&self, other: &Self) -> bool {
         self.words().zip(other.words()).all(|(a, b)| a & !b == 0)
     }
 
-    /// The slots in ascending order.
+    /// Returns an iterator over the slots in ascending order.
     #[must_use]
     pub fn iter(&self) -> SlotIter<'_> {
         SlotIter { set: self, next: 0 }
     }
 
-    /// The runs of neighbouring slots in ascending order, as CLUSTER NODES and CLUSTER SLOTS show them.
+    /// Returns the ascending ranges of consecutive slots, as in CLUSTER NODES and CLUSTER SLOTS.
     #[must_use]
     pub fn ranges(&self) -> SlotRanges<'_> {
         SlotRanges { set: self, next: 0 }
@@ -195,7 +194,7 @@ impl SlotSet {
             .map(|bytes| u64::from_le_bytes(*bytes))
     }
 
-    /// The first position at or after `from` whose bit equals `wanted`, skipping whole words that have none.
+    /// Returns the first position at or after `from` whose bit equals `wanted`, scanning by word.
     fn find(&self, from: u16, wanted: bool) -> Option<u16> {
         let chunks = self.0.as_chunks::<WORD_BYTES>().0;
         let mut base = usize::from(from) / 64;
@@ -220,7 +219,7 @@ impl Default for SlotSet {
     }
 }
 
-/// The slots of a [`SlotSet`] in ascending order.
+/// An iterator over the slots of a [`SlotSet`], in ascending order.
 #[derive(Clone, Debug)]
 pub struct SlotIter<'a> {
     set: &'a SlotSet,
@@ -239,7 +238,7 @@ impl Iterator for SlotIter<'_> {
 
 impl FusedIterator for SlotIter<'_> {}
 
-/// The runs of neighbouring slots of a [`SlotSet`] in ascending order.
+/// An iterator over the ranges of consecutive slots in a [`SlotSet`], in ascending order.
 #[derive(Clone, Debug)]
 pub struct SlotRanges<'a> {
     set: &'a SlotSet,

@@ -1,4 +1,4 @@
-//! The text forms of slots: `5`, `0-5460`, `0-5460 7000`, as CLUSTER NODES and nodes.conf write them.
+//! The text format of slot ranges in CLUSTER NODES and nodes.conf: `5`, `0-5460` or `0-5460 7000`.
 
 use core::fmt;
 use core::ops::RangeInclusive;
@@ -7,10 +7,10 @@ use core::str::FromStr;
 use crate::set::SlotSet;
 use crate::slot::Slot;
 
-/// Why a text is not a list of slots.
+/// An error from parsing a list of slots.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ParseSlotsError {
-    /// A part is neither a number nor two numbers joined by `-`.
+    /// An entry is neither a number nor two numbers joined by `-`.
     #[error("not a slot number or a range of them")]
     NotANumber,
     /// A number is 16384 or more.
@@ -21,10 +21,10 @@ pub enum ParseSlotsError {
     Backwards,
 }
 
-/// Reads one `5` or `0-5460`, as nodes.conf and CLUSTER NODES write it.
+/// Parses one slot (`5`) or range (`0-5460`), as written in nodes.conf and CLUSTER NODES.
 ///
 /// # Errors
-/// [`ParseSlotsError`] if it is neither.
+/// Returns [`ParseSlotsError`] if the text is malformed, out of range or a reversed range.
 pub fn parse_range(text: &str) -> Result<RangeInclusive<Slot>, ParseSlotsError> {
     let (start, end) = text.split_once('-').unwrap_or((text, text));
     let (start, end) = (parse_slot(start)?, parse_slot(end)?);
@@ -35,7 +35,7 @@ pub fn parse_range(text: &str) -> Result<RangeInclusive<Slot>, ParseSlotsError> 
     }
 }
 
-/// Only digits: the standard parser would also take a plus sign.
+/// Parses a slot number. Unlike `str::parse`, rejects a leading plus sign.
 fn parse_slot(text: &str) -> Result<Slot, ParseSlotsError> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
         return Err(ParseSlotsError::NotANumber);
@@ -49,7 +49,7 @@ fn parse_slot(text: &str) -> Result<Slot, ParseSlotsError> {
 impl FromStr for SlotSet {
     type Err = ParseSlotsError;
 
-    /// Reads ranges separated by blanks or commas; overlapping ranges are fine.
+    /// Parses ranges separated by spaces or commas. Ranges may overlap.
     fn from_str(text: &str) -> Result<Self, ParseSlotsError> {
         let parts = text.split([' ', ',']).filter(|part| !part.is_empty());
         parts.map(parse_range).collect()
@@ -57,7 +57,7 @@ impl FromStr for SlotSet {
 }
 
 impl fmt::Display for SlotSet {
-    /// Writes ranges separated by blanks: `0-5460 7000`.
+    /// Writes ranges separated by spaces, such as `0-5460 7000`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (position, range) in self.ranges().enumerate() {
             if position > 0 {

@@ -1,14 +1,14 @@
-//! A slot, and which slot a key lives in.
+//! Hash slots, and the mapping from keys to slots.
 
 use core::fmt;
 
 use crc::{CRC_16_XMODEM, Crc, Table};
 
-/// How many hash slots a cluster has.
+/// The number of hash slots in a cluster.
 pub const SLOT_COUNT: u16 = 16384;
 
-/// One of the 16384 hash slots. [`Slot::new`] and [`Slot::of_key`] are the only ways in, so an existing
-/// `Slot` is always in range.
+/// One of the 16384 hash slots. Constructors such as [`Slot::new`] and [`Slot::of_key`] guarantee
+/// that a `Slot` is always in range.
 ///
 /// ```
 /// use shoal_slots::Slot;
@@ -21,7 +21,7 @@ pub const SLOT_COUNT: u16 = 16384;
 pub struct Slot(u16);
 
 impl Slot {
-    /// The slot with this number, if it is below 16384.
+    /// Returns the slot with this number, or `None` if the number is 16384 or more.
     #[must_use]
     pub const fn new(number: u16) -> Option<Self> {
         if number < SLOT_COUNT {
@@ -31,15 +31,15 @@ impl Slot {
         }
     }
 
-    /// The slot of a key: CRC16 (XMODEM) of the key or of its hash tag, modulo 16384.
+    /// Returns the slot of a key: the CRC16 (XMODEM) of the key or its hash tag, modulo 16384.
     #[inline]
     #[must_use]
     pub fn of_key(key: &[u8]) -> Self {
         Self(crc16(hash_tag(key)) & (SLOT_COUNT - 1))
     }
 
-    /// The slot of all keys that fit a glob pattern: it has a hash tag before anything that stands for something else, or nothing
-    /// of that kind.
+    /// Returns the slot shared by all keys that match a glob pattern. Returns `None` unless the
+    /// pattern is a literal or has a complete hash tag before its first special character.
     ///
     /// ```
     /// use shoal_slots::Slot;
@@ -55,21 +55,21 @@ impl Slot {
         (special.is_none() || has_tag).then(|| Self::of_key(plain))
     }
 
-    /// The number of the slot, 0 to 16383.
+    /// Returns the slot number, from 0 to 16383.
     #[inline]
     #[must_use]
     pub const fn get(self) -> u16 {
         self.0
     }
 
-    /// The number of the slot, as an index.
+    /// Returns the slot number as a `usize`, for indexing.
     #[inline]
     #[must_use]
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 
-    /// All slots in ascending order.
+    /// Returns an iterator over all slots in ascending order.
     pub fn all() -> impl DoubleEndedIterator<Item = Self> + ExactSizeIterator {
         (0..SLOT_COUNT).map(Self)
     }
@@ -87,13 +87,13 @@ impl fmt::Debug for Slot {
     }
 }
 
-/// From this length on, sixteen bytes at a time are faster than one.
+/// Minimum input length in bytes at which slice-by-16 CRC is faster than the bytewise algorithm.
 const SLICING_MIN: usize = 16;
 
 static SLICING: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 
-/// CRC16 (XMODEM). Of the two crates each is the faster one for its lengths: for a key of 16 bytes slicing takes a
-/// third of the time, for one of 8 twice as long.
+/// Computes CRC16 (XMODEM) with the faster implementation for the input length. Slice-by-16 takes a
+/// third of the bytewise time for a 16-byte key, but twice the time for an 8-byte key.
 #[inline]
 fn crc16(bytes: &[u8]) -> u16 {
     if bytes.len() < SLICING_MIN {
@@ -103,8 +103,8 @@ fn crc16(bytes: &[u8]) -> u16 {
     }
 }
 
-/// The part of a key that is hashed: what stands between the first `{` and the first `}` after it, if
-/// that is not empty; otherwise the whole key.
+/// Returns the part of a key that is hashed: the bytes between the first `{` and the next `}` if
+/// there are any, or else the whole key.
 #[inline]
 #[must_use]
 pub fn hash_tag(key: &[u8]) -> &[u8] {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn short_and_long_keys_are_hashed_alike() {
+    fn crc16_implementations_agree_for_all_lengths() {
         let bytes: alloc::vec::Vec<u8> = (0..200_u8).map(|n| n.wrapping_mul(37)).collect();
         for len in 0..bytes.len() {
             let expected = crc16::State::<crc16::XMODEM>::calculate(&bytes[..len]);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_tell_their_slot() {
+    fn of_pattern_requires_literal_or_leading_hash_tag() {
         for (pattern, key) in [
             ("x", Some("x")),
             ("{a}*", Some("a")),

@@ -1,7 +1,7 @@
-//! Who owns each slot, and which slots are on the move: the flat table that a [`ClusterView`] carries.
+//! The table of slot owners and migration states in a [`ClusterView`].
 //!
-//! Owners are small indices into the view's list of nodes, so the table is 32 KiB whatever the cluster's
-//! size, and looking up an owner is one load.
+//! Owners are 16-bit indices into the view's node list, so the table takes 32 KiB for any cluster
+//! size and a lookup is one memory load.
 //!
 //! [`ClusterView`]: crate::ClusterView
 
@@ -13,29 +13,29 @@ use core::ops::RangeInclusive;
 use crate::set::{SLOT_BYTES, SlotSet};
 use crate::slot::{SLOT_COUNT, Slot};
 
-/// The place of a node in a view's list of nodes. Only meaningful together with that view.
+/// An index into a view's node list. It is valid only for that view.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct NodeIndex(u16);
 
-/// Stands for "no node" inside the table, so that an owner takes two bytes.
+/// The sentinel for an unassigned slot, which keeps each entry at two bytes.
 const UNOWNED: u16 = u16::MAX;
 
 impl NodeIndex {
     /// The first node of the list.
     pub const FIRST: Self = Self(0);
 
-    /// The node at this place. `None` from 65535 on, which no cluster of 16384 slots gets near.
+    /// Creates a node index. Returns `None` for 65535 and above, far beyond any real cluster size.
     #[must_use]
-    pub const fn new(place: usize) -> Option<Self> {
+    pub const fn new(index: usize) -> Option<Self> {
         // The comparison makes the cast exact.
-        if place < UNOWNED as usize {
-            Some(Self(place as u16))
+        if index < UNOWNED as usize {
+            Some(Self(index as u16))
         } else {
             None
         }
     }
 
-    /// The place, for indexing the list of nodes.
+    /// Returns the index as a `usize`.
     #[inline]
     #[must_use]
     pub const fn get(self) -> usize {
@@ -43,7 +43,7 @@ impl NodeIndex {
     }
 }
 
-/// The owner of each slot, and the marks of slots on the move.
+/// The owner of each slot, and the migrating and importing states.
 #[derive(Clone, Eq, PartialEq)]
 pub struct SlotTable {
     owners: Box<[u16; SLOT_COUNT as usize]>,
@@ -52,7 +52,7 @@ pub struct SlotTable {
 }
 
 impl SlotTable {
-    /// A table in which no node owns anything.
+    /// Creates a table with all slots unassigned.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -62,11 +62,11 @@ impl SlotTable {
         }
     }
 
-    /// Who owns the slot.
+    /// Returns the owner of `slot`, or `None` if the slot is unassigned.
     #[inline]
     #[must_use]
     pub fn owner(&self, slot: Slot) -> Option<NodeIndex> {
-        // A `Slot` is below 16384, so the place exists.
+        // A `Slot` is below 16384, so the index is in bounds.
         let owner = self.owners[slot.index()];
         if owner == UNOWNED {
             None
@@ -75,8 +75,8 @@ impl SlotTable {
         }
     }
 
-    /// Sets the marks of all slots on the move at once: those that leave, and those that come. For thousands of them this is
-    /// much faster than one after the other.
+    /// Replaces all migrating and importing states. For thousands of slots, this is much faster
+    /// than setting each state separately.
     pub fn set_marks(
         &mut self,
         migrating: impl IntoIterator<Item = (Slot, NodeIndex)>,
@@ -86,35 +86,35 @@ impl SlotTable {
         self.importing = importing.into_iter().collect();
     }
 
-    /// Gives the slot to a node, or to no node.
+    /// Sets or clears the owner of `slot`.
     pub fn set_owner(&mut self, slot: Slot, owner: Option<NodeIndex>) {
         self.owners[slot.index()] = owner.map_or(UNOWNED, |node| node.0);
     }
 
-    /// Gives each slot to a node or to no node, in the order of slots. Those behind the last one stay as they are.
+    /// Sets the owners of consecutive slots from slot 0. Slots beyond `owners` are unchanged.
     pub fn set_owners(&mut self, owners: impl IntoIterator<Item = Option<NodeIndex>>) {
         for (entry, owner) in self.owners.iter_mut().zip(owners) {
             *entry = owner.map_or(UNOWNED, |node| node.0);
         }
     }
 
-    /// Gives a run of slots to a node.
+    /// Assigns a range of slots to `owner`.
     pub fn assign_range(&mut self, slots: RangeInclusive<Slot>, owner: NodeIndex) {
         let range = slots.start().index()..=slots.end().index();
         self.owners.get_mut(range).unwrap_or_default().fill(owner.0);
     }
 
-    /// Gives all these slots to a node.
+    /// Assigns a set of slots to `owner`.
     pub fn assign(&mut self, slots: &SlotSet, owner: NodeIndex) {
-        // A view is made for each slot that moves, so the common bytes (none and all) do not look at bits.
+        // A view is rebuilt for each migrated slot, so special-case the common bytes 0 and 0xff.
         let (eights, _) = self.owners.as_chunks_mut::<8>();
         for (eight, &bits) in eights.iter_mut().zip(slots.as_bytes()) {
             match bits {
                 0 => {}
                 0xff => *eight = [owner.0; 8],
                 _ => {
-                    for (place, entry) in eight.iter_mut().enumerate() {
-                        if bits & (1 << place) != 0 {
+                    for (index, entry) in eight.iter_mut().enumerate() {
+                        if bits & (1 << index) != 0 {
                             *entry = owner.0;
                         }
                     }
@@ -123,13 +123,13 @@ impl SlotTable {
         }
     }
 
-    /// All slots of a node.
+    /// Returns the slots that `owner` owns.
     #[must_use]
     pub fn slots_of(&self, owner: NodeIndex) -> SlotSet {
         let mut bytes = [0; SLOT_BYTES];
         let (blocks, _) = self.owners.as_chunks::<64>();
         for (bytes, block) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(blocks) {
-            // Slots are given out in runs, and to count is much quicker than to gather bits.
+            // Most blocks are all or nothing, and counting is much faster than collecting bits.
             let is_owned = |entry: &u16| *entry == owner.0;
             let count: u16 = block.iter().map(|entry| u16::from(is_owned(entry))).sum();
             let bits = match count {
@@ -142,19 +142,23 @@ impl SlotTable {
         SlotSet::from_bytes(bytes)
     }
 
-    /// Owners whose place is not below `nodes` become no node.
+    /// Unassigns the slots whose owner index is `nodes` or greater.
     pub(crate) fn drop_owners_from(&mut self, nodes: usize) {
         let nodes = u16::try_from(nodes).unwrap_or(UNOWNED);
-        let strange = |owner: u16| (nodes..UNOWNED).contains(&owner);
-        // Nearly always there are none, and looking without writing takes the processor a microsecond.
-        if self.owners.iter().fold(false, |any, &o| any | strange(o)) {
-            for owner in self.owners.iter_mut().filter(|owner| strange(**owner)) {
+        let is_invalid = |owner: u16| (nodes..UNOWNED).contains(&owner);
+        // Invalid owners are rare, so check first with a read-only scan that takes a microsecond.
+        if self
+            .owners
+            .iter()
+            .fold(false, |any, &o| any | is_invalid(o))
+        {
+            for owner in self.owners.iter_mut().filter(|owner| is_invalid(**owner)) {
                 *owner = UNOWNED;
             }
         }
     }
 
-    /// How many slots have an owner.
+    /// Returns the number of slots that have an owner.
     #[must_use]
     pub fn assigned(&self) -> usize {
         self.owners
@@ -163,8 +167,8 @@ impl SlotTable {
             .count()
     }
 
-    /// The runs of neighbouring slots with the same owner, ascending; slots of no node are left out. This is
-    /// the order of CLUSTER SLOTS.
+    /// Returns the ranges of consecutive slots with the same owner, in ascending order as in
+    /// CLUSTER SLOTS. Unassigned slots are omitted.
     pub fn ranges(&self) -> impl Iterator<Item = (RangeInclusive<Slot>, NodeIndex)> + '_ {
         let mut slots = Slot::all().peekable();
         core::iter::from_fn(move || {
@@ -178,43 +182,43 @@ impl SlotTable {
         })
     }
 
-    /// Where the slot is being moved to (`CLUSTER SETSLOT … MIGRATING`).
+    /// Returns the node to which `slot` is migrating (`CLUSTER SETSLOT … MIGRATING`).
     #[must_use]
     pub fn migrating(&self, slot: Slot) -> Option<NodeIndex> {
         self.migrating.get(&slot).copied()
     }
 
-    /// Where the slot is being moved from (`CLUSTER SETSLOT … IMPORTING`).
+    /// Returns the node from which `slot` is being imported (`CLUSTER SETSLOT … IMPORTING`).
     #[must_use]
     pub fn importing(&self, slot: Slot) -> Option<NodeIndex> {
         self.importing.get(&slot).copied()
     }
 
-    /// Sets or takes away the mark that the slot is moving to a node.
+    /// Sets or clears the migrating state of `slot`.
     pub fn set_migrating(&mut self, slot: Slot, target: Option<NodeIndex>) {
-        set_mark(&mut self.migrating, slot, target);
+        set_state(&mut self.migrating, slot, target);
     }
 
-    /// Sets or takes away the mark that the slot is coming from a node.
+    /// Sets or clears the importing state of `slot`.
     pub fn set_importing(&mut self, slot: Slot, source: Option<NodeIndex>) {
-        set_mark(&mut self.importing, slot, source);
+        set_state(&mut self.importing, slot, source);
     }
 
-    /// The slots moving away and their targets, ascending.
+    /// Returns the migrating slots and their targets, in ascending order.
     pub fn migrations(&self) -> impl Iterator<Item = (Slot, NodeIndex)> + '_ {
         self.migrating.iter().map(|(&slot, &node)| (slot, node))
     }
 
-    /// The slots coming in and their sources, ascending.
+    /// Returns the importing slots and their sources, in ascending order.
     pub fn imports(&self) -> impl Iterator<Item = (Slot, NodeIndex)> + '_ {
         self.importing.iter().map(|(&slot, &node)| (slot, node))
     }
 }
 
-fn set_mark(marks: &mut BTreeMap<Slot, NodeIndex>, slot: Slot, node: Option<NodeIndex>) {
+fn set_state(states: &mut BTreeMap<Slot, NodeIndex>, slot: Slot, node: Option<NodeIndex>) {
     match node {
-        Some(node) => marks.insert(slot, node),
-        None => marks.remove(&slot),
+        Some(node) => states.insert(slot, node),
+        None => states.remove(&slot),
     };
 }
 
@@ -242,7 +246,7 @@ mod tests {
     use alloc::vec::Vec;
 
     #[test]
-    fn ranges_join_neighbours_of_one_owner_only() {
+    fn ranges_merge_only_adjacent_slots_with_same_owner() {
         let (a, b) = (NodeIndex(0), NodeIndex(1));
         let mut table = SlotTable::new();
         for (text, node) in [("0-9 11", a), ("10 12-13 16383", b)] {
@@ -270,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_come_and_go() {
+    fn migrating_and_importing_states_can_be_set_and_cleared() {
         let slot = Slot::new(7).unwrap();
         let mut table = SlotTable::new();
         table.set_migrating(slot, Some(NodeIndex(3)));
@@ -286,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sentinel_is_no_index() {
+    fn node_index_rejects_sentinel_value() {
         assert_eq!(NodeIndex::new(65535), None);
         assert_eq!(NodeIndex::new(65534).map(NodeIndex::get), Some(65534));
     }

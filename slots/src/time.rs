@@ -1,8 +1,8 @@
-//! Time as a value: pure crates are told what time it is and never ask.
+//! Time values. Sans-IO crates receive the time as an argument and never read a clock.
 //!
-//! Two clocks exist, and their types keep them apart. [`Instant`] is monotonic and serves deadlines;
-//! its origin is whatever the driver picks (process start, the start of a simulation). [`UnixMillis`]
-//! is the wall clock, for what other machines see: key expiry, nodes.conf, gossip entries.
+//! Each clock has its own type. [`Instant`] is monotonic and is used for deadlines; the driver
+//! picks its origin, such as the start of the process or simulation. [`UnixMillis`] is wall-clock
+//! time, for values that other machines see: key expiry, nodes.conf and gossip entries.
 
 use core::ops::{Add, AddAssign, Sub};
 use core::time::Duration;
@@ -22,22 +22,22 @@ use core::time::Duration;
 pub struct Instant(u64);
 
 impl Instant {
-    /// The driver's origin.
+    /// The zero point of the driver's clock.
     pub const ORIGIN: Self = Self(0);
 
-    /// The instant `micros` microseconds after the origin.
+    /// Returns the instant `micros` microseconds after the origin.
     #[must_use]
     pub const fn from_micros(micros: u64) -> Self {
         Self(micros)
     }
 
-    /// Microseconds since the origin.
+    /// Returns the number of microseconds since the origin.
     #[must_use]
     pub const fn as_micros(self) -> u64 {
         self.0
     }
 
-    /// How long ago `earlier` was; zero if it lies in the future.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later than `self`.
     #[must_use]
     pub const fn since(self, earlier: Self) -> Duration {
         Duration::from_micros(self.0.saturating_sub(earlier.0))
@@ -47,7 +47,7 @@ impl Instant {
 impl Add<Duration> for Instant {
     type Output = Self;
 
-    /// Saturates: an overflowing deadline is one that never comes.
+    /// Saturates on overflow, so that such a deadline never expires.
     fn add(self, rhs: Duration) -> Self {
         Self(
             self.0
@@ -70,12 +70,12 @@ impl Sub for Instant {
     }
 }
 
-/// Wall-clock time in milliseconds since the Unix epoch (may be negative: `EXPIREAT` accepts the past).
+/// Wall-clock time in milliseconds since the Unix epoch. May be negative, as `EXPIREAT` allows.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct UnixMillis(pub i64);
 
 impl UnixMillis {
-    /// Whole seconds since the Unix epoch, rounded down.
+    /// Returns the seconds since the Unix epoch, rounded down.
     #[must_use]
     pub const fn secs(self) -> i64 {
         self.0.div_euclid(1000)
@@ -93,17 +93,17 @@ impl Add<Duration> for UnixMillis {
     }
 }
 
-/// Both clocks, read together once per turn of the driver's loop and passed down.
+/// A reading of both clocks, which the driver takes once per event-loop iteration.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Now {
-    /// The monotonic clock: deadlines and ages.
+    /// The monotonic time, for deadlines and elapsed times.
     pub instant: Instant,
     /// The wall clock, in microseconds since the Unix epoch.
     pub unix_micros: u64,
 }
 
 impl Now {
-    /// The wall clock in milliseconds.
+    /// Returns the wall-clock time in milliseconds.
     #[must_use]
     pub const fn unix(self) -> UnixMillis {
         UnixMillis((self.unix_micros / 1000) as i64)

@@ -1,8 +1,8 @@
-//! What the data plane knows of the cluster: an immutable picture that the control plane builds and swaps
-//! whole, so that every command sees one consistent state without a lock.
+//! An immutable snapshot of the cluster state for the data plane. The control plane replaces the
+//! whole snapshot, so every command sees a consistent state without locking.
 //!
-//! The hot question ("is this slot simply mine?") is answered by one bit, computed when the view is built;
-//! everything that needs thought ([`route`](crate::route)) is asked only when that bit is not set.
+//! A precomputed bit per slot records whether this node serves the slot unconditionally. The full
+//! [`route`](crate::route) logic runs only if that bit is clear.
 
 use alloc::vec::Vec;
 
@@ -13,12 +13,12 @@ use crate::set::SlotSet;
 use crate::slot::Slot;
 use crate::table::{NodeIndex, SlotTable};
 
-/// Whether this node believes that the cluster can serve (`cluster_state`).
+/// Whether this node considers the cluster able to serve requests (`cluster_state`).
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum ClusterState {
-    /// Enough slots and primaries are there.
+    /// The cluster is up: enough slots are covered and enough primaries are reachable.
     Ok,
-    /// Slots are uncovered or the majority is out of reach. A new node starts here.
+    /// Slots are uncovered or a majority of primaries is unreachable. This is the initial state.
     #[default]
     Fail,
 }
@@ -26,18 +26,18 @@ pub enum ClusterState {
 /// The options that decide how commands are routed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct RouteOptions {
-    /// `cluster-allow-reads-when-down`: serve reads of own slots while the cluster is down.
+    /// Whether to serve reads while the cluster is down (`cluster-allow-reads-when-down`).
     pub allow_reads_when_down: bool,
-    /// `cluster-allow-pubsubshard-when-down`: the same for sharded pub/sub.
+    /// Whether to serve sharded Pub/Sub while the cluster is down
+    /// (`cluster-allow-pubsubshard-when-down`).
     pub allow_pubsubshard_when_down: bool,
-    /// `cluster-require-full-coverage`. Already part of the view's state; here for those who show it.
+    /// `cluster-require-full-coverage`, for display only. The cluster state already reflects it.
     pub require_full_coverage: bool,
-    /// `cluster-preferred-endpoint-type`.
+    /// The kind of host used in redirections (`cluster-preferred-endpoint-type`).
     pub endpoint: EndpointType,
 }
 
 impl Default for RouteOptions {
-    /// The reference servers' defaults.
     fn default() -> Self {
         Self {
             allow_reads_when_down: false,
@@ -48,7 +48,7 @@ impl Default for RouteOptions {
     }
 }
 
-/// The cluster as one node sees it at one moment. Built with [`ClusterView::builder`].
+/// One node's snapshot of the cluster state. Built with [`ClusterView::builder`].
 ///
 /// ```
 /// use shoal_slots::{ClusterState, ClusterView, NodeId, Slot, SlotSet, ViewNode};
@@ -71,60 +71,60 @@ pub struct ClusterView {
     pub(crate) table: SlotTable,
     pub(crate) state: ClusterState,
     pub(crate) options: RouteOptions,
-    /// Slots whose commands run here without further questions.
+    /// Slots whose commands run locally without further routing checks.
     pub(crate) plain: SlotSet,
-    /// Slots whose reads run here without further questions, if the client said READONLY.
+    /// Slots whose reads run locally without further routing checks, for READONLY clients.
     pub(crate) plain_reads: SlotSet,
 }
 
 impl ClusterView {
-    /// Starts a view with this node in it, at [`ViewBuilder::myself`].
+    /// Returns a builder that contains the local node `me` at index [`ViewBuilder::myself`].
     #[must_use]
     pub fn builder(me: ViewNode) -> ViewBuilder {
         ViewBuilder::new(me)
     }
 
-    /// Whether any command for this slot can run here as it is: the slot is mine, is not on the move, and
-    /// the cluster is up.
+    /// Returns whether any command for `slot` can run locally without further checks: this node
+    /// owns the slot, the slot is neither migrating nor importing, and the cluster is up.
     #[inline]
     #[must_use]
     pub const fn serves_plainly(&self, slot: Slot) -> bool {
         self.plain.contains(slot)
     }
 
-    /// Whether a read of a READONLY client can run here as it is: like [`Self::serves_plainly`], or the same
-    /// for a slot of my primary.
+    /// Like [`Self::serves_plainly`], but for reads by a READONLY client, so the slots of this
+    /// node's primary also qualify.
     #[inline]
     #[must_use]
     pub const fn serves_reads_plainly(&self, slot: Slot) -> bool {
         self.plain_reads.contains(slot)
     }
 
-    /// This node.
+    /// Returns this node.
     #[must_use]
     pub const fn me(&self) -> &ViewNode {
         &self.me
     }
 
-    /// This node's place in [`Self::nodes`].
+    /// Returns this node's index in [`Self::nodes`].
     #[must_use]
     pub const fn myself(&self) -> NodeIndex {
         self.myself
     }
 
-    /// This node's role.
+    /// Returns this node's role.
     #[must_use]
     pub const fn my_role(&self) -> Role {
         self.me.role
     }
 
-    /// The primary this node copies, if it is a replica and knows it.
+    /// Returns this node's primary, if this node is a replica and the primary is known.
     #[must_use]
     pub fn my_primary(&self) -> Option<&ViewNode> {
         self.node(self.my_primary_index()?)
     }
 
-    /// The place of the primary this node copies.
+    /// Returns the index of this node's primary, if this node is a replica of a known primary.
     #[must_use]
     pub fn my_primary_index(&self) -> Option<NodeIndex> {
         if self.me.role == Role::Replica {
@@ -134,77 +134,77 @@ impl ClusterView {
         }
     }
 
-    /// All nodes, this one included.
+    /// Returns all nodes, including this one.
     #[must_use]
     pub fn nodes(&self) -> &[ViewNode] {
         &self.nodes
     }
 
-    /// The node at a place.
+    /// Returns the node at `index`.
     #[must_use]
     pub fn node(&self, index: NodeIndex) -> Option<&ViewNode> {
         self.nodes.get(index.get())
     }
 
-    /// The node with this name and its place.
+    /// Returns the index and description of the node with the given ID.
     #[must_use]
     pub fn find(&self, id: &NodeId) -> Option<(NodeIndex, &ViewNode)> {
-        let place = self.nodes.iter().position(|node| node.id == *id)?;
-        Some((NodeIndex::new(place)?, self.nodes.get(place)?))
+        let index = self.nodes.iter().position(|node| node.id == *id)?;
+        Some((NodeIndex::new(index)?, self.nodes.get(index)?))
     }
 
-    /// The replicas of a node, in the order of [`Self::nodes`].
+    /// Returns the replicas of `primary`, in the order of [`Self::nodes`].
     pub fn replicas_of(&self, primary: NodeIndex) -> impl Iterator<Item = &ViewNode> {
         self.nodes
             .iter()
             .filter(move |node| node.role == Role::Replica && node.primary == Some(primary))
     }
 
-    /// Owners and marks of all slots.
+    /// Returns the table of slot owners and migration states.
     #[must_use]
     pub const fn table(&self) -> &SlotTable {
         &self.table
     }
 
-    /// Whether the cluster serves.
+    /// Returns whether the cluster is up or down.
     #[must_use]
     pub const fn state(&self) -> ClusterState {
         self.state
     }
 
-    /// How commands are routed.
+    /// Returns the routing options.
     #[must_use]
     pub const fn options(&self) -> &RouteOptions {
         &self.options
     }
 
-    /// Whether this node owns the slot.
+    /// Returns whether this node owns `slot`.
     #[must_use]
     pub fn is_mine(&self, slot: Slot) -> bool {
         self.table.owner(slot) == Some(self.myself)
     }
 
-    /// Whether the slot belongs to the primary this node copies.
+    /// Returns whether this node is a replica of the owner of `slot`.
     #[must_use]
     pub fn is_my_primarys(&self, slot: Slot) -> bool {
         let primary = self.my_primary_index();
         primary.is_some() && self.table.owner(slot) == primary
     }
 
-    /// The slots of this node's shard: its own, or its primary's.
+    /// Returns the slots of this node's shard: its own, or its primary's if it is a replica.
     #[must_use]
     pub fn my_slots(&self) -> SlotSet {
         self.table
             .slots_of(self.my_primary_index().unwrap_or(self.myself))
     }
 
-    /// The owner of the slot.
+    /// Returns the owner of `slot`, or `None` if the slot is unassigned.
     #[must_use]
     pub fn owner(&self, slot: Slot) -> Option<&ViewNode> {
         self.node(self.table.owner(slot)?)
     }
 
-    /// Whether all these slots have the same owner, and none of them is on the move.
+    /// Returns whether all `slots` have the same owner and none is migrating or importing.
     #[must_use]
     pub fn are_together(&self, slots: impl Iterator<Item = Slot>) -> bool {
         let moves = |slot| {
@@ -217,13 +217,13 @@ impl ClusterView {
         first.is_some() && owners.all(|owner| owner == first)
     }
 
-    /// Where the slot is being moved to.
+    /// Returns the node to which `slot` is migrating.
     #[must_use]
     pub fn migrating(&self, slot: Slot) -> Option<&ViewNode> {
         self.node(self.table.migrating(slot)?)
     }
 
-    /// Where the slot is being moved from.
+    /// Returns the node from which `slot` is being imported.
     #[must_use]
     pub fn importing(&self, slot: Slot) -> Option<&ViewNode> {
         self.node(self.table.importing(slot)?)

@@ -1,4 +1,4 @@
-//! The client's side: captured topology replies, and a map that follows redirections.
+//! Client-side tests: parsing captured topology replies, and updating a slot map from redirections.
 #![cfg(feature = "client")]
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -9,7 +9,7 @@ fn slot(number: u16) -> Slot {
     Slot::new(number).unwrap()
 }
 
-/// What the map says, as `from-to port` lines.
+/// Formats the map as one `from-to port` line per range.
 fn lines(map: &SlotMap) -> Vec<String> {
     map.ranges()
         .map(|(range, at)| format!("{}-{} {}", range.start(), range.end(), at.port))
@@ -30,7 +30,7 @@ mod nodes {
     }
 
     #[test]
-    fn three_primaries() {
+    fn three_primaries_cover_all_slots() {
         for text in each_server!("02-three-masters") {
             let map = SlotMap::from_topology(&parse_nodes(text).unwrap(), "127.0.0.1", false);
             assert_eq!(
@@ -42,7 +42,7 @@ mod nodes {
     }
 
     #[test]
-    fn marks_of_slots_on_the_move_change_nothing() {
+    fn migration_states_do_not_affect_slot_map() {
         for text in each_server!("05-migrating-source") {
             let map = SlotMap::from_topology(&parse_nodes(text).unwrap(), "127.0.0.1", false);
             let expected = [
@@ -59,7 +59,7 @@ mod nodes {
     }
 
     #[test]
-    fn host_names_and_flags() {
+    fn host_names_and_nofailover_flag_are_parsed() {
         for text in each_server!("07-hostnames-and-nofailover") {
             let topology = parse_nodes(text).unwrap();
             let names: Vec<_> = topology
@@ -93,7 +93,7 @@ mod nodes {
     }
 
     #[test]
-    fn failing_nodes_say_so() {
+    fn failure_flags_set_node_health() {
         let health_of = |text: &str, port: u16| {
             let topology = parse_nodes(text).unwrap();
             let mut nodes = topology
@@ -119,7 +119,7 @@ mod nodes {
     }
 
     #[test]
-    fn a_lone_node_has_no_address_of_its_own() {
+    fn node_with_empty_host_uses_connected_host() {
         let line = "c51bc6de584804cd2c30381504acf5a425815f8c :21200@31200 myself,master - 0 0 0 connected 7\n";
         let topology = parse_nodes(line).unwrap();
         assert_eq!(
@@ -131,7 +131,7 @@ mod nodes {
     }
 
     #[test]
-    fn malformed_lines_are_named() {
+    fn malformed_line_error_has_line_number() {
         let good = "c51bc6de584804cd2c30381504acf5a425815f8c h:1@2 master - 0 0 0 connected";
         for bad in [
             "short h:1@2 master - 0 0 0 connected".to_owned(),
@@ -164,7 +164,7 @@ mod map {
     }
 
     #[test]
-    fn a_moved_to_a_replica_moves_the_whole_shard() {
+    fn moved_to_replica_updates_whole_shard() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 3)), Patch::Promoted);
         assert_eq!(lines(&map), ["0-99 3", "100-199 2"]);
@@ -173,14 +173,14 @@ mod map {
     }
 
     #[test]
-    fn a_moved_to_another_primary_moves_one_slot() {
+    fn moved_to_other_primary_updates_one_slot() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 2)), Patch::SlotMoved);
         assert_eq!(lines(&map), ["0-4 1", "5-5 2", "6-99 1", "100-199 2"]);
     }
 
     #[test]
-    fn a_moved_to_a_stranger_asks_for_a_refresh() {
+    fn moved_to_unknown_address_reports_new_node() {
         let mut map = two_shards();
         assert_eq!(map.patch(slot(5), Address::new("h", 9)), Patch::NewNode);
         assert_eq!(map.patch(slot(300), Address::new("h", 9)), Patch::SlotMoved);
@@ -194,7 +194,7 @@ mod map {
     }
 
     #[test]
-    fn a_liar_cannot_grow_the_map() {
+    fn moved_to_many_addresses_does_not_grow_map() {
         let mut map = two_shards();
         for port in 1000..60_000 {
             map.patch(slot(5), Address::new("liar", port));
@@ -211,7 +211,7 @@ mod replies {
     use shoal_resp::{Decoder, Frame, Limits};
     use shoal_slots::topology::{Topology, parse_shards, parse_slots};
 
-    /// The captured replies, texts holding one character per byte.
+    /// Returns the captured replies to `command`. The JSON strings hold one character per byte.
     fn captured(command: &str) -> Vec<(String, Frame)> {
         let entries: Value = serde_json::from_str(include_str!("data/topology.json")).unwrap();
         let mut replies = Vec::new();
@@ -251,7 +251,7 @@ mod replies {
             assert_eq!(map.covered(), 0, "{label}");
             return;
         }
-        // One node announces a host name; the others answer `?` and are reached at their address.
+        // Only one node announces a host name. The others report `?`, so their IP address is used.
         let host = if label.contains("hostname") {
             "node-a.example"
         } else {
@@ -275,7 +275,7 @@ mod replies {
     }
 
     #[test]
-    fn cluster_slots_of_every_server() {
+    fn captured_cluster_slots_replies_parse() {
         for (label, reply) in captured("CLUSTER SLOTS") {
             let topology = parse_slots(&reply).unwrap();
             check(&label, &topology);
@@ -292,7 +292,7 @@ mod replies {
     }
 
     #[test]
-    fn cluster_shards_of_every_server() {
+    fn captured_cluster_shards_replies_parse() {
         for (label, reply) in captured("CLUSTER SHARDS") {
             let topology = parse_shards(&reply).unwrap();
             check(&label, &topology);
@@ -310,7 +310,7 @@ mod replies {
     }
 
     #[test]
-    fn cluster_nodes_of_every_server() {
+    fn captured_cluster_nodes_replies_parse() {
         for (label, reply) in captured("CLUSTER NODES") {
             let text = std::str::from_utf8(reply.as_bytes().unwrap()).unwrap();
             let map = SlotMap::from_topology(&parse_nodes(text).unwrap(), "127.0.0.1", false);
@@ -323,14 +323,14 @@ mod replies {
     }
 
     #[test]
-    fn the_replies_of_a_connection_to_an_unnamed_node() {
+    fn null_host_in_cluster_slots_uses_connected_host() {
         let reply = decode(b"*1\r\n*3\r\n:5\r\n:6\r\n*2\r\n$-1\r\n:7000\r\n");
         let map = SlotMap::from_topology(&parse_slots(&reply).unwrap(), "here", false);
         assert_eq!(map.primary(slot(6)), Some(&Address::new("here", 7000)));
     }
 
     #[test]
-    fn a_shard_in_several_ranges_is_one_shard() {
+    fn ranges_with_same_primary_merge_into_one_shard() {
         let node = "*3\r\n$1\r\nh\r\n:1\r\n$40\r\naaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\r\n";
         let text = format!("*2\r\n*3\r\n:0\r\n:5\r\n{node}*3\r\n:8\r\n:9\r\n{node}");
         let topology = parse_slots(&decode(text.as_bytes())).unwrap();
@@ -342,7 +342,7 @@ mod replies {
     }
 
     #[test]
-    fn other_shapes_are_errors() {
+    fn malformed_replies_are_rejected() {
         for reply in [
             ":1\r\n",
             "*1\r\n:1\r\n",

@@ -1,5 +1,5 @@
-//! Replays captured dialogues with real servers in forty situations: whatever they answered about routing
-//! must come out of `route`, byte for byte. Every situation of the files must be known here.
+//! Replays sessions captured from real servers in 40 scenarios, and checks that `route` produces
+//! the same routing errors byte for byte. Every captured scenario must have a setup here.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ const REDIS_70: &str = include_str!("data/redirects/redis-7.0.15.json");
 const REDIS_72: &str = include_str!("data/redirects/redis-7.2.6.json");
 const VALKEY_80: &str = include_str!("data/redirects/valkey-8.0.1.json");
 
-/// The captured cluster: primaries A, B, C on the first three ports, D copies A.
+/// A node of the captured cluster. A, B and C are primaries on the first ports; D replicates A.
 #[derive(Clone, Copy)]
 enum Node {
     A,
@@ -22,11 +22,11 @@ enum Node {
     D,
 }
 
-/// What is known before a dialogue starts.
-struct Scene {
+/// The cluster state at the start of a captured session.
+struct Setup {
     me: Node,
     owner_of_slot_0: Option<usize>,
-    /// The keys that exist here.
+    /// The keys that exist on the local node.
     keys: &'static [&'static str],
     migrating: bool,
     importing: bool,
@@ -35,8 +35,8 @@ struct Scene {
     unassigned: Option<&'static str>,
 }
 
-fn scene(me: Node) -> Scene {
-    Scene {
+fn setup(me: Node) -> Setup {
+    Setup {
         me,
         owner_of_slot_0: None,
         keys: &["{06S}0", "{06S}1", "{06S}2", "{06S}3", "{06S}5"],
@@ -48,11 +48,11 @@ fn scene(me: Node) -> Scene {
     }
 }
 
-fn scene_of(situation: &str, is_valkey: bool) -> Scene {
-    let down = |options| Scene {
+fn setup_of(situation: &str, is_valkey: bool) -> Setup {
+    let down = |options| Setup {
         state: ClusterState::Fail,
         options,
-        ..scene(Node::A)
+        ..setup(Node::A)
     };
     let reads = RouteOptions {
         allow_reads_when_down: true,
@@ -72,62 +72,62 @@ fn scene_of(situation: &str, is_valkey: bool) -> Scene {
         | "transaction, keys of two slots of this node"
         | "WATCH of a foreign key"
         | "pubsub"
-        | "full coverage not required, failed master's slot" => scene(Node::A),
+        | "full coverage not required, failed master's slot" => setup(Node::A),
         "replica, no READONLY"
         | "replica, READONLY"
         | "replica, READONLY, transaction with a write"
-        | "sharded pubsub on the replica" => scene(Node::D),
-        // Only Valkey tells replicas of marks.
-        "replica of the migrating source, READONLY" => Scene {
+        | "sharded pubsub on the replica" => setup(Node::D),
+        // Only Valkey replicates migration states to replicas.
+        "replica of the migrating source, READONLY" => Setup {
             migrating: is_valkey,
-            ..scene(Node::D)
+            ..setup(Node::D)
         },
-        "SSUBSCRIBE while migrating" | "MIGRATE errors" | "MIGRATE ok" => Scene {
+        "SSUBSCRIBE while migrating" | "MIGRATE errors" | "MIGRATE ok" => Setup {
             migrating: true,
-            ..scene(Node::A)
+            ..setup(Node::A)
         },
-        "SETSLOT NODE on the target" => Scene {
+        "SETSLOT NODE on the target" => Setup {
             owner_of_slot_0: Some(1),
-            ..scene(Node::B)
+            ..setup(Node::B)
         },
-        "SETSLOT NODE on the source" | "SETSLOT NODE on the source after the keys moved" => Scene {
+        "SETSLOT NODE on the source" | "SETSLOT NODE on the source after the keys moved" => Setup {
             owner_of_slot_0: Some(1),
-            ..scene(Node::A)
+            ..setup(Node::A)
         },
         "cluster down (require-full-coverage yes)" => down(RouteOptions::default()),
         "cluster down, cluster-allow-reads-when-down yes"
         | "cluster down, reads allowed, script" => down(reads),
         "cluster down, cluster-allow-pubsubshard-when-down no" => down(no_pubsub),
-        "full coverage not required, unassigned slot" => Scene {
+        "full coverage not required, unassigned slot" => Setup {
             unassigned: Some("foo"),
-            ..scene(Node::A)
+            ..setup(Node::A)
         },
         "importing target: ASKING with several keys" | "importing target: ASKING before MULTI" => {
-            Scene {
+            Setup {
                 importing: true,
                 keys: &["{06S}4"],
-                ..scene(Node::B)
+                ..setup(Node::B)
             }
         }
-        other if other.starts_with("migrating source: ") => Scene {
+        other if other.starts_with("migrating source: ") => Setup {
             migrating: true,
-            ..scene(Node::A)
+            ..setup(Node::A)
         },
-        other if other.starts_with("importing target: ") => Scene {
+        other if other.starts_with("importing target: ") => Setup {
             importing: true,
             keys: &[],
-            ..scene(Node::B)
+            ..setup(Node::B)
         },
         other => panic!("unknown situation {other}"),
     }
 }
 
-fn view_of(scene: &Scene) -> ClusterView {
+fn view_of(setup: &Setup) -> ClusterView {
     let node = |letter: u8| {
         let port = 21300 + u16::from(letter - b'a');
         ViewNode::new(NodeId::parse(&[letter; 40]).unwrap(), "127.0.0.1", port)
     };
-    let order: &[u8] = match scene.me {
+    let order: &[u8] = match setup.me {
         Node::A => b"abcd",
         Node::B => b"bacd",
         Node::D => b"dabc",
@@ -136,32 +136,32 @@ fn view_of(scene: &Scene) -> ClusterView {
     for &letter in &order[1..] {
         builder.add(node(letter));
     }
-    let place =
+    let index =
         |letter: u8| NodeIndex::new(order.iter().position(|&l| l == letter).unwrap()).unwrap();
-    let replica = builder.node_mut(place(b'd')).unwrap();
-    (replica.role, replica.primary) = (Role::Replica, Some(place(b'a')));
+    let replica = builder.node_mut(index(b'd')).unwrap();
+    (replica.role, replica.primary) = (Role::Replica, Some(index(b'a')));
     let table = builder.table_mut();
     for (slots, letter) in [
         ("0-5460", b'a'),
         ("5461-10921", b'b'),
         ("10922-16383", b'c'),
     ] {
-        table.assign(&slots.parse::<SlotSet>().unwrap(), place(letter));
+        table.assign(&slots.parse::<SlotSet>().unwrap(), index(letter));
     }
     let zero = Slot::new(0).unwrap();
-    if let Some(owner) = scene.owner_of_slot_0 {
-        table.set_owner(zero, Some(place(b'a' + u8::try_from(owner).unwrap())));
+    if let Some(owner) = setup.owner_of_slot_0 {
+        table.set_owner(zero, Some(index(b'a' + u8::try_from(owner).unwrap())));
     }
-    if let Some(key) = scene.unassigned {
+    if let Some(key) = setup.unassigned {
         table.set_owner(Slot::of_key(key.as_bytes()), None);
     }
-    table.set_migrating(zero, scene.migrating.then(|| place(b'b')));
-    table.set_importing(zero, scene.importing.then(|| place(b'a')));
-    builder.state(scene.state).options(scene.options);
+    table.set_migrating(zero, setup.migrating.then(|| index(b'b')));
+    table.set_importing(zero, setup.importing.then(|| index(b'a')));
+    builder.state(setup.state).options(setup.options);
     builder.build()
 }
 
-/// A command as routing sees it.
+/// The properties of a command that affect routing.
 #[derive(Clone, Debug, Default)]
 struct Command {
     kind: CommandKind,
@@ -170,42 +170,42 @@ struct Command {
     implies_asking: bool,
 }
 
-fn command_of(words: &[&str]) -> Command {
+fn command_of(args: &[&str]) -> Command {
     use CommandKind::{Read, ShardPubSub, Write};
-    let (kind, keys): (_, Vec<&str>) = match words[0] {
-        "GET" | "MGET" | "EXISTS" | "WATCH" => (Read, words[1..].to_vec()),
-        "SET" | "BLPOP" | "RESTORE-ASKING" => (Write, vec![words[1]]),
-        "DEL" | "SUNIONSTORE" => (Write, words[1..].to_vec()),
-        "MSET" => (Write, words[1..].iter().step_by(2).copied().collect()),
-        "SPUBLISH" => (ShardPubSub, vec![words[1]]),
-        "SSUBSCRIBE" => (ShardPubSub, words[1..].to_vec()),
-        "EVAL" | "EVAL_RO" => (Read, eval_keys(words)),
-        "MIGRATE" if words[3].is_empty() => (Write, words[7..].to_vec()),
-        "MIGRATE" if words.contains(&"KEYS") => (Write, vec![]),
-        "MIGRATE" => (Write, vec![words[3]]),
+    let (kind, keys): (_, Vec<&str>) = match args[0] {
+        "GET" | "MGET" | "EXISTS" | "WATCH" => (Read, args[1..].to_vec()),
+        "SET" | "BLPOP" | "RESTORE-ASKING" => (Write, vec![args[1]]),
+        "DEL" | "SUNIONSTORE" => (Write, args[1..].to_vec()),
+        "MSET" => (Write, args[1..].iter().step_by(2).copied().collect()),
+        "SPUBLISH" => (ShardPubSub, vec![args[1]]),
+        "SSUBSCRIBE" => (ShardPubSub, args[1..].to_vec()),
+        "EVAL" | "EVAL_RO" => (Read, eval_keys(args)),
+        "MIGRATE" if args[3].is_empty() => (Write, args[7..].to_vec()),
+        "MIGRATE" if args.contains(&"KEYS") => (Write, vec![]),
+        "MIGRATE" => (Write, vec![args[3]]),
         _ => (Read, vec![]),
     };
     Command {
         kind,
         keys: keys.into_iter().map(str::to_owned).collect(),
-        is_migrate: words[0] == "MIGRATE",
-        implies_asking: words[0] == "RESTORE-ASKING",
+        is_migrate: args[0] == "MIGRATE",
+        implies_asking: args[0] == "RESTORE-ASKING",
     }
 }
 
-/// The captured scripts contain blanks, so the number of keys is the last word that is followed by exactly
-/// that many words.
-fn eval_keys<'a>(words: &[&'a str]) -> Vec<&'a str> {
+/// Returns the keys of an EVAL. The captured scripts contain spaces, so `numkeys` is found as the
+/// last token that is followed by exactly that many tokens.
+fn eval_keys<'a>(args: &[&'a str]) -> Vec<&'a str> {
     for count in 0..3 {
-        let place = words.len() - count - 1;
-        if words[place] == count.to_string() {
-            return words[place + 1..].to_vec();
+        let index = args.len() - count - 1;
+        if args[index] == count.to_string() {
+            return args[index + 1..].to_vec();
         }
     }
-    panic!("no number of keys in {words:?}")
+    panic!("no number of keys in {args:?}")
 }
 
-/// The state of one captured connection, as a server would keep it.
+/// The server-side state of one captured connection.
 struct Connection {
     view: ClusterView,
     keys: BTreeSet<String>,
@@ -216,10 +216,10 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(scene: &Scene) -> Self {
+    fn new(setup: &Setup) -> Self {
         Self {
-            view: view_of(scene),
-            keys: scene.keys.iter().map(|key| (*key).to_owned()).collect(),
+            view: view_of(setup),
+            keys: setup.keys.iter().map(|key| (*key).to_owned()).collect(),
             readonly: false,
             asking: false,
             queue: None,
@@ -227,40 +227,40 @@ impl Connection {
         }
     }
 
-    /// What routing says about a line: the error to answer, if any.
-    fn say(&mut self, line: &str, reply: &str) -> Option<String> {
-        let words: Vec<&str> = line.split(' ').collect();
-        match words[0] {
+    /// Processes one command line and returns its routing error, if any.
+    fn execute(&mut self, line: &str, reply: &str) -> Option<String> {
+        let args: Vec<&str> = line.split(' ').collect();
+        match args[0] {
             "READONLY" => self.readonly = true,
             "READWRITE" => self.readonly = false,
             "ASKING" if self.queue.is_none() => self.asking = true,
             "MULTI" => self.queue = Some(Vec::new()),
             "EXEC" => return self.exec(),
-            _ => return self.run(&words, reply),
+            _ => return self.run(&args, reply),
         }
         None
     }
 
-    fn run(&mut self, words: &[&str], reply: &str) -> Option<String> {
-        let command = command_of(words);
+    fn run(&mut self, args: &[&str], reply: &str) -> Option<String> {
+        let command = command_of(args);
         let error = self.route(&command);
         match &mut self.queue {
             Some(_) if error.is_some() => self.aborted = true,
             Some(queue) => queue.push(command),
             None => {
                 self.asking = false;
-                self.apply(words, reply, command);
+                self.apply(args, reply, command);
             }
         }
         error
     }
 
-    /// Follows the captured reply, so that later commands see the keys it left.
-    fn apply(&mut self, words: &[&str], reply: &str, command: Command) {
+    /// Updates the set of keys if the captured reply shows that the command succeeded.
+    fn apply(&mut self, args: &[&str], reply: &str, command: Command) {
         if reply != "+OK\r\n" {
             return;
         }
-        match words[0] {
+        match args[0] {
             "SET" => self.keys.extend(command.keys),
             "MIGRATE" => self.keys.retain(|key| !command.keys.contains(key)),
             _ => {}
@@ -305,13 +305,13 @@ fn replay(file: &str, is_valkey: bool) {
     for entry in situations {
         let situation = entry["situation"].as_str().unwrap();
         if situation.starts_with("client blocked in BLPOP") {
-            continue; // Not a command's routing: see `a_blocked_client_is_sent_after_its_slot`.
+            continue; // Covered by `blocked_client_is_redirected_when_slot_moves`.
         }
-        let mut connection = Connection::new(&scene_of(situation, is_valkey));
+        let mut connection = Connection::new(&setup_of(situation, is_valkey));
         for exchange in entry["dialogue"].as_array().unwrap() {
             let (line, reply) = (exchange[0].as_str().unwrap(), exchange[1].as_str().unwrap());
-            let said = connection
-                .say(line, reply)
+            let actual = connection
+                .execute(line, reply)
                 .map(|text| format!("-{text}\r\n"));
             let about_routing = [
                 "-MOVED",
@@ -325,31 +325,31 @@ fn replay(file: &str, is_valkey: bool) {
                 .iter()
                 .any(|code| reply.starts_with(code))
                 .then(|| reply.to_owned());
-            assert_eq!(said, expected, "{situation}: {line}");
+            assert_eq!(actual, expected, "{situation}: {line}");
         }
     }
 }
 
 #[test]
-fn redis_7_0_dialogues() {
+fn routing_matches_redis_7_0_captures() {
     replay(REDIS_70, false);
 }
 
 #[test]
-fn redis_7_2_dialogues() {
+fn routing_matches_redis_7_2_captures() {
     replay(REDIS_72, false);
 }
 
 #[test]
-fn valkey_8_0_dialogues() {
+fn routing_matches_valkey_8_0_captures() {
     replay(VALKEY_80, true);
 }
 
 #[test]
-fn a_blocked_client_is_sent_after_its_slot() {
+fn blocked_client_is_redirected_when_slot_moves() {
     let slot = Slot::of_key(b"{t2}list");
     let request = RouteRequest::of(CommandKind::Write);
-    let stays = view_of(&scene(Node::A));
+    let stays = view_of(&setup(Node::A));
     assert_eq!(route_blocked(&stays, &request, slot), None);
 
     let moved = ViewNode::new(NodeId::parse(&[b'b'; 40]).unwrap(), "127.0.0.1", 21301);
@@ -358,17 +358,17 @@ fn a_blocked_client_is_sent_after_its_slot() {
     builder.table_mut().set_owner(slot, Some(other));
     builder.state(ClusterState::Ok);
     let view = builder.build();
-    let told = route_blocked(&view, &request, slot)
+    let error = route_blocked(&view, &request, slot)
         .and_then(|r| r.error_text(view.options().endpoint, false));
-    assert_eq!(told.as_deref(), Some("MOVED 4748 127.0.0.1:21301"));
+    assert_eq!(error.as_deref(), Some("MOVED 4748 127.0.0.1:21301"));
 
-    let down = view_of(&Scene {
+    let down = view_of(&Setup {
         state: ClusterState::Fail,
-        ..scene(Node::A)
+        ..setup(Node::A)
     });
-    let told = route_blocked(&down, &request, slot)
+    let error = route_blocked(&down, &request, slot)
         .and_then(|r| r.error_text(view.options().endpoint, false));
-    assert_eq!(told.as_deref(), Some("CLUSTERDOWN The cluster is down"));
+    assert_eq!(error.as_deref(), Some("CLUSTERDOWN The cluster is down"));
     assert!(matches!(
         route(&down, &request, std::iter::empty(), |_| true),
         Route::Local

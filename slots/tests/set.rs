@@ -1,4 +1,4 @@
-//! `SlotSet` against a plain `BTreeSet`: whatever is done to both, they agree.
+//! Tests of `SlotSet`, using a `BTreeSet` as the model.
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ enum Step {
 }
 
 fn number() -> impl Strategy<Value = u16> {
-    // Around word and byte borders, at the ends, and anywhere.
+    // Bias toward word boundaries and both ends of the slot range.
     prop_oneof![
         0..SLOT_COUNT,
         (0..SLOT_COUNT / 64, 0u16..3)
@@ -57,7 +57,6 @@ fn apply(steps: &[Step]) -> (SlotSet, BTreeSet<Slot>) {
     (set, model)
 }
 
-/// Ranges the slow way, from the model.
 fn ranges_of(model: &BTreeSet<Slot>) -> Vec<(u16, u16)> {
     let mut ranges: Vec<(u16, u16)> = Vec::new();
     for slot in model {
@@ -71,7 +70,7 @@ fn ranges_of(model: &BTreeSet<Slot>) -> Vec<(u16, u16)> {
 
 proptest! {
     #[test]
-    fn a_set_is_what_was_put_in(steps in prop::collection::vec(step(), 0..60)) {
+    fn contents_match_model_after_updates(steps in prop::collection::vec(step(), 0..60)) {
         let (set, model) = apply(&steps);
         prop_assert_eq!(set.len(), model.len());
         prop_assert_eq!(set.is_empty(), model.is_empty());
@@ -83,7 +82,7 @@ proptest! {
     }
 
     #[test]
-    fn text_and_bytes_bring_it_back(steps in prop::collection::vec(step(), 0..60)) {
+    fn set_round_trips_through_text_bytes_and_iterators(steps in prop::collection::vec(step(), 0..60)) {
         let (set, _) = apply(&steps);
         prop_assert_eq!(&set.to_string().parse::<SlotSet>().unwrap(), &set);
         prop_assert_eq!(&SlotSet::from_bytes(*set.as_bytes()), &set);
@@ -92,7 +91,7 @@ proptest! {
     }
 
     #[test]
-    fn operations_are_those_of_sets(
+    fn set_operations_match_model(
         one in prop::collection::vec(step(), 0..30),
         two in prop::collection::vec(step(), 0..30),
     ) {
@@ -107,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_slots_or_an_error(text in "[0-9 ,+x-]{0,24}") {
+    fn arbitrary_text_round_trips_or_is_rejected(text in "[0-9 ,+x-]{0,24}") {
         if let Ok(set) = text.parse::<SlotSet>() {
             prop_assert_eq!(set.to_string().parse::<SlotSet>().unwrap(), set);
         }
@@ -115,7 +114,7 @@ proptest! {
 }
 
 #[test]
-fn bits_stand_in_the_order_of_the_bus() {
+fn bit_order_matches_cluster_bus_format() {
     let mut set = SlotSet::new();
     set.insert(slot(0));
     set.insert(slot(10));
@@ -127,7 +126,7 @@ fn bits_stand_in_the_order_of_the_bus() {
 }
 
 #[test]
-fn full_and_empty() {
+fn full_and_empty_sets_have_expected_length_and_text() {
     assert_eq!(
         (SlotSet::full().len(), SlotSet::full().to_string()),
         (16384, "0-16383".to_owned())
@@ -139,7 +138,7 @@ fn full_and_empty() {
 }
 
 #[test]
-fn bad_texts_say_why() {
+fn invalid_ranges_return_matching_error() {
     use ParseSlotsError::{Backwards, NotANumber, OutOfRange};
     for (text, error) in [
         ("x", NotANumber),

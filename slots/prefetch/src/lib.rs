@@ -1,34 +1,34 @@
-//! Asking the processor to fetch memory that will be needed soon.
+//! CPU cache prefetch hints.
 //!
-//! The hint needs `unsafe`, and has a crate of its own so that those which use it can do without.
+//! The intrinsic needs `unsafe`, so it has its own crate and its callers can forbid unsafe code.
 #![no_std]
 #![allow(unsafe_code)]
 
-/// The bytes of a cache line.
+/// Cache line size in bytes.
 const LINE: usize = 64;
 
-/// Starts to fetch all of a thing.
+/// Prefetches every cache line that `value` occupies.
 #[inline]
-pub fn prefetch_all<T: ?Sized>(thing: &T) {
-    let start = core::ptr::from_ref(thing).cast::<u8>();
+pub fn prefetch_all<T: ?Sized>(value: &T) {
+    let start = core::ptr::from_ref(value).cast::<u8>();
     let before = start.addr() % LINE;
-    for at in (0..before + size_of_val(thing)).step_by(LINE) {
+    for at in (0..before + size_of_val(value)).step_by(LINE) {
         prefetch(start.wrapping_sub(before).wrapping_add(at));
     }
 }
 
-/// Starts to fetch the cache line at an address. Only a hint: nothing is read, nothing waits, and the
-/// address need not even exist.
+/// Prefetches the cache line that contains `address`. This is only a hint: it does not dereference
+/// the pointer or block, and the address may be invalid.
 #[inline(always)]
-pub fn prefetch<T>(place: *const T) {
+pub fn prefetch<T>(address: *const T) {
     #[cfg(target_arch = "x86_64")]
     {
         use core::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-        // SAFETY: a prefetch never faults and changes nothing that a program can see, whatever the address.
-        // The instruction is part of every x86-64 processor.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(place.cast()) }
+        // SAFETY: A prefetch never faults and has no observable effect, whatever the address. Every
+        // x86-64 CPU supports the instruction.
+        unsafe { _mm_prefetch::<_MM_HINT_T0>(address.cast()) }
     }
-    // Other processors have to do without the hint.
+    // Prefetching is a no-op on other architectures.
     #[cfg(not(target_arch = "x86_64"))]
-    let _ = place;
+    let _ = address;
 }

@@ -1,8 +1,8 @@
-//! What a client learns from CLUSTER SLOTS, CLUSTER SHARDS or CLUSTER NODES: the shards, their slots and
-//! their nodes, in one form whichever command told it.
+//! Parsers that convert a CLUSTER SLOTS, CLUSTER SHARDS or CLUSTER NODES reply into a common
+//! [`Topology`] of shards, slots and nodes.
 //!
-//! The parsers accept what Redis 3 to 8 and Valkey send, skip fields they do not know, and answer a
-//! [`TopologyError`] to anything else. What they build is proportional to the reply that arrived.
+//! The parsers accept replies from Redis 3 to 8 and Valkey, skip unknown fields, and return
+//! [`TopologyError`] for anything else. Memory use is proportional to the size of the reply.
 
 mod nodes;
 mod reply;
@@ -22,11 +22,11 @@ use crate::ids::NodeId;
 use crate::node::Role;
 use crate::slot::Slot;
 
-/// Why a reply is not a topology.
+/// An error from parsing a topology reply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TopologyError {
-    /// The reply, or a part of it, has another shape; the text says which part.
+    /// The named part of the reply is missing or has the wrong type.
     #[error("{0} is missing or of another type")]
     Shape(&'static str),
     /// A slot number is 16384 or more, or a range ends before it starts.
@@ -35,55 +35,55 @@ pub enum TopologyError {
     /// A port is not a number below 65536.
     #[error("bad port")]
     BadPort,
-    /// A node id does not have 40 digits and letters.
+    /// A node ID does not consist of 40 digits and lowercase letters.
     #[error("bad node id")]
     BadId,
-    /// A line of CLUSTER NODES cannot be read; lines count from one.
+    /// A line of CLUSTER NODES is malformed.
     #[error("line {line} of CLUSTER NODES is malformed")]
     BadLine {
-        /// Which line.
+        /// The 1-based line number.
         line: usize,
     },
 }
 
-/// How a node is said to be.
+/// The reported health of a node.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
 pub enum Health {
-    /// Nothing bad is said.
+    /// No problem is reported.
     #[default]
     Online,
-    /// The answering node doubts it (`fail?`).
+    /// The replying node cannot reach the node (`fail?`, or PFAIL).
     Suspected,
-    /// The cluster says that it is down (`fail`).
+    /// The cluster has marked the node as failed (`fail`).
     Failed,
-    /// It has no data yet (`loading`).
+    /// The node has not loaded its data yet (`loading`).
     Loading,
 }
 
-/// A node as a topology reply tells it.
+/// A node as described in a topology reply.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct TopologyNode {
-    /// Its name; servers before Redis 4 do not tell.
+    /// The node ID, which servers before Redis 4 omit.
     pub id: Option<NodeId>,
     /// The host that clients should use.
     pub host: Host,
-    /// The port for plain connections; in replies that know only one port, that one.
+    /// The port for plaintext connections, or the only port if the reply format has just one.
     pub port: Option<u16>,
-    /// The port for TLS connections, where told apart.
+    /// The port for TLS connections, if the reply lists it separately.
     pub tls_port: Option<u16>,
-    /// Its address, if the reply tells it besides the host.
+    /// The IP address, if the reply includes it in addition to the host.
     pub ip: Option<String>,
-    /// Its announced host name.
+    /// The announced host name.
     pub hostname: Option<String>,
-    /// What it is in its shard.
+    /// The role of the node in its shard.
     pub role: Role,
-    /// How it is said to be.
+    /// The reported health.
     pub health: Health,
 }
 
 impl TopologyNode {
-    /// Where to connect, if the answering node was reached at `connected_host`. A node whose preferred host
-    /// is unknown is reached at its address, where that was told.
+    /// Returns the address to connect to. `connected_host` is the host of the connection that
+    /// returned the reply. Falls back to the IP address if the preferred host is unknown.
     #[must_use]
     pub fn address(&self, connected_host: &str, tls: bool) -> Option<Address> {
         let host = self.host.resolve(connected_host).or(self.ip.as_deref())?;
@@ -100,9 +100,9 @@ impl TopologyNode {
 /// A primary with its slots and replicas.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Shard {
-    /// The slots, in the order of the reply.
+    /// The slot ranges, in reply order.
     pub slots: Vec<RangeInclusive<Slot>>,
-    /// The primary, if one was told.
+    /// The primary, if the reply lists one.
     pub primary: Option<TopologyNode>,
     /// The replicas.
     pub replicas: Vec<TopologyNode>,
@@ -112,8 +112,7 @@ impl Shard {
     fn add(&mut self, node: TopologyNode) {
         match (node.role, &self.primary) {
             (Role::Primary, None) => self.primary = Some(node),
-            // Two primaries in one shard: a failover was caught half-way. The later one counts if the
-            // earlier one is down.
+            // A shard can list two primaries mid-failover. Use the second if the first has failed.
             (Role::Primary, Some(earlier)) if earlier.health == Health::Failed => {
                 self.primary = Some(node)
             }
@@ -126,11 +125,10 @@ impl Shard {
 /// The shards of a cluster.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Topology {
-    /// In the order of the reply.
+    /// The shards, in reply order.
     pub shards: Vec<Shard>,
 }
 
-/// The range of two slot numbers as a reply gives them.
 fn range(start: i64, end: i64) -> Result<RangeInclusive<Slot>, TopologyError> {
     let slot = |number: i64| {
         u16::try_from(number)

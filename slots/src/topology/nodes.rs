@@ -1,6 +1,9 @@
-//! CLUSTER NODES: one line of text per node.
+//! The parser for CLUSTER NODES, which returns one line of text per node:
 //!
-//! `<id> <ip>:<port>@<bus port>[,<hostname>[,…]] <flags> <primary|-> <ping> <pong> <epoch> <link> <slots…>`.
+//! ```text
+//! <id> <ip>:<port>@<bus port>[,<hostname>[,…]] <flags> <primary|-> <ping> <pong> <epoch> <link> <slots…>
+//! ```
+//!
 //! Lines come in any order, so replicas are matched with their primaries after all lines are read.
 
 use alloc::collections::BTreeMap;
@@ -15,11 +18,13 @@ use crate::node::Role;
 use crate::set_text::parse_range;
 use crate::slot::Slot;
 
-/// Reads the reply of CLUSTER NODES. Nodes that serve no client yet (in handshake, without an
-/// address, replicas without a primary) are left out. The order is that of the primaries' lines.
+/// Parses a CLUSTER NODES reply. Shards are in the order of their primaries' lines.
+///
+/// Omits nodes that cannot serve clients: nodes in handshake, nodes without an address, and
+/// replicas without a primary.
 ///
 /// # Errors
-/// [`TopologyError::BadLine`] if a line has another form.
+/// Returns [`TopologyError::BadLine`] if a line is malformed.
 pub fn parse_nodes(text: &str) -> Result<Topology, TopologyError> {
     let mut shards = Vec::new();
     let mut shard_of = BTreeMap::new();
@@ -45,10 +50,10 @@ pub fn parse_nodes(text: &str) -> Result<Topology, TopologyError> {
         }
     }
     for (primary, node) in replicas {
-        // A replica of a node that is not listed serves no client.
+        // Skip a replica whose primary is not listed.
         if let Some(shard) = shard_of
             .get(&primary)
-            .and_then(|&place| shards.get_mut(place))
+            .and_then(|&index| shards.get_mut(index))
         {
             shard.replicas.push(node);
         }
@@ -63,23 +68,23 @@ struct Line {
     slots: Vec<RangeInclusive<Slot>>,
 }
 
-/// `None` if malformed, `Some(None)` if the node is to be left out.
+/// Returns `None` if the line is malformed, or `Some(None)` if the node should be omitted.
 fn parse_line(text: &str) -> Option<Option<Line>> {
-    let mut words = text.split(' ');
-    let id = NodeId::parse(words.next()?.as_bytes()).ok()?;
-    let address = words.next()?;
-    let flags = words.next()?;
-    let primary = match words.next()? {
+    let mut tokens = text.split(' ');
+    let id = NodeId::parse(tokens.next()?.as_bytes()).ok()?;
+    let address = tokens.next()?;
+    let flags = tokens.next()?;
+    let primary = match tokens.next()? {
         "-" => None,
         name => Some(NodeId::parse(name.as_bytes()).ok()?),
     };
-    // Ping, pong, epoch and link state say nothing to a client, but must be there.
-    words.nth(3)?;
-    let has = |flag: &str| flags.split(',').any(|word| word == flag);
-    // Marks of slots on the move are shown in brackets; clients follow ASK instead.
-    let owned = words.filter(|word| !word.is_empty() && !word.starts_with('['));
+    // The ping, pong, epoch and link state fields are required but unused.
+    tokens.nth(3)?;
+    let has = |flag: &str| flags.split(',').any(|token| token == flag);
+    // Skip the bracketed migrating and importing entries, since clients follow ASK instead.
+    let owned = tokens.filter(|token| !token.is_empty() && !token.starts_with('['));
     let slots = owned
-        .map(|word| parse_range(word).ok())
+        .map(|token| parse_range(token).ok())
         .collect::<Option<Vec<_>>>()?;
     let (host, port, hostname) = parse_address(address)?;
     let replica = has("slave") || has("replica");
@@ -115,7 +120,7 @@ fn parse_line(text: &str) -> Option<Option<Line>> {
     }))
 }
 
-/// Host, port and host name. Redis 3 writes no bus port.
+/// Returns the host, port and host name. The bus port is optional because Redis 3 omits it.
 fn parse_address(text: &str) -> Option<(&str, u16, Option<&str>)> {
     let mut parts = text.split(',');
     let address = parts.next()?;

@@ -1,4 +1,4 @@
-//! Reading parts of replies: each helper names the part that is not as it should be.
+//! Typed accessors for the parts of a reply. On failure, the error names the `part`.
 
 use alloc::string::{String, ToString};
 
@@ -6,7 +6,6 @@ use shoal_resp::Frame;
 
 use super::TopologyError;
 
-/// The elements of an array.
 pub(super) fn items<'f>(
     frame: Option<&'f Frame>,
     part: &'static str,
@@ -16,14 +15,13 @@ pub(super) fn items<'f>(
         .ok_or(TopologyError::Shape(part))
 }
 
-/// A number.
 pub(super) fn integer(frame: Option<&Frame>, part: &'static str) -> Result<i64, TopologyError> {
     frame
         .and_then(Frame::as_integer)
         .ok_or(TopologyError::Shape(part))
 }
 
-/// A text; empty for a null.
+/// Returns a UTF-8 string, treating a null as empty.
 pub(super) fn text(frame: Option<&Frame>, part: &'static str) -> Result<String, TopologyError> {
     let frame = frame.ok_or(TopologyError::Shape(part))?;
     if frame.is_null() {
@@ -36,7 +34,6 @@ pub(super) fn text(frame: Option<&Frame>, part: &'static str) -> Result<String, 
         .ok_or(TopologyError::Shape(part))
 }
 
-/// A text, or nothing where it is empty.
 pub(super) fn non_empty(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }

@@ -1,5 +1,5 @@
-//! CLUSTER SHARDS (Redis 7): an array of maps with `slots` and `nodes`. The primary stands anywhere among
-//! the nodes, and fields may be added by later servers.
+//! The parser for CLUSTER SHARDS (Redis 7), which returns an array of maps with `slots` and
+//! `nodes`. The primary can be at any position among the nodes, and later servers may add fields.
 
 use shoal_resp::Frame;
 
@@ -9,10 +9,10 @@ use crate::address::Host;
 use crate::ids::NodeId;
 use crate::node::Role;
 
-/// Reads the reply of CLUSTER SHARDS.
+/// Parses a CLUSTER SHARDS reply.
 ///
 /// # Errors
-/// [`TopologyError`] if the reply has another shape.
+/// Returns [`TopologyError`] if the reply is malformed.
 pub fn parse_shards(reply: &Frame) -> Result<Topology, TopologyError> {
     let shards = items(Some(reply), "reply")?
         .iter()

@@ -1,6 +1,7 @@
-//! CLUSTER SLOTS: an array of ranges, each with its primary first and the replicas after it.
+//! The parser for CLUSTER SLOTS, which returns an array of ranges, each followed by its primary and
+//! replicas.
 //!
-//! A shard with several ranges appears once per range; here it becomes one shard again.
+//! The reply repeats a shard for each of its ranges, and the parser merges these entries.
 
 use alloc::collections::BTreeMap;
 
@@ -12,10 +13,10 @@ use crate::address::Host;
 use crate::ids::NodeId;
 use crate::node::Role;
 
-/// Reads the reply of CLUSTER SLOTS.
+/// Parses a CLUSTER SLOTS reply.
 ///
 /// # Errors
-/// [`TopologyError`] if the reply has another shape.
+/// Returns [`TopologyError`] if the reply is malformed.
 pub fn parse_slots(reply: &Frame) -> Result<Topology, TopologyError> {
     let mut topology = Topology::default();
     let mut shard_of = BTreeMap::new();
@@ -31,18 +32,18 @@ pub fn parse_slots(reply: &Frame) -> Result<Topology, TopologyError> {
             Role::Primary,
         )?;
         let next = topology.shards.len();
-        let place = *shard_of.entry(identity(&primary)).or_insert(next);
-        if place == next {
+        let index = *shard_of.entry(identity(&primary)).or_insert(next);
+        if index == next {
             topology.shards.push(Shard {
                 primary: Some(primary),
                 ..Shard::default()
             });
         }
-        let Some(shard) = topology.shards.get_mut(place) else {
+        let Some(shard) = topology.shards.get_mut(index) else {
             continue;
         };
         shard.slots.push(slots);
-        if place == next {
+        if index == next {
             for node in nodes {
                 shard.replicas.push(parse_node(node, Role::Replica)?);
             }
@@ -51,7 +52,7 @@ pub fn parse_slots(reply: &Frame) -> Result<Topology, TopologyError> {
     Ok(topology)
 }
 
-/// What makes two entries name the same node: the id, or in old replies the address.
+/// Returns a key that identifies the node: its ID, or its address if the reply has no IDs.
 fn identity(node: &TopologyNode) -> (Option<NodeId>, Option<u16>, alloc::string::String) {
     let host = match &node.host {
         Host::Named(name) if node.id.is_none() => name.clone(),
@@ -60,7 +61,8 @@ fn identity(node: &TopologyNode) -> (Option<NodeId>, Option<u16>, alloc::string:
     (node.id, node.port.filter(|_| node.id.is_none()), host)
 }
 
-/// `[host, port, id, map of other endpoints]`; Redis 3 sends the first two, 4 to 6 the first three.
+/// Parses `[host, port, id, map of other endpoints]`. Redis 3 sends only the first two elements,
+/// and Redis 4 to 6 the first three.
 fn parse_node(frame: &Frame, role: Role) -> Result<TopologyNode, TopologyError> {
     let parts = items(Some(frame), "node")?;
     let host = Host::parse(&text(parts.first(), "host")?);
