@@ -1,4 +1,4 @@
-//! What reading and writing a log costs: small commands and strings of a kilobyte.
+//! Benchmarks for reading and writing an AOF, with 16-byte and 1 KiB values.
 
 use std::hint::black_box;
 
@@ -8,8 +8,8 @@ use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
 const COMMANDS: u32 = 10_000;
-/// How a node reads a file.
-const PIECE: usize = 1 << 20;
+/// The size in bytes of each read when a node loads an AOF.
+const CHUNK_LEN: usize = 1 << 20;
 
 fn log(value_len: usize) -> Vec<u8> {
     let (mut writer, mut file, mut command) = (LogWriter::default(), Vec::new(), Vec::new());
@@ -37,7 +37,7 @@ fn reading(c: &mut Criterion) {
                 b.iter(|| {
                     let mut reader = LogReader::new(LogLimits::default());
                     let mut items = 0;
-                    for piece in black_box(file).chunks(PIECE) {
+                    for piece in black_box(file).chunks(CHUNK_LEN) {
                         reader.feed(piece);
                         while let Ok(Some(item)) = reader.next() {
                             black_box(&item);
@@ -60,7 +60,7 @@ fn writing(c: &mut Criterion) {
     for timestamps in [false, true] {
         let mut writer = LogWriter::default();
         writer.set_timestamps(timestamps);
-        let mut out = Vec::with_capacity(PIECE);
+        let mut out = Vec::with_capacity(CHUNK_LEN);
         group.bench_function(BenchmarkId::new("timestamps", timestamps), |b| {
             b.iter(|| {
                 if out.len() + 2 * command.len() > out.capacity() {

@@ -1,19 +1,20 @@
-//! What is in a file of the log: a snapshot or commands.
+//! The two formats of an AOF file: an RDB snapshot or RESP commands.
 
-/// How the first bytes of a snapshot read: one of Redis, one of Valkey since version 9.
+/// The RDB magic strings of Redis and of Valkey 9 and later.
 const SIGNATURES: [&[u8]; 2] = [b"REDIS", b"VALKEY"];
 
-/// What a file begins with.
+/// The format that an AOF file starts with.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Form {
-    /// An RDB snapshot. In the single file of Redis 4 to 6 commands may follow it.
+    /// An RDB snapshot. In the single-file AOF of Redis 4 to 6, commands may follow the snapshot.
     Rdb,
-    /// Commands.
+    /// Commands in RESP.
     Commands,
 }
 
 impl Form {
-    /// Tells by the first bytes of a file; `None`: more are needed. A file that ends before it can be told has commands.
+    /// Detects the format from the first bytes of a file. Returns `None` if more bytes are needed;
+    /// if the file has no more, treat it as commands.
     #[must_use]
     pub fn of(start: &[u8]) -> Option<Self> {
         if SIGNATURES.iter().any(|known| start.starts_with(known)) {
@@ -24,17 +25,17 @@ impl Form {
     }
 }
 
-/// How the base of a log is written (`aof-use-rdb-preamble`).
+/// The format in which the AOF base file is written (`aof-use-rdb-preamble`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum BaseForm {
-    /// As an RDB snapshot: `.base.rdb`.
+    /// An RDB snapshot, named `*.base.rdb`.
     Rdb,
-    /// As commands: `.base.aof`.
+    /// Commands in RESP, named `*.base.aof`.
     Commands,
 }
 
 impl BaseForm {
-    /// How its name ends.
+    /// Returns the file name extension, including the dot.
     #[must_use]
     pub const fn suffix(self) -> &'static str {
         match self {
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_bytes_tell() {
+    fn form_is_detected_from_first_bytes() {
         for (start, form) in [
             (&b""[..], None),
             (b"RED", None),

@@ -1,97 +1,97 @@
-//! What a log consists of, and in which ways it can be wrong.
+//! The items and errors that the AOF reader returns.
 
 use shoal_resp::{Args, RequestError};
 
-/// What a log consists of.
+/// One entry of an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum LogItem<'a> {
     /// A command.
     Command {
-        /// Its name and arguments.
+        /// The command name and arguments.
         args: Args<'a>,
-        /// All its bytes.
+        /// The RESP encoding of the whole command.
         raw: &'a [u8],
-        /// Where it begins.
+        /// The file offset of the first byte.
         offset: u64,
-        /// Where it stands with respect to transactions.
+        /// The position of the command relative to `MULTI` and `EXEC`.
         place: Place,
     },
-    /// A line that is no command.
+    /// A comment line, which starts with `#`.
     Annotation {
-        /// Without its end.
+        /// The line without its terminator.
         text: &'a [u8],
-        /// Where it begins.
+        /// The file offset of the first byte.
         offset: u64,
-        /// Seconds since the Unix epoch, if it tells the time (`#TS:<seconds>`) of what follows.
+        /// For a `#TS:<seconds>` annotation, the Unix time in seconds of the commands that follow.
         timestamp: Option<i64>,
     },
 }
 
-/// Where a command stands with respect to transactions.
+/// The position of a command relative to a transaction.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Place {
-    /// Outside of them.
+    /// Outside any transaction.
     Alone,
-    /// `MULTI`: what follows takes effect with its `EXEC` or not at all.
+    /// The `MULTI` that opens a transaction. The following commands take effect only with `EXEC`.
     Begin,
     /// Between `MULTI` and `EXEC`.
     Within,
-    /// `EXEC`.
+    /// The `EXEC` that closes a transaction.
     End,
-    /// `MULTI` in a transaction. Redis can leave that behind when it repairs a log; the transaction goes on.
+    /// A nested `MULTI`, which Redis can leave after repairing an AOF. The transaction stays open.
     NestedBegin,
     /// `EXEC` without `MULTI`: nothing to execute.
     StrayEnd,
 }
 
-/// The log cannot be read on: something other than a command begins here. Nothing repairs that.
+/// Corruption in an AOF. Unlike a truncated file, it cannot be repaired, and reading stops.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{kind} at offset {offset}")]
 pub struct LogError {
-    /// Where what is wrong begins.
+    /// The file offset of the invalid item.
     pub offset: u64,
-    /// What it is.
+    /// The kind of corruption.
     pub kind: LogErrorKind,
 }
 
-/// What is wrong with a log.
+/// The kind of corruption in an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LogErrorKind {
-    /// Neither a command nor an annotation begins with this byte.
+    /// An item starts with a byte other than `*` (command) or `#` (annotation).
     #[error("unexpected byte {got:#04x}")]
     UnexpectedByte {
-        /// The byte.
+        /// The unexpected byte.
         got: u8,
     },
-    /// A command without name.
+    /// A command has no arguments, not even a name.
     #[error("empty command")]
     EmptyCommand,
-    /// A command's lengths are wrong.
+    /// A command is not valid RESP.
     #[error("{0}")]
     Command(RequestError),
-    /// An annotation does not end where it must at the latest.
+    /// An annotation exceeds the line length limit.
     #[error("annotation too long")]
     AnnotationTooLong,
 }
 
-/// The log ends in the middle of something, as after a crash.
+/// The error for a truncated AOF, such as one left by a crash.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{kind}, sound up to offset {keep}")]
 pub struct Torn {
-    /// How many bytes make sense: the file can be cut here.
+    /// The length in bytes of the valid prefix, to which the file can be truncated.
     pub keep: u64,
-    /// What was cut off.
+    /// The kind of incomplete data at the end of the file.
     pub kind: TornKind,
 }
 
-/// What the end of a log cuts off.
+/// The kind of incomplete data at the end of a truncated AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum TornKind {
-    /// A command or an annotation.
+    /// The last command or annotation is incomplete.
     #[error("unexpected end of file")]
     Item,
-    /// Nothing, but the `EXEC` of a transaction is missing.
+    /// All commands are complete, but the last transaction has no `EXEC`.
     #[error("transaction without EXEC")]
     Transaction,
 }

@@ -1,11 +1,11 @@
-//! How the files of a log are called, and where they are.
+//! File names and paths of a multi-part AOF.
 
 use alloc::format;
 use alloc::string::String;
 
 use crate::BaseForm;
 
-/// `appenddirname` and `appendfilename`, from which every name follows.
+/// The `appenddirname` and `appendfilename` options, from which all AOF file names are derived.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Names {
     directory: String,
@@ -13,7 +13,7 @@ pub struct Names {
 }
 
 impl Names {
-    /// The names of a log whose files are in `directory` and begin with `file`.
+    /// Creates the naming scheme for files in `directory` whose names start with `file`.
     pub fn new(directory: impl Into<String>, file: impl Into<String>) -> Self {
         Self {
             directory: directory.into(),
@@ -21,49 +21,49 @@ impl Names {
         }
     }
 
-    /// The directory, as it was given.
+    /// Returns the directory as passed to [`new`](Self::new).
     #[must_use]
     pub fn directory(&self) -> &str {
         &self.directory
     }
 
-    /// The common beginning; also the name of the only file before Redis 7.
+    /// Returns the file name prefix, which is also the name of a single-file AOF before Redis 7.
     #[must_use]
     pub fn file(&self) -> &str {
         &self.file
     }
 
-    /// Where a file of the log is.
+    /// Returns the path of the file `name` in the AOF directory.
     #[must_use]
     pub fn path(&self, name: &str) -> String {
         format!("{}/{name}", self.directory)
     }
 
-    /// The manifest's name.
+    /// Returns the file name of the manifest.
     #[must_use]
     pub fn manifest(&self) -> String {
         format!("{}.manifest", self.file)
     }
 
-    /// The name of a manifest that is being written.
+    /// Returns the temporary file name under which a new manifest is written.
     #[must_use]
     pub fn temporary_manifest(&self) -> String {
         format!("temp-{}.manifest", self.file)
     }
 
-    /// The name of a base.
+    /// Returns the name of the base file with sequence number `seq`.
     #[must_use]
     pub fn base(&self, seq: i64, form: BaseForm) -> String {
         format!("{}.{seq}.base{}", self.file, form.suffix())
     }
 
-    /// The name of an increment.
+    /// Returns the name of the incremental file with sequence number `seq`.
     #[must_use]
     pub fn increment(&self, seq: i64) -> String {
         format!("{}.{seq}.incr.aof", self.file)
     }
 
-    /// The name of the increment that is written while there is no base yet.
+    /// Returns the name of the temporary incremental file that is used until a base file exists.
     #[must_use]
     pub fn temporary_increment(&self) -> String {
         format!("temp-{}.incr", self.file)

@@ -1,4 +1,4 @@
-//! Reading a log: commands and annotations with their offsets, and where it can be cut if its end is missing.
+//! The AOF reader, which returns commands and annotations with offsets and detects truncation.
 
 use alloc::vec::Vec;
 
@@ -6,12 +6,13 @@ use shoal_resp::{Limits, Progress, RequestParser};
 
 use crate::{LogError, LogErrorKind, LogItem, Place, Torn, TornKind};
 
-/// Ceilings of what is accepted.
+/// Size limits for reading an AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct LogLimits {
-    /// Longest string in bytes (`proto-max-bulk-len`). What claims to be longer is corruption, not a torn end.
+    /// Maximum bulk string length in bytes (`proto-max-bulk-len`). A greater declared length is
+    /// reported as corruption, not as truncation.
     pub bulk_len_max: u64,
-    /// Longest annotation, and longest line with a length, in bytes.
+    /// Maximum length in bytes of an annotation or a RESP header line.
     pub line_len_max: usize,
 }
 
@@ -24,31 +25,31 @@ impl Default for LogLimits {
     }
 }
 
-/// Reads a log from bytes that come in any pieces.
+/// An incremental AOF parser that accepts input in chunks of any size.
 #[derive(Debug)]
 pub struct LogReader {
     parser: RequestParser,
     line_len_max: usize,
     buffer: Vec<u8>,
-    /// Where in the buffer the next item begins …
+    /// Index in `buffer` of the next item.
     head: usize,
-    /// … and where that is in the file.
+    /// File offset of the next item.
     position: u64,
-    /// How much of an annotation is known to have no end.
+    /// Number of bytes of the current annotation already searched for a newline.
     scanned: usize,
-    /// Where the open transaction begins.
+    /// File offset of the open transaction's `MULTI`.
     transaction: Option<u64>,
     failed: Option<LogError>,
 }
 
 impl LogReader {
-    /// A reader at the beginning of a file.
+    /// Creates a reader positioned at the start of a file.
     #[must_use]
     pub fn new(limits: LogLimits) -> Self {
         Self::starting_at(0, limits)
     }
 
-    /// A reader whose first byte is this one of its file: behind a snapshot.
+    /// Creates a reader whose input starts at file offset `offset`, such as after an RDB preamble.
     #[must_use]
     pub fn starting_at(offset: u64, limits: LogLimits) -> Self {
         let mut requests = Limits::primary_link();
@@ -66,9 +67,9 @@ impl LogReader {
         }
     }
 
-    /// The next bytes of the file.
+    /// Appends the next bytes of the file to the input.
     pub fn feed(&mut self, bytes: &[u8]) {
-        // What was read is let go of when it is at least as much as what was not: each byte moves at most once.
+        // Compact only when half of the buffer is consumed, which amortizes the copying.
         if self.head * 2 >= self.buffer.len() {
             self.buffer.drain(..self.head);
             self.head = 0;
@@ -76,10 +77,10 @@ impl LogReader {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// The next item; `None`: more bytes are needed.
+    /// Returns the next item, or `None` if more input is needed.
     ///
     /// # Errors
-    /// [`LogError`] if something else than a command is here. It stays.
+    /// Returns [`LogError`] if the input is corrupt. All later calls return the same error.
     #[allow(
         clippy::should_implement_trait,
         reason = "items borrow from the reader"
@@ -109,22 +110,22 @@ impl LogReader {
         }
     }
 
-    /// Where the next item begins, or would.
+    /// Returns the file offset of the next item.
     #[must_use]
     pub const fn position(&self) -> u64 {
         self.position
     }
 
-    /// Up to where the file makes sense by itself: what was read so far, but not an open transaction.
+    /// Returns the length of the valid prefix: all items read so far, except an open transaction.
     #[must_use]
     pub fn sound_up_to(&self) -> u64 {
         self.transaction.unwrap_or(self.position)
     }
 
-    /// No more bytes will come.
+    /// Checks that the file can end here. Call this after reading the last item.
     ///
     /// # Errors
-    /// [`Torn`] if the file ends within a command, an annotation or a transaction.
+    /// Returns [`Torn`] if the file ends within a command, an annotation or a transaction.
     pub fn finish(&self) -> Result<(), Torn> {
         let kind = match (self.head < self.buffer.len(), self.transaction) {
             (true, _) => TornKind::Item,
@@ -137,7 +138,7 @@ impl LogReader {
         })
     }
 
-    /// How long the command at the head is, if it is here.
+    /// Returns the length of the command at `head`, or `None` if it is incomplete.
     fn command(&mut self) -> Result<Option<usize>, LogErrorKind> {
         let input = self.buffer.get(self.head..).unwrap_or_default();
         match self.parser.parse(input) {
@@ -148,7 +149,7 @@ impl LogReader {
         }
     }
 
-    /// How long the annotation at the head is, if it is here.
+    /// Returns the length of the annotation at `head`, or `None` if it is incomplete.
     fn annotation(&mut self) -> Result<Option<usize>, LogErrorKind> {
         let input = self.buffer.get(self.head..).unwrap_or_default();
         let fresh = input.get(self.scanned..).unwrap_or_default();
@@ -160,7 +161,6 @@ impl LogReader {
         Ok(end)
     }
 
-    /// Takes an item of this length off the head.
     fn take(&mut self, len: usize) -> Option<LogItem<'_>> {
         let (start, offset) = (self.head, self.position);
         self.head += len;
@@ -202,7 +202,6 @@ fn place(name: &[u8], open: bool) -> Place {
     }
 }
 
-/// `#TS:<seconds>`.
 fn read_timestamp(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"#TS:")?;
     core::str::from_utf8(digits).ok()?.parse().ok()

@@ -1,34 +1,34 @@
-//! What surrounds commands in a log: the choice of the database and annotations of the time.
+//! The AOF writer, which inserts `SELECT` commands and timestamp annotations.
 //!
-//! Commands come as they are to be written, encoded by the caller; nothing but their bytes is copied.
+//! The caller encodes each command; the writer only copies its bytes.
 
 use alloc::vec::Vec;
 
 use shoal_resp::write_command;
 use shoal_slots::UnixMillis;
 
-/// Keeps track of what the log has selected and of the time it was told last.
+/// Appends commands to an AOF, tracking the selected database and the last timestamp.
 #[derive(Clone, Debug, Default)]
 pub struct LogWriter {
     db: Option<u32>,
-    /// Whether commands are preceded by the time (`aof-timestamp-enabled`).
     timestamps: bool,
-    /// The second that was written last.
+    /// Unix time in seconds of the last timestamp annotation.
     stamped: i64,
 }
 
 impl LogWriter {
-    /// Whether the time is written (`aof-timestamp-enabled`): at most once per second of the clock.
+    /// Sets whether timestamps are written (`aof-timestamp-enabled`), at most once per second.
     pub const fn set_timestamps(&mut self, on: bool) {
         self.timestamps = on;
     }
 
-    /// The next command selects its database again: it begins a file, or follows what another writer wrote.
+    /// Forces a `SELECT` before the next command. Call this when starting a new file, or after
+    /// another writer has appended to the file.
     pub const fn forget_db(&mut self) {
         self.db = None;
     }
 
-    /// Appends a command of this database.
+    /// Appends an encoded command, preceded by `SELECT` if `db` is not the selected database.
     #[inline]
     pub fn command(&mut self, out: &mut Vec<u8>, now: UnixMillis, db: u32, command: &[u8]) {
         self.stamp(out, now);
@@ -39,7 +39,7 @@ impl LogWriter {
         out.extend_from_slice(command);
     }
 
-    /// Appends `MULTI` or `EXEC`, which belong to no database.
+    /// Appends an encoded `MULTI` or `EXEC`, which needs no `SELECT`.
     #[inline]
     pub fn frame(&mut self, out: &mut Vec<u8>, now: UnixMillis, command: &[u8]) {
         self.stamp(out, now);
@@ -55,7 +55,7 @@ impl LogWriter {
     }
 }
 
-/// Appends an annotation of the time: `#TS:<unix seconds>`. A base of commands begins with one.
+/// Appends a `#TS:<unix seconds>` annotation. A base file in command format starts with one.
 pub fn write_timestamp(out: &mut Vec<u8>, now: UnixMillis) {
     out.extend_from_slice(b"#TS:");
     out.extend_from_slice(alloc::format!("{}", now.secs()).as_bytes());
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_database_is_selected_when_it_changes() {
+    fn select_is_written_when_database_changes() {
         let (mut writer, mut out) = (LogWriter::default(), Vec::new());
         let now = UnixMillis(5_000);
         writer.command(&mut out, now, 0, b"a");
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_is_told_once_per_second() {
+    fn timestamp_is_written_once_per_second() {
         let (mut writer, mut out) = (LogWriter::default(), Vec::new());
         writer.set_timestamps(true);
         writer.frame(&mut out, UnixMillis(5_000), b"a");

@@ -1,12 +1,12 @@
-//! Directories that redis-server 7.0.15 and Valkey 8.0.1 wrote: every manifest is read and written as it was, every
-//! file is read to its end, and torn ones are cut where those servers cut them.
+//! Tests against AOF directories written by Redis 7.0.15 and Valkey 8.0.1. Manifests must
+//! round-trip, files must parse, and truncated files must be repaired as on those servers.
 #![allow(clippy::unwrap_used)]
 
 mod common;
 
 use std::path::{Path, PathBuf};
 
-use common::{Seen, commands, read};
+use common::{OwnedItem, commands, read};
 use shoal_aof::{Form, Manifest, Place, TornKind};
 
 fn directories() -> Vec<PathBuf> {
@@ -27,13 +27,14 @@ fn manifest(directory: &Path) -> (Manifest, String) {
 }
 
 #[test]
-fn manifests_are_read_and_written_as_they_were() {
+fn captured_manifests_round_trip() {
     for directory in directories() {
         let (manifest, text) = manifest(&directory);
         assert_eq!(manifest.to_string(), text, "{directory:?}");
-        let expected = match directory.ends_with("09-rewrite-in-progress") {
-            true => 2,
-            false => 1,
+        let expected = if directory.ends_with("09-rewrite-in-progress") {
+            2
+        } else {
+            1
         };
         assert_eq!(manifest.increments().len(), expected, "{directory:?}");
         assert!(manifest.base().is_some());
@@ -41,7 +42,7 @@ fn manifests_are_read_and_written_as_they_were() {
 }
 
 #[test]
-fn every_file_is_read_in_any_pieces() {
+fn captured_files_parse_with_any_chunk_size() {
     for directory in directories() {
         let torn = ["10-truncated-before", "12-incomplete-multi-before"]
             .iter()
@@ -61,9 +62,9 @@ fn every_file_is_read_in_any_pieces() {
     }
 }
 
-/// The state that the real servers left after loading is that of our repair.
+/// The `-after` captures are the files that the real servers left after repairing them.
 #[test]
-fn torn_files_are_cut_where_redis_cuts_them() {
+fn truncated_files_are_repaired_to_same_length_as_redis() {
     for server in ["redis-7.0.15", "valkey-8.0.1"] {
         for (before, after, kind) in [
             ("10-truncated-before", "11-truncated-after", TornKind::Item),
@@ -85,15 +86,15 @@ fn torn_files_are_cut_where_redis_cuts_them() {
 }
 
 #[test]
-fn transactions_are_told_from_other_commands() {
+fn reader_reports_transaction_positions() {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/redis-7.0.15/02-writes");
     let file = std::fs::read(data.join("appendonly.aof.1.incr.aof")).unwrap();
     let places: Vec<Place> = read(&file, 10)
         .0
         .iter()
         .filter_map(|seen| match seen {
-            Seen::Command { place, .. } => Some(*place),
-            Seen::Annotation { .. } => None,
+            OwnedItem::Command { place, .. } => Some(*place),
+            OwnedItem::Annotation { .. } => None,
         })
         .collect();
     assert!(places.contains(&Place::Begin) && places.contains(&Place::End));
@@ -106,15 +107,15 @@ fn timestamps_are_read() {
     let file = std::fs::read(data.join("appendonly.aof.1.incr.aof")).unwrap();
     let (seen, _) = read(&file, 10);
     let stamps = seen.iter().filter_map(|seen| match seen {
-        Seen::Annotation { timestamp, .. } => *timestamp,
-        Seen::Command { .. } => None,
+        OwnedItem::Annotation { timestamp, .. } => *timestamp,
+        OwnedItem::Command { .. } => None,
     });
     assert!(stamps.eq([1_795_158_588, 1_795_158_589, 1_795_158_590]));
     assert_eq!(commands(&seen), 5);
 }
 
 #[test]
-fn a_base_of_commands_begins_with_the_time() {
+fn base_without_rdb_preamble_parses_as_commands() {
     for directory in directories() {
         if !directory.ends_with("05-no-rdb-preamble") {
             continue;

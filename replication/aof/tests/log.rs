@@ -1,10 +1,10 @@
-//! Whatever is written is read again, in any pieces; cut anywhere, a log keeps exactly what was whole; and what is no
-//! log is refused with the place where it stops being one.
+//! Tests of the AOF reader and writer: round trips with any chunk size, recovery from truncation at
+//! any offset, and the offsets reported for corruption.
 #![allow(clippy::unwrap_used)]
 
 mod common;
 
-use common::{Seen, commands, read};
+use common::{OwnedItem, commands, read};
 use proptest::prelude::*;
 use shoal_aof::{
     LogErrorKind, LogItem, LogLimits, LogReader, LogWriter, Manifest, Names, Place, TornKind,
@@ -18,7 +18,6 @@ fn encoded(args: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// What one step of a log is made of.
 #[derive(Clone, Debug)]
 enum Step {
     Command(u32, Vec<Vec<u8>>),
@@ -27,8 +26,8 @@ enum Step {
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let word = || prop::collection::vec(any::<u8>(), 0..20);
-    let command = || (0..3_u32, prop::collection::vec(word(), 1..5));
+    let arg = || prop::collection::vec(any::<u8>(), 0..20);
+    let command = || (0..3_u32, prop::collection::vec(arg(), 1..5));
     let step = prop_oneof![
         4 => command().prop_map(|(db, mut args)| { args[0] = b"SET".to_vec(); Step::Command(db, args) }),
         1 => command().prop_map(|(db, keys)| Step::Transaction(db, keys)),
@@ -37,7 +36,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step, 0..20)
 }
 
-/// The log of these steps, and where it may be cut so that nothing is half there.
+/// Returns the AOF for `steps`, and the offsets of the boundaries between steps.
 fn write(steps: &[Step]) -> (Vec<u8>, Vec<u64>) {
     let (mut writer, mut file, mut cuts) = (LogWriter::default(), Vec::new(), vec![0]);
     writer.set_timestamps(true);
@@ -64,7 +63,7 @@ fn write(steps: &[Step]) -> (Vec<u8>, Vec<u64>) {
 
 proptest! {
     #[test]
-    fn pieces_do_not_matter(steps in steps(), piece in 1_usize..50) {
+    fn written_aof_parses_identically_with_any_chunk_size(steps in steps(), piece in 1_usize..50) {
         let (file, _) = write(&steps);
         let whole = read(&file, file.len().max(1));
         prop_assert_eq!(&whole.1, &Ok(Ok(())));
@@ -72,7 +71,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cut_keeps_what_was_whole(steps in steps(), at in any::<prop::sample::Index>()) {
+    fn truncation_keeps_only_complete_commands_and_transactions(steps in steps(), at in any::<prop::sample::Index>()) {
         let (file, cuts) = write(&steps);
         let len = at.index(file.len() + 1);
         let (seen, end) = read(&file[..len], 16);
@@ -80,24 +79,24 @@ proptest! {
             Ok(()) => len as u64,
             Err(torn) => torn.keep,
         };
-        let (again, sound) = read(&file[..usize::try_from(kept).unwrap()], 16);
-        prop_assert_eq!(sound, Ok(Ok(())), "the repaired file is whole");
+        let (again, valid) = read(&file[..usize::try_from(kept).unwrap()], 16);
+        prop_assert_eq!(valid, Ok(Ok(())), "the repaired file is whole");
         prop_assert!(again.len() <= seen.len());
-        // Nothing of what was written as one is kept in part: annotations and SELECT do not count.
+        // No step may be kept partially, apart from its annotations and SELECT.
         let last = *cuts.iter().rfind(|&&cut| cut <= len as u64).unwrap();
         prop_assert!(kept >= last);
-        let effects = |seen: &[Seen]| seen.iter().filter(|seen| !is_select(seen)).count();
+        let effects = |seen: &[OwnedItem]| seen.iter().filter(|seen| !is_select(seen)).count();
         prop_assert_eq!(effects(&again), effects(&read(&file[..usize::try_from(last).unwrap()], 99).0));
     }
 
     #[test]
-    fn any_bytes_are_read_alike_in_any_pieces(bytes in prop::collection::vec(
+    fn arbitrary_bytes_parse_identically_with_any_chunk_size(bytes in prop::collection::vec(
         prop::sample::select(b"*$#1235\r\nTSMULTIEXEC:".to_vec()), 0..80), piece in 1_usize..9) {
         prop_assert_eq!(read(&bytes, piece), read(&bytes, bytes.len().max(1)));
     }
 
     #[test]
-    fn manifests_come_back(names in prop::collection::vec("[ -~é\n\t]{1,12}", 1..4)) {
+    fn manifests_round_trip(names in prop::collection::vec("[ -~é\n\t]{1,12}", 1..4)) {
         let mut manifest = Manifest::default();
         for name in &names {
             let names = Names::new("d", name.replace(['/', '\\'], "_"));
@@ -110,17 +109,17 @@ proptest! {
     }
 }
 
-/// What is there without effect: annotations, and the choice of a database.
-fn is_select(seen: &Seen) -> bool {
+/// Returns whether the item has no effect on data: a SELECT or an annotation.
+fn is_select(seen: &OwnedItem) -> bool {
     match seen {
-        Seen::Command { args, .. } => args[0] == b"SELECT",
-        Seen::Annotation { .. } => true,
+        OwnedItem::Command { args, .. } => args[0] == b"SELECT",
+        OwnedItem::Annotation { .. } => true,
     }
 }
 
 #[test]
-fn what_is_no_command_is_refused_where_it_begins() {
-    let sound = encoded(&[b"SET", b"a", b"1"]);
+fn invalid_item_is_rejected_at_its_start_offset() {
+    let valid = encoded(&[b"SET", b"a", b"1"]);
     for (bad, kind) in [
         (&b"!!!"[..], LogErrorKind::UnexpectedByte { got: b'!' }),
         (b"\r\n", LogErrorKind::UnexpectedByte { got: b'\r' }),
@@ -128,9 +127,9 @@ fn what_is_no_command_is_refused_where_it_begins() {
         (b"*0\r\n", LogErrorKind::EmptyCommand),
         (b"*-1\r\n", LogErrorKind::EmptyCommand),
     ] {
-        let (seen, end) = read(&[&sound[..], bad].concat(), 4);
+        let (seen, end) = read(&[&valid[..], bad].concat(), 4);
         let error = end.unwrap_err();
-        assert_eq!((commands(&seen), error.offset), (1, sound.len() as u64));
+        assert_eq!((commands(&seen), error.offset), (1, valid.len() as u64));
         assert_eq!(error.kind, kind);
     }
     for bad in [
@@ -141,14 +140,14 @@ fn what_is_no_command_is_refused_where_it_begins() {
         b"*1\r\n$99999999999\r\n",
         b"*99999999999\r\n",
     ] {
-        let error = read(&[&sound[..], bad].concat(), 4).1.unwrap_err();
-        assert_eq!(error.offset, sound.len() as u64);
+        let error = read(&[&valid[..], bad].concat(), 4).1.unwrap_err();
+        assert_eq!(error.offset, valid.len() as u64);
         assert!(matches!(error.kind, LogErrorKind::Command(_)), "{bad:?}");
     }
 }
 
 #[test]
-fn an_error_stays() {
+fn reader_repeats_error_after_failure() {
     let mut reader = LogReader::new(LogLimits::default());
     reader.feed(b"x");
     let error = reader.next().unwrap_err();
@@ -157,7 +156,7 @@ fn an_error_stays() {
 }
 
 #[test]
-fn annotations_end_at_the_limit() {
+fn annotation_over_length_limit_is_rejected() {
     let fits = [&b"#"[..], &[b'x'; 1022], b"\n"].concat();
     assert_eq!(read(&fits, 100).1, Ok(Ok(())));
     let too_long = [&b"#"[..], &[b'x'; 1024]].concat();
@@ -168,7 +167,7 @@ fn annotations_end_at_the_limit() {
 }
 
 #[test]
-fn a_transaction_that_is_cut_in_a_command_is_cut_before_multi() {
+fn truncation_inside_transaction_rolls_back_to_before_multi() {
     let mut file = encoded(&[b"SET", b"a", b"1"]);
     let keep = file.len() as u64;
     file.extend(encoded(&[b"multi"]));
@@ -179,14 +178,14 @@ fn a_transaction_that_is_cut_in_a_command_is_cut_before_multi() {
 }
 
 #[test]
-fn nested_and_stray_words_are_told() {
+fn nested_multi_and_stray_exec_are_reported() {
     let file: Vec<u8> = [&b"EXEC"[..], b"MULTI", b"PING", b"MULTI", b"EXEC"]
         .iter()
-        .flat_map(|word| encoded(&[word]))
+        .flat_map(|arg| encoded(&[arg]))
         .collect();
     let places = read(&file, 3).0.into_iter().map(|seen| match seen {
-        Seen::Command { place, .. } => place,
-        Seen::Annotation { .. } => unreachable!(),
+        OwnedItem::Command { place, .. } => place,
+        OwnedItem::Annotation { .. } => unreachable!(),
     });
     assert!(places.eq([
         Place::StrayEnd,
@@ -198,7 +197,7 @@ fn nested_and_stray_words_are_told() {
 }
 
 #[test]
-fn behind_a_snapshot_offsets_go_on() {
+fn offsets_continue_after_rdb_preamble() {
     let mut reader = LogReader::starting_at(89, LogLimits::default());
     reader.feed(&encoded(&[b"PING"]));
     let item = reader.next().unwrap();
@@ -208,9 +207,9 @@ fn behind_a_snapshot_offsets_go_on() {
     assert_eq!(reader.finish().unwrap_err().keep, 89 + 14);
 }
 
-/// A length that was only claimed takes no memory, and reading on costs no more for it.
+/// A declared length must not cause an allocation or make each chunk more expensive to parse.
 #[test]
-fn a_large_string_comes_in_pieces() {
+fn large_string_parses_from_small_chunks() {
     let value = vec![b'v'; 1 << 20];
     let file = encoded(&[b"SET", b"key", &value]);
     let (seen, end) = read(&file, 1000);

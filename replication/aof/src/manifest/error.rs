@@ -1,42 +1,42 @@
-//! Why a text is no manifest, in the words that Redis logs.
+//! Manifest parse errors, with the messages that Redis logs.
 
 use alloc::string::String;
 
-/// Which rule a manifest breaks. `Display` is what Redis says.
+/// The reason that a manifest is invalid. `Display` prints the same message as Redis.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ManifestErrorKind {
-    /// There is nothing in it.
+    /// The manifest is empty.
     #[error("Found an empty AOF manifest")]
     Empty,
-    /// A line has more than 1024 bytes, or the last one does not end.
+    /// A line exceeds 1024 bytes, contains a NUL byte, or has no final newline.
     #[error("The AOF manifest file contains too long line")]
     LineTooLong,
-    /// A line is blank, has an odd number of words or fewer than six, or lacks a field.
+    /// A line is blank, has an odd number of tokens or fewer than six, or lacks a required field.
     #[error("Invalid AOF manifest file format")]
     Format,
-    /// A file's name has a path.
+    /// A file name contains a path separator.
     #[error("File can't be a path, just a filename")]
     Path,
-    /// There are two bases.
+    /// More than one base file is listed.
     #[error("Found duplicate base file information")]
     DuplicateBase,
-    /// The number of an increment is not above the one before.
+    /// The sequence number of an incremental file is not greater than the previous one.
     #[error("Found a non-monotonic sequence number")]
     NotMonotonic,
-    /// The type is none of `b`, `i`, `h`.
+    /// The file type is not `b`, `i` or `h`.
     #[error("Unknown AOF file type")]
     UnknownType,
 }
 
-/// Why a text is no manifest, and where.
+/// An error from parsing a manifest, with its location.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{kind} (line {line})")]
 pub struct ManifestError {
-    /// Which rule it breaks.
+    /// The reason for the error.
     pub kind: ManifestErrorKind,
-    /// In which line, counted from 1; 0 if there is none.
+    /// The 1-based line number, or 0 if the manifest is empty.
     pub line: usize,
-    /// That line without what surrounds it, if it could be read as one.
+    /// The trimmed line, or `None` if the line is too long or the manifest is empty.
     pub text: Option<String>,
 }

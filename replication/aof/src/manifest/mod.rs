@@ -1,4 +1,4 @@
-//! The manifest: which files a log consists of, in which order.
+//! The manifest, which lists the files of a multi-part AOF in order.
 
 mod error;
 mod parse;
@@ -11,19 +11,18 @@ use crate::{BaseForm, Names};
 
 pub use error::{ManifestError, ManifestErrorKind};
 
-/// What a file is to the log.
+/// The role of a file in a multi-part AOF.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum FileKind {
-    /// The dataset at some moment.
+    /// The base file: the whole dataset at one point in time.
     Base,
-    /// What changed since the file before it.
+    /// An incremental file: the writes made since the previous file.
     Increment,
-    /// No part of the log any more; it may be removed.
+    /// A file that a rewrite has superseded and that may be deleted.
     History,
 }
 
 impl FileKind {
-    /// Its letter in a manifest.
     const fn letter(self) -> char {
         match self {
             Self::Base => 'b',
@@ -33,31 +32,31 @@ impl FileKind {
     }
 }
 
-/// A line of the manifest.
+/// One file listed in a manifest.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct FileInfo {
-    /// Its name in the log's directory.
+    /// The file name within the AOF directory.
     pub name: String,
-    /// Its number among those of its kind; not zero.
+    /// The nonzero sequence number. Base and incremental files are numbered separately.
     pub seq: i64,
-    /// What it is.
+    /// The role of the file.
     pub kind: FileKind,
 }
 
-/// Which files a log consists of. The default is a log without files.
+/// The list of files that make up an AOF. The default is empty.
 #[derive(Clone, Debug, Default)]
 pub struct Manifest {
     base: Option<FileInfo>,
-    /// Newest first, as they are written.
+    /// Newest first, which is their order in the manifest.
     history: Vec<FileInfo>,
     /// Oldest first.
     increments: Vec<FileInfo>,
-    /// The highest numbers that were given out.
+    /// The highest sequence numbers assigned so far.
     base_seq: i64,
     increment_seq: i64,
 }
 
-/// Manifests are equal if their text is: numbers that were given out and used up do not count.
+/// Compares the listed files only, ignoring the sequence counters.
 impl PartialEq for Manifest {
     fn eq(&self, other: &Self) -> bool {
         let files = |manifest: &Self| {
@@ -76,36 +75,36 @@ impl PartialEq for Manifest {
 impl Eq for Manifest {}
 
 impl Manifest {
-    /// The snapshot that the log starts from.
+    /// Returns the base file, if any.
     #[must_use]
     pub const fn base(&self) -> Option<&FileInfo> {
         self.base.as_ref()
     }
 
-    /// The increments, oldest first.
+    /// Returns the incremental files, oldest first.
     #[must_use]
     pub fn increments(&self) -> &[FileInfo] {
         &self.increments
     }
 
-    /// Files that are no part of the log any more.
+    /// Returns the superseded files, which are no longer loaded.
     #[must_use]
     pub fn history(&self) -> &[FileInfo] {
         &self.history
     }
 
-    /// What is to be loaded, in this order.
+    /// Returns the files to load, in order: the base file, then the incremental files.
     pub fn files(&self) -> impl Iterator<Item = &FileInfo> {
         self.base.iter().chain(&self.increments)
     }
 
-    /// Whether there is nothing to load.
+    /// Returns whether there are no files to load.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.base.is_none() && self.increments.is_empty()
     }
 
-    /// Makes the only file of a log before Redis 7 the base.
+    /// Makes a single-file AOF from before Redis 7 the base file, and returns its entry.
     pub fn adopt(&mut self, names: &Names) -> &FileInfo {
         self.base_seq = 1;
         self.base.insert(FileInfo {
@@ -115,7 +114,7 @@ impl Manifest {
         })
     }
 
-    /// Names a new base; the one before it becomes history.
+    /// Adds a new base file and returns its entry. The previous base file moves to the history.
     pub fn replace_base(&mut self, names: &Names, form: BaseForm) -> &FileInfo {
         if let Some(mut old) = self.base.take() {
             old.kind = FileKind::History;
@@ -129,7 +128,7 @@ impl Manifest {
         })
     }
 
-    /// Names a new increment, behind all others. Returns its name.
+    /// Appends a new incremental file and returns its name.
     pub fn add_increment(&mut self, names: &Names) -> String {
         self.increment_seq = self.increment_seq.saturating_add(1);
         let name = names.increment(self.increment_seq);
@@ -141,11 +140,13 @@ impl Manifest {
         name
     }
 
-    /// Increments whose commands are in the base become history: all, or all but the last.
+    /// Moves the incremental files to the history, once a new base file contains their writes.
+    /// Keeps the newest one if `keep_last` is set.
     pub fn retire_increments(&mut self, keep_last: bool) {
-        let kept = match keep_last {
-            true => self.increments.pop(),
-            false => None,
+        let kept = if keep_last {
+            self.increments.pop()
+        } else {
+            None
         };
         while let Some(mut old) = self.increments.pop() {
             old.kind = FileKind::History;
@@ -154,13 +155,13 @@ impl Manifest {
         self.increments.extend(kept);
     }
 
-    /// Numbers that another manifest has given out are not given out here.
+    /// Raises the sequence counters to those of `other`, so that its numbers are not reused.
     pub fn outnumber(&mut self, other: &Self) {
         self.base_seq = self.base_seq.max(other.base_seq);
         self.increment_seq = self.increment_seq.max(other.increment_seq);
     }
 
-    /// Forgets history: these files can be removed.
+    /// Removes and returns the history entries. The caller can delete those files.
     pub fn take_history(&mut self) -> Vec<FileInfo> {
         core::mem::take(&mut self.history)
     }
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn two_rewrites_make_the_history_that_redis_writes() {
+    fn manifest_after_two_rewrites_matches_redis() {
         let (names, mut manifest) = (names(), Manifest::default());
         manifest.replace_base(&names, BaseForm::Rdb);
         manifest.add_increment(&names);
@@ -200,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_not_used_again_while_history_has_them() {
+    fn sequence_numbers_in_history_are_not_reused() {
         let names = names();
         let text = b"file a.aof.2.base.rdb seq 2 type b\nfile a.aof.7.incr.aof seq 7 type h\n";
         let mut manifest = Manifest::parse(text).unwrap();
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_log_becomes_the_base() {
+    fn single_file_aof_is_adopted_as_base() {
         let mut manifest = Manifest::default();
         assert!(manifest.is_empty());
         assert_eq!(manifest.adopt(&names()).name, "a.aof");

@@ -1,7 +1,7 @@
-//! Reading a manifest by Redis' rules.
+//! The manifest parser, which follows Redis' rules.
 //!
-//! A line is a list of words as in an inline request, in pairs of a name and a value: `file`, `seq`, `type` and whatever
-//! later versions add.
+//! Each line is tokenized like an inline request and consists of name-value pairs: `file`, `seq`
+//! and `type`. Unknown names are ignored for compatibility with later versions.
 
 use alloc::borrow::ToOwned;
 use alloc::string::String;
@@ -11,16 +11,17 @@ use shoal_resp::{Args, Limits, Progress, RequestParser};
 
 use super::{FileInfo, FileKind, Manifest, ManifestError, ManifestErrorKind as Kind};
 
-/// Longest line, its end included.
+/// Maximum line length in bytes, including the newline.
 const LINE_MAX: usize = 1024;
-/// Words of the shortest line.
-const WORDS_MIN: usize = 6;
+/// Minimum number of tokens in a line: three name-value pairs.
+const TOKENS_MIN: usize = 6;
 
 impl Manifest {
-    /// Reads the text of a manifest.
+    /// Parses the text of a manifest.
     ///
     /// # Errors
-    /// [`ManifestError`], for the first line that breaks a rule. No part of such a manifest is to be trusted.
+    /// Returns [`ManifestError`] for the first invalid line. No part of such a manifest can be
+    /// trusted.
     pub fn parse(text: &[u8]) -> Result<Self, ManifestError> {
         let mut manifest = Self::default();
         let mut rest = text;
@@ -50,7 +51,7 @@ impl Manifest {
     }
 
     fn take_line(&mut self, line: &[u8]) -> Result<(), Kind> {
-        // A NUL byte ends the line for the reference server too, which then misses its end.
+        // Redis stops reading at a NUL byte, so it misses the newline and reports this error.
         if !line.ends_with(b"\n") || line.contains(&0) {
             return Err(Kind::LineTooLong);
         }
@@ -62,7 +63,7 @@ impl Manifest {
                 self.base = Some(file);
             }
             FileKind::History => {
-                self.remember_number(&file);
+                self.reserve_seq(&file);
                 self.history.push(file);
             }
             FileKind::Increment => {
@@ -77,8 +78,8 @@ impl Manifest {
         Ok(())
     }
 
-    /// A number that history has is not given out again: the file may still be there.
-    fn remember_number(&mut self, file: &FileInfo) {
+    /// Prevents reuse of a history file's sequence number, because the file may still exist.
+    fn reserve_seq(&mut self, file: &FileInfo) {
         if file.name.ends_with(".incr.aof") {
             self.increment_seq = self.increment_seq.max(file.seq);
         } else {
@@ -87,7 +88,7 @@ impl Manifest {
     }
 }
 
-/// The first line with its end, but not more than is allowed.
+/// Splits off the first line, including its newline, but at most `LINE_MAX` bytes.
 fn split_line(text: &[u8]) -> (&[u8], &[u8]) {
     let end = memchr::memchr(b'\n', text).map_or(text.len(), |at| at + 1);
     text.split_at(end.min(LINE_MAX).min(text.len()))
@@ -98,25 +99,25 @@ fn trim(line: &[u8]) -> &[u8] {
 }
 
 fn read_line(line: &[u8]) -> Result<FileInfo, Kind> {
-    // The blank makes it a line of words, whatever it begins with.
+    // The leading space forces inline parsing, even if the line starts with `*`.
     let mut request = Vec::with_capacity(line.len() + 2);
     request.push(b' ');
     request.extend_from_slice(line);
     request.push(b'\n');
     let mut parser = RequestParser::new(Limits::default());
     match parser.parse(&request) {
-        Ok(Progress::Request { .. }) => read_words(parser.args(&request)),
+        Ok(Progress::Request { .. }) => read_tokens(parser.args(&request)),
         _ => Err(Kind::Format),
     }
 }
 
-fn read_words(words: Args<'_>) -> Result<FileInfo, Kind> {
-    if words.len() < WORDS_MIN || !words.len().is_multiple_of(2) {
+fn read_tokens(tokens: Args<'_>) -> Result<FileInfo, Kind> {
+    if tokens.len() < TOKENS_MIN || !tokens.len().is_multiple_of(2) {
         return Err(Kind::Format);
     }
     let (mut name, mut seq, mut letter) = (None, 0, None);
-    let mut words = words.iter();
-    while let (Some(field), Some(value)) = (words.next(), words.next()) {
+    let mut tokens = tokens.iter();
+    while let (Some(field), Some(value)) = (tokens.next(), tokens.next()) {
         if field.eq_ignore_ascii_case(b"file") {
             name = Some(read_name(value)?);
         } else if field.eq_ignore_ascii_case(b"seq") {
@@ -152,7 +153,7 @@ fn kind_of(letter: u8) -> Result<FileKind, Kind> {
     }
 }
 
-/// The number that a text begins with, as C's `atoll` reads it; 0 if there is none.
+/// Parses the leading integer like C's `atoll`. Returns 0 if there is none.
 fn leading_number(text: &[u8]) -> i64 {
     let text = text.trim_ascii_start();
     let (negative, digits) = match text {
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn what_redis_refuses_is_refused() {
+    fn invalid_manifests_are_rejected_as_in_redis() {
         let line = "file a seq 1 type i\n";
         assert_eq!(error(""), Kind::Empty);
         assert_eq!(error("\n"), Kind::Format);
@@ -209,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_its_line() {
+    fn error_includes_line_number_and_text() {
         let error = Manifest::parse(b"# one\n  file a/b seq 1 type i \r\n").unwrap_err();
         assert_eq!(error.line, 2);
         assert_eq!(error.text.as_deref(), Some("file a/b seq 1 type i"));
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_redis_accepts_is_accepted() {
+    fn unusual_manifests_are_accepted_as_in_redis() {
         let manifest = Manifest::parse(
             b"# a comment\nTYPE base SEQ 7x FILE \"a \\x41\\n\" later 1 * *\n#\nfile b seq 3 type i\n",
         );

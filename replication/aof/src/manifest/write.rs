@@ -1,4 +1,4 @@
-//! Writing a manifest: base, history, increments, one line each.
+//! Manifest serialization, one line per file: the base file, the history, then incremental files.
 
 use core::fmt::{self, Display, Formatter, Write};
 
@@ -27,7 +27,7 @@ impl Display for FileInfo {
     }
 }
 
-/// Also a single quote does, which Redis forgets: it could not read its own line.
+/// Unlike Redis, also quotes names with a single quote, which Redis writes but cannot parse back.
 const fn needs_quotes(byte: u8) -> bool {
     !byte.is_ascii_graphic() || matches!(byte, b'"' | b'\'' | b'\\')
 }

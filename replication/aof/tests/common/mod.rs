@@ -1,10 +1,9 @@
-//! What both tests need: a log read in pieces, as owned values.
+//! Shared helpers that read an AOF in chunks into owned items.
 
 use shoal_aof::{LogError, LogItem, LogLimits, LogReader, Place, Torn};
 
-/// An item of a log, owned.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) enum Seen {
+pub(crate) enum OwnedItem {
     Command {
         args: Vec<Vec<u8>>,
         offset: u64,
@@ -17,12 +16,15 @@ pub(crate) enum Seen {
     },
 }
 
-/// All of a log that was fed in pieces of this length, and how it ended.
-pub(crate) fn read(file: &[u8], piece: usize) -> (Vec<Seen>, Result<Result<(), Torn>, LogError>) {
+/// Reads `file` in chunks of `chunk_len` bytes, and returns its items and the final result.
+pub(crate) fn read(
+    file: &[u8],
+    chunk_len: usize,
+) -> (Vec<OwnedItem>, Result<Result<(), Torn>, LogError>) {
     let mut reader = LogReader::new(LogLimits::default());
     let mut seen = Vec::new();
-    for piece in file.chunks(piece) {
-        reader.feed(piece);
+    for chunk in file.chunks(chunk_len) {
+        reader.feed(chunk);
         loop {
             match reader.next() {
                 Ok(Some(item)) => seen.push(own(&item)),
@@ -34,14 +36,14 @@ pub(crate) fn read(file: &[u8], piece: usize) -> (Vec<Seen>, Result<Result<(), T
     (seen, Ok(reader.finish()))
 }
 
-fn own(item: &LogItem<'_>) -> Seen {
+fn own(item: &LogItem<'_>) -> OwnedItem {
     match *item {
         LogItem::Command {
             args,
             offset,
             place,
             ..
-        } => Seen::Command {
+        } => OwnedItem::Command {
             args: args.iter().map(<[u8]>::to_vec).collect(),
             offset,
             place,
@@ -50,7 +52,7 @@ fn own(item: &LogItem<'_>) -> Seen {
             text,
             offset,
             timestamp,
-        } => Seen::Annotation {
+        } => OwnedItem::Annotation {
             text: text.to_vec(),
             offset,
             timestamp,
@@ -58,9 +60,8 @@ fn own(item: &LogItem<'_>) -> Seen {
     }
 }
 
-/// How many commands there are.
 #[allow(dead_code, reason = "not every test counts")]
-pub(crate) fn commands(seen: &[Seen]) -> usize {
-    let is_command = |seen: &&Seen| matches!(seen, Seen::Command { .. });
+pub(crate) fn commands(seen: &[OwnedItem]) -> usize {
+    let is_command = |seen: &&OwnedItem| matches!(seen, OwnedItem::Command { .. });
     seen.iter().filter(is_command).count()
 }
