@@ -1,5 +1,4 @@
-//! What saving and loading costs: 100 000 strings there and back, a large set, the checksum, compression, listpacks
-//! and their checks.
+//! Benchmarks for saving and loading strings and sets, and for CRC-64, LZF and listpacks.
 
 use std::hint::black_box;
 
@@ -124,7 +123,7 @@ fn listpacks(c: &mut Criterion) {
     group.finish();
 }
 
-/// Values of many elements: a table that comes in parts, and the checks of compact forms.
+/// Benchmarks a large set that is read in parts, and the validation of compact encodings.
 fn collections(c: &mut Criterion) {
     let members: Vec<Vec<u8>> = (0..KEYS)
         .map(|n| format!("member:{n:09}").into_bytes())

@@ -1,4 +1,4 @@
-//! Values that are one string: the value itself, or a compact form of it.
+//! Values that are stored as one RDB string: either a string value or a compact encoding.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use crate::error::RdbErrorKind;
 use crate::types::ValueType;
 use crate::value::Value;
 
-/// What a single string holds.
+/// The encoding of a value that is stored as one string.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Blob {
     String,
@@ -25,7 +25,7 @@ pub(crate) enum Blob {
 }
 
 impl Blob {
-    /// What a value of this type holds, if it is a single string.
+    /// Returns the encoding for `kind`, or `None` if that type is not stored as one string.
     pub(crate) const fn of(kind: ValueType) -> Option<Self> {
         Some(match kind {
             ValueType::String => Self::String,
@@ -42,7 +42,6 @@ impl Blob {
         })
     }
 
-    /// The value in the string, completely checked.
     pub(crate) fn decode(self, bytes: Bytes) -> Result<Value, RdbErrorKind> {
         match self {
             Self::String => Ok(Value::String(bytes)),

@@ -1,5 +1,5 @@
-//! What compact values must fulfil beyond being sound listpacks, ziplists, zipmaps and intsets: pairs are pairs,
-//! nothing is there twice, sorted sets are sorted. Old forms become present ones here.
+//! Semantic validation of listpacks, ziplists, zipmaps and intsets: pairs must be complete, members
+//! unique, and sorted sets ordered. Also converts legacy encodings to current ones.
 
 use alloc::vec::Vec;
 
@@ -13,8 +13,8 @@ use crate::value::{ListNode, TimedField, Value, owned};
 use crate::ziplist::{Entries, Ziplist};
 use crate::zipmap::Zipmap;
 
-/// Longer elements of lists get a node of their own, and nodes that we build are filled up to here: what
-/// Redis does by default (`list-max-listpack-size -2`).
+/// Target size in bytes of a list node, as with Redis' default `list-max-listpack-size -2`. A
+/// longer element gets its own node.
 const LIST_NODE_BYTES: usize = 8192;
 
 pub(crate) type Checked = Result<Value, RdbErrorKind>;
@@ -44,7 +44,7 @@ pub(crate) fn hash_listpack(bytes: Bytes) -> Checked {
     Ok(Value::HashListpack(bytes))
 }
 
-/// Fields, values and times; zero stands for none.
+/// Decodes a listpack of field, value and expiry time triples. A time of zero means no TTL.
 pub(crate) fn hash_timed_listpack(bytes: &[u8]) -> Checked {
     let list = listpack(bytes)?;
     let (mut elements, mut fields) = (list.iter(), Vec::new());
@@ -65,13 +65,13 @@ pub(crate) fn hash_timed_listpack(bytes: &[u8]) -> Checked {
     if !distinct_elements(list.iter().step_by(3).collect()) {
         return Err(RdbErrorKind::DuplicateField);
     }
-    if fields.iter().any(|all| all.expire_at.is_some()) {
+    if fields.iter().any(|entry| entry.expire_at.is_some()) {
         return Ok(Value::TimedHash(fields));
     }
-    // Hashes that had such fields once are like others.
+    // No field has a TTL any more, so convert to a plain hash.
     let mut pairs = Listpack::new();
-    for text in fields.iter().flat_map(|all| [&all.field, &all.value]) {
-        // It is no longer than the one that it comes from.
+    for text in fields.iter().flat_map(|entry| [&entry.field, &entry.value]) {
+        // Cannot fail, because the new listpack is no larger than the original.
         pairs.push(text).map_err(|_| RdbErrorKind::OddHash)?;
     }
     Ok(Value::HashListpack(pairs.into_bytes().into()))
@@ -96,7 +96,7 @@ pub(crate) fn zset_listpack(bytes: Bytes) -> Checked {
     Ok(Value::ZsetListpack(bytes))
 }
 
-/// Whether one member may stand before another. The same member twice is told elsewhere.
+/// Returns whether two adjacent members are in order. Duplicates are detected separately.
 fn in_order(before: f64, lesser: Element<'_>, score: f64, member: Element<'_>) -> bool {
     let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
     before < score || (before == score && lesser.text(&mut a) <= member.text(&mut b))
@@ -153,7 +153,7 @@ fn pairs_of_ziplist(
     }
 }
 
-/// The nodes of a list that is one ziplist, or of one node of it.
+/// Converts a ziplist (a whole list or one quicklist node) and appends the result to `nodes`.
 pub(crate) fn list_ziplist(bytes: &[u8], nodes: &mut Vec<ListNode>) -> Result<(), RdbErrorKind> {
     let mut packer = ListPacker::default();
     for entry in ziplist(bytes)? {
@@ -164,7 +164,6 @@ pub(crate) fn list_ziplist(bytes: &[u8], nodes: &mut Vec<ListNode>) -> Result<()
     Ok(())
 }
 
-/// The nodes of a list from its elements.
 pub(crate) fn list_elements(elements: &[Bytes]) -> Vec<ListNode> {
     let (mut packer, mut nodes) = (ListPacker::default(), Vec::new());
     for element in elements {
@@ -174,14 +173,14 @@ pub(crate) fn list_elements(elements: &[Bytes]) -> Vec<ListNode> {
     nodes
 }
 
-/// A node of a list of kind 1 (one element) or 2 (a listpack); an empty one is left out.
+/// Validates and appends a quicklist node of `kind` 1 (plain) or 2 (listpack, dropped if empty).
 pub(crate) fn list_node(
     kind: u64,
     bytes: Bytes,
     nodes: &mut Vec<ListNode>,
 ) -> Result<(), RdbErrorKind> {
     match kind {
-        // Only long elements have a node of their own.
+        // Only large elements get a plain node, so an empty one indicates corruption.
         1 if bytes.is_empty() => return Err(RdbErrorKind::EmptyListNode),
         1 => nodes.push(ListNode::Plain(bytes)),
         2 if listpack(&bytes)?.is_empty() => {}
@@ -191,7 +190,7 @@ pub(crate) fn list_node(
     Ok(())
 }
 
-/// Puts elements into nodes.
+/// Packs elements into listpack nodes of at most about `LIST_NODE_BYTES`.
 #[derive(Debug, Default)]
 struct ListPacker(Listpack);
 
@@ -222,10 +221,9 @@ fn ziplist(bytes: &[u8]) -> Result<Entries<'_>, RdbErrorKind> {
     Ok(list.entries())
 }
 
-/// Whether no two elements have the same text.
 fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
     for element in &mut elements {
-        // An integer and the string of its digits are the same.
+        // An integer equals the string of its digits, so normalize before comparing.
         if let Element::Str(text) = element
             && let Some(number) = canonical_integer(text)
         {
@@ -243,8 +241,8 @@ fn distinct_elements(mut elements: Vec<Element<'_>>) -> bool {
     elements.is_sorted_by(|a, b| a != b)
 }
 
-/// Notices early that a growing row repeats itself, so that nothing repeated fills the memory: bytes that say
-/// little can promise many elements, but not many different ones.
+/// Detects duplicates while a list is still growing. A small compressed input can expand to many
+/// elements, but not to many distinct ones, so an early check bounds memory use.
 #[derive(Debug)]
 pub(crate) struct Unique {
     next: usize,
@@ -257,13 +255,19 @@ impl Default for Unique {
 }
 
 impl Unique {
-    /// Whether nothing is there twice, looked at whenever the row has doubled, and at its end.
-    pub(crate) fn check<T>(&mut self, row: &[T], key: impl Fn(&T) -> &Bytes, ended: bool) -> bool {
-        if row.len() < self.next && !ended {
+    /// Returns `false` if it finds a duplicate key. Checks only when `items` has doubled in length
+    /// since the last check, or when `ended` is set.
+    pub(crate) fn check<T>(
+        &mut self,
+        items: &[T],
+        key: impl Fn(&T) -> &Bytes,
+        ended: bool,
+    ) -> bool {
+        if items.len() < self.next && !ended {
             return true;
         }
-        self.next = row.len().saturating_mul(2);
-        let mut keys: Vec<&Bytes> = row.iter().map(key).collect();
+        self.next = items.len().saturating_mul(2);
+        let mut keys: Vec<&Bytes> = items.iter().map(key).collect();
         keys.sort_unstable();
         keys.is_sorted_by(|a, b| a != b)
     }

@@ -1,4 +1,4 @@
-//! Whether two values hold the same, however each of them is written.
+//! Comparison of values by content, regardless of their encoding.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,8 @@ use crate::stream_node::StreamNodeRef;
 use crate::value::{Value, owned};
 
 impl Value {
-    /// Whether a client finds the same in both: compact forms and tables are alike, and so is the order of members that have none.
+    /// Returns whether both values have the same content as seen by a client. Ignores the encoding,
+    /// and the order of elements in unordered collections.
     ///
     /// ```
     /// use shoal_rdb::Value;
@@ -49,7 +50,7 @@ impl Value {
 }
 
 impl Stream {
-    /// The same for streams. Nodes may end anywhere, and when a consumer was last heard of is no part of the data.
+    /// Compares streams by content, ignoring node boundaries and consumer activity times.
     fn holds_same(&self, other: &Self) -> bool {
         let numbers = |stream: &Self| {
             (
@@ -79,9 +80,8 @@ impl Stream {
     }
 }
 
-/// What one node after the other holds.
 fn entries(nodes: &[StreamNode]) -> impl Iterator<Item = (StreamId, Vec<(Bytes, Bytes)>)> {
-    // They were checked when they were read.
+    // The nodes were validated when they were read, so parsing cannot fail.
     let nodes = nodes
         .iter()
         .filter_map(|(id, bytes)| StreamNodeRef::parse(*id, bytes).ok());
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_and_order_do_not_count() {
+    fn holds_same_ignores_encoding_and_order() {
         let pairs: Vec<(Bytes, Bytes)> = vec![("b".into(), "2".into()), ("a".into(), "1".into())];
         let compact = Value::HashListpack(listpack(&[b"a", b"1", b"b", b"2"]));
         assert!(Value::Hash(pairs).holds_same(&compact));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payload_is_lowered_to_what_its_reader_knows() {
+    fn for_version_converts_payload_to_older_version() {
         let set = Value::SetListpack(listpack(&[b"a", b"b"]));
         let new = dump::write(11, false, |writer| writer.value(&set));
         let old = dump::for_version(&new, 10).unwrap();

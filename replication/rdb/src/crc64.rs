@@ -1,5 +1,5 @@
-//! The checksum at the end of RDB files and DUMP payloads: CRC-64 with the polynomial of Jones, reflected,
-//! starting from zero. Slicing tables (32 KiB) make it faster than the disk or network it guards.
+//! The checksum of RDB files and DUMP payloads: CRC-64 with the Jones polynomial, reflected, with
+//! an initial value of zero. Slicing tables (32 KiB) make it faster than the disk or network.
 
 use crc::{CRC_64_REDIS, Crc, Digest, Table};
 
@@ -20,24 +20,24 @@ static CRC: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
 pub struct Crc64(Digest<'static, u64, Table<16>>);
 
 impl Crc64 {
-    /// The checksum of nothing.
+    /// Creates the checksum of empty input.
     #[must_use]
     pub fn new() -> Self {
         Self(CRC.digest())
     }
 
-    /// Goes on with more bytes.
+    /// Adds `bytes` to the checksum.
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// The checksum of all bytes so far.
+    /// Returns the checksum of all bytes added so far.
     #[must_use]
     pub fn value(&self) -> u64 {
         self.0.clone().finalize()
     }
 
-    /// The checksum of these bytes.
+    /// Computes the checksum of `bytes`.
     #[must_use]
     pub fn of(bytes: &[u8]) -> u64 {
         CRC.checksum(bytes)

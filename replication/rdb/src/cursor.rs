@@ -1,7 +1,8 @@
-//! Reading the primitive encodings from bytes that may not all be there yet.
+//! Decoding of RDB lengths and strings from possibly incomplete input.
 //!
-//! The cursor never copies and never reserves: a string is handed out as ranges, once all its bytes have
-//! arrived. "Not yet" and "never" are different answers, so that streams can be read in any pieces.
+//! The cursor neither copies nor allocates: it returns a string as a byte range once the whole
+//! string has arrived. Incomplete input is distinguished from invalid input, so chunks can have any
+//! size.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -9,12 +10,11 @@ use core::ops::Range;
 use crate::error::RdbErrorKind;
 use crate::lzf;
 
-/// Why something could not be read.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Stop {
-    /// Bytes are missing that may still come.
+    /// More input is needed.
     Incomplete,
-    /// No further bytes can help; the number is where it went wrong.
+    /// The input is invalid at the given offset.
     Bad(RdbErrorKind, usize),
 }
 
@@ -24,7 +24,7 @@ impl Stop {
     }
 }
 
-/// A string where it lies, before it is decoded.
+/// The location and encoding of a string that is not decoded yet.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum RawString {
     Plain(Range<usize>),
@@ -33,7 +33,7 @@ pub(crate) enum RawString {
 }
 
 impl RawString {
-    /// The text, copied out of `bytes`, which the cursor ran over.
+    /// Decodes the string into a new vector. `bytes` must be the cursor's input.
     pub(crate) fn to_vec(&self, bytes: &[u8]) -> Result<Vec<u8>, Stop> {
         match self {
             Self::Plain(range) => Ok(bytes.get(range.clone()).unwrap_or_default().to_vec()),
@@ -47,14 +47,13 @@ impl RawString {
     }
 }
 
-/// A place in the bytes that have arrived.
 #[derive(Clone, Debug)]
 pub(crate) struct Cursor<'a> {
     bytes: &'a [u8],
     position: usize,
-    /// How much longer the strings are than the compressed data read for them.
+    /// Total decompressed length in bytes of the LZF strings read so far.
     inflated: usize,
-    /// Longest string that is accepted.
+    /// Maximum string length in bytes.
     string_max: u64,
 }
 
@@ -78,8 +77,8 @@ impl<'a> Cursor<'a> {
         self.position
     }
 
-    /// How much memory what was read so far takes, roughly: its bytes, but strings as long as they are.
-    pub(crate) const fn weight(&self) -> usize {
+    /// Estimates the size in bytes of the input read so far, after decompression.
+    pub(crate) const fn decoded_size(&self) -> usize {
         self.position.saturating_add(self.inflated)
     }
 
@@ -120,7 +119,7 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// A number: a length that counts something.
+    /// Reads a length-encoded integer, rejecting the special string encodings.
     pub(crate) fn number(&mut self) -> Result<u64, Stop> {
         let at = self.position;
         match self.length()? {
@@ -129,7 +128,6 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// A string, when all of it is there.
     pub(crate) fn string(&mut self) -> Result<RawString, Stop> {
         let at = self.position;
         match self.length()? {
@@ -141,7 +139,7 @@ impl<'a> Cursor<'a> {
                 let packed_len = self.number()?;
                 let len = self.number()?;
                 let len = self.within_limit(len, at)?;
-                // Checked here as well as when expanding: no reader should wait for bytes that cannot help.
+                // Check limits before decompression too, to avoid waiting for unusable bytes.
                 let packed = self.counted(packed_len, at)?;
                 self.inflated = self.inflated.saturating_add(len);
                 Ok(RawString::Lzf { packed, len })

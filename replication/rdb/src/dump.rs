@@ -1,5 +1,7 @@
-//! DUMP and RESTORE payloads: a value without its key, then the version (2 bytes) and a checksum of everything
-//! before it (8), both little-endian.
+//! DUMP and RESTORE payloads.
+//!
+//! A payload is a value without its key, followed by a footer: the RDB version (2 bytes) and a
+//! CRC-64 of all preceding bytes (8 bytes), both little-endian.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -20,13 +22,13 @@ use crate::writer::{VERSION_VALKEY, Writer, WriterConfig};
 
 const FOOTER: usize = 10;
 
-/// Why RESTORE refuses a payload. The texts are what it answers.
+/// An error from reading a payload. `Display` prints the error message of RESTORE.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum DumpError {
-    /// The footer is missing, from a newer version, or its checksum is wrong.
+    /// The footer is missing, or has an unsupported version or a wrong checksum.
     #[error("DUMP payload version or checksum are wrong")]
     VersionOrChecksum,
-    /// The checksum is right, but the value cannot be decoded, for this reason.
+    /// The footer is valid, but the value cannot be decoded.
     #[error("Bad data format")]
     BadFormat(RdbErrorKind),
 }
@@ -39,7 +41,8 @@ impl DumpError {
         }
     }
 
-    /// What this payload of a newer server has that nothing here can hold, if it is refused for that.
+    /// Returns the unsupported feature, if `payload` was rejected because it comes from a newer
+    /// server and contains a value that this crate cannot represent.
     #[must_use]
     pub fn lack(self, payload: &[u8]) -> Option<RdbErrorKind> {
         match self {
@@ -50,7 +53,7 @@ impl DumpError {
         }
     }
 
-    /// What is wrong with the value of this payload, if it is that.
+    /// Returns a description of the corrupt value in `payload`, or `None` for a footer error.
     #[must_use]
     pub fn damage(self, payload: &[u8]) -> Option<DamagedValue> {
         let Self::BadFormat(kind) = self else {
@@ -90,13 +93,13 @@ pub fn write(version: u16, compress: bool, write: impl FnOnce(ValueWriter<'_>)) 
     seal(writer.take(), version)
 }
 
-/// The payload of a string.
+/// Returns the payload of a string.
 #[must_use]
 pub fn string(text: &[u8], version: u16, compress: bool) -> Vec<u8> {
     write(version, compress, |value| value.string(text))
 }
 
-/// The payload of a hash, from its pairs.
+/// Returns the payload of a hash with the given field-value pairs.
 #[must_use]
 pub fn hash<'a, I>(pairs: I, version: u16, compress: bool) -> Vec<u8>
 where
@@ -105,13 +108,14 @@ where
     write(version, compress, |value| value.hash_of(pairs))
 }
 
-/// The payload of a hash that is a listpack of fields and values already.
+/// Returns the payload of a hash that is already encoded as a listpack.
 #[must_use]
 pub fn hash_listpack(listpack: &[u8], version: u16, compress: bool) -> Vec<u8> {
     write(version, compress, |value| value.hash_listpack(listpack))
 }
 
-/// Puts the footer behind a body: a type byte and a value, or nothing (FUNCTION DUMP without functions).
+/// Appends the footer to `body`, which is normally a type byte and a value. The body is empty for
+/// FUNCTION DUMP without libraries.
 #[must_use]
 pub fn seal(mut body: Vec<u8>, version: u16) -> Vec<u8> {
     body.extend_from_slice(&version.to_le_bytes());
@@ -120,7 +124,7 @@ pub fn seal(mut body: Vec<u8>, version: u16) -> Vec<u8> {
     body
 }
 
-/// Whose servers read a payload, if those of the other family do not.
+/// Returns the server family that can read `payload`, if only Redis or only Valkey can.
 #[must_use]
 pub fn family(payload: &[u8]) -> Option<Family> {
     let version = version_of(payload).filter(|version| *version > VERSION_MAX)?;
@@ -132,10 +136,10 @@ fn version_of(payload: &[u8]) -> Option<u16> {
     footer.first_chunk().copied().map(u16::from_le_bytes)
 }
 
-/// The body of a payload, if the footer is right.
+/// Verifies the footer and returns the body of a payload.
 ///
 /// # Errors
-/// [`DumpError::VersionOrChecksum`]
+/// Returns [`DumpError::VersionOrChecksum`] if the footer is invalid.
 pub fn open(payload: &[u8]) -> Result<&[u8], DumpError> {
     body_of(payload, true).map(|(_, body)| body)
 }
@@ -153,12 +157,13 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
     let summed = payload
         .get(..payload.len() - checksum.len())
         .unwrap_or_default();
-    // Redis leaves it out between its own servers since version 13.
-    let none = |header: &Header| {
+    // Since RDB version 13, Redis omits the checksum for transfers between its own servers.
+    let is_omitted = |header: &Header| {
         header.family == Family::Redis && header.version > 12 && checksum == [0; 8]
     };
-    let right = |header: &Header| none(header) || checksum == Crc64::of(summed).to_le_bytes();
-    let header = header.filter(|header| !verify_checksum || right(header));
+    let is_valid =
+        |header: &Header| is_omitted(header) || checksum == Crc64::of(summed).to_le_bytes();
+    let header = header.filter(|header| !verify_checksum || is_valid(header));
     header
         .map(|header| (header, body))
         .ok_or(DumpError::VersionOrChecksum)
@@ -168,7 +173,7 @@ pub(crate) fn body_of(payload: &[u8], verify_checksum: bool) -> Result<(Header, 
 /// Valkey's format. Returns the payload itself if it needs no conversion.
 ///
 /// # Errors
-/// [`DumpError`]: also for what that version cannot hold.
+/// Returns [`DumpError`] if the payload is invalid or `version` cannot represent its value.
 pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpError> {
     let (header, _) = body_of(payload, true)?;
     let same_family = (header.family == Family::Valkey) == (version >= VERSION_VALKEY);
@@ -183,13 +188,13 @@ pub fn for_version(payload: &[u8], version: u16) -> Result<Cow<'_, [u8]>, DumpEr
     Ok(Cow::Owned(written))
 }
 
-/// The value of a payload, completely checked.
+/// Decodes and fully validates the value in a payload.
 ///
 /// # Errors
-/// [`DumpError`]
+/// Returns [`DumpError`] if the footer or the value is invalid.
 pub fn read(payload: &[u8], limits: &Limits) -> Result<Value, DumpError> {
     let mut parts = Parts::new(payload, limits)?;
-    let checked = parts.are_compact();
+    let checked = parts.is_compact();
     let (mut whole, mut unique) = (None::<Value>, Unique::default());
     while let Some(part) = parts.next()? {
         let value = match whole.take() {
@@ -197,15 +202,16 @@ pub fn read(payload: &[u8], limits: &Limits) -> Result<Value, DumpError> {
             None => part,
         };
         if !checked {
-            repeats(&value, &mut unique, parts.is_empty()).map_err(DumpError::BadFormat)?;
+            check_duplicates(&value, &mut unique, parts.is_empty())
+                .map_err(DumpError::BadFormat)?;
         }
         whole = Some(value);
     }
     whole.ok_or(DumpError::BadFormat(RdbErrorKind::EmptyAggregate))
 }
 
-/// Fails if something is there twice; while the value grows, only now and then.
-fn repeats(value: &Value, unique: &mut Unique, ended: bool) -> Result<(), RdbErrorKind> {
+/// Fails on a duplicate member or field. Until `ended` is set, checks only periodically.
+fn check_duplicates(value: &Value, unique: &mut Unique, ended: bool) -> Result<(), RdbErrorKind> {
     let (fine, kind) = match value {
         Value::Set(members) => (
             unique.check(members, |m| m, ended),
@@ -220,7 +226,7 @@ fn repeats(value: &Value, unique: &mut Unique, ended: bool) -> Result<(), RdbErr
             RdbErrorKind::DuplicateField,
         ),
         Value::TimedHash(fields) => (
-            unique.check(fields, |all| &all.field, ended),
+            unique.check(fields, |entry| &entry.field, ended),
             RdbErrorKind::DuplicateField,
         ),
         _ => return Ok(()),

@@ -1,4 +1,4 @@
-//! The payload of FUNCTION DUMP: the sources of libraries, and the footer of all payloads.
+//! FUNCTION DUMP payloads: the source code of each library, followed by the usual DUMP footer.
 
 use alloc::vec::Vec;
 
@@ -7,24 +7,25 @@ use crate::dump;
 use crate::types::opcode;
 use crate::writer::{Writer, WriterConfig};
 
-/// Why FUNCTION RESTORE refuses a payload. The texts are what it answers, without a code.
+/// An error from reading a function payload. `Display` prints the error message of FUNCTION
+/// RESTORE, without the error code.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum DumpFunctionsError {
-    /// The footer is missing, from a newer version, or its checksum is wrong.
+    /// The footer is missing, or has an unsupported version or a wrong checksum.
     #[error("DUMP payload version or checksum are wrong")]
     VersionOrChecksum,
-    /// Libraries as a pre-release of 7.0 wrote them.
+    /// A library uses the format of a Redis 7.0 pre-release.
     #[error("Pre-GA function format not supported")]
     OldFunction,
-    /// There is something else in it.
+    /// The payload contains an entry that is not a function library.
     #[error("given type is not a function")]
     NotAFunction,
-    /// A source cannot be read.
+    /// The source code of a library cannot be decoded.
     #[error("Failed loading library data")]
     BadSource,
 }
 
-/// The payload of these sources.
+/// Returns the payload for libraries with the given source code.
 pub fn write<'a>(
     version: u16,
     compress: bool,
@@ -41,7 +42,7 @@ pub fn write<'a>(
     dump::seal(writer.take(), version)
 }
 
-/// The sources of a payload.
+/// Returns the source code of each library in a payload.
 ///
 /// ```
 /// use shoal_rdb::dump_functions;
@@ -53,7 +54,8 @@ pub fn write<'a>(
 /// ```
 ///
 /// # Errors
-/// [`DumpFunctionsError`]
+/// Returns [`DumpFunctionsError`] if the payload is invalid or a source exceeds `source_len_max`
+/// bytes.
 pub fn read(payload: &[u8], source_len_max: u64) -> Result<Vec<Vec<u8>>, DumpFunctionsError> {
     let body = dump::open(payload).map_err(|_| DumpFunctionsError::VersionOrChecksum)?;
     let mut cursor = Cursor::new(body, source_len_max);
@@ -76,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn payloads_are_refused_for_their_reason() {
+    fn invalid_payloads_return_matching_error() {
         let sealed = |body: &[u8]| dump::seal(body.to_vec(), 11);
         for (payload, error) in [
             (b"x".to_vec(), DumpFunctionsError::VersionOrChecksum),

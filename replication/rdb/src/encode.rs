@@ -1,4 +1,4 @@
-//! Writing the primitive encodings.
+//! Encoding of RDB lengths and strings.
 
 use alloc::vec::Vec;
 
@@ -7,12 +7,11 @@ use crate::lzf;
 
 /// Strings up to this length are not worth compressing.
 const COMPRESS_MIN: usize = 20;
-/// Compression must save this much to be used.
+/// Minimum number of bytes that compression must save to be used.
 const SAVING_MIN: usize = 4;
-/// The longest decimal text of a 32-bit integer.
 const INTEGER_TEXT_MAX: usize = 11;
 
-/// A length or number, in the shortest form.
+/// Appends a length or integer in its shortest encoding.
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     let bytes = value.to_be_bytes();
     match value {
@@ -32,17 +31,17 @@ pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     }
 }
 
-/// A string, as an integer or compressed where that is shorter.
+/// Appends a string, using the integer or LZF encoding if that is shorter.
 pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     if let Some(value) = small_integer(text) {
         return integer(value, out);
     }
-    // With room for the lengths and a checksum: a long string is not to be moved for the sake of a few bytes.
+    // Leave room for the lengths and a checksum, to avoid reallocating a long string.
     out.reserve(text.len() + 32);
     if compress && text.len() > COMPRESS_MIN {
         let start = out.len();
         if lzf::compress_onto(text, packed_len_max(text.len()), out) {
-            // The lengths are known only now, and stand in front.
+            // The header needs the compressed length, so append it now and rotate it to the front.
             let packed = out.len() - start;
             packed_head(packed, text.len(), out);
             return out[start..].rotate_left(packed);
@@ -53,12 +52,12 @@ pub(crate) fn string(text: &[u8], compress: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// The compressed form of a string of this length is used if it is shorter than that.
+/// Returns the exclusive upper bound on the compressed length for a string of `len` bytes.
 pub(crate) const fn packed_len_max(len: usize) -> usize {
     len.saturating_sub(SAVING_MIN) + 1
 }
 
-/// What stands in front of the `packed` bytes of a string of `len` bytes.
+/// Appends the header of an LZF string with compressed length `packed` and original length `len`.
 pub(crate) fn packed_head(packed: usize, len: usize, out: &mut Vec<u8>) {
     out.push(0xc3);
     number(packed as u64, out);

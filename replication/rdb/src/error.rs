@@ -1,5 +1,4 @@
-//! Why bytes are not an RDB file or a DUMP payload. Everything names the offset, so that a damaged file can
-//! be looked at.
+//! Errors from reading RDB files and DUMP payloads. File errors include an offset for diagnosis.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -13,18 +12,18 @@ use crate::types::ValueType;
 use crate::ziplist::ZiplistError;
 use crate::zipmap::ZipmapError;
 
-/// An error in a stream of RDB, and where.
+/// An error from reading an RDB file, with its location.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("at offset {offset}: {kind}")]
 pub struct RdbError {
-    /// What is wrong.
+    /// The kind of error.
     pub kind: RdbErrorKind,
-    /// Bytes from the start of the stream (or payload) to the part that is wrong.
+    /// The byte offset of the invalid data from the start of the input.
     pub offset: u64,
 }
 
 impl RdbError {
-    /// The same in words that operators and their tools look for.
+    /// Returns the error in the wording of Redis' log, which operators and their tools search for.
     #[must_use]
     pub fn report(&self) -> String {
         match self.kind {
@@ -45,8 +44,8 @@ impl RdbError {
     }
 }
 
-/// The header that a [`Writer`](crate::Writer) has handed out names an RDB version without hash
-/// field TTLs.
+/// The error returned when a [`Writer`](crate::Writer) has already emitted a header whose RDB
+/// version cannot encode hash field TTLs.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("RDB version {version} cannot encode hash field TTLs; write version 12 or 80")]
 #[non_exhaustive]
@@ -55,122 +54,122 @@ pub struct VersionTooOld {
     pub version: u16,
 }
 
-/// What is wrong with a stream of RDB. All of these are final: what follows cannot be understood.
+/// The kind of error in RDB input. All are fatal, because the remaining input cannot be parsed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RdbErrorKind {
-    /// The stream does not start with `REDIS` and four digits.
+    /// The input does not start with `REDIS` or `VALKEY` and a version number.
     #[error("wrong signature")]
     BadSignature,
-    /// All of it is compressed, as Valkey 9.2 does it.
+    /// The whole file is compressed, as Valkey 9.2 can write it.
     #[error(
         "compressed as a whole; 'rdbcompression yes' of the server that wrote it makes one that can be read"
     )]
     Compressed,
-    /// A version that does not exist yet, or zero.
+    /// The RDB version is zero or newer than this crate supports.
     #[error("can't handle RDB format version {0}")]
     BadVersion(u16),
-    /// The input ended inside the stream.
+    /// The input is truncated.
     #[error("unexpected end")]
     UnexpectedEnd,
-    /// The first byte of a length has no meaning, or a string stands where a length must.
+    /// A length starts with an invalid byte, or with a special string encoding.
     #[error("bad length encoding {0:#04x}")]
     BadLength(u8),
-    /// A special string encoding that does not exist.
+    /// A string uses an unknown special encoding.
     #[error("bad string encoding {0}")]
     BadStringEncoding(u8),
     /// A string is longer than the limit.
     #[error("string of {len} bytes exceeds the limit of {max}")]
     StringTooLong {
-        /// What the stream promises.
+        /// The declared length in bytes.
         len: u64,
-        /// What is allowed.
+        /// The limit in bytes.
         max: u64,
     },
-    /// A database number that cannot be.
+    /// A database number is out of range.
     #[error("bad database number {0}")]
     BadDatabase(u64),
     /// A byte that is neither an opcode nor a value type.
     #[error("unknown opcode or value type {0}")]
     UnknownOpcode(u8),
-    /// A field of a hash has a time to live of its own, for which versions before 12 have no form.
+    /// A hash has a field TTL, which RDB versions before 12 cannot encode.
     #[error("hash with a field that has a time to live")]
     FieldExpires,
-    /// A hash has the fields of a template that was not written.
+    /// A hash refers to a field-name template that the file does not define.
     #[error("hash with the fields of template {0}, which is missing")]
     UnknownTemplate(u64),
-    /// Data of a module: only that module can read it.
+    /// The input contains module data, which only that module can decode.
     #[error("data of module {0}, which is not loaded")]
     Module(ModuleName),
-    /// Functions in the form of a pre-release of Redis 7.0.
+    /// A function library uses the format of a Redis 7.0 pre-release.
     #[error("functions of a pre-release version")]
     OldFunction,
-    /// Compressed data is damaged.
+    /// LZF-compressed data is corrupt.
     #[error("{0}")]
     Lzf(LzfError),
-    /// A listpack is damaged.
+    /// A listpack is corrupt.
     #[error("{0}")]
     Listpack(ListpackError),
-    /// A ziplist is damaged.
+    /// A ziplist is corrupt.
     #[error("{0}")]
     Ziplist(ZiplistError),
-    /// A zipmap is damaged.
+    /// A zipmap is corrupt.
     #[error("{0}")]
     Zipmap(ZipmapError),
-    /// An intset is damaged.
+    /// An intset is corrupt.
     #[error("{0}")]
     Intset(IntsetError),
-    /// A node of a list is neither one element nor a listpack.
+    /// A quicklist node is neither a plain element nor a listpack.
     #[error("list node of kind {0}")]
     BadListNode(u64),
-    /// A node of a list that is one element, and that is empty.
+    /// A plain quicklist node holds an empty element.
     #[error("list node of an empty element")]
     EmptyListNode,
-    /// A score that is no number.
+    /// A sorted set score is NaN or cannot be parsed.
     #[error("bad score")]
     BadScore,
-    /// A sorted set in compact form has a member without a score.
+    /// A compactly encoded sorted set has a member without a score.
     #[error("sorted set with a member without score")]
     OddZset,
-    /// A sorted set in compact form is not sorted.
+    /// A compactly encoded sorted set is out of order.
     #[error("sorted set that is not sorted")]
     UnsortedZset,
-    /// A set or sorted set has a member twice.
+    /// A set or sorted set has a duplicate member.
     #[error("duplicate member")]
     DuplicateMember,
-    /// A node of a stream is damaged.
+    /// A stream node is corrupt.
     #[error("{0}")]
     StreamNode(StreamNodeError),
-    /// The parts of a stream contradict each other.
+    /// A stream is internally inconsistent.
     #[error("{0}")]
     Stream(StreamError),
-    /// A hash in compact form has a field without a value.
+    /// A compactly encoded hash has a field without a value.
     #[error("hash with a field without value")]
     OddHash,
-    /// The time at which a field of a hash is over cannot be.
+    /// The expiry time of a hash field is invalid.
     #[error("hash with a field whose time to live makes no sense")]
     BadFieldTime,
-    /// A hash in compact form has a field twice.
+    /// A hash has a duplicate field.
     #[error("hash with a duplicate field")]
     DuplicateField,
-    /// An aggregate without elements, where one is not simply skipped.
+    /// A collection is empty where it cannot be skipped, such as in a DUMP payload.
     #[error("aggregate without elements")]
     EmptyAggregate,
-    /// Bytes behind the value of a DUMP payload.
+    /// A DUMP payload has extra bytes after its value.
     #[error("bytes behind the value")]
     TrailingBytes,
     /// The checksum is wrong.
     #[error("checksum is {found:016x}, should be {computed:016x}")]
     WrongChecksum {
-        /// What the stream says.
+        /// The checksum stored in the input.
         found: u64,
-        /// What its bytes give.
+        /// The checksum computed from the input.
         computed: u64,
     },
 }
 
 impl RdbErrorKind {
-    /// Whether nothing is damaged, but the value is one that nothing here can hold.
+    /// Returns whether the error indicates an unsupported feature instead of corruption.
     #[must_use]
     pub const fn is_lack(&self) -> bool {
         matches!(
@@ -180,12 +179,12 @@ impl RdbErrorKind {
     }
 }
 
-/// A damaged value, in words that operators look for in logs.
+/// A description of a corrupt value. `Display` uses the wording that operators search for in logs.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct DamagedValue {
-    /// How it is written, as far as that is known.
+    /// The type and encoding of the value, if known.
     pub form: Option<ValueType>,
-    /// What is wrong with it.
+    /// The kind of corruption.
     pub kind: RdbErrorKind,
 }
 
@@ -214,32 +213,32 @@ impl fmt::Display for DamagedValue {
     }
 }
 
-/// How the parts of a stream contradict each other.
+/// An inconsistency in a stream value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamError {
-    /// The id of a node does not have sixteen bytes.
+    /// The ID of a node is not 16 bytes long.
     #[error("stream node with a bad id")]
     BadNodeId,
-    /// A node starts before the last entry of the node before it.
+    /// A node's ID is not greater than the last entry of the previous node.
     #[error("stream nodes out of order")]
     NodesUnordered,
-    /// There are more or fewer live entries than the stream says. Not met any more: the true number counts.
+    /// The stored length is wrong. No longer returned, because the reader recounts the entries.
     #[error("stream of another length than it says")]
     WrongLength,
-    /// An entry has a greater id than the last one that was given. Not met any more: the entry counts.
+    /// An entry's ID exceeds the last ID. No longer returned: the reader raises the last ID.
     #[error("stream entry beyond the last id")]
     BeyondLastId,
-    /// A number that a counter of the stream cannot have. Not met any more: it stands for "unknown".
+    /// A counter is out of range. No longer returned, because the reader treats it as unknown.
     #[error("bad counter of a stream")]
     BadCounter,
-    /// Two groups have one name.
+    /// Two consumer groups have the same name.
     #[error("duplicate consumer group")]
     DuplicateGroup,
-    /// Two consumers of a group have one name.
+    /// Two consumers in a group have the same name.
     #[error("Duplicate stream consumer detected")]
     DuplicateConsumer,
-    /// The ids of a pending list do not grow.
+    /// The IDs in a pending entries list are not strictly increasing.
     #[error("pending entries out of order")]
     PendingUnordered,
     /// A consumer has a pending entry that its group does not have.
@@ -253,20 +252,20 @@ pub enum StreamError {
     PendingUnowned,
 }
 
-/// The name of a module, nine characters that its data carries in a number.
+/// The nine-character name of a module data type, which is packed into its 64-bit module ID.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ModuleName([u8; 9]);
 
 impl ModuleName {
-    /// Reads the upper 54 bits of a module id, six bits for each character.
+    /// Decodes the name from the upper 54 bits of a module ID, six bits per character.
     #[must_use]
     pub fn of_id(id: u64) -> Self {
         const ALPHABET: &[u8; 64] =
             b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let mut name = [0; 9];
-        for (place, character) in name.iter_mut().enumerate() {
-            // Six bits are always an index of the alphabet.
-            *character = ALPHABET[(id >> (58 - 6 * place)) as usize & 63];
+        for (index, character) in name.iter_mut().enumerate() {
+            // A six-bit index is always in bounds.
+            *character = ALPHABET[(id >> (58 - 6 * index)) as usize & 63];
         }
         Self(name)
     }

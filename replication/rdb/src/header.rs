@@ -1,13 +1,13 @@
-//! The first nine bytes of a stream of RDB: whose format it is, and in which version.
+//! The nine-byte RDB header, which identifies the format family and version.
 //!
-//! Redis and Valkey have gone separate ways since version 11: `REDIS` is followed by four digits, `VALKEY` by three, and neither
-//! uses the numbers of the other.
+//! The Redis and Valkey formats diverged after version 11. `REDIS` is followed by four digits and
+//! `VALKEY` by three, and their version numbers do not overlap.
 
 use crate::error::{RdbError, RdbErrorKind};
 use crate::types::VERSION_WITH_TIMED_FIELDS;
 use crate::writer::VERSION_VALKEY;
 
-/// Whose format it is.
+/// The server family that defines an RDB format.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Family {
@@ -20,7 +20,7 @@ pub enum Family {
 impl Family {
     const ALL: [Self; 2] = [Self::Redis, Self::Valkey];
 
-    /// The version that is written for servers of this family if a field of a hash has a time to live.
+    /// Returns the RDB version that is written for this family when a hash has field TTLs.
     #[must_use]
     pub const fn version_with_timed_fields(self) -> u16 {
         match self {
@@ -36,8 +36,9 @@ impl Family {
         }
     }
 
-    /// Whether it is known what versions up to this one have added. What of it cannot be read is refused where it stands.
-    const fn can_be_read(self, version: u16) -> bool {
+    /// Returns whether this crate knows the format of `version`. Unsupported types in a known
+    /// version are rejected when they are encountered.
+    const fn is_supported(self, version: u16) -> bool {
         match self {
             Self::Redis => 1 <= version && version <= 17,
             Self::Valkey => 80 <= version && version <= 81,
@@ -45,34 +46,35 @@ impl Family {
     }
 }
 
-/// How a stream begins that Valkey 9.2 has compressed as a whole.
+/// The magic bytes of a file that Valkey 9.2 compressed as a whole.
 const COMPRESSED: &[u8] = b"VCS";
 
-/// See the module.
+/// The header of an RDB file: `REDIS` or `VALKEY`, followed by the version in decimal digits.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Header {
-    /// Whose format it is.
+    /// The format family.
     pub family: Family,
     /// The version of the format.
     pub version: u16,
 }
 
 impl Header {
-    /// How many bytes it has.
+    /// The length of the header in bytes.
     pub const LEN: usize = 9;
 
-    /// What the version in the footer of a DUMP payload stands for, if it can be read.
+    /// Returns the header for the version in a DUMP footer, if that version is supported.
     pub(crate) fn of_payload(version: u16) -> Option<Self> {
         let families = Family::ALL.into_iter();
-        let mut known = families.filter(|family| family.can_be_read(version));
+        let mut known = families.filter(|family| family.is_supported(version));
         known.next().map(|family| Self { family, version })
     }
 
-    /// Reads the beginning of a stream, before anything is given up for what may follow. `None`: it is right so far, and more of
-    /// it is needed.
+    /// Parses the header at the start of a file, so that the caller can validate it before
+    /// discarding existing data. Returns `None` if the input is valid so far but incomplete.
     ///
     /// # Errors
-    /// [`RdbErrorKind::BadSignature`], as soon as it shows, [`RdbErrorKind::Compressed`], or [`RdbErrorKind::BadVersion`].
+    /// Returns [`RdbErrorKind::BadSignature`] as soon as the magic string differs, and otherwise
+    /// [`RdbErrorKind::Compressed`] or [`RdbErrorKind::BadVersion`].
     pub fn read(start: &[u8]) -> Result<Option<Self>, RdbError> {
         let bad = |kind, offset| RdbError { kind, offset };
         if start.starts_with(COMPRESSED) {
@@ -94,9 +96,10 @@ impl Header {
         let version = digits
             .iter()
             .fold(0, |version, digit| version * 10 + u16::from(digit - b'0'));
-        match family.can_be_read(version) {
-            true => Ok(Some(Self { family, version })),
-            false => Err(bad(RdbErrorKind::BadVersion(version), offset)),
+        if family.is_supported(version) {
+            Ok(Some(Self { family, version }))
+        } else {
+            Err(bad(RdbErrorKind::BadVersion(version), offset))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes of a stream that have arrived and are not used up, and taking records off their front.
+//! The reader's input buffer, from which records are consumed.
 
 use alloc::vec::Vec;
 
@@ -9,37 +9,37 @@ use crate::cursor::{Cursor, Stop};
 use crate::error::RdbErrorKind;
 use crate::record::Record;
 
-/// How many records are looked for at once, so that a step stays short.
+/// Maximum number of records scanned per step, which bounds the work of one call.
 const RECORDS_PER_STEP: u64 = 1024;
 
-/// What has arrived.
+/// Input that has been received but not consumed.
 ///
-/// Items are taken off the front and share its memory. While there is something in front, nothing is behind it.
+/// Items are split off `front` and share its memory. At most one of `front` and `back` is nonempty.
 #[derive(Debug)]
 pub(crate) struct Input {
     front: Bytes,
-    /// The beginning of an item that is not complete, or what was not looked at yet.
+    /// Bytes that are still being appended to: an incomplete item, or input not yet examined.
     back: BytesMut,
-    /// Where all this starts in the stream.
+    /// File offset of the first unconsumed byte.
     pub(crate) offset: u64,
-    /// The front with what was taken off it since the checksum was brought up to date.
+    /// `front`, preceded by the bytes consumed since the last checksum update.
     unsummed: Bytes,
     crc: Crc64,
-    /// Whether any caller will ask for the checksum.
+    /// Whether to compute the checksum.
     summed: bool,
-    /// Longest string that is accepted.
+    /// Maximum string length in bytes.
     string_max: u64,
 }
 
-/// How much of a row is taken at most.
+/// Limits on how much one call of `Input::records` consumes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     pub(crate) records: u64,
-    /// Bytes, strings as long as they are; the record that crosses the line is still taken.
+    /// Decoded size in bytes. The record that crosses this limit is still consumed.
     pub(crate) bytes: usize,
 }
 
-/// What was taken of a row.
+/// The number of records consumed, and their decoded size in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Taken {
     pub(crate) records: u64,
@@ -47,7 +47,6 @@ pub(crate) struct Taken {
 }
 
 impl Input {
-    /// The input of a stream whose bytes will come.
     pub(crate) fn streaming(string_max: u64) -> Self {
         Self {
             front: Bytes::new(),
@@ -60,7 +59,7 @@ impl Input {
         }
     }
 
-    /// These bytes and no more.
+    /// Creates a buffer that holds the entire input, without checksumming.
     pub(crate) fn complete(bytes: &[u8], string_max: u64) -> Self {
         Self {
             front: Bytes::copy_from_slice(bytes),
@@ -69,21 +68,19 @@ impl Input {
         }
     }
 
-    /// Adds bytes at the end.
     pub(crate) fn feed(&mut self, bytes: &[u8]) {
-        // Without its other owners the memory behind can be used again.
-        let begun = self.take_front().to_vec();
-        self.back.extend_from_slice(&begun);
+        // Copy the remainder and drop `front`, so that `back` can reuse the shared allocation.
+        let remainder = self.take_front().to_vec();
+        self.back.extend_from_slice(&remainder);
         self.back.extend_from_slice(bytes);
     }
 
     fn take_front(&mut self) -> Bytes {
-        self.sum();
+        self.update_checksum();
         self.unsummed = Bytes::new();
         core::mem::take(&mut self.front)
     }
 
-    /// Takes everything.
     pub(crate) fn take_all(&mut self) -> Bytes {
         let front = self.take_front();
         if front.is_empty() {
@@ -97,7 +94,6 @@ impl Input {
         self.front.len() + self.back.len()
     }
 
-    /// What has arrived, in one piece.
     pub(crate) fn as_slice(&self) -> &[u8] {
         if self.front.is_empty() {
             &self.back
@@ -110,7 +106,7 @@ impl Input {
         Cursor::new(self.as_slice(), self.string_max)
     }
 
-    /// Takes the first bytes off, for good, once `read` has seen what begins with them.
+    /// Calls `read` with the unconsumed input, then discards its first `len` bytes.
     pub(crate) fn consume<R>(&mut self, len: usize, read: impl FnOnce(&Bytes) -> R) -> R {
         if self.front.is_empty() {
             self.front = self.take_all();
@@ -122,21 +118,21 @@ impl Input {
         result
     }
 
-    /// The checksum of all that was taken.
+    /// Returns the checksum of all consumed bytes.
     pub(crate) fn checksum(&mut self) -> u64 {
-        self.sum();
+        self.update_checksum();
         self.crc.value()
     }
 
-    /// Brings the checksum up to date: for many items at once, which is faster than for each.
-    fn sum(&mut self) {
+    /// Updates the checksum. Doing so once for many items is faster than once per item.
+    fn update_checksum(&mut self) {
         if self.summed {
             let taken = self.unsummed.len() - self.front.len();
             self.crc.update(&self.unsummed.split_to(taken));
         }
     }
 
-    /// Takes one record off, or nothing of it.
+    /// Consumes one record, or nothing if it is incomplete.
     pub(crate) fn record<R: Record>(&mut self) -> Result<R, Stop> {
         let mut cursor = self.cursor();
         let raw = R::scan(&mut cursor)?;
@@ -144,24 +140,23 @@ impl Input {
         self.consume(used, |bytes| R::take(&raw, bytes))
     }
 
-    /// Takes the records off that have arrived completely, within the budget. `accept` gets one after the other
-    /// and may refuse it. Returns how many there were, and how many bytes they are.
+    /// Consumes complete records up to `budget`, passing each to `accept`, which may reject it.
     pub(crate) fn records<R: Record>(
         &mut self,
         budget: Budget,
         mut accept: impl FnMut(R) -> Result<(), RdbErrorKind>,
     ) -> Result<Taken, Stop> {
         let mut cursor = self.cursor();
-        let (mut raws, mut end, mut weight) = (Vec::new(), 0, 0);
+        let (mut raws, mut end, mut decoded_size) = (Vec::new(), 0, 0);
         for _ in 0..budget.records.min(RECORDS_PER_STEP) {
             match R::scan(&mut cursor) {
                 Ok(raw) => raws.push((end, raw)),
-                // What is wrong here is told after the records before it, whose own errors come first.
+                // Defer this error, because errors in the preceding records must be reported first.
                 Err(_) if !raws.is_empty() => break,
                 Err(stop) => return Err(stop),
             }
-            (end, weight) = (cursor.position(), cursor.weight());
-            if weight >= budget.bytes {
+            (end, decoded_size) = (cursor.position(), cursor.decoded_size());
+            if decoded_size >= budget.bytes {
                 break;
             }
         }
@@ -173,7 +168,7 @@ impl Input {
         })?;
         Ok(Taken {
             records: raws.len() as u64,
-            bytes: weight,
+            bytes: decoded_size,
         })
     }
 }

@@ -1,24 +1,27 @@
-//! Intsets: sets of integers as a sorted array. Width (4, little-endian: 2, 4 or 8), count (4), the integers.
+//! Intsets, which store a set of integers as a sorted array.
+//!
+//! The layout is the element width (2, 4 or 8) and the count, each a little-endian `u32`, followed
+//! by the integers.
 
 use crate::listpack::signed_le;
 
 const HEADER: usize = 8;
 
-/// Why bytes are not an intset.
+/// An error from parsing an intset.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum IntsetError {
-    /// Shorter than the header, or not as long as width and count say.
+    /// The input is shorter than the header, or its length does not match the width and count.
     #[error("intset of another size than it says")]
     WrongSize,
-    /// Integers of another width than 2, 4 or 8 bytes.
+    /// The element width is not 2, 4 or 8 bytes.
     #[error("intset with a width of {0}")]
     BadWidth(u32),
-    /// An integer that is not greater than the one before it.
+    /// The integers are not strictly increasing.
     #[error("intset that is not sorted, or has a member twice")]
     Unsorted,
 }
 
-/// An intset that has been checked.
+/// A borrowed, validated intset.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct IntsetRef<'a> {
     width: usize,
@@ -26,10 +29,10 @@ pub struct IntsetRef<'a> {
 }
 
 impl<'a> IntsetRef<'a> {
-    /// Checks foreign bytes.
+    /// Validates untrusted bytes as an intset.
     ///
     /// # Errors
-    /// [`IntsetError`] says what is wrong.
+    /// Returns [`IntsetError`] if the intset is malformed.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, IntsetError> {
         let word = |at: usize| {
             let word = bytes.get(at..).and_then(<[u8]>::first_chunk);
@@ -55,19 +58,19 @@ impl<'a> IntsetRef<'a> {
         }
     }
 
-    /// How many members it has.
+    /// Returns the number of members.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.members.len() / self.width
     }
 
-    /// Whether it has no members.
+    /// Returns whether the set has no members.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// The members, ascending.
+    /// Returns an iterator over the members in ascending order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = i64> + Clone + use<'a> {
         self.members.chunks_exact(self.width).map(signed_le)
     }
@@ -78,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn members_of_every_width() {
+    fn parse_reads_members_of_every_width() {
         for (width, numbers) in [
             (2, [-3, 0, 7]),
             (4, [-70_000, 1, 70_000]),

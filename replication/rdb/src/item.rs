@@ -1,21 +1,22 @@
-//! What comes out of a stream of RDB, and what a reader accepts.
+//! The items that the RDB reader returns, and its limits.
 
 use bytes::Bytes;
 
 use crate::error::RdbErrorKind;
 use crate::value::Value;
 
-/// What a reader accepts.
+/// Limits and validation options for reading RDB data.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Limits {
-    /// Longest string: keys, values, fields, and compact values as a whole, before and after compression.
+    /// Maximum string length in bytes, both compressed and uncompressed. Applies to keys, values,
+    /// fields and whole compact encodings.
     pub string_len_max: u64,
     /// Whether a wrong checksum is an error (`rdbchecksum`).
     pub verify_checksum: bool,
 }
 
 impl Default for Limits {
-    /// 512 MiB, as `proto-max-bulk-len` by default, and checksums verified.
+    /// Returns a limit of 512 MiB (the default `proto-max-bulk-len`) with checksum verification on.
     fn default() -> Self {
         Self {
             string_len_max: 512 << 20,
@@ -24,33 +25,33 @@ impl Default for Limits {
     }
 }
 
-/// What may stand before a key, and holds for this key only.
+/// Optional per-key metadata, which precedes the key in the file.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Attributes {
-    /// When it expires, in milliseconds since the Unix epoch.
+    /// The expiry time in milliseconds since the Unix epoch.
     pub expire_at: Option<i64>,
-    /// Seconds since it was last used, under an LRU policy.
+    /// The idle time in seconds, saved under an LRU eviction policy.
     pub idle_secs: Option<u64>,
-    /// Its use counter, under an LFU policy.
+    /// The access frequency counter, saved under an LFU eviction policy.
     pub freq: Option<u8>,
 }
 
-/// What the checksum at the end said.
+/// The result of verifying the checksum at the end of a file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Checksum {
-    /// It is there and right.
+    /// The checksum is present and correct.
     Verified,
-    /// The writer wrote none (`rdbchecksum no`, or a version without), or the reader was told not to look.
+    /// The file has no checksum (`rdbchecksum no`, or an old version), or verification is disabled.
     NotChecked,
 }
 
-/// One thing out of a stream of RDB.
+/// An item read from an RDB file.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Item {
-    /// Something about the file. Unknown names are to be ignored.
+    /// An AUX field with metadata about the file. Callers should ignore unknown names.
     Aux {
-        /// What it is about.
+        /// The field name, such as `redis-ver`.
         name: Bytes,
         /// The value, as text.
         value: Bytes,
@@ -59,49 +60,50 @@ pub enum Item {
     Function(Bytes),
     /// The keys that follow belong to this database.
     SelectDb(u32),
-    /// How many keys to expect in this database; a hint that must not be trusted.
+    /// An untrusted hint of the size of the current database.
     ResizeDb {
-        /// Keys.
+        /// The number of keys.
         keys: u64,
-        /// Keys that expire.
+        /// The number of keys with an expiry time.
         expires: u64,
     },
-    /// A key. If its value is large, this is the first part of it, and [`Item::More`] follows.
+    /// A key and its value. For a large value, this is the first part, and [`Item::More`] follows.
     Entry {
-        /// Its name.
+        /// The key.
         key: Bytes,
-        /// Its value.
+        /// The value, or its first part.
         value: Value,
-        /// When it expires, how it was used.
+        /// The expiry time and eviction metadata.
         attributes: Attributes,
     },
-    /// A key whose value has no elements: it is left out.
+    /// A key that was skipped because its value is an empty collection.
     Empty {
-        /// Its name.
+        /// The key.
         key: Bytes,
     },
-    /// More of the value of the entry before: elements to add to it, of the same type. Large values come in
-    /// parts (and large streams as [`Value::StreamNodes`] that end with a [`Value::Stream`]).
+    /// A further part of the preceding entry's value, with more elements of the same type. A large
+    /// stream arrives as [`Value::StreamNodes`] parts followed by a [`Value::Stream`].
     More {
-        /// The name of that entry.
+        /// The key of the preceding entry.
         key: Bytes,
-        /// What to add.
+        /// The elements to add.
         value: Value,
     },
-    /// The stream that was read last has another number of entries than it says. It got the true one.
+    /// A notice that the preceding stream had a wrong stored length, which the reader corrected.
     Recounted {
-        /// The name of its key.
+        /// The key of the stream.
         key: Bytes,
-        /// The number that it says.
+        /// The length stored in the file.
         said: u64,
     },
-    /// Something that nothing here can hold was left out, as the reader was [told](crate::Reader::leave_out_unknown).
+    /// A notice that unsupported data was skipped; see
+    /// [`Reader::leave_out_unknown`](crate::Reader::leave_out_unknown).
     LeftOut {
-        /// The name of its key; `None`: a module said it of the whole file.
+        /// The key, or `None` for a module's auxiliary data.
         key: Option<Bytes>,
-        /// Why it cannot be held.
+        /// The reason that the data is unsupported.
         why: RdbErrorKind,
     },
-    /// The end. What was fed beyond it is at [`Reader::rest`](crate::Reader::rest).
+    /// The end of the RDB data. [`Reader::rest`](crate::Reader::rest) returns any input after it.
     Eof(Checksum),
 }

@@ -1,4 +1,5 @@
-//! The payload of a long string, made in steps: a server that compresses hundreds of megabytes at once stands still for a second.
+//! Incremental DUMP of a large string. Compressing hundreds of megabytes in one call would block
+//! the server for about a second.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,7 +10,8 @@ use crate::crc64::Crc64;
 use crate::types::ValueType;
 use crate::{encode, lzf};
 
-/// A string on its way into a payload of DUMP: the same bytes as from [`dump::string`](crate::dump::string) with compression.
+/// Builds the DUMP payload of a string in bounded steps. The result is the same as that of
+/// [`dump::string`](crate::dump::string) with compression.
 ///
 /// ```
 /// use shoal_rdb::dump::{self, LongString};
@@ -28,10 +30,10 @@ pub struct LongString {
 
 #[derive(Debug)]
 enum Stage {
-    /// So many bytes of the text have become `packed`.
+    /// The first `done` bytes of the text have been compressed into `packed`.
     Compressing { done: usize, packed: Vec<u8> },
-    /// The checksum covers the head and so many bytes of the body.
-    Checking {
+    /// The checksum covers `head` and the first `done` bytes of `body`.
+    Checksumming {
         done: usize,
         head: Bytes,
         body: Bytes,
@@ -40,7 +42,7 @@ enum Stage {
 }
 
 impl LongString {
-    /// Begins a payload of this version. Nothing is copied.
+    /// Starts a payload with the given RDB version. A large string is not copied.
     #[must_use]
     pub fn new(text: Bytes, version: u16) -> Self {
         let stage = if text.len() > lzf::BLOCK {
@@ -49,7 +51,7 @@ impl LongString {
         } else {
             let mut whole = vec![ValueType::String.id()];
             encode::string(&text, true, &mut whole);
-            Stage::checking(whole, Bytes::new())
+            Stage::checksumming(whole, Bytes::new())
         };
         Self {
             text,
@@ -58,13 +60,13 @@ impl LongString {
         }
     }
 
-    /// The string.
+    /// Returns the string being dumped.
     #[must_use]
     pub fn text(&self) -> &[u8] {
         &self.text
     }
 
-    /// Works through a quarter of a megabyte. Returns whether more is left.
+    /// Processes the next 256 KiB. Returns whether work remains.
     pub fn go_on(&mut self) -> bool {
         match &mut self.stage {
             Stage::Compressing { done, packed } => {
@@ -73,14 +75,14 @@ impl LongString {
                 let mut head = vec![ValueType::String.id()];
                 if !lzf::compress_block(block, encode::packed_len_max(len), packed) {
                     encode::number(len as u64, &mut head);
-                    self.stage = Stage::checking(head, self.text.clone());
+                    self.stage = Stage::checksumming(head, self.text.clone());
                 } else if *done == len {
                     encode::packed_head(packed.len(), len, &mut head);
-                    self.stage = Stage::checking(head, core::mem::take(packed).into());
+                    self.stage = Stage::checksumming(head, core::mem::take(packed).into());
                 }
                 true
             }
-            Stage::Checking {
+            Stage::Checksumming {
                 done,
                 body,
                 checksum,
@@ -92,12 +94,12 @@ impl LongString {
         }
     }
 
-    /// Does what is left. The payload is these pieces, one behind the other.
+    /// Completes any remaining work and returns three pieces whose concatenation is the payload.
     #[must_use]
     pub fn finish(mut self) -> [Bytes; 3] {
         loop {
             if !self.go_on()
-                && let Stage::Checking {
+                && let Stage::Checksumming {
                     head,
                     body,
                     mut checksum,
@@ -114,10 +116,10 @@ impl LongString {
 }
 
 impl Stage {
-    fn checking(head: Vec<u8>, body: Bytes) -> Self {
+    fn checksumming(head: Vec<u8>, body: Bytes) -> Self {
         let mut checksum = Crc64::new();
         checksum.update(&head);
-        Self::Checking {
+        Self::Checksumming {
             done: 0,
             head: head.into(),
             body,
@@ -126,7 +128,7 @@ impl Stage {
     }
 }
 
-/// The block behind those that are `done`, which it joins.
+/// Returns the block that starts at offset `done`, and advances `done` past it.
 fn next_block<'a>(bytes: &'a [u8], done: &mut usize) -> &'a [u8] {
     let rest = bytes.get(*done..).unwrap_or_default();
     let block = rest.get(..lzf::BLOCK).unwrap_or(rest);
@@ -140,7 +142,7 @@ mod tests {
     use crate::{Limits, Value, dump};
 
     #[test]
-    fn steps_make_the_same_payload_whether_the_text_shrinks_or_not() {
+    fn incremental_payload_matches_dump_string_for_any_compressibility() {
         let mut state = 1_u64;
         let mut noise = |len: usize| -> Vec<u8> {
             let next = |_| {

@@ -1,16 +1,18 @@
-//! LZF, the compression of long strings in RDB files. The one crate that had it is no longer kept up, and the
-//! format is two rules, so it lives here.
+//! LZF, which compresses long strings in RDB files. It is implemented here because the format is
+//! simple and the only existing crate is unmaintained.
 //!
-//! A control byte below 32 is followed by one more literal bytes than it says. Otherwise its upper three bits
-//! are a length (7: plus the next byte) and its lower five bits with the following byte a distance less one;
-//! two bytes more than the length are copied from that far back, possibly from bytes being written.
-//! Both directions are bounded: what comes out of [`decompress`] has exactly the promised length, and memory
-//! is reserved for no more than the input can expand to.
+//! A control byte `n` below 32 is followed by `n + 1` literal bytes. Any other control byte starts
+//! a back-reference. Its upper three bits are the length minus two; if they are 7, the next byte is
+//! added. Its lower five bits and the following byte are the distance minus one. A back-reference
+//! may overlap its own output.
+//!
+//! Output is bounded in both directions. [`decompress`] returns exactly the declared length, and
+//! never allocates more than the input can expand to.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// Why bytes are not the compressed form of a string of the promised length.
+/// An error from LZF decompression.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum LzfError {
     /// The input ends inside a literal or a reference.
@@ -19,36 +21,35 @@ pub enum LzfError {
     /// A reference points before the start of the output.
     #[error("compressed data refers to before its start")]
     BadReference,
-    /// The output is longer or shorter than promised.
+    /// The output length differs from the declared length.
     #[error("compressed data does not have the promised length")]
     WrongLength,
 }
 
-/// Longest literal run.
 const LITERAL_MAX: usize = 32;
-/// Longest copy: 7 + 255 + 2.
-const COPY_MAX: usize = 264;
-/// Farthest copy.
+/// Maximum match length: 7 + 255 + 2.
+const MATCH_MAX: usize = 264;
 const DISTANCE_MAX: usize = 8192;
-/// How many places at the end of a copy may be found later.
-const REMEMBERED: usize = 2;
-/// Copies shorter than this save nothing.
-const COPY_MIN: usize = 3;
-/// No input byte stands for more output bytes than this: three bytes give at most a [`COPY_MAX`].
-const EXPANSION_MAX: usize = COPY_MAX / 3;
+/// Number of positions at the end of a match that are added to the hash table.
+const INDEXED_TAIL: usize = 2;
+/// Shorter matches save no space.
+const MATCH_MIN: usize = 3;
+/// Maximum expansion ratio: three input bytes produce at most [`MATCH_MAX`] output bytes.
+const EXPANSION_MAX: usize = MATCH_MAX / 3;
 
-/// Input is compressed in blocks of this size that do not refer to each other, so that a caller can pause between two.
+/// Size in bytes of the independently compressed blocks, between which a caller can pause.
 pub(crate) const BLOCK: usize = 256 * 1024;
-/// After each so many bytes without a copy, one more place is passed over between two tries: what users have compressed
-/// already is not worth a look at every byte.
+/// The search stride grows by one after each run of this many bytes without a match, so that
+/// incompressible data is scanned quickly.
 const SKIP_AFTER: usize = 64;
-/// The most places that are passed over. With the one that is tried they are a prime, which falls in step with no record.
+/// Maximum number of positions skipped per probe. The resulting stride of 13 is prime, so it rarely
+/// aligns with fixed-size records.
 const SKIP_MAX: usize = 12;
 
-/// Expands `input` to exactly `len` bytes.
+/// Decompresses `input` to exactly `len` bytes.
 ///
 /// # Errors
-/// [`LzfError`] if the input is malformed or gives another length.
+/// Returns [`LzfError`] if the input is malformed or decompresses to a different length.
 pub fn decompress(input: &[u8], len: usize) -> Result<Vec<u8>, LzfError> {
     if len > input.len().saturating_mul(EXPANSION_MAX) {
         return Err(LzfError::WrongLength);
@@ -104,7 +105,7 @@ fn copy_reference<'a>(
         .checked_sub(distance)
         .ok_or(LzfError::BadReference)?;
     let mut left = len + 2;
-    // A copy that overlaps its own output is done in pieces that do not.
+    // Copy a match that overlaps its own output in non-overlapping pieces.
     while left > 0 {
         let piece = left.min(output.len() - start);
         output.extend_from_within(start..start + piece);
@@ -113,38 +114,38 @@ fn copy_reference<'a>(
     Ok(rest.as_slice())
 }
 
-/// Compresses `input` into fewer than `len_max` bytes, or says that it cannot.
+/// Compresses `input`, or returns `None` if the result would not be shorter than `len_max` bytes.
 ///
-/// Greedy: at each position the last place with the same three bytes is tried. The result depends on the
-/// input alone.
+/// The algorithm is greedy and deterministic: at each position, it tries only the most recent
+/// occurrence of the same three bytes.
 #[must_use]
 pub fn compress(input: &[u8], len_max: usize) -> Option<Vec<u8>> {
     let mut output = Vec::with_capacity(len_max.min(input.len()));
     compress_onto(input, len_max, &mut output).then_some(output)
 }
 
-/// As [`compress`], behind what `output` holds. If it cannot, the caller is to cut off what was appended.
+/// Like [`compress`], but appends to `output`. On `false`, the caller must truncate `output`.
 pub(crate) fn compress_onto(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let len_max = len_max.saturating_add(output.len());
     let mut blocks = input.chunks(BLOCK);
     blocks.all(|block| compress_block(block, len_max, output)) && output.len() < len_max
 }
 
-/// Appends the compressed form of a [`BLOCK`]. False as soon as all of `output` has `len_max` bytes.
+/// Compresses one [`BLOCK`] onto `output`. Returns `false` once `output` reaches `len_max` bytes.
 pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>) -> bool {
     let bits = (usize::BITS - input.len().leading_zeros()).clamp(6, 14);
-    // Positions plus one, zero meaning none; as large as the input needs, so that clearing it is never the
-    // greater part of the work.
+    // Each entry is a position plus one, or zero if empty. The table is sized to the input, so that
+    // zeroing it never dominates the cost.
     let mut table = vec![0_u32; 1 << bits];
     let (mut position, mut literals) = (0, 0);
     while position < input.len() {
         match find(input, position, &mut table, bits) {
             Some((distance, len)) => {
                 push_literals(output, input, literals, position);
-                push_copy(output, distance, len);
-                // What follows a copy is like what follows its end: the places before that are not worth remembering.
-                for back in (1..=REMEMBERED).rev() {
-                    remember(input, position + len - back, &mut table, bits);
+                push_match(output, distance, len);
+                // Index only the end of the match; earlier positions rarely match again.
+                for back in (1..=INDEXED_TAIL).rev() {
+                    insert_position(input, position + len - back, &mut table, bits);
                 }
                 position += len;
                 literals = position;
@@ -159,7 +160,7 @@ pub(crate) fn compress_block(input: &[u8], len_max: usize, output: &mut Vec<u8>)
     output.len() < len_max
 }
 
-/// Where the three bytes at a position are looked up.
+/// Returns the hash table index for the three bytes at `position`.
 fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
     let [a, b, c] = *input.get(position..)?.first_chunk()?;
     let value = u32::from_le_bytes([a, b, c, 0]);
@@ -167,29 +168,29 @@ fn bucket(input: &[u8], position: usize, bits: u32) -> Option<usize> {
     Some((value.wrapping_mul(0x9e37_79b1) >> (32 - bits)) as usize)
 }
 
-fn remember(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<usize> {
-    let place = table.get_mut(bucket(input, position, bits)?)?;
+fn insert_position(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<usize> {
+    let entry = table.get_mut(bucket(input, position, bits)?)?;
     let now = u32::try_from(position).ok()?.checked_add(1)?;
-    (core::mem::replace(place, now) as usize).checked_sub(1)
+    (core::mem::replace(entry, now) as usize).checked_sub(1)
 }
 
-/// The distance and length of a copy for this position.
+/// Returns the distance and length of a match at `position`.
 fn find(input: &[u8], position: usize, table: &mut [u32], bits: u32) -> Option<(usize, usize)> {
-    let earlier = remember(input, position, table, bits)?;
+    let earlier = insert_position(input, position, table, bits)?;
     let distance = position - earlier;
     if distance > DISTANCE_MAX {
         return None;
     }
     let (old, new) = (input.get(earlier..)?, input.get(position..)?);
-    let len = common_len(old, new.get(..COPY_MAX).unwrap_or(new));
-    if len >= COPY_MIN {
+    let len = common_len(old, new.get(..MATCH_MAX).unwrap_or(new));
+    if len >= MATCH_MIN {
         Some((distance, len))
     } else {
         None
     }
 }
 
-/// How many bytes two texts begin with alike, compared eight at a time.
+/// Returns the length of the common prefix, comparing eight bytes at a time.
 fn common_len(one: &[u8], other: &[u8]) -> usize {
     let mut len = 0;
     for (one, other) in one.as_chunks().0.iter().zip(other.as_chunks().0) {
@@ -204,7 +205,7 @@ fn common_len(one: &[u8], other: &[u8]) -> usize {
 
 #[inline(always)]
 fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
-    // Between two copies there is mostly one byte or none, which is not worth a call of `memcpy`.
+    // Most runs between two matches have zero or one byte, which is not worth a `memcpy` call.
     match input.get(from..to).unwrap_or_default() {
         [] => {}
         [byte] => output.extend_from_slice(&[0, *byte]),
@@ -217,7 +218,7 @@ fn push_literals(output: &mut Vec<u8>, input: &[u8], from: usize, to: usize) {
     }
 }
 
-fn push_copy(output: &mut Vec<u8>, distance: usize, len: usize) {
+fn push_match(output: &mut Vec<u8>, distance: usize, len: usize) {
     let (distance, len) = (distance - 1, len - 2);
     let (high, low) = (low_byte(distance >> 8), low_byte(distance));
     match len.checked_sub(7) {
@@ -235,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn row_32_lzf_promises_more_than_it_holds() {
+    fn row_32_lzf_wrong_declared_length_is_rejected() {
         assert_eq!(decompress(b"\x00a", 1), Ok(b"a".to_vec()));
         for len in [0, 2, 1 << 20, usize::MAX] {
             assert_eq!(
@@ -244,7 +245,7 @@ mod tests {
                 "{len}"
             );
         }
-        // Three bytes may promise 264, not 265.
+        // Three input bytes can expand to 264 bytes, but not to 265.
         assert_eq!(
             decompress(b"\x00a\xe0\xff\x00", 265).map(|v| v.len()),
             Ok(265)
@@ -253,21 +254,21 @@ mod tests {
     }
 
     #[test]
-    fn row_32_lzf_refers_to_before_its_start() {
+    fn row_32_lzf_reference_before_start_is_rejected() {
         assert_eq!(decompress(b"\x20\x00", 3), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x01", 4), Err(LzfError::BadReference));
         assert_eq!(decompress(b"\x00a\x20\x00", 4), Ok(b"aaaa".to_vec()));
     }
 
     #[test]
-    fn row_32_lzf_ends_early() {
+    fn row_32_lzf_truncated_input_is_rejected() {
         for input in [&b"\x01a"[..], b"\x00a\x20", b"\x00a\xe0", b"\x00a\xe0\x01"] {
             assert_eq!(decompress(input, 4), Err(LzfError::Truncated), "{input:?}");
         }
     }
 
     #[test]
-    fn long_repetitions_shrink_and_come_back() {
+    fn repetitive_input_compresses_and_round_trips() {
         let input: Vec<u8> = (0..100_000_u32).map(|n| (n / 700 % 251) as u8).collect();
         let small = compress(&input, input.len() - 4).unwrap();
         assert!(small.len() < input.len() / 50, "{}", small.len());
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_shrink_is_refused() {
+    fn compress_returns_none_for_incompressible_input() {
         let input: Vec<u8> = (0..=255).collect();
         assert_eq!(compress(&input, input.len() - 4), None);
         assert_eq!(compress(b"", 0), None);

@@ -1,4 +1,4 @@
-//! Payloads of DUMP, read in parts.
+//! Incremental decoding of DUMP payloads.
 
 use bytes::Bytes;
 
@@ -15,11 +15,12 @@ use crate::template::{named_hash, read_names};
 use crate::types::ValueType;
 use crate::value::Value;
 
-/// The value of a payload, one part after the other: large values need not be held as a whole before they are put where they
-/// belong, nor in one go.
+/// Decodes the value in a payload one part at a time, so that a large value can be restored in
+/// steps without being held in memory as a whole.
 ///
-/// Parts are as those of [`Item::More`](crate::Item::More): the elements of one are not compared with another, nor those of a
-/// set, a hash or a sorted set that are no compact form. Who puts them into a table notices what is there twice.
+/// Parts are the same as those of [`Item::More`](crate::Item::More). Only compact encodings are
+/// checked for duplicates. For other sets, hashes and sorted sets, the caller must detect
+/// duplicates when it inserts the elements.
 ///
 /// ```
 /// use shoal_rdb::{Limits, Value, dump};
@@ -40,26 +41,24 @@ pub struct Parts {
     next: Next,
 }
 
-/// What comes next.
 #[derive(Debug)]
 enum Next {
-    /// All of it.
+    /// Decode a value that is stored as one string.
     Whole(Blob),
-    /// All of it, decoded.
+    /// Return a value that is already decoded.
     Decoded(Value),
-    /// The first of these.
-    Some(Assembly),
-    /// One of these.
+    /// Decode the first part of a sequence.
+    First(Assembly),
+    /// Decode a later part of a sequence.
     More(Assembly),
-    /// Nothing.
     End,
 }
 
 impl Parts {
-    /// Looks at the footer and the type of a payload.
+    /// Verifies the footer of `payload` and reads its value type.
     ///
     /// # Errors
-    /// [`DumpError`]
+    /// Returns [`DumpError`] if the footer or the start of the value is invalid.
     pub fn new(payload: &[u8], limits: &Limits) -> Result<Self, DumpError> {
         let (header, body) = body_of(payload, limits.verify_checksum)?;
         let mut input = Input::complete(body, limits.string_len_max);
@@ -67,22 +66,23 @@ impl Parts {
         Ok(Self { input, next })
     }
 
-    /// Whether there is nothing more.
+    /// Returns whether all parts have been returned.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         matches!(self.next, Next::End)
     }
 
-    /// Whether the value has a compact form, which is checked as a whole.
-    pub(crate) const fn are_compact(&self) -> bool {
+    /// Returns whether the value has a compact encoding, which is validated as a whole.
+    pub(crate) const fn is_compact(&self) -> bool {
         matches!(self.next, Next::Whole(_) | Next::Decoded(_))
     }
 
-    /// The next part; `None` after the last one. A payload has one at least.
+    /// Returns the next part, or `None` after the last one. Every payload has at least one part.
     ///
     /// # Errors
-    /// [`DumpError`]: nothing of the value is to be used then.
-    #[allow(clippy::should_implement_trait)] // An iterator would go on after an error.
+    /// Returns [`DumpError`] if the value is invalid. The caller must then discard all earlier
+    /// parts.
+    #[allow(clippy::should_implement_trait)] // An iterator would continue after an error.
     pub fn next(&mut self) -> Result<Option<Value>, DumpError> {
         match core::mem::replace(&mut self.next, Next::End) {
             Next::End => Ok(None),
@@ -92,7 +92,7 @@ impl Parts {
                 self.last(value, true)
             }
             Next::Decoded(value) => self.last(value, true),
-            Next::Some(assembly) => self.step(assembly, true),
+            Next::First(assembly) => self.step(assembly, true),
             Next::More(assembly) => self.step(assembly, false),
         }
     }
@@ -124,40 +124,41 @@ impl Parts {
 impl Next {
     fn of(header: Header, input: &mut Input) -> Result<Self, Stop> {
         let Kind(id) = input.record()?;
-        let kind = ValueType::known_by(header, id);
+        let kind = ValueType::for_header(header, id);
         let kind = kind.ok_or(Stop::bad(RdbErrorKind::UnknownOpcode(id), 0))?;
         match kind {
             ValueType::HashNamed => {
-                return Ok(Self::Some(Assembly::named_hash(read_names(input)?)));
+                return Ok(Self::First(Assembly::named_hash(read_names(input)?)));
             }
             ValueType::HashNamedListpack => {
                 let (names, values) = (read_names(input)?, input.record::<Bytes>()?);
                 let value = named_hash(&names, &values).map_err(|kind| Stop::bad(kind, 0))?;
                 return Ok(Self::Decoded(value));
             }
-            // Their names would be elsewhere.
+            // These types refer to a template, which only an RDB file can define.
             ValueType::HashTemplate | ValueType::HashTemplateListpack => {
                 return Err(Stop::bad(RdbErrorKind::UnknownOpcode(id), 0));
             }
             _ => {}
         }
-        let base = match kind.begins_with_time() {
-            true => Some(input.record::<Millis>()?.0),
-            false => None,
+        let base = if kind.begins_with_time() {
+            Some(input.record::<Millis>()?.0)
+        } else {
+            None
         };
         if let Some(blob) = Blob::of(kind) {
             return Ok(Self::Whole(blob));
         }
         let count = input.record()?;
-        // Only modules are left, and what stands there is the id of one.
+        // Only module types remain, and for those `count` is the module ID.
         let module = || Stop::bad(RdbErrorKind::Module(ModuleName::of_id(count)), 0);
         Assembly::new(kind, base, count)
-            .map(Self::Some)
+            .map(Self::First)
             .ok_or_else(module)
     }
 }
 
-/// The byte that says of which type a value is.
+/// The type byte of a value.
 struct Kind(u8);
 
 impl Record for Kind {

@@ -1,5 +1,7 @@
-//! The records that aggregates are rows of. Each is read completely or not at all: first it is looked for in
-//! what has arrived, then taken, sharing memory with the bytes that it lies in.
+//! The records that make up collections.
+//!
+//! A record is read atomically in two phases: `scan` checks that it is complete, and `take` decodes
+//! it, sharing the input buffer where possible.
 
 use bytes::Bytes;
 
@@ -8,17 +10,16 @@ use crate::error::RdbErrorKind;
 use crate::score;
 use crate::stream::{PendingEntry, StreamId};
 
-/// Something of which there is a row.
+/// A unit of input that is consumed either completely or not at all.
 pub(crate) trait Record: Sized {
-    /// Where it lies, before it is decoded.
+    /// The scanned but undecoded form.
     type Raw;
-    /// Finds one at the cursor.
     fn scan(cursor: &mut Cursor<'_>) -> Result<Self::Raw, Stop>;
-    /// Decodes it; `bytes` is what the cursor ran over.
+    /// Decodes a scanned record. `bytes` must be the cursor's input.
     fn take(raw: &Self::Raw, bytes: &Bytes) -> Result<Self, Stop>;
 }
 
-/// A string out of consumed bytes, sharing their memory where it lies there as it is.
+/// Decodes a string. A plain string shares the memory of `bytes`.
 pub(crate) fn text(raw: &RawString, bytes: &Bytes) -> Result<Bytes, Stop> {
     match raw {
         RawString::Plain(range) => Ok(bytes.slice(range.clone())),
@@ -38,7 +39,7 @@ impl Record for Bytes {
     }
 }
 
-/// A number.
+/// A length-encoded integer.
 impl Record for u64 {
     type Raw = u64;
 
@@ -63,7 +64,7 @@ impl<A: Record, B: Record> Record for (A, B) {
     }
 }
 
-/// A score of eight bytes.
+/// A score stored as a little-endian double.
 impl Record for f64 {
     type Raw = f64;
 
@@ -78,7 +79,7 @@ impl Record for f64 {
     }
 }
 
-/// A score as text behind a byte that is its length, or that is all of it.
+/// A score stored as text with a one-byte length. Lengths 253 to 255 mean NaN, +inf and -inf.
 #[derive(Debug)]
 pub(crate) struct TextScore(pub(crate) f64);
 
@@ -101,7 +102,7 @@ impl Record for TextScore {
     }
 }
 
-/// The id of an entry, raw.
+/// A stream ID stored as 16 big-endian bytes.
 impl Record for StreamId {
     type Raw = Self;
 
@@ -114,7 +115,7 @@ impl Record for StreamId {
     }
 }
 
-/// The id of an entry as two numbers.
+/// A stream ID stored as two length-encoded integers.
 #[derive(Debug)]
 pub(crate) struct NumberedId(pub(crate) StreamId);
 
@@ -131,7 +132,7 @@ impl Record for NumberedId {
     }
 }
 
-/// A time in milliseconds since the Unix epoch, or minus one.
+/// A time in milliseconds since the Unix epoch, or -1 for none.
 #[derive(Debug)]
 pub(crate) struct Millis(pub(crate) i64);
 

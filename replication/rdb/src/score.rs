@@ -1,8 +1,8 @@
-//! Scores of sorted sets. NaN is none: it would make the order of members depend on who asks.
+//! Parsing of sorted set scores. NaN is rejected because it has no defined order.
 
 use crate::listpack::Element;
 
-/// The score that an element of a listpack or ziplist stands for.
+/// Returns the score in a listpack or ziplist element, or `None` if it is not a valid score.
 #[must_use]
 pub fn of_element(element: Element<'_>) -> Option<f64> {
     match element {
@@ -11,13 +11,11 @@ pub fn of_element(element: Element<'_>) -> Option<f64> {
     }
 }
 
-/// The score with this text.
 pub(crate) fn of_text(text: &[u8]) -> Option<f64> {
     let score: f64 = core::str::from_utf8(text).ok()?.parse().ok()?;
     valid(score)
 }
 
-/// The score, if it is one.
 pub(crate) fn valid(score: f64) -> Option<f64> {
     if score.is_nan() { None } else { Some(score) }
 }

@@ -1,4 +1,4 @@
-//! Values that nothing here can hold, and how they are passed over: their layout is known, or what follows them is lost, too.
+//! Skipping of unsupported values. Values have no length prefix, so their layout must be known.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,108 +9,107 @@ use crate::header::{Family, Header};
 use crate::input::Input;
 use crate::types::VERSION_MAX;
 
-/// How many parts are looked for at once, so that a step stays short.
-const PARTS_PER_STEP: usize = 1024;
+/// Maximum number of fields skipped per step, which bounds the work of one call.
+const FIELDS_PER_STEP: usize = 1024;
 
-/// A part of a value.
+/// One field in the layout of a value.
 #[derive(Clone, Copy, Debug)]
-enum Part {
+enum Field {
     Number,
     Text,
-    /// So many bytes.
+    /// A fixed number of bytes.
     Bytes(usize),
-    /// A number, and so many times these.
-    Row(&'static [Part]),
-    /// What a module wrote: each item says what it is, and a zero is the last one.
+    /// A count, followed by that many repetitions of these fields.
+    Repeated(&'static [Field]),
+    /// Module data: a sequence of type-tagged items, terminated by a zero tag.
     Module,
-    /// An element of an array: its place, its type, its value.
+    /// An element of a Redis array: its index, type and value.
     Element,
-    /// How an array begins: how many elements follow, and perhaps where the next one goes.
+    /// A Redis array: the element count, an optional insert position, and the elements.
     Array,
 }
 
-use Part::{Array, Bytes, Element, Module, Number, Row, Text};
+use Field::{Array, Bytes, Element, Module, Number, Repeated, Text};
 
-/// What a module says of a key: for each class four bytes and its own data.
-const METADATA: &[Part] = &[Row(&[Bytes(4), Module])];
+/// Module metadata for a key: a four-byte identifier and module data for each class.
+const METADATA: &[Field] = &[Repeated(&[Bytes(4), Module])];
 /// The name of a migration, and the first and last slot of each range.
-const SLOT_IMPORT: &[Part] = &[Text, Row(&[Number, Number])];
-/// The id of a module, and its data.
-const MODULE: &[Part] = &[Number, Module];
+const SLOT_IMPORT: &[Field] = &[Text, Repeated(&[Number, Number])];
+const MODULE: &[Field] = &[Number, Module];
 
-/// The layout of a value of a type that is not read here.
-fn layout(header: Header, kind: u8) -> Option<&'static [Part]> {
+/// Returns the layout of an unsupported value type, if it is known.
+fn layout(header: Header, kind: u8) -> Option<&'static [Field]> {
     let newer = header.version > VERSION_MAX;
     Some(match (header.family, kind) {
         (_, 7) => MODULE,
-        // Hashes whose fields have times to live, as release candidates of Redis 7.4 wrote them.
-        (Family::Redis, 22) if newer => &[Row(&[Number, Text, Text])],
+        // Hashes with field TTLs, in the format of the Redis 7.4 release candidates.
+        (Family::Redis, 22) if newer => &[Repeated(&[Number, Text, Text])],
         (Family::Redis, 23) if newer => &[Text],
         (Family::Redis, 28) if newer => &[Array],
-        // Sets whose members have times to live.
+        // Sets with member TTLs.
         (Family::Redis, 34) if newer => &[Bytes(8), Text],
-        (Family::Redis, 35) if newer => &[Bytes(8), Row(&[Number, Text])],
-        // Hashes by path.
-        (Family::Valkey, 23) => &[Row(&[Text, Row(&[Text, Text])])],
+        (Family::Redis, 35) if newer => &[Bytes(8), Repeated(&[Number, Text])],
+        // Path hashes.
+        (Family::Valkey, 23) => &[Repeated(&[Text, Repeated(&[Text, Text])])],
         _ => return None,
     })
 }
 
-/// Parts of which some may be missing, so many times.
+/// A stack entry: `fields` must be skipped `times` more times, continuing at index `next`.
 #[derive(Clone, Copy, Debug)]
 struct Frame {
     times: u64,
-    parts: &'static [Part],
+    fields: &'static [Field],
     next: usize,
 }
 
-/// A value that is being passed over.
 #[derive(Debug)]
-pub(crate) struct PassOver(Vec<Frame>);
+pub(crate) struct Skipper(Vec<Frame>);
 
-impl PassOver {
-    /// A value of this type, behind its key.
+impl Skipper {
+    /// Skips a value of type `kind`, after its key. Returns `None` if the layout is unknown.
     pub(crate) fn value(header: Header, kind: u8) -> Option<Self> {
         layout(header, kind).map(Self::once)
     }
 
-    /// What a module says of the whole file.
+    /// Skips a module's auxiliary data.
     pub(crate) fn module() -> Self {
         Self::once(MODULE)
     }
 
-    /// What a module says of the next key.
+    /// Skips module metadata for the next key.
     pub(crate) fn metadata() -> Self {
         Self::once(METADATA)
     }
 
-    /// Slots that were on their way to the server that wrote this. What had come of them stands among the other keys; if the
-    /// migration fails, the stream behind the snapshot deletes them.
+    /// Skips the record of a slot import that was in progress on the writer. The keys imported so
+    /// far are stored with the other keys. If the migration fails, the replication stream that
+    /// follows the snapshot deletes them.
     pub(crate) fn slot_import() -> Self {
         Self::once(SLOT_IMPORT)
     }
 
-    fn once(parts: &'static [Part]) -> Self {
+    fn once(fields: &'static [Field]) -> Self {
         Self(vec![Frame {
             times: 1,
-            parts,
+            fields,
             next: 0,
         }])
     }
 
-    /// Takes what has arrived, up to a bound. Returns whether that was all.
+    /// Skips a bounded amount of the available input. Returns whether the value has ended.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<bool, Stop> {
         let mut cursor = input.cursor();
         let mut end = 0;
         let mut result = Ok(false);
-        for _ in 0..PARTS_PER_STEP {
-            match self.part(&mut cursor) {
+        for _ in 0..FIELDS_PER_STEP {
+            match self.field(&mut cursor) {
                 Ok(true) => {
                     result = Ok(true);
                     break;
                 }
                 Ok(false) => end = cursor.position(),
-                // What was passed over before it is done with.
+                // Report the progress made before the incomplete field.
                 Err(Stop::Incomplete) if end > 0 => break,
                 Err(stop) => {
                     result = Err(stop);
@@ -122,23 +121,23 @@ impl PassOver {
         result
     }
 
-    /// Passes over one part, or nothing of it. Returns whether there was none left.
-    fn part(&mut self, cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
+    /// Skips one whole field, or nothing if it is incomplete. Returns `true` if no field remained.
+    fn field(&mut self, cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
         while let Some(frame) = self.0.last_mut() {
             if frame.times == 0 {
                 self.0.pop();
                 continue;
             }
-            let Some(part) = frame.parts.get(frame.next) else {
+            let Some(field) = frame.fields.get(frame.next) else {
                 frame.times -= 1;
                 frame.next = 0;
                 continue;
             };
-            let inner = match *part {
+            let inner = match *field {
                 Number => cursor.number().map(|_| None)?,
                 Text => cursor.string().map(|_| None)?,
                 Bytes(len) => cursor.take(len).map(|_| None)?,
-                Row(parts) => Some((cursor.number()?, parts)),
+                Repeated(fields) => Some((cursor.number()?, fields)),
                 Array => Some((array(cursor)?, &[Element][..])),
                 Element => element(cursor).map(|()| None)?,
                 Module => {
@@ -149,10 +148,10 @@ impl PassOver {
                 }
             };
             frame.next += 1;
-            if let Some((times, parts)) = inner {
+            if let Some((times, fields)) = inner {
                 self.0.push(Frame {
                     times,
-                    parts,
+                    fields,
                     next: 0,
                 });
             }
@@ -162,7 +161,7 @@ impl PassOver {
     }
 }
 
-/// How many elements an array has.
+/// Reads an array header and returns the element count.
 fn array(cursor: &mut Cursor<'_>) -> Result<u64, Stop> {
     let count = cursor.number()?;
     if cursor.number()? == 1 {
@@ -181,7 +180,7 @@ fn element(cursor: &mut Cursor<'_>) -> Result<(), Stop> {
     }
 }
 
-/// An item of a module's data. Returns whether more follow.
+/// Skips one item of module data. Returns whether more items follow.
 fn item(cursor: &mut Cursor<'_>) -> Result<bool, Stop> {
     let at = cursor.position();
     match cursor.number()? {

@@ -1,26 +1,26 @@
-//! Streams as RDB keeps them: nodes of entries, and consumer groups with what they have not acknowledged.
+//! The RDB representation of a stream: nodes of entries, and consumer groups with pending entries.
 
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-/// The id of an entry.
+/// The ID of a stream entry.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct StreamId {
-    /// Milliseconds since the Unix epoch, or whatever its writer chose.
+    /// The time part, normally in milliseconds since the Unix epoch. Clients may choose any value.
     pub ms: u64,
-    /// Tells entries of one millisecond apart.
+    /// The sequence number, which orders entries with the same time part.
     pub seq: u64,
 }
 
 impl StreamId {
-    /// The id as nodes and pending lists have it: both numbers big-endian.
+    /// Encodes the ID as two big-endian integers, as in node keys and pending entries lists.
     #[must_use]
     pub fn to_bytes(self) -> [u8; 16] {
         ((u128::from(self.ms) << 64) | u128::from(self.seq)).to_be_bytes()
     }
 
-    /// The id in such bytes.
+    /// Decodes an ID from two big-endian integers.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 16]) -> Self {
         let both = u128::from_be_bytes(bytes);
@@ -31,72 +31,72 @@ impl StreamId {
     }
 }
 
-/// A node: the id that its entries count from, and a listpack of them (see [`crate::stream_node`]).
+/// A stream node: the base ID of its entries, and a listpack of them (see [`crate::stream_node`]).
 pub type StreamNode = (StreamId, Bytes);
 
-/// A stream, completely checked: nodes are sound and in order, `length` is right whatever was stored, every pending entry belongs
-/// to exactly one consumer of its group.
+/// A fully validated stream. The nodes are well formed and ordered, `length` is recounted, and
+/// every pending entry belongs to exactly one consumer of its group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Stream {
-    /// The nodes in the order of their ids; none is without live entries. A reader has handed out the first
-    /// ones of a large stream before.
+    /// The nodes in ID order, each with at least one live entry. For a large stream, this excludes
+    /// the nodes that the reader returned in earlier parts.
     pub nodes: Vec<StreamNode>,
-    /// How many live entries there are in all nodes.
+    /// The number of live (not deleted) entries in the whole stream.
     pub length: u64,
-    /// The last id that was given to an entry.
+    /// The last ID assigned to an entry.
     pub last_id: StreamId,
-    /// The id of the first entry, as the writer remembers it.
+    /// The ID of the first entry, as recorded by the writer.
     pub first_id: StreamId,
-    /// The greatest id of a deleted entry.
+    /// The greatest ID of a deleted entry.
     pub max_deleted_id: StreamId,
-    /// How many entries were ever added.
+    /// The number of entries ever added.
     pub entries_added: u64,
-    /// The groups, no name twice.
+    /// The consumer groups, which have unique names.
     pub groups: Vec<StreamGroup>,
 }
 
 /// A consumer group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct StreamGroup {
-    /// Its name.
+    /// The group name.
     pub name: Bytes,
-    /// The last id that was delivered.
+    /// The last ID delivered to the group.
     pub last_id: StreamId,
-    /// How many entries were delivered, if that is known.
+    /// The number of entries delivered to the group, if known.
     pub entries_read: Option<u64>,
-    /// What was delivered and not acknowledged, in the order of ids.
+    /// The delivered but unacknowledged entries, in ID order.
     pub pending: Vec<PendingEntry>,
-    /// The consumers, no name twice.
+    /// The consumers, which have unique names.
     pub consumers: Vec<StreamConsumer>,
 }
 
-/// A delivery that waits for its acknowledgement.
+/// A stream entry that was delivered but not yet acknowledged.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct PendingEntry {
-    /// The entry, which may be deleted by now.
+    /// The ID of the entry, which may since have been deleted.
     pub id: StreamId,
-    /// When it was last delivered, in milliseconds since the Unix epoch.
+    /// The time of the last delivery, in milliseconds since the Unix epoch.
     pub delivery_time_ms: i64,
-    /// How often it was delivered.
+    /// The number of deliveries.
     pub delivery_count: u64,
 }
 
 /// A consumer of a group.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct StreamConsumer {
-    /// Its name.
+    /// The consumer name.
     pub name: Bytes,
-    /// When it was last heard of.
+    /// The time of the last attempted interaction, in milliseconds since the Unix epoch.
     pub seen_time_ms: i64,
-    /// When it last got something.
+    /// The time of the last successful read or claim, in milliseconds since the Unix epoch.
     pub active_time_ms: Option<i64>,
-    /// The entries of the group's pending list that are its own, in the order of ids.
+    /// The IDs of the group's pending entries that this consumer owns, in order.
     pub pending: Vec<StreamId>,
 }
 
 impl Stream {
-    /// What form 1 of the type does not say of a group: how many entries were delivered up to an id. It is
-    /// known at the ends of the stream only.
+    /// Infers `entries_read` for a group whose last delivered ID is `id`, because stream encoding 1
+    /// does not store it. The value can be inferred only at either end of the stream.
     pub(crate) fn guess_entries_read(&self, id: StreamId) -> Option<u64> {
         if self.length == 0 || id < self.first_id {
             Some(0)

@@ -1,41 +1,42 @@
-//! Nodes of streams: a listpack of entries that count their ids, and may take their fields, from a first one.
+//! Stream nodes: listpacks of entries that are delta-encoded against a master entry.
 //!
-//! Number of live entries, of deleted ones, of the fields of the first one; these fields; 0. Then the entries:
-//! flags, milliseconds and sequence number less those of the node's id, fields and values (or, with the same
-//! fields as the first one, only the values), and how many elements that was.
+//! The master entry holds the numbers of live and deleted entries, the number of master fields,
+//! their names, and a zero. Each entry then holds its flags, its ID as two differences from the
+//! node's ID, its fields and values, and the number of listpack elements that it used. An entry
+//! with the master's fields stores only the values.
 
 use crate::listpack::{Element, ListpackError, ListpackIter, ListpackRef};
 use crate::stream::StreamId;
 
-/// The entry was deleted; it stays where it is.
+/// Entry flag: the entry is deleted but still occupies its space.
 const DELETED: i64 = 1;
-/// The entry has the fields of the first one.
+/// Entry flag: the entry has the same fields as the master entry.
 const SAME_FIELDS: i64 = 2;
 
-/// Why bytes are not a node of a stream.
+/// An error from parsing a stream node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum StreamNodeError {
-    /// It is not even a listpack.
+    /// The node is not a valid listpack.
     #[error("{0}")]
     Listpack(ListpackError),
-    /// A string or a strange number where a count, a flag or a difference must stand.
+    /// A count, flag or ID difference is not an integer or is out of range.
     #[error("stream node with a bad number")]
     BadNumber,
-    /// It ends within an entry.
+    /// The node ends in the middle of an entry.
     #[error("stream node that ends early")]
     Truncated,
-    /// An entry is longer or shorter than the number behind it says.
+    /// An entry's size differs from the element count that follows it.
     #[error("stream entry of another size than it says")]
     WrongEntrySize,
-    /// The ids do not grow, or start before that of the node.
+    /// The entry IDs are not strictly increasing, or are below the node's ID.
     #[error("stream entries out of order")]
     Unordered,
-    /// There are more or fewer live or deleted entries than it says.
+    /// The number of live or deleted entries differs from the count in the master entry.
     #[error("stream node with another number of entries than it says")]
     WrongCount,
 }
 
-/// A node that has been checked.
+/// A borrowed, validated stream node.
 #[derive(Clone, Debug)]
 pub struct StreamNodeRef<'a> {
     base: Base<'a>,
@@ -45,7 +46,7 @@ pub struct StreamNodeRef<'a> {
     last: StreamId,
 }
 
-/// What the entries of a node count from.
+/// The master entry, against which the other entries are encoded.
 #[derive(Clone, Debug)]
 struct Base<'a> {
     id: StreamId,
@@ -54,10 +55,10 @@ struct Base<'a> {
 }
 
 impl<'a> StreamNodeRef<'a> {
-    /// Checks the bytes of the node with this id.
+    /// Validates `bytes` as the stream node with the given ID.
     ///
     /// # Errors
-    /// [`StreamNodeError`] says what is wrong.
+    /// Returns [`StreamNodeError`] if the node is malformed.
     pub fn parse(id: StreamId, bytes: &'a [u8]) -> Result<Self, StreamNodeError> {
         let list = ListpackRef::parse(bytes).map_err(StreamNodeError::Listpack)?;
         let mut elements = list.iter();
@@ -86,7 +87,7 @@ impl<'a> StreamNodeRef<'a> {
         }
     }
 
-    /// Walks over the entries; returns how many are live and deleted.
+    /// Validates the entries, and returns the numbers of live and deleted entries.
     fn check(&mut self) -> Result<(u64, u64), StreamNodeError> {
         let mut elements = self.entries.clone();
         let (mut live, mut deleted, mut previous) = (0, 0, None);
@@ -110,25 +111,25 @@ impl<'a> StreamNodeRef<'a> {
         Ok((live, deleted))
     }
 
-    /// How many entries it has that are not deleted.
+    /// Returns the number of entries that are not deleted.
     #[must_use]
     pub const fn live(&self) -> u64 {
         self.live
     }
 
-    /// The id of the first entry that is not deleted; the node's own if there is none.
+    /// Returns the ID of the first live entry, or the node's ID if there is none.
     #[must_use]
     pub const fn first_live(&self) -> StreamId {
         self.first_live
     }
 
-    /// The id of the last entry, deleted or not; the node's own if there is none.
+    /// Returns the ID of the last entry, even if deleted, or the node's ID if there is none.
     #[must_use]
     pub const fn last(&self) -> StreamId {
         self.last
     }
 
-    /// The entries that are not deleted, in order.
+    /// Returns an iterator over the live entries.
     pub fn entries(&self) -> impl Iterator<Item = StreamEntry<'a>> + use<'a> {
         let (base, mut elements) = (self.base.clone(), self.entries.clone());
         core::iter::from_fn(move || {
@@ -142,12 +143,12 @@ impl<'a> StreamNodeRef<'a> {
     }
 }
 
-/// An entry of a stream.
+/// A stream entry, which iterates over its field-value pairs.
 #[derive(Clone, Debug)]
 pub struct StreamEntry<'a> {
-    /// Its id.
+    /// The entry ID.
     pub id: StreamId,
-    /// The fields of the node's first entry, if they are this one's too.
+    /// The master entry's field names, if this entry shares them.
     fields: Option<ListpackIter<'a>>,
     elements: ListpackIter<'a>,
     left: u64,
@@ -156,7 +157,6 @@ pub struct StreamEntry<'a> {
 impl<'a> Iterator for StreamEntry<'a> {
     type Item = (Element<'a>, Element<'a>);
 
-    /// The next field and its value.
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
         let field = match &mut self.fields {
@@ -167,7 +167,7 @@ impl<'a> Iterator for StreamEntry<'a> {
     }
 }
 
-/// The next entry of a sound node and whether it is deleted.
+/// Returns the next entry of a validated node, and whether the entry is deleted.
 fn next_entry<'a>(
     base: &Base<'a>,
     elements: &mut ListpackIter<'a>,
@@ -191,7 +191,6 @@ fn next_entry<'a>(
     Some((entry, flags & DELETED != 0))
 }
 
-/// The id and the flags of the entry that starts here.
 fn head(
     node: StreamId,
     elements: &mut ListpackIter<'_>,
@@ -201,7 +200,7 @@ fn head(
         return Err(StreamNodeError::BadNumber);
     }
     let (ms, seq) = (number(elements)?, number(elements)?);
-    // Differences are taken, and written, modulo 2^64.
+    // ID differences are computed and stored modulo 2^64.
     let id = StreamId {
         ms: node.ms.wrapping_add(ms.cast_unsigned()),
         seq: node.seq.wrapping_add(seq.cast_unsigned()),
@@ -209,7 +208,7 @@ fn head(
     Ok((id, flags))
 }
 
-/// Walks over what stands behind the id of an entry.
+/// Validates and skips the rest of an entry after its ID.
 fn check_body(
     flags: i64,
     field_count: u64,
@@ -243,7 +242,7 @@ fn count(elements: &mut ListpackIter<'_>) -> Result<u64, StreamNodeError> {
     u64::try_from(number(elements)?).map_err(|_| StreamNodeError::BadNumber)
 }
 
-/// Passes over so many elements; ends with the list, however many they should be.
+/// Skips `count` elements. Fails at the end of the listpack, so a huge `count` costs nothing.
 fn skip(elements: &mut ListpackIter<'_>, count: u64) -> Result<(), StreamNodeError> {
     for _ in 0..count {
         elements.next().ok_or(StreamNodeError::Truncated)?;

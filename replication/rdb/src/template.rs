@@ -1,5 +1,7 @@
-//! Hashes that have their fields in common. Redis 8.10 writes the names of these once, before the keys, and then only values; in a
-//! DUMP payload the names stand before the values.
+//! Hash templates, which let hashes share their field names.
+//!
+//! Redis 8.10 writes each template once, before the keys, and then writes only the values of each
+//! hash. In a DUMP payload, the names directly precede the values.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -17,7 +19,6 @@ use crate::value::Value;
 /// The names of the fields, in the order of the values.
 pub(crate) type Names = Arc<[Bytes]>;
 
-/// Names by the number that hashes give instead of them.
 #[derive(Debug, Default)]
 pub(crate) struct Templates(BTreeMap<u64, Names>);
 
@@ -31,7 +32,7 @@ impl Templates {
         names.ok_or(RdbErrorKind::UnknownTemplate(id))
     }
 
-    /// The hash of a listpack that begins with the number of its names.
+    /// Decodes a hash from a listpack that holds a template ID followed by the values.
     pub(crate) fn hash(&self, bytes: &[u8]) -> Result<Value, RdbErrorKind> {
         let first = elements(bytes)?.iter().next();
         let id = match first {
@@ -42,7 +43,7 @@ impl Templates {
     }
 }
 
-/// The hash of a listpack that has a number, and then a value for each name.
+/// Decodes a hash from a listpack that holds one leading element, then a value for each of `names`.
 pub(crate) fn named_hash(names: &[Bytes], bytes: &[u8]) -> Result<Value, RdbErrorKind> {
     let values = elements(bytes)?;
     if values.len() != names.len() + 1 {
@@ -51,17 +52,17 @@ pub(crate) fn named_hash(names: &[Bytes], bytes: &[u8]) -> Result<Value, RdbErro
     let mut pairs = Listpack::new();
     for (name, value) in names.iter().zip(values.iter().skip(1)) {
         for text in [name, &Bytes::from(value.to_vec())] {
-            // Only a huge one does not fit.
+            // This fails only if the result exceeds the listpack size limit.
             pairs.push(text).map_err(|_| RdbErrorKind::OddHash)?;
         }
     }
     check::hash_listpack(pairs.into_bytes().into())
 }
 
-/// The names in a DUMP payload: a listpack, or a row.
+/// Reads the field names in a DUMP payload, stored as either a listpack or a sequence of strings.
 pub(crate) fn read_names(input: &mut Input) -> Result<Names, Stop> {
-    let as_row: u64 = input.record()?;
-    if as_row == 0 {
+    let encoding: u64 = input.record()?;
+    if encoding == 0 {
         let bytes: Bytes = input.record()?;
         let list = elements(&bytes).map_err(|kind| Stop::bad(kind, 0))?;
         return Ok(list.iter().map(|name| Bytes::from(name.to_vec())).collect());

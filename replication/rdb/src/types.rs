@@ -1,19 +1,18 @@
-//! The numbers of the format: value types and opcodes, by name.
+//! RDB version numbers, value types and opcodes.
 
 use core::fmt;
 
 use crate::header::{Family, Header};
 
-/// The first version with a checksum.
 pub(crate) const VERSION_WITH_CHECKSUM: u16 = 5;
-/// The newest version that is written for all other values, and that Redis and Valkey have in common (Redis 7.2, Valkey 8). Newer ones are read, too: see
-/// [`Header`](crate::Header).
+/// The newest RDB version that Redis and Valkey share (Redis 7.2, Valkey 8). It encodes everything
+/// but hash field TTLs. Newer versions can also be read; see [`Header`](crate::Header).
 pub const VERSION_MAX: u16 = 11;
-/// The version that is written if a field of a hash has a time to live. Redis 7.4 brought it.
+/// The RDB version that introduced hash field TTLs (Redis 7.4), written when a hash has any.
 pub const VERSION_WITH_TIMED_FIELDS: u16 = 12;
 
 pub(crate) mod opcode {
-    //! Bytes that stand where a value type could.
+    //! Opcodes, which appear in the position of a value type byte.
     pub(crate) const EOF: u8 = 0xff;
     pub(crate) const SELECT_DB: u8 = 0xfe;
     pub(crate) const EXPIRE_SECS: u8 = 0xfd;
@@ -25,28 +24,28 @@ pub(crate) mod opcode {
     pub(crate) const MODULE_AUX: u8 = 0xf7;
     pub(crate) const FUNCTION_PRE_RELEASE: u8 = 0xf6;
     pub(crate) const FUNCTION: u8 = 0xf5;
-    /// How many keys of a slot follow.
+    /// A hint of the number of keys in a slot.
     pub(crate) const SLOT_INFO: u8 = 0xf4;
-    /// What modules say of the next key (Redis); slots on their way to the writer (Valkey).
+    /// Module metadata for the next key (Redis), or a slot import in progress (Valkey).
     pub(crate) const KEY_METADATA: u8 = 0xf3;
-    /// Names of fields that hashes have in common (Redis); a command that is to be repeated here (Valkey).
+    /// A hash field-name template (Redis), or a command to replay (Valkey).
     pub(crate) const TEMPLATE: u8 = 0xf2;
-    /// The next key is not evicted (Redis).
+    /// Exempts the next key from eviction (Redis).
     pub(crate) const PROTECTED: u8 = 0xf1;
 }
 
 macro_rules! value_types {
     ($($name:ident = $id:literal, $text:literal;)*) => {
-        /// How a value is written: its type and the layout of its content.
+        /// The RDB type of a value, which identifies both its data type and its encoding.
         #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-        #[allow(missing_docs)] // The texts below say what each is.
+        #[allow(missing_docs)] // The display strings below describe the variants.
         #[non_exhaustive]
         pub enum ValueType {
             $($name,)*
         }
 
         impl ValueType {
-            /// The type with this number, if it exists in the versions that are read.
+            /// Returns the type with this ID, if it exists in any supported RDB version.
             #[must_use]
             pub const fn from_id(id: u8) -> Option<Self> {
                 match id {
@@ -55,7 +54,7 @@ macro_rules! value_types {
                 }
             }
 
-            /// The number in the file.
+            /// Returns the type byte that is stored in the file.
             #[must_use]
             pub const fn id(self) -> u8 {
                 match self {
@@ -108,8 +107,9 @@ value_types! {
 }
 
 impl ValueType {
-    /// The type that this number stands for in a stream with this header. Since version 11 the families count for themselves.
-    pub(crate) fn known_by(header: Header, id: u8) -> Option<Self> {
+    /// Returns the type that `id` denotes in a file with this header. After version 11, Redis and
+    /// Valkey assign IDs independently.
+    pub(crate) fn for_header(header: Header, id: u8) -> Option<Self> {
         let kind = Self::from_id(id)?;
         let known = match kind {
             Self::HashTimedValkey => header.family == Family::Valkey,
@@ -121,7 +121,8 @@ impl ValueType {
         known.then_some(kind)
     }
 
-    /// Whether eight bytes with a time stand before what follows the key. They are a hint, or what other times count from.
+    /// Returns whether the value starts with an eight-byte time, which is either a hint or the base
+    /// for the field expiry times.
     pub(crate) const fn begins_with_time(self) -> bool {
         matches!(self, Self::HashTimed | Self::HashTimedListpack)
     }

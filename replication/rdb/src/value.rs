@@ -1,4 +1,4 @@
-//! Values as they are read: every type of key, in the forms that differ in memory too.
+//! Decoded values of every data type. Encodings that Redis also uses in memory are preserved.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,62 +9,63 @@ use crate::intset::IntsetRef;
 use crate::listpack::{Element, ListpackRef};
 use crate::stream::{Stream, StreamNode};
 
-/// The value of a key, or a part of a large one (see [`Item::More`](crate::Item::More)).
+/// The value of a key, or one part of a large value (see [`Item::More`](crate::Item::More)).
 ///
-/// Compact forms are completely checked. In forms of one element after the other, no element is there twice if
-/// the value was read as a whole; between the parts of a large one nothing is compared, so a caller that puts them into a table
-/// has to notice.
+/// Compact encodings are fully validated. Element lists are checked for duplicates only by
+/// [`dump::read`](crate::dump::read). When reading in parts, the caller must detect duplicates as
+/// it inserts the elements.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value {
     /// A string.
     String(Bytes),
-    /// A list, as nodes of elements; none is empty.
+    /// A list, as quicklist nodes. No node is empty.
     List(Vec<ListNode>),
-    /// A set as members.
+    /// A set, as a list of members.
     Set(Vec<Bytes>),
     /// A set of integers ([`IntsetRef`]).
     SetIntset(Bytes),
-    /// A set as a listpack of members, none of them twice.
+    /// A set, as a listpack of unique members.
     SetListpack(Bytes),
     /// A sorted set as members and scores (never NaN), in any order.
     Zset(Vec<(Bytes, f64)>),
-    /// A sorted set as a listpack of members and scores, ascending by score, then member; no member twice.
+    /// A sorted set, as a listpack of unique members and their scores, sorted by (score, member).
     ZsetListpack(Bytes),
-    /// A hash as fields and values.
+    /// A hash, as a list of field-value pairs.
     Hash(Vec<(Bytes, Bytes)>),
-    /// A hash as a listpack of fields and values: pairs, and no field twice.
+    /// A hash, as a listpack of unique fields and their values.
     HashListpack(Bytes),
     /// A hash in which at least one field has a time to live.
     TimedHash(Vec<TimedField>),
-    /// The first nodes of a large stream; it ends with a [`Value::Stream`].
+    /// Leading nodes of a large stream, whose last part is a [`Value::Stream`].
     StreamNodes(Vec<StreamNode>),
-    /// A stream, or what follows its first nodes.
+    /// A whole stream, or the last part of a large one.
     Stream(Box<Stream>),
 }
 
-/// A field of a hash in which some have a time to live.
+/// A hash field with an optional expiry time.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct TimedField {
-    /// Its name.
+    /// The field name.
     pub field: Bytes,
-    /// What it holds.
+    /// The field value.
     pub value: Bytes,
-    /// When it is over, in milliseconds since the Unix epoch, if ever.
+    /// The expiry time in milliseconds since the Unix epoch, or `None` if the field has no TTL.
     pub expire_at: Option<i64>,
 }
 
-/// A node of a list.
+/// A node of a quicklist.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum ListNode {
     /// One element, too long for a listpack.
     Plain(Bytes),
-    /// Elements in a listpack, which is completely checked and not empty.
+    /// A validated, nonempty listpack of elements.
     Listpack(Bytes),
 }
 
 impl Value {
-    /// Whether it is an aggregate without elements, which no command can make (streams are different).
+    /// Returns whether the value is an empty list, set, sorted set or hash, which no command can
+    /// create. Empty streams are valid and do not count.
     #[must_use]
     pub fn is_empty_aggregate(&self) -> bool {
         match self {
@@ -81,8 +82,8 @@ impl Value {
         }
     }
 
-    /// This part of a value and the next one. Parts of different types do not follow each other; if they do,
-    /// the next one counts.
+    /// Merges this part of a value with the next part. If their types differ, which a reader never
+    /// produces, returns `next`.
     #[must_use]
     pub fn joined(self, next: Self) -> Self {
         fn both<T>(mut a: Vec<T>, b: Vec<T>) -> Vec<T> {
@@ -110,22 +111,22 @@ impl Value {
         }
     }
 
-    /// The fields of a hash in any form with their values and times, copied.
+    /// Returns a copy of the fields, values and expiry times of a hash in any encoding.
     #[must_use]
     pub fn timed_fields(&self) -> Option<Vec<TimedField>> {
         if let Self::TimedHash(fields) = self {
             return Some(fields.clone());
         }
         let pairs = self.hash_pairs()?.into_iter();
-        let lasting = pairs.map(|(field, value)| TimedField {
+        let persistent = pairs.map(|(field, value)| TimedField {
             field,
             value,
             expire_at: None,
         });
-        Some(lasting.collect())
+        Some(persistent.collect())
     }
 
-    /// The fields and values of a hash in any form, copied, without the times of fields that have one.
+    /// Returns a copy of the fields and values of a hash in any encoding, without expiry times.
     #[must_use]
     pub fn hash_pairs(&self) -> Option<Vec<(Bytes, Bytes)>> {
         match self {
@@ -139,7 +140,7 @@ impl Value {
                 let pairs = fields.iter();
                 Some(
                     pairs
-                        .map(|all| (all.field.clone(), all.value.clone()))
+                        .map(|entry| (entry.field.clone(), entry.value.clone()))
                         .collect(),
                 )
             }
@@ -147,7 +148,7 @@ impl Value {
         }
     }
 
-    /// The elements of a list, copied.
+    /// Returns a copy of the elements of a list.
     #[must_use]
     pub fn list_elements(&self) -> Option<Vec<Bytes>> {
         let Self::List(nodes) = self else {
@@ -165,7 +166,7 @@ impl Value {
         Some(elements)
     }
 
-    /// The members of a set in any form, copied.
+    /// Returns a copy of the members of a set in any encoding.
     #[must_use]
     pub fn set_members(&self) -> Option<Vec<Bytes>> {
         match self {
@@ -181,7 +182,7 @@ impl Value {
         }
     }
 
-    /// The members and scores of a sorted set in any form, copied.
+    /// Returns a copy of the members and scores of a sorted set in any encoding.
     #[must_use]
     pub fn zset_members(&self) -> Option<Vec<(Bytes, f64)>> {
         match self {

@@ -1,7 +1,7 @@
-//! Writing one value: behind its key in a stream of RDB, or alone in a DUMP payload.
+//! Encoding of one value, either after its key in an RDB file or alone in a DUMP payload.
 //!
-//! Aggregates are written element by element, so that a writer with a sink never holds more than its chunk and
-//! the largest element.
+//! Collections are written element by element, so a writer with a sink buffers at most one chunk
+//! plus the largest element.
 
 use crate::item::Attributes;
 use crate::listpack::ListpackRef;
@@ -10,7 +10,7 @@ use crate::types::ValueType;
 use crate::value::{ListNode, Value};
 use crate::writer::{VERSION_VALKEY, Writer};
 
-/// The first version with listpacks of sets and with streams of form 3.
+/// The first RDB version with listpack sets and stream encoding 3.
 const VERSION_7_2: u16 = 11;
 
 /// Writes one value.
@@ -18,17 +18,17 @@ const VERSION_7_2: u16 = 11;
 #[must_use]
 pub struct ValueWriter<'a> {
     writer: &'a mut Writer,
-    /// What stands before the value: its key, in a stream.
+    /// The attributes and key to write before the value, or `None` for a DUMP payload.
     key: Option<(&'a Attributes, &'a [u8])>,
 }
 
-/// Writes the members of a set, or the fields and values of a hash, or members with scores, or nodes of a list:
-/// exactly as many as were announced.
+/// Writes the elements of a set, hash, sorted set or list. The caller must write exactly the
+/// declared number of elements.
 #[derive(Debug)]
 #[must_use]
 pub struct RowWriter<'a> {
     writer: &'a mut Writer,
-    /// How many are missing, to notice mistakes while testing.
+    /// Number of elements still expected, checked in debug builds.
     missing: usize,
 }
 
@@ -51,7 +51,7 @@ impl<'a> ValueWriter<'a> {
     fn blob(self, kind: ValueType, bytes: &[u8]) {
         let writer = self.begin(kind);
         writer.text(bytes);
-        writer.pause();
+        writer.flush_if_full();
     }
 
     fn row(self, kind: ValueType, len: usize) -> RowWriter<'a> {
@@ -63,17 +63,17 @@ impl<'a> ValueWriter<'a> {
         }
     }
 
-    /// A string.
+    /// Writes a string.
     pub fn string(self, text: &[u8]) {
         self.blob(ValueType::String, text);
     }
 
-    /// A hash of so many fields; follow with [`RowWriter::pair`].
+    /// Begins a hash of `len` fields; follow with [`RowWriter::pair`].
     pub fn hash(self, len: usize) -> RowWriter<'a> {
         self.row(ValueType::Hash, len)
     }
 
-    /// A hash, from its pairs.
+    /// Writes a hash with the given field-value pairs.
     pub fn hash_of<'p, I>(self, pairs: I)
     where
         I: IntoIterator<Item = (&'p [u8], &'p [u8]), IntoIter: ExactSizeIterator>,
@@ -88,14 +88,13 @@ impl<'a> ValueWriter<'a> {
     /// Raises versions 10 and 11 to 12; see [`Writer::allow_field_ttls`].
     pub fn timed_hash(self, len: usize) -> RowWriter<'a> {
         self.writer.require_field_ttls();
-        let writer = match self.writer.version() >= VERSION_VALKEY {
-            true => self.begin(ValueType::HashTimedValkey),
-            false => {
-                let writer = self.begin(ValueType::HashTimed);
-                // The times of the fields count from here.
-                writer.raw(&0_i64.to_le_bytes());
-                writer
-            }
+        let writer = if self.writer.version() >= VERSION_VALKEY {
+            self.begin(ValueType::HashTimedValkey)
+        } else {
+            let writer = self.begin(ValueType::HashTimed);
+            // The base time, to which the field expiry times are relative.
+            writer.raw(&0_i64.to_le_bytes());
+            writer
         };
         writer.number(len as u64);
         RowWriter {
@@ -104,27 +103,27 @@ impl<'a> ValueWriter<'a> {
         }
     }
 
-    /// A hash that is a listpack of fields and values.
+    /// Writes a hash that is encoded as a listpack of fields and values.
     pub fn hash_listpack(self, listpack: &[u8]) {
         self.blob(ValueType::HashListpack, listpack);
     }
 
-    /// A list of so many nodes; follow with [`RowWriter::plain`] and [`RowWriter::listpack`].
+    /// Begins a list of `nodes` nodes; follow with [`RowWriter::plain`] or [`RowWriter::listpack`].
     pub fn list(self, nodes: usize) -> RowWriter<'a> {
         self.row(ValueType::ListQuicklist2, nodes)
     }
 
-    /// A set of so many members; follow with [`RowWriter::member`].
+    /// Begins a set of `len` members; follow with [`RowWriter::member`].
     pub fn set(self, len: usize) -> RowWriter<'a> {
         self.row(ValueType::Set, len)
     }
 
-    /// A set that is an intset.
+    /// Writes a set that is encoded as an intset.
     pub fn set_intset(self, intset: &[u8]) {
         self.blob(ValueType::SetIntset, intset);
     }
 
-    /// A set that is a listpack of members. A version that does not know such sets gets them as members.
+    /// Writes a set that is encoded as a listpack, or a plain set before RDB version 11.
     pub fn set_listpack(self, listpack: &[u8]) {
         if self.writer.version() >= VERSION_7_2 {
             return self.blob(ValueType::SetListpack, listpack);
@@ -139,20 +138,20 @@ impl<'a> ValueWriter<'a> {
             .for_each(|member| set.member(member.text(&mut digits)));
     }
 
-    /// A sorted set of so many members; follow with [`RowWriter::scored`], from the greatest to the smallest:
-    /// so a reader inserts each of them at the start.
+    /// Begins a sorted set of `len` members; follow with [`RowWriter::scored`]. Write the members
+    /// in descending order, so that a loader always inserts at the head.
     pub fn zset(self, len: usize) -> RowWriter<'a> {
         self.row(ValueType::Zset, len)
     }
 
-    /// A sorted set that is a listpack of members and scores, ascending.
+    /// Writes a sorted set that is encoded as a listpack of members and scores in ascending order.
     pub fn zset_listpack(self, listpack: &[u8]) {
         self.blob(ValueType::ZsetListpack, listpack);
     }
 
-    /// A stream of so many nodes; the methods of [`StreamWriter`] follow in their order.
+    /// Begins a stream of `nodes` nodes; see [`StreamWriter`] for the calls that must follow.
     pub fn stream(self, nodes: usize) -> StreamWriter<'a> {
-        let kind = if StreamWriter::form_in(self.writer) == 3 {
+        let kind = if StreamWriter::encoding_for(self.writer) == 3 {
             ValueType::Stream3
         } else {
             ValueType::Stream2
@@ -172,8 +171,8 @@ impl<'a> ValueWriter<'a> {
             Value::HashListpack(listpack) => self.hash_listpack(listpack),
             Value::TimedHash(fields) => {
                 let mut hash = self.timed_hash(fields.len());
-                for all in fields {
-                    hash.timed(&all.field, &all.value, all.expire_at);
+                for entry in fields {
+                    hash.timed(&entry.field, &entry.value, entry.expire_at);
                 }
             }
             Value::Set(members) => {
@@ -240,7 +239,7 @@ impl<'a> ValueWriter<'a> {
 }
 
 impl<'a> RowWriter<'a> {
-    /// For more elements of a value. How many are missing is the caller's business.
+    /// Continues a partially written value. The caller must track how many elements remain.
     pub(crate) const fn resume(writer: &'a mut Writer) -> Self {
         Self {
             writer,
@@ -248,25 +247,25 @@ impl<'a> RowWriter<'a> {
         }
     }
 
-    /// A member of a set.
+    /// Writes a member of a set.
     pub fn member(&mut self, member: &[u8]) {
         self.writer.text(member);
         self.element_done();
     }
 
-    /// A field of a hash and its value.
+    /// Writes a hash field and its value.
     pub fn pair(&mut self, field: &[u8], value: &[u8]) {
         self.writer.text(field);
         self.writer.text(value);
         self.element_done();
     }
 
-    /// A field of a hash, its value, and when it is over in milliseconds since the Unix epoch, if ever.
+    /// Writes a hash field, its value, and its optional expiry time in Unix milliseconds.
     pub fn timed(&mut self, field: &[u8], value: &[u8], expire_at: Option<i64>) {
         let valkey = self.writer.version() >= VERSION_VALKEY;
         if !valkey {
-            let past = expire_at.map_or(0, |time| time.max(0).cast_unsigned() + 1);
-            self.writer.number(past);
+            let offset = expire_at.map_or(0, |time| time.max(0).cast_unsigned() + 1);
+            self.writer.number(offset);
         }
         self.writer.text(field);
         self.writer.text(value);
@@ -277,19 +276,19 @@ impl<'a> RowWriter<'a> {
         self.element_done();
     }
 
-    /// A member of a sorted set.
+    /// Writes a member of a sorted set and its score.
     pub fn scored(&mut self, member: &[u8], score: f64) {
         self.writer.text(member);
         self.writer.raw(&score.to_le_bytes());
         self.element_done();
     }
 
-    /// A node of a list that is one element.
+    /// Writes a list node that holds a single element.
     pub fn plain(&mut self, element: &[u8]) {
         self.node(1, element);
     }
 
-    /// A node of a list that is a listpack of elements.
+    /// Writes a list node that is a listpack of elements.
     pub fn listpack(&mut self, listpack: &[u8]) {
         self.node(2, listpack);
     }
@@ -303,22 +302,22 @@ impl<'a> RowWriter<'a> {
     fn element_done(&mut self) {
         debug_assert!(self.missing > 0, "more elements than announced");
         self.missing = self.missing.wrapping_sub(1);
-        self.writer.pause();
+        self.writer.flush_if_full();
     }
 }
 
-/// What a stream says of itself behind its nodes.
+/// The stream metadata that follows the nodes in an RDB file.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct StreamNumbers {
-    /// How many live entries there are.
+    /// The number of live (not deleted) entries.
     pub length: u64,
-    /// The last id that was given.
+    /// The last ID assigned to an entry.
     pub last_id: StreamId,
-    /// The id of the first entry.
+    /// The ID of the first entry.
     pub first_id: StreamId,
-    /// The greatest id of a deleted entry.
+    /// The greatest ID of a deleted entry.
     pub max_deleted_id: StreamId,
-    /// How many entries were ever added.
+    /// The number of entries ever added.
     pub entries_added: u64,
 }
 
@@ -328,17 +327,16 @@ pub struct StreamNumbers {
 #[must_use]
 pub struct StreamWriter<'a> {
     writer: &'a mut Writer,
-    form: u8,
+    encoding: u8,
 }
 
 impl<'a> StreamWriter<'a> {
-    /// For what follows of a stream.
     pub(crate) const fn resume(writer: &'a mut Writer) -> Self {
-        let form = Self::form_in(writer);
-        Self { writer, form }
+        let encoding = Self::encoding_for(writer);
+        Self { writer, encoding }
     }
 
-    const fn form_in(writer: &Writer) -> u8 {
+    const fn encoding_for(writer: &Writer) -> u8 {
         if writer.version() >= VERSION_7_2 {
             3
         } else {
@@ -346,16 +344,16 @@ impl<'a> StreamWriter<'a> {
         }
     }
 
-    /// A node.
+    /// Writes a node with its base ID.
     pub fn node(&mut self, id: StreamId, listpack: &[u8]) {
         let id = id.to_bytes();
         self.writer.number(id.len() as u64);
         self.writer.raw(&id);
         self.writer.text(listpack);
-        self.writer.pause();
+        self.writer.flush_if_full();
     }
 
-    /// What stands behind the nodes, and how many groups follow.
+    /// Writes the stream metadata and the number of consumer groups.
     pub fn numbers(&mut self, numbers: &StreamNumbers, groups: usize) {
         self.writer.number(numbers.length);
         for id in [numbers.last_id, numbers.first_id, numbers.max_deleted_id] {
@@ -366,7 +364,7 @@ impl<'a> StreamWriter<'a> {
         self.writer.number(groups as u64);
     }
 
-    /// A group, and how many entries are pending in it.
+    /// Begins a consumer group with `pending` pending entries.
     pub fn group(&mut self, name: &[u8], last: StreamId, read: Option<u64>, pending: usize) {
         self.writer.text(name);
         self.writer.number(last.ms);
@@ -375,32 +373,32 @@ impl<'a> StreamWriter<'a> {
         self.writer.number(pending as u64);
     }
 
-    /// A pending entry of the group, in the order of ids.
+    /// Writes a pending entry of the current group. Entries must be in ID order.
     pub fn pending(&mut self, entry: &PendingEntry) {
         self.writer.raw(&entry.id.to_bytes());
         self.writer.raw(&entry.delivery_time_ms.to_le_bytes());
         self.writer.number(entry.delivery_count);
-        self.writer.pause();
+        self.writer.flush_if_full();
     }
 
-    /// How many consumers the group has.
+    /// Writes the number of consumers in the current group.
     pub fn consumers(&mut self, count: usize) {
         self.writer.number(count as u64);
     }
 
-    /// A consumer, and how many pending entries are its own.
+    /// Begins a consumer that owns `pending` pending entries.
     pub fn consumer(&mut self, name: &[u8], seen_ms: i64, active_ms: Option<i64>, pending: usize) {
         self.writer.text(name);
         self.writer.raw(&seen_ms.to_le_bytes());
-        if self.form >= 3 {
+        if self.encoding >= 3 {
             self.writer.raw(&active_ms.unwrap_or(-1).to_le_bytes());
         }
         self.writer.number(pending as u64);
     }
 
-    /// A pending entry of the consumer, in the order of ids.
+    /// Writes the ID of a pending entry that the current consumer owns. IDs must be in order.
     pub fn owned(&mut self, id: StreamId) {
         self.writer.raw(&id.to_bytes());
-        self.writer.pause();
+        self.writer.flush_if_full();
     }
 }

@@ -1,5 +1,5 @@
-//! Writing a stream of RDB, piece by piece: what was written so far can be taken away at any time, or goes to
-//! a sink by itself, so a snapshot needs no more memory than its reader lags behind.
+//! The streaming RDB writer. Output can be taken at any time or sent to a sink automatically, so a
+//! snapshot buffers only the bytes that its consumer has not read yet.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -12,12 +12,12 @@ use crate::item::Attributes;
 use crate::types::{VERSION_WITH_TIMED_FIELDS, ValueType, opcode};
 use crate::value_writer::{RowWriter, StreamWriter, ValueWriter};
 
-/// The oldest version written: all types of this crate are in it, and Redis 7.0 reads it.
+/// The oldest RDB version written, which is that of Redis 7.0.
 const VERSION_WRITTEN_MIN: u16 = 10;
-/// The version of Valkey that is written.
+/// The RDB version written for Valkey 9.
 pub(crate) const VERSION_VALKEY: u16 = 80;
 
-/// How a stream is written.
+/// Options for writing an RDB file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct WriterConfig {
     /// The RDB version: 10 (Redis 7.0), 11 (Redis 7.2, Valkey 8), 12 (Redis 7.4) or 80 (Valkey 9).
@@ -41,35 +41,34 @@ impl Default for WriterConfig {
     }
 }
 
-/// Writes one stream of RDB.
+/// A streaming writer for one RDB file.
 ///
-/// The order is the caller's: [`Self::aux`] first, then functions, then for each database
-/// [`Self::select_db`], [`Self::resize_db`] and its keys; [`Self::finish`] ends it.
+/// The caller is responsible for the order: [`Self::aux`] fields, then functions, then for each
+/// database [`Self::select_db`], [`Self::resize_db`] and its keys, and finally [`Self::finish`].
 #[derive(Debug)]
 pub struct Writer {
     config: WriterConfig,
     sink: Option<Sink>,
     out: Vec<u8>,
-    /// How much of `out` the checksum has seen.
+    /// Number of bytes of `out` that the checksum already covers.
     summed: usize,
     crc: Crc64,
-    label: Label,
+    header_state: HeaderState,
 }
 
-/// The state of the version number that labels the output.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Label {
+enum HeaderState {
     /// There is no header: the output is a DUMP payload or will be appended to another writer.
     Absent,
     /// The header is at the start of the buffer and can still be changed.
     Buffered,
-    /// The header has been handed out.
+    /// The header has been emitted.
     Final,
-    /// The header has been handed out, and a later value needed a newer version.
+    /// The header has been emitted, and a later value needed a newer version.
     TooOld,
 }
 
-/// Where chunks go that are large enough.
+/// A callback that receives the output whenever at least `chunk` bytes are buffered.
 struct Sink {
     chunk: usize,
     take: Box<dyn FnMut(Vec<u8>) + Send>,
@@ -82,17 +81,17 @@ impl core::fmt::Debug for Sink {
 }
 
 impl Writer {
-    /// A stream of which the header is written.
+    /// Creates a writer and buffers the file header.
     #[must_use]
     pub fn new(config: WriterConfig) -> Self {
         let mut writer = Self::headless(config);
         writer.raw(&header(writer.version()));
-        writer.label = Label::Buffered;
+        writer.header_state = HeaderState::Buffered;
         writer
     }
 
-    /// A stream that goes to `take` in chunks of at least this size while it is written; what
-    /// [`Self::finish`] gives comes behind them. A chunk may end between the elements of a value.
+    /// Creates a writer that passes its output to `take` in chunks of at least `chunk` bytes. A
+    /// chunk may end between two elements of a value. [`Self::finish`] returns the remainder.
     #[must_use]
     pub fn with_sink(
         config: WriterConfig,
@@ -106,7 +105,7 @@ impl Writer {
         }
     }
 
-    /// Without header, for values alone.
+    /// Creates a writer that writes no file header.
     pub(crate) fn headless(config: WriterConfig) -> Self {
         let version = match config.version {
             VERSION_VALKEY.. => VERSION_VALKEY,
@@ -118,11 +117,11 @@ impl Writer {
             out: Vec::new(),
             summed: 0,
             crc: Crc64::new(),
-            label: Label::Absent,
+            header_state: HeaderState::Absent,
         }
     }
 
-    /// The version of the format.
+    /// Returns the RDB version being written.
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.config.version
@@ -140,14 +139,14 @@ impl Writer {
         if version >= VERSION_WITH_TIMED_FIELDS {
             return Ok(());
         }
-        match self.label {
-            Label::Absent => {}
-            Label::Buffered => {
+        match self.header_state {
+            HeaderState::Absent => {}
+            HeaderState::Buffered => {
                 if let Some(start) = self.out.first_chunk_mut() {
                     *start = header(VERSION_WITH_TIMED_FIELDS);
                 }
             }
-            Label::Final | Label::TooOld => return Err(VersionTooOld { version }),
+            HeaderState::Final | HeaderState::TooOld => return Err(VersionTooOld { version }),
         }
         self.config.version = VERSION_WITH_TIMED_FIELDS;
         Ok(())
@@ -160,7 +159,7 @@ impl Writer {
     /// 10 or 11 had been handed out. [`Reader`](crate::Reader) and Redis 8 still read such a file;
     /// older Redis versions and Valkey fail at that hash.
     pub fn check_version(&self) -> Result<(), VersionTooOld> {
-        if self.label == Label::TooOld {
+        if self.header_state == HeaderState::TooOld {
             let version = self.version();
             return Err(VersionTooOld { version });
         }
@@ -170,58 +169,59 @@ impl Writer {
     /// Raises the version for a hash with field TTLs, or records that it is too late for that.
     pub(crate) fn require_field_ttls(&mut self) {
         if self.allow_field_ttls().is_err() {
-            self.label = Label::TooOld;
+            self.header_state = HeaderState::TooOld;
         }
     }
 
-    /// Something about the stream, such as `redis-ver`.
+    /// Writes an AUX field, such as `redis-ver`.
     pub fn aux(&mut self, name: &[u8], value: &[u8]) {
         self.out.push(opcode::AUX);
         self.text(name);
         self.text(value);
     }
 
-    /// The source of a function library.
+    /// Writes the source code of a function library.
     pub fn function(&mut self, source: &[u8]) {
         self.out.push(opcode::FUNCTION);
         self.text(source);
     }
 
-    /// The keys that follow belong to this database.
+    /// Selects the database for the keys that follow.
     pub fn select_db(&mut self, database: u32) {
         self.out.push(opcode::SELECT_DB);
         encode::number(database.into(), &mut self.out);
     }
 
-    /// How many keys follow in this database, and how many of them expire: a hint for the reader.
+    /// Writes a size hint for the current database: the total and expiring key counts.
     pub fn resize_db(&mut self, keys: u64, expires: u64) {
         self.out.push(opcode::RESIZE_DB);
         encode::number(keys, &mut self.out);
         encode::number(expires, &mut self.out);
     }
 
-    /// A key, whose value the result writes.
+    /// Returns a writer for the value of `key`.
     pub fn entry<'a>(&'a mut self, attributes: &'a Attributes, key: &'a [u8]) -> ValueWriter<'a> {
         ValueWriter::new(self, Some((attributes, key)))
     }
 
-    /// Goes on with the elements of the value that was written last, of which some are missing.
+    /// Returns a writer for the remaining elements of the last, incomplete value.
     pub const fn resume_row(&mut self) -> RowWriter<'_> {
         RowWriter::resume(self)
     }
 
-    /// As [`Self::resume_row`], for a stream.
+    /// Like [`Self::resume_row`], but for a stream.
     pub const fn resume_stream(&mut self) -> StreamWriter<'_> {
         StreamWriter::resume(self)
     }
 
-    /// A writer for keys that are to stand behind a value that is not complete yet: see [`Self::append`].
+    /// Returns a separate writer that buffers other keys while a value is incomplete. Pass it to
+    /// [`Self::append`] once that value is complete.
     #[must_use]
     pub fn aside(&self) -> Self {
         Self::headless(self.config)
     }
 
-    /// Adds what was written [aside](Self::aside).
+    /// Appends the output of a writer that [`Self::aside`] created.
     pub fn append(&mut self, mut aside: Self) {
         if aside.version() > self.version() {
             self.require_field_ttls();
@@ -229,12 +229,12 @@ impl Writer {
         self.out.append(&mut aside.out);
     }
 
-    /// A key with a string.
+    /// Writes a key with a string value.
     pub fn string(&mut self, attributes: &Attributes, key: &[u8], value: &[u8]) {
         self.entry(attributes, key).string(value);
     }
 
-    /// A key with a hash, from its pairs.
+    /// Writes a key whose value is a hash with the given field-value pairs.
     pub fn hash<'a, I>(&mut self, attributes: &Attributes, key: &[u8], pairs: I)
     where
         I: IntoIterator<Item = (&'a [u8], &'a [u8]), IntoIter: ExactSizeIterator>,
@@ -242,28 +242,28 @@ impl Writer {
         self.entry(attributes, key).hash_of(pairs);
     }
 
-    /// A key with a hash that is a listpack of fields and values already.
+    /// Writes a key whose value is a hash that is already encoded as a listpack.
     pub fn hash_listpack(&mut self, attributes: &Attributes, key: &[u8], listpack: &[u8]) {
         self.entry(attributes, key).hash_listpack(listpack);
     }
 
-    /// How many bytes wait to be taken.
+    /// Returns the number of buffered bytes.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.out.len()
     }
 
-    /// Takes what was written since the last time.
+    /// Removes and returns the buffered output.
     #[must_use]
     pub fn take(&mut self) -> Vec<u8> {
-        self.sum();
+        self.update_checksum();
         self.summed = 0;
         core::mem::take(&mut self.out)
     }
 
-    /// Moves what was written since the last time to the end of `target`, keeping the buffer for later.
+    /// Moves the buffered output to the end of `target`, keeping the buffer's allocation.
     pub fn drain_into(&mut self, target: &mut Vec<u8>) {
-        self.sum();
+        self.update_checksum();
         self.summed = 0;
         target.append(&mut self.out);
     }
@@ -274,7 +274,7 @@ impl Writer {
     #[must_use]
     pub fn finish(mut self) -> Vec<u8> {
         self.out.push(opcode::EOF);
-        self.sum();
+        self.update_checksum();
         let checksum = if self.config.checksum {
             self.crc.value()
         } else {
@@ -316,8 +316,8 @@ impl Writer {
         self.out.push(byte);
     }
 
-    /// Between two elements: what there is goes to the sink, if it is enough.
-    pub(crate) fn pause(&mut self) {
+    /// Passes the buffer to the sink if it holds a full chunk. Called between elements.
+    pub(crate) fn flush_if_full(&mut self) {
         let enough = |sink: &Sink| self.out.len() >= sink.chunk;
         if self.sink.as_ref().is_some_and(enough) {
             let chunk = self.take();
@@ -328,9 +328,9 @@ impl Writer {
     }
 
     /// Adds the buffer to the checksum before it is handed out.
-    fn sum(&mut self) {
-        if self.label == Label::Buffered {
-            self.label = Label::Final;
+    fn update_checksum(&mut self) {
+        if self.header_state == HeaderState::Buffered {
+            self.header_state = HeaderState::Final;
         }
         if self.config.checksum {
             self.crc
@@ -340,7 +340,6 @@ impl Writer {
     }
 }
 
-/// Returns the file header for one of the versions that are written.
 fn header(version: u16) -> [u8; Header::LEN] {
     let mut header = if version < VERSION_VALKEY {
         *b"REDIS0000"

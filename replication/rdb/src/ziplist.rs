@@ -1,7 +1,9 @@
-//! Ziplists, the compact form before Redis 7.0. Only read, and every byte is checked while reading.
+//! Validating reader for ziplists, the compact encoding before Redis 7.0.
 //!
-//! Bytes (4, little-endian), offset of the last entry (4), count (2; 65535 means "count by walking"), entries,
-//! `ff`. An entry is the length of the one before it (1 byte, or `fe` and 4), an encoding and data.
+//! The layout is the total size (`u32`), the offset of the last entry (`u32`), the count (`u16`;
+//! 65535 means unknown), the entries, and the terminator `0xff`. The header is little-endian. Each
+//! entry holds the length of the previous entry (one byte, or `0xfe` and four bytes), an encoding
+//! and the data.
 
 use crate::listpack::{Element, signed_le};
 
@@ -9,25 +11,25 @@ const HEADER: usize = 10;
 const END: u8 = 0xff;
 const UNCOUNTED: u16 = u16::MAX;
 
-/// Why bytes are not a ziplist.
+/// An error from parsing a ziplist.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ZiplistError {
-    /// Shorter than the header and the end, or than it says.
+    /// The input is too short for a ziplist, or its length differs from the size in the header.
     #[error("ziplist of another size than it says")]
     WrongSize,
-    /// The last byte is not the end mark.
+    /// The last byte is not the terminator.
     #[error("ziplist without end mark")]
     NoEnd,
-    /// An entry that cannot be read, or that reaches into the end mark; the number is its offset.
+    /// The entry at this offset is invalid or overlaps the terminator.
     #[error("ziplist with a bad entry at {0}")]
     BadEntry(usize),
-    /// An entry does not give the length of the one before it.
+    /// The entry at this offset stores a wrong length for the previous entry.
     #[error("ziplist with a bad previous length at {0}")]
     BadPreviousLength(usize),
-    /// The header does not point at the last entry.
+    /// The tail offset in the header does not point to the last entry.
     #[error("ziplist with a bad tail offset")]
     BadTail,
-    /// There are more or fewer entries than the header says.
+    /// The number of entries differs from the count in the header.
     #[error("ziplist with another number of entries than it says")]
     WrongCount,
 }
@@ -69,7 +71,7 @@ impl<'a> Ziplist<'a> {
         })
     }
 
-    /// The entries. The header's claims are compared when the end is reached.
+    /// Returns an iterator over the entries, which verifies the header's count and tail at the end.
     pub(crate) const fn entries(self) -> Entries<'a> {
         Entries {
             list: self,
@@ -82,15 +84,15 @@ impl<'a> Ziplist<'a> {
     }
 }
 
-/// The entries of a ziplist; stops after an error.
+/// An iterator over the entries of a ziplist, which stops after an error.
 #[derive(Clone, Debug)]
 pub(crate) struct Entries<'a> {
     list: Ziplist<'a>,
     position: usize,
-    /// The size of the entry before.
+    /// Size of the previous entry in bytes.
     previous: usize,
     seen: usize,
-    /// Where the last entry started.
+    /// Offset of the most recent entry.
     last: usize,
     done: bool,
 }
@@ -99,7 +101,7 @@ impl<'a> Entries<'a> {
     fn read(&mut self) -> Result<Option<Element<'a>>, ZiplistError> {
         let end = self.list.bytes.len() - 1;
         if self.position >= end {
-            return self.check_claims();
+            return self.check_header();
         }
         let bytes = self.list.bytes.get(self.position..end).unwrap_or_default();
         let bad = ZiplistError::BadEntry(self.position);
@@ -114,7 +116,7 @@ impl<'a> Entries<'a> {
         Ok(Some(element))
     }
 
-    fn check_claims(&self) -> Result<Option<Element<'a>>, ZiplistError> {
+    fn check_header(&self) -> Result<Option<Element<'a>>, ZiplistError> {
         if self.list.count != UNCOUNTED && usize::from(self.list.count) != self.seen {
             Err(ZiplistError::WrongCount)
         } else if self.list.tail == self.last {
@@ -138,7 +140,7 @@ impl<'a> Iterator for Entries<'a> {
     }
 }
 
-/// The length of the entry before, and the bytes it takes.
+/// Returns the value and the encoded size of an entry's previous-length field.
 fn previous_length(bytes: &[u8]) -> Option<(usize, usize)> {
     match bytes.split_first()? {
         (&0xff, _) => None,
@@ -150,7 +152,7 @@ fn previous_length(bytes: &[u8]) -> Option<(usize, usize)> {
     }
 }
 
-/// The element at the start of `bytes`, and the size of its encoding and data.
+/// Returns the element at the start of `bytes`, and the size of its encoding and data.
 fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     let (&first, rest) = bytes.split_first()?;
     let string = |head: usize, len: usize| {

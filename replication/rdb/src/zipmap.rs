@@ -1,18 +1,19 @@
-//! Zipmaps, the compact form of hashes before Redis 2.6. Only read.
+//! Reader for zipmaps, the compact encoding of hashes before Redis 2.6.
 //!
-//! Count (1; 254 and more mean "count by walking"), then key length, key, value length, number of free bytes
-//! (1), value, free bytes; `ff` ends it. A length is one byte below 254, or 254 and 4 (little-endian).
+//! The layout is a count byte (254 or more means unknown), the entries, and the terminator `0xff`.
+//! Each entry holds the key length, the key, the value length, a one-byte padding length, the value
+//! and the padding. A length is one byte below 254, or 254 and a little-endian `u32`.
 
-/// Why bytes are not a zipmap.
+/// An error from parsing a zipmap.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ZipmapError {
-    /// An entry that cannot be read; the number is its offset.
+    /// The entry at this offset is invalid.
     #[error("zipmap with a bad entry at {0}")]
     BadEntry(usize),
-    /// There is something behind the end mark, or no end mark.
+    /// The terminator is missing or is followed by more bytes.
     #[error("zipmap of another size than its entries")]
     WrongSize,
-    /// There are more or fewer entries than the first byte says.
+    /// The number of entries differs from the count in the first byte.
     #[error("zipmap with another number of entries than it says")]
     WrongCount,
 }
@@ -20,7 +21,7 @@ pub enum ZipmapError {
 const LONG: u8 = 254;
 const END: u8 = 255;
 
-/// The pairs of a zipmap; stops after an error.
+/// An iterator over the pairs of a zipmap, which stops after an error.
 #[derive(Clone, Debug)]
 pub(crate) struct Zipmap<'a> {
     count: u8,

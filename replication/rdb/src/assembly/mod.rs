@@ -1,6 +1,7 @@
-//! Values that are put together from rows of records. A row is handed out in parts, so that what is held is
-//! bounded by the largest element and not by the value; where a part ends depends on the bytes alone, not on
-//! the pieces they arrive in.
+//! Incremental decoding of values that are stored as a sequence of records.
+//!
+//! A large value is returned in parts, so memory use is bounded by the largest element instead of
+//! the whole value. Part boundaries depend only on the data, not on how the input is chunked.
 
 mod stream;
 
@@ -19,82 +20,84 @@ use crate::template::Names;
 use crate::types::ValueType;
 use crate::value::{ListNode, TimedField, Value};
 
-/// A part of a value ends with the record that reaches one of these.
+/// A part ends with the first record that reaches either of these limits.
 const PART_RECORDS: u64 = 1024;
 const PART_BYTES: usize = 64 * 1024;
 
-/// A value of which something may be missing.
+/// A partially decoded value.
 #[derive(Debug)]
 pub(crate) enum Assembly {
-    List(Row, Vec<Bytes>),
-    Ziplists(Row, Vec<ListNode>),
-    Nodes(Row, Vec<ListNode>),
-    Set(Row, Vec<Bytes>),
-    Zset(Row, Vec<(Bytes, f64)>),
-    TextZset(Row, Vec<(Bytes, f64)>),
-    Hash(Row, Vec<(Bytes, Bytes)>),
-    /// The time of a field stands before it, and counts from one that all have in common …
-    TimedHash(Row, i64, Vec<TimedField>),
-    /// … or it stands behind the value.
-    ValkeyHash(Row, Vec<TimedField>),
-    /// The names of the fields are known already, and how many have got their values.
-    NamedHash(Row, Names, usize, Vec<(Bytes, Bytes)>),
+    List(Sequence, Vec<Bytes>),
+    Ziplists(Sequence, Vec<ListNode>),
+    Nodes(Sequence, Vec<ListNode>),
+    Set(Sequence, Vec<Bytes>),
+    Zset(Sequence, Vec<(Bytes, f64)>),
+    TextZset(Sequence, Vec<(Bytes, f64)>),
+    Hash(Sequence, Vec<(Bytes, Bytes)>),
+    /// A hash with field TTLs (Redis). Each field follows its expiry, relative to the base time.
+    TimedHash(Sequence, i64, Vec<TimedField>),
+    /// A hash with field TTLs (Valkey). Each expiry time follows its value.
+    ValkeyHash(Sequence, Vec<TimedField>),
+    /// A hash whose field names are already known, with the index of the next field.
+    NamedHash(Sequence, Names, usize, Vec<(Bytes, Bytes)>),
     Stream(Box<StreamAssembly>),
 }
 
-/// What a step gave.
 #[derive(Debug)]
 pub(crate) enum Assembled {
-    /// Nothing to hand out yet.
+    /// No part is complete yet.
     Nothing,
-    /// Something; more follows.
+    /// One part of the value, with more to follow.
     Part(Value),
-    /// The rest, or all.
+    /// The last or only part of the value.
     End(Value),
 }
 
 impl Assembly {
-    /// A value of this type, which is a row of `count` records. `base` is the time that stood before them.
+    /// Starts decoding a value of `count` records. `base` is the base time for hash field TTLs.
+    /// Returns `None` if `kind` is not stored as a sequence.
     pub(crate) fn new(kind: ValueType, base: Option<i64>, count: u64) -> Option<Self> {
-        let row = Row::new(count);
+        let sequence = Sequence::new(count);
         Some(match kind {
-            ValueType::List => Self::List(row, Vec::new()),
-            ValueType::ListQuicklist => Self::Ziplists(row, Vec::new()),
-            ValueType::ListQuicklist2 => Self::Nodes(row, Vec::new()),
-            ValueType::Set => Self::Set(row, Vec::new()),
-            ValueType::Zset => Self::Zset(row, Vec::new()),
-            ValueType::ZsetText => Self::TextZset(row, Vec::new()),
-            ValueType::Hash => Self::Hash(row, Vec::new()),
-            ValueType::HashTimed => Self::TimedHash(row, base?, Vec::new()),
-            ValueType::HashTimedValkey => Self::ValkeyHash(row, Vec::new()),
-            ValueType::Stream => Self::Stream(Box::new(StreamAssembly::new(1, row))),
-            ValueType::Stream2 => Self::Stream(Box::new(StreamAssembly::new(2, row))),
-            ValueType::Stream3 => Self::Stream(Box::new(StreamAssembly::new(3, row))),
-            ValueType::Stream4 => Self::Stream(Box::new(StreamAssembly::new(4, row))),
-            ValueType::Stream5 => Self::Stream(Box::new(StreamAssembly::new(5, row))),
+            ValueType::List => Self::List(sequence, Vec::new()),
+            ValueType::ListQuicklist => Self::Ziplists(sequence, Vec::new()),
+            ValueType::ListQuicklist2 => Self::Nodes(sequence, Vec::new()),
+            ValueType::Set => Self::Set(sequence, Vec::new()),
+            ValueType::Zset => Self::Zset(sequence, Vec::new()),
+            ValueType::ZsetText => Self::TextZset(sequence, Vec::new()),
+            ValueType::Hash => Self::Hash(sequence, Vec::new()),
+            ValueType::HashTimed => Self::TimedHash(sequence, base?, Vec::new()),
+            ValueType::HashTimedValkey => Self::ValkeyHash(sequence, Vec::new()),
+            ValueType::Stream => Self::Stream(Box::new(StreamAssembly::new(1, sequence))),
+            ValueType::Stream2 => Self::Stream(Box::new(StreamAssembly::new(2, sequence))),
+            ValueType::Stream3 => Self::Stream(Box::new(StreamAssembly::new(3, sequence))),
+            ValueType::Stream4 => Self::Stream(Box::new(StreamAssembly::new(4, sequence))),
+            ValueType::Stream5 => Self::Stream(Box::new(StreamAssembly::new(5, sequence))),
             _ => return None,
         })
     }
 
-    /// A hash with these fields, whose values follow.
+    /// Starts decoding a hash that stores only the values for the fields `names`.
     pub(crate) fn named_hash(names: Names) -> Self {
-        Self::NamedHash(Row::new(names.len() as u64), names, 0, Vec::new())
+        Self::NamedHash(Sequence::new(names.len() as u64), names, 0, Vec::new())
     }
 
-    /// Takes some more records, or hands out what there is.
+    /// Decodes the available records, and returns a part once one is complete.
     pub(crate) fn step(&mut self, input: &mut Input) -> Result<Assembled, Stop> {
-        let filled = match self {
-            Self::List(row, got) | Self::Set(row, got) => row.collect(input, got)?,
-            Self::Zset(row, got) => row.collect(input, got)?,
-            Self::Hash(row, got) => row.collect(input, got)?,
-            Self::TimedHash(row, base, got) => {
-                row.step(input, |(time, (field, value)): (u64, (Bytes, Bytes))| {
-                    let after = |past: u64| base.checked_add_unsigned(past);
+        let progress = match self {
+            Self::List(sequence, decoded) | Self::Set(sequence, decoded) => {
+                sequence.collect(input, decoded)?
+            }
+            Self::Zset(sequence, decoded) => sequence.collect(input, decoded)?,
+            Self::Hash(sequence, decoded) => sequence.collect(input, decoded)?,
+            Self::TimedHash(sequence, base, decoded) => {
+                sequence.step(input, |(time, (field, value)): (u64, (Bytes, Bytes))| {
+                    let after = |offset: u64| base.checked_add_unsigned(offset);
                     let expire_at = match time.checked_sub(1).map(after) {
                         Some(None | Some(..0)) => return Err(RdbErrorKind::BadFieldTime),
                         time => time.flatten(),
                     };
-                    got.push(TimedField {
+                    decoded.push(TimedField {
                         field,
                         value,
                         expire_at,
@@ -102,14 +105,14 @@ impl Assembly {
                     Ok(())
                 })?
             }
-            Self::ValkeyHash(row, got) => {
-                row.step(input, |((field, value), time): ((Bytes, Bytes), Millis)| {
+            Self::ValkeyHash(sequence, decoded) => {
+                sequence.step(input, |((field, value), time): ((Bytes, Bytes), Millis)| {
                     let expire_at = match time.0 {
                         -1 => None,
                         time @ 0.. => Some(time),
                         _ => return Err(RdbErrorKind::BadFieldTime),
                     };
-                    got.push(TimedField {
+                    decoded.push(TimedField {
                         field,
                         value,
                         expire_at,
@@ -117,32 +120,37 @@ impl Assembly {
                     Ok(())
                 })?
             }
-            Self::NamedHash(row, names, next, got) => row.step(input, |value: Bytes| {
-                let name = names.get(*next).ok_or(RdbErrorKind::OddHash)?;
-                got.push((name.clone(), value));
-                *next += 1;
-                Ok(())
-            })?,
-            Self::TextZset(row, got) => row.step(input, |(member, score): (_, TextScore)| {
-                got.push((member, score.0));
-                Ok(())
-            })?,
-            Self::Ziplists(row, nodes) => {
-                row.step(input, |bytes: Bytes| check::list_ziplist(&bytes, nodes))?
+            Self::NamedHash(sequence, names, next, decoded) => {
+                sequence.step(input, |value: Bytes| {
+                    let name = names.get(*next).ok_or(RdbErrorKind::OddHash)?;
+                    decoded.push((name.clone(), value));
+                    *next += 1;
+                    Ok(())
+                })?
             }
-            Self::Nodes(row, nodes) => row.step(input, |(kind, bytes): (u64, Bytes)| {
-                check::list_node(kind, bytes, nodes)
-            })?,
+            Self::TextZset(sequence, decoded) => {
+                sequence.step(input, |(member, score): (_, TextScore)| {
+                    decoded.push((member, score.0));
+                    Ok(())
+                })?
+            }
+            Self::Ziplists(sequence, nodes) => {
+                sequence.step(input, |bytes: Bytes| check::list_ziplist(&bytes, nodes))?
+            }
+            Self::Nodes(sequence, nodes) => sequence
+                .step(input, |(kind, bytes): (u64, Bytes)| {
+                    check::list_node(kind, bytes, nodes)
+                })?,
             Self::Stream(stream) => return stream.step(input),
         };
-        Ok(match filled {
-            Filled::Wanting => Assembled::Nothing,
-            Filled::Part => Assembled::Part(self.take()),
-            Filled::End => Assembled::End(self.take()),
+        Ok(match progress {
+            Progress::Incomplete => Assembled::Nothing,
+            Progress::Part => Assembled::Part(self.take()),
+            Progress::End => Assembled::End(self.take()),
         })
     }
 
-    /// The length that a stream says it has, if it was read and is another one.
+    /// Returns the stored length of a stream if it differs from the actual number of entries.
     pub(crate) fn wrong_length(&self) -> Option<u64> {
         match self {
             Self::Stream(stream) => stream.wrong_length(),
@@ -150,48 +158,47 @@ impl Assembly {
         }
     }
 
-    /// What there is.
     fn take(&mut self) -> Value {
         use core::mem::take;
         match self {
-            Self::List(_, got) => Value::List(check::list_elements(&take(got))),
+            Self::List(_, decoded) => Value::List(check::list_elements(&take(decoded))),
             Self::Ziplists(_, nodes) | Self::Nodes(_, nodes) => Value::List(take(nodes)),
-            Self::Set(_, got) => Value::Set(take(got)),
-            Self::Zset(_, got) | Self::TextZset(_, got) => Value::Zset(take(got)),
-            Self::Hash(_, got) | Self::NamedHash(_, _, _, got) => Value::Hash(take(got)),
-            Self::TimedHash(_, _, got) | Self::ValkeyHash(_, got) => hash_of(take(got)),
+            Self::Set(_, decoded) => Value::Set(take(decoded)),
+            Self::Zset(_, decoded) | Self::TextZset(_, decoded) => Value::Zset(take(decoded)),
+            Self::Hash(_, decoded) | Self::NamedHash(_, _, _, decoded) => {
+                Value::Hash(take(decoded))
+            }
+            Self::TimedHash(_, _, decoded) | Self::ValkeyHash(_, decoded) => hash_of(take(decoded)),
             Self::Stream(stream) => Value::StreamNodes(take(&mut stream.nodes)),
         }
     }
 }
 
-/// A hash whose fields could have times.
 fn hash_of(fields: Vec<TimedField>) -> Value {
-    if fields.iter().any(|all| all.expire_at.is_some()) {
+    if fields.iter().any(|entry| entry.expire_at.is_some()) {
         return Value::TimedHash(fields);
     }
-    let pairs = fields.into_iter().map(|all| (all.field, all.value));
+    let pairs = fields.into_iter().map(|entry| (entry.field, entry.value));
     Value::Hash(pairs.collect())
 }
 
-/// A row of records of which some may be missing.
+/// Progress through a sequence with a known number of records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Row {
+pub(crate) struct Sequence {
     missing: u64,
-    /// Of the present part.
+    /// Number of records in the current part.
     records: u64,
     bytes: usize,
 }
 
-/// How far a row is.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Filled {
-    Wanting,
+enum Progress {
+    Incomplete,
     Part,
     End,
 }
 
-impl Row {
+impl Sequence {
     const fn new(missing: u64) -> Self {
         Self {
             missing,
@@ -200,14 +207,14 @@ impl Row {
         }
     }
 
-    /// Takes the records that have arrived, up to the end of the part.
+    /// Consumes the available records, up to the end of the current part.
     fn step<R: Record>(
         &mut self,
         input: &mut Input,
         accept: impl FnMut(R) -> Result<(), RdbErrorKind>,
-    ) -> Result<Filled, Stop> {
+    ) -> Result<Progress, Stop> {
         if self.missing == 0 {
-            return Ok(Filled::End);
+            return Ok(Progress::End);
         }
         let budget = Budget {
             records: self.missing.min(PART_RECORDS - self.records),
@@ -222,15 +229,19 @@ impl Row {
             (self.records, self.bytes) = (0, 0);
         }
         Ok(match (self.missing, full) {
-            (0, _) => Filled::End,
-            (_, true) => Filled::Part,
-            (_, false) => Filled::Wanting,
+            (0, _) => Progress::End,
+            (_, true) => Progress::Part,
+            (_, false) => Progress::Incomplete,
         })
     }
 
-    fn collect<R: Record>(&mut self, input: &mut Input, got: &mut Vec<R>) -> Result<Filled, Stop> {
+    fn collect<R: Record>(
+        &mut self,
+        input: &mut Input,
+        decoded: &mut Vec<R>,
+    ) -> Result<Progress, Stop> {
         self.step(input, |record| {
-            got.push(record);
+            decoded.push(record);
             Ok(())
         })
     }

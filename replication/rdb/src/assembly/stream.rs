@@ -1,6 +1,9 @@
-//! Streams: nodes, numbers, then group by group the pending entries and the consumers that own them. The order
-//! of ids and the ownership are checked on the way. Numbers that only repeat what the nodes say are not believed: the first
-//! releases of Redis 5.0 did not count what XDEL deleted, and every later version has carried their lengths on.
+//! Incremental decoding of streams: the nodes, the metadata, then each consumer group with its
+//! pending entries and consumers.
+//!
+//! ID order and pending entry ownership are validated. The stored length is not trusted, because
+//! early Redis 5.0 releases did not subtract entries deleted by XDEL, and later versions preserve
+//! the wrong length.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -8,7 +11,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::{Assembled, Filled, Row};
+use super::{Assembled, Progress, Sequence};
 use crate::cursor::Stop;
 use crate::error::{RdbErrorKind, StreamError};
 use crate::input::Input;
@@ -17,36 +20,35 @@ use crate::stream::{PendingEntry, Stream, StreamConsumer, StreamGroup, StreamId,
 use crate::stream_node::StreamNodeRef;
 use crate::value::Value;
 
-/// What comes next.
+/// The part of the stream that is expected next.
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    Nodes(Row),
-    Numbers,
+    Nodes(Sequence),
+    Metadata,
     Group,
-    Pending(Row),
+    Pending(Sequence),
     Consumers,
     Consumer,
-    Owned(Row),
-    /// Entries that consumers gave back (`XNACK`): no consumer has them.
-    GivenBack(Row),
-    /// What `XADD IDMP` remembers of so many producers. Nothing here can, so it is passed over.
+    Owned(Sequence),
+    /// Pending entries that were released with `XNACK` and have no consumer.
+    Released(Sequence),
+    /// Unsupported `XADD IDMP` state to skip, with the number of remaining producers.
     Producers(u64),
-    /// The same of one of them; so many follow.
-    Remembered(Row, u64),
+    /// The idempotency entries of one producer, and the number of producers after it.
+    ProducerEntries(Sequence, u64),
     End,
 }
 
-/// A stream of which something may be missing.
 #[derive(Debug)]
 pub(crate) struct StreamAssembly {
-    /// The form of the type: 1 to 5.
-    form: u8,
+    /// The version of the stream encoding, from 1 to 5.
+    encoding: u8,
     stage: Stage,
-    /// Nodes that were not handed out.
+    /// Decoded nodes that have not been returned yet.
     pub(super) nodes: Vec<StreamNode>,
-    seen: Seen,
+    seen: NodeSummary,
     stream: Stream,
-    /// The length that the stream says it has, if it is another one.
+    /// The stored length, if it differs from the actual number of entries.
     wrong_length: Option<u64>,
     groups_missing: u64,
     group_names: BTreeSet<Bytes>,
@@ -54,31 +56,30 @@ pub(crate) struct StreamAssembly {
     group: GroupAssembly,
 }
 
-/// What the nodes so far hold.
+/// A summary of the nodes decoded so far.
 #[derive(Clone, Copy, Debug, Default)]
-struct Seen {
+struct NodeSummary {
     live: u64,
     first_live: Option<StreamId>,
     last: Option<StreamId>,
 }
 
-/// A group of which some consumers may be missing.
 #[derive(Debug, Default)]
 struct GroupAssembly {
     group: StreamGroup,
     consumers_missing: u64,
     consumer_names: BTreeSet<Bytes>,
-    /// For each pending entry, whether a consumer has it.
+    /// For each pending entry, whether a consumer owns it.
     owned: Vec<bool>,
 }
 
 impl StreamAssembly {
-    pub(super) fn new(form: u8, nodes: Row) -> Self {
+    pub(super) fn new(encoding: u8, nodes: Sequence) -> Self {
         Self {
-            form,
+            encoding,
             stage: Stage::Nodes(nodes),
             nodes: Vec::new(),
-            seen: Seen::default(),
+            seen: NodeSummary::default(),
             stream: Stream::default(),
             wrong_length: None,
             groups_missing: 0,
@@ -89,11 +90,11 @@ impl StreamAssembly {
 
     pub(super) fn step(&mut self, input: &mut Input) -> Result<Assembled, Stop> {
         self.stage = match self.stage {
-            Stage::Nodes(row) => return self.some_nodes(row, input),
-            Stage::Numbers => self.numbers(input)?,
-            Stage::Group if self.groups_missing == 0 && self.form < 4 => Stage::End,
+            Stage::Nodes(sequence) => return self.read_nodes(sequence, input),
+            Stage::Metadata => self.numbers(input)?,
+            Stage::Group if self.groups_missing == 0 && self.encoding < 4 => Stage::End,
             Stage::Group if self.groups_missing == 0 => {
-                // How long, and how much, is remembered.
+                // Ignore the IDMP duration and maximum size.
                 let (_, producers): ((u64, u64), u64) = input.record()?;
                 Stage::Producers(producers)
             }
@@ -103,12 +104,12 @@ impl StreamAssembly {
             }
             Stage::Producers(missing) => {
                 let (_, entries): (Bytes, u64) = input.record()?;
-                Stage::Remembered(Row::new(entries), missing - 1)
+                Stage::ProducerEntries(Sequence::new(entries), missing - 1)
             }
-            Stage::Remembered(mut row, missing) => {
-                match row.step(input, |_: (Bytes, NumberedId)| Ok(()))? {
-                    Filled::End => Stage::Producers(missing),
-                    _ => Stage::Remembered(row, missing),
+            Stage::ProducerEntries(mut sequence, missing) => {
+                match sequence.step(input, |_: (Bytes, NumberedId)| Ok(()))? {
+                    Progress::End => Stage::Producers(missing),
+                    _ => Stage::ProducerEntries(sequence, missing),
                 }
             }
             Stage::End => {
@@ -117,34 +118,34 @@ impl StreamAssembly {
                 return Ok(Assembled::End(Value::Stream(stream.into())));
             }
             Stage::Group => self.group_head(input)?,
-            Stage::Pending(mut row) => {
+            Stage::Pending(mut sequence) => {
                 let pending = &mut self.group.group.pending;
-                let filled = row.step(input, |entry| push_pending(pending, entry))?;
-                next_of(row, filled, Stage::Pending, Stage::Consumers)
+                let progress = sequence.step(input, |entry| push_pending(pending, entry))?;
+                next_stage(sequence, progress, Stage::Pending, Stage::Consumers)
             }
             Stage::Consumers => {
                 self.group.consumers_missing = input.record()?;
                 self.group.owned = vec![false; self.group.group.pending.len()];
                 Stage::Consumer
             }
-            Stage::Consumer if self.group.consumers_missing == 0 && self.form < 5 => {
+            Stage::Consumer if self.group.consumers_missing == 0 && self.encoding < 5 => {
                 self.finish_group()?
             }
             Stage::Consumer if self.group.consumers_missing == 0 => {
                 let count = input.record()?;
                 if count > 0 {
-                    self.group.take_back();
+                    self.group.add_xnack_consumer();
                 }
-                Stage::GivenBack(Row::new(count))
+                Stage::Released(Sequence::new(count))
             }
-            Stage::GivenBack(mut row) => match row.step(input, |id| self.group.own(id))? {
-                Filled::End => self.finish_group()?,
-                _ => Stage::GivenBack(row),
+            Stage::Released(mut sequence) => match sequence.step(input, |id| self.group.own(id))? {
+                Progress::End => self.finish_group()?,
+                _ => Stage::Released(sequence),
             },
             Stage::Consumer => self.consumer(input)?,
-            Stage::Owned(mut row) => {
-                let filled = row.step(input, |id| self.group.own(id))?;
-                next_of(row, filled, Stage::Owned, Stage::Consumer)
+            Stage::Owned(mut sequence) => {
+                let progress = sequence.step(input, |id| self.group.own(id))?;
+                next_stage(sequence, progress, Stage::Owned, Stage::Consumer)
             }
         };
         Ok(Assembled::Nothing)
@@ -154,14 +155,14 @@ impl StreamAssembly {
         self.wrong_length
     }
 
-    fn some_nodes(&mut self, mut row: Row, input: &mut Input) -> Result<Assembled, Stop> {
-        let filled = row.step(input, |(id, bytes): (Bytes, Bytes)| {
+    fn read_nodes(&mut self, mut sequence: Sequence, input: &mut Input) -> Result<Assembled, Stop> {
+        let progress = sequence.step(input, |(id, bytes): (Bytes, Bytes)| {
             let node = self.seen.node(&id, bytes)?;
             self.nodes.extend(node);
             Ok(())
         })?;
-        self.stage = next_of(row, filled, Stage::Nodes, Stage::Numbers);
-        Ok(if filled == Filled::Part {
+        self.stage = next_stage(sequence, progress, Stage::Nodes, Stage::Metadata);
+        Ok(if progress == Progress::Part {
             Assembled::Part(Value::StreamNodes(core::mem::take(&mut self.nodes)))
         } else {
             Assembled::Nothing
@@ -171,7 +172,7 @@ impl StreamAssembly {
     fn numbers(&mut self, input: &mut Input) -> Result<Stage, Stop> {
         type Form1 = (u64, NumberedId);
         type Form2 = (Form1, ((NumberedId, NumberedId), u64));
-        let (form1, groups) = if self.form == 1 {
+        let (form1, groups) = if self.encoding == 1 {
             let (form1, groups): (Form1, u64) = input.record()?;
             self.stream.first_id = self.seen.first_live.unwrap_or_default();
             self.stream.entries_added = form1.0;
@@ -184,8 +185,8 @@ impl StreamAssembly {
             self.stream.entries_added = added;
             (form1, groups)
         };
-        let (said, last_id) = (form1.0, form1.1.0);
-        self.wrong_length = (said != self.seen.live).then_some(said);
+        let (stored_length, last_id) = (form1.0, form1.1.0);
+        self.wrong_length = (stored_length != self.seen.live).then_some(stored_length);
         self.stream.length = self.seen.live;
         self.stream.last_id = last_id.max(self.seen.last.unwrap_or_default());
         self.groups_missing = groups;
@@ -194,13 +195,13 @@ impl StreamAssembly {
 
     fn group_head(&mut self, input: &mut Input) -> Result<Stage, Stop> {
         type Form1 = (Bytes, NumberedId);
-        let ((name, last), entries_read, pending) = if self.form == 1 {
+        let ((name, last), entries_read, pending) = if self.encoding == 1 {
             let (head, pending): (Form1, u64) = input.record()?;
             let known = self.stream.guess_entries_read(head.1.0);
             (head, known, pending)
         } else {
             let ((head, read), pending): ((Form1, u64), u64) = input.record()?;
-            // Minus one is "unknown", and so is what cannot be.
+            // -1 means unknown. Treat other out-of-range values the same way.
             (
                 head,
                 Some(read).filter(|read| i64::try_from(*read).is_ok()),
@@ -221,13 +222,13 @@ impl StreamAssembly {
             ..GroupAssembly::default()
         };
         self.groups_missing -= 1;
-        Ok(Stage::Pending(Row::new(pending)))
+        Ok(Stage::Pending(Sequence::new(pending)))
     }
 
     fn consumer(&mut self, input: &mut Input) -> Result<Stage, Stop> {
-        let ((name, seen), active, pending) = if self.form < 3 {
+        let ((name, seen), active, pending) = if self.encoding < 3 {
             let (head, pending): ((Bytes, Millis), u64) = input.record()?;
-            // The file says no more.
+            // Older encodings have no active time, so use the seen time.
             let active = head.1.0;
             (head, active, pending)
         } else {
@@ -245,10 +246,10 @@ impl StreamAssembly {
             active_time_ms: Some(active).filter(|&active| active != -1),
             pending: Vec::new(),
         });
-        Ok(Stage::Owned(Row::new(pending)))
+        Ok(Stage::Owned(Sequence::new(pending)))
     }
 
-    /// Keeps the group that is complete.
+    /// Checks that every pending entry has an owner, then adds the group to the stream.
     fn finish_group(&mut self) -> Result<Stage, Stop> {
         let group = core::mem::take(&mut self.group);
         if !group.owned.iter().all(|&owned| owned) {
@@ -259,8 +260,8 @@ impl StreamAssembly {
     }
 }
 
-impl Seen {
-    /// Checks a node that follows those before; `None` if nothing in it is alive.
+impl NodeSummary {
+    /// Validates the next node. Returns `None` if it has no live entries.
     fn node(&mut self, id: &[u8], bytes: Bytes) -> Result<Option<StreamNode>, RdbErrorKind> {
         let id =
             <[u8; 16]>::try_from(id).map_err(|_| RdbErrorKind::Stream(StreamError::BadNodeId))?;
@@ -280,8 +281,9 @@ impl Seen {
 }
 
 impl GroupAssembly {
-    /// Here each pending entry is some consumer's, or it would never be claimed: what was given back gets one of its own.
-    fn take_back(&mut self) {
+    /// Adds a synthetic consumer to own the entries released with `XNACK`. Shoal requires an owner
+    /// for every pending entry, or the entry could never be claimed.
+    fn add_xnack_consumer(&mut self) {
         let mut name = b"XNACK".to_vec();
         while self.consumer_names.contains(&name[..]) {
             name.push(b'+');
@@ -292,13 +294,13 @@ impl GroupAssembly {
         });
     }
 
-    /// The consumer read last has this entry.
+    /// Assigns a pending entry to the most recently added consumer.
     fn own(&mut self, id: StreamId) -> Result<(), RdbErrorKind> {
-        let place = self
+        let index = self
             .group
             .pending
             .binary_search_by_key(&id, |entry| entry.id);
-        let owned = place.ok().and_then(|place| self.owned.get_mut(place));
+        let owned = index.ok().and_then(|index| self.owned.get_mut(index));
         let owned = owned.ok_or(RdbErrorKind::Stream(StreamError::PendingUnknown))?;
         if core::mem::replace(owned, true) {
             return Err(RdbErrorKind::Stream(StreamError::PendingShared));
@@ -321,12 +323,17 @@ fn push_pending(pending: &mut Vec<PendingEntry>, entry: PendingEntry) -> Result<
     Ok(())
 }
 
-/// The stage after some records of a row were taken.
-fn next_of(row: Row, filled: Filled, same: fn(Row) -> Stage, next: Stage) -> Stage {
-    if filled == Filled::End {
+/// Returns `next` if the sequence has ended, or else `same` with the updated progress.
+fn next_stage(
+    sequence: Sequence,
+    progress: Progress,
+    same: fn(Sequence) -> Stage,
+    next: Stage,
+) -> Stage {
+    if progress == Progress::End {
         next
     } else {
-        same(row)
+        same(sequence)
     }
 }
 

@@ -1,11 +1,11 @@
-//! Appending many elements at once, and overwriting a number in place: what a stream does for every entry.
+//! Batched appends and in-place integer updates, which a stream performs for every entry.
 
 use alloc::vec::Vec;
 
 use super::edit::{EMPTY, SIZE_MAX};
 use super::{END, EncodedElement, HEADER, Listpack, ListpackFull};
 
-/// Takes the elements that are appended to a listpack.
+/// Appends elements to a listpack during [`Listpack::append`].
 #[derive(Debug)]
 pub struct Appender<'a> {
     out: &'a mut Vec<u8>,
@@ -13,14 +13,14 @@ pub struct Appender<'a> {
 }
 
 impl Appender<'_> {
-    /// An element with this text.
+    /// Appends a string element.
     #[inline]
     pub fn text(&mut self, text: &[u8]) {
         EncodedElement::new(text).append_to(self.out);
         self.added = self.added.saturating_add(1);
     }
 
-    /// An element with the decimal text of this number.
+    /// Appends an integer element.
     #[inline]
     pub fn number(&mut self, number: i64) {
         EncodedElement::number(number).append_to(self.out);
@@ -29,7 +29,7 @@ impl Appender<'_> {
 }
 
 impl Listpack {
-    /// An empty listpack with room for so many bytes.
+    /// Creates an empty listpack with a capacity of at least `bytes` bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
         let mut list = Self(Vec::with_capacity(bytes.max(EMPTY.len())));
@@ -37,10 +37,10 @@ impl Listpack {
         list
     }
 
-    /// Appends all elements that `write` gives.
+    /// Appends all elements that `write` produces, updating the header once.
     ///
     /// # Errors
-    /// [`ListpackFull`]; nothing is changed then.
+    /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn append(&mut self, write: impl FnOnce(&mut Appender<'_>)) -> Result<(), ListpackFull> {
         let end = self.0.len() - 1;
         self.0.truncate(end);
@@ -55,34 +55,35 @@ impl Listpack {
             self.0.truncate(end);
         }
         self.0.push(END);
-        self.seal(if full { 0 } else { added.into() });
+        self.update_header(if full { 0 } else { added.into() });
         if full { Err(ListpackFull) } else { Ok(()) }
     }
 
-    /// Puts a number in the place of the element at `position`, which must come from
-    /// [`ListpackIter::position`](super::ListpackIter::position); elsewhere nothing happens.
+    /// Replaces the element at `position` with an integer. `position` must come from
+    /// [`ListpackIter::position`](super::ListpackIter::position). Does nothing if no element is
+    /// there.
     ///
     /// # Errors
-    /// [`ListpackFull`]; nothing is changed then.
+    /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn replace_number(&mut self, position: usize, number: i64) -> Result<(), ListpackFull> {
-        // Counters and flags are nearly always small, and take one byte then.
+        // Fast path: counters and flags almost always fit the one-byte encoding.
         let small = u8::try_from(number).ok().filter(|small| *small < 0x80);
-        let place = self.0.get_mut(position).filter(|_| position >= HEADER);
-        match (small, place.filter(|first| **first < 0x80)) {
-            (Some(small), Some(place)) => {
-                *place = small;
+        let byte = self.0.get_mut(position).filter(|_| position >= HEADER);
+        match (small, byte.filter(|first| **first < 0x80)) {
+            (Some(small), Some(byte)) => {
+                *byte = small;
                 Ok(())
             }
             _ => self.replace(position, itoa::Buffer::new().format(number).as_bytes()),
         }
     }
 
-    /// Gives memory back that is not used.
+    /// Shrinks the allocation to fit the contents.
     pub fn shrink(&mut self) {
         self.0.shrink_to_fit();
     }
 
-    /// How many bytes are allocated.
+    /// Returns the allocated capacity in bytes.
     #[must_use]
     pub fn capacity(&self) -> usize {
         self.0.capacity()
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn appending_at_once_is_pushing_one_by_one() {
+    fn append_matches_repeated_push() {
         let (mut at_once, mut one_by_one) = (Listpack::with_capacity(100), Listpack::new());
         for round in 0..200_i64 {
             let appended = at_once.append(|out| {
@@ -113,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_overwritten_whatever_their_widths() {
+    fn replace_number_handles_width_changes() {
         for (old, new) in [(0, 127), (127, 128), (128, 1), (5000, -1), (-1, 1 << 40)] {
             let mut list = Listpack::new();
             let (mut expected, mut at) = (Listpack::new(), 0);

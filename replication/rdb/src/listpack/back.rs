@@ -1,12 +1,12 @@
-//! Walking backwards: behind every element stands its length, the lowest bits last.
+//! Backward traversal, using the back length (`backlen`) that follows each element. The back length
+//! stores the element's size, with the lowest bits last.
 
 use super::{Element, HEADER, Listpack, ListpackIter, ListpackRef, entry};
 
-/// A back length has at most so many bytes.
 const BACK_LENGTH_MAX: usize = 5;
 
 impl Listpack {
-    /// The elements from `position` on, which must come from [`ListpackIter::position`].
+    /// Returns an iterator starting at `position`, which must come from [`ListpackIter::position`].
     #[must_use]
     pub fn iter_at(&self, position: usize) -> ListpackIter<'_> {
         ListpackIter {
@@ -15,7 +15,7 @@ impl Listpack {
         }
     }
 
-    /// An iterator behind the last element, to go [back](ListpackIter::back) from.
+    /// Returns an iterator positioned after the last element, for use with [`ListpackIter::back`].
     #[must_use]
     pub fn iter_end(&self) -> ListpackIter<'_> {
         self.iter_at(self.0.len().saturating_sub(1))
@@ -23,7 +23,7 @@ impl Listpack {
 }
 
 impl<'a> ListpackRef<'a> {
-    /// The elements from `position` on, which must come from [`ListpackIter::position`].
+    /// Returns an iterator starting at `position`, which must come from [`ListpackIter::position`].
     #[must_use]
     pub const fn iter_at(&self, position: usize) -> ListpackIter<'a> {
         ListpackIter {
@@ -34,7 +34,7 @@ impl<'a> ListpackRef<'a> {
 }
 
 impl<'a> ListpackIter<'a> {
-    /// Goes one element back and returns it; `None` at the beginning.
+    /// Moves back one element and returns it, or returns `None` at the start.
     #[inline]
     pub fn back(&mut self) -> Option<Element<'a>> {
         let start = self.before(self.position)?;
@@ -43,7 +43,7 @@ impl<'a> ListpackIter<'a> {
         Some(element)
     }
 
-    /// Goes `count` elements back without looking at them; `None` if there are not so many.
+    /// Moves back `count` elements without decoding them. Returns `None` if there are too few.
     #[inline]
     pub fn skip_back(&mut self, count: usize) -> Option<()> {
         for _ in 0..count {
@@ -52,14 +52,14 @@ impl<'a> ListpackIter<'a> {
         Some(())
     }
 
-    /// Where the element that ends at `end` begins.
+    /// Returns the start offset of the element that ends at `end`.
     #[inline]
     fn before(&self, end: usize) -> Option<usize> {
         let (mut size, mut at) = (0_usize, end);
-        for place in 0..BACK_LENGTH_MAX {
+        for index in 0..BACK_LENGTH_MAX {
             at = at.checked_sub(1).filter(|at| *at >= HEADER)?;
             let byte = *self.bytes.get(at)?;
-            size |= usize::from(byte & 0x7f) << (7 * place);
+            size |= usize::from(byte & 0x7f) << (7 * index);
             if byte & 0x80 == 0 {
                 return at.checked_sub(size).filter(|start| *start >= HEADER);
             }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn back_is_forth_the_other_way_round() {
+    fn backward_iteration_reverses_forward_iteration() {
         let mut list = Listpack::new();
         for len in [
             0, 1, 63, 64, 125, 126, 127, 4095, 4096, 16376, 16377, 16378, 16379,
@@ -84,14 +84,14 @@ mod tests {
             assert_eq!(list.push(&vec![b'x'; len]), Ok(()));
             assert_eq!(list.push(b"-70000"), Ok(()));
         }
-        let mut forth: Vec<_> = list.iter().collect();
-        forth.reverse();
+        let mut forward: Vec<_> = list.iter().collect();
+        forward.reverse();
         let mut elements = list.iter_end();
         let back: Vec<_> = core::iter::from_fn(|| elements.back()).collect();
-        assert_eq!(back, forth);
+        assert_eq!(back, forward);
         let mut elements = list.iter_end();
-        assert_eq!(elements.skip_back(forth.len()), Some(()));
-        assert_eq!(elements.next(), forth.last().copied());
-        assert_eq!(list.iter_end().skip_back(forth.len() + 1), None);
+        assert_eq!(elements.skip_back(forward.len()), Some(()));
+        assert_eq!(elements.next(), forward.last().copied());
+        assert_eq!(list.iter_end().skip_back(forward.len() + 1), None);
     }
 }

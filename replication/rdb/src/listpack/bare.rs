@@ -1,6 +1,8 @@
-//! Elements of listpacks one after the other, and nothing else: no header, no end mark, and no lengths for walking
-//! backwards. Who keeps millions of small collections in memory saves a fifth of it this way; a frame is put
-//! around when they are saved.
+//! Listpack elements without the header, terminator and back lengths. Such a sequence of elements
+//! is called a *row*.
+//!
+//! For millions of small collections, rows take about a fifth less memory than listpacks. Convert a
+//! row to a listpack to save it.
 //!
 //! ```
 //! use shoal_rdb::listpack::{Element, Listpack, ListpackRef, bare};
@@ -21,14 +23,14 @@ use alloc::vec::Vec;
 
 use super::{END, Element, EncodedElement, HEADER, ListpackRef, UNCOUNTED, entry};
 
-/// Reads the element at the start of `row`, and how many bytes it takes. `None` at the end.
+/// Returns the first element of `row` and its size in bytes, or `None` if the row is empty.
 #[inline]
 #[must_use]
 pub fn decode(row: &[u8]) -> Option<(Element<'_>, usize)> {
     entry::decode(row)
 }
 
-/// How many bytes the element at the start of `row` takes, without reading it. `None` at the end.
+/// Returns the size in bytes of the first element of `row`, or `None` if the row is empty.
 #[inline]
 #[must_use]
 pub fn size(row: &[u8]) -> Option<usize> {
@@ -42,7 +44,7 @@ pub fn size(row: &[u8]) -> Option<usize> {
     }
 }
 
-/// How many elements a row has, without reading them.
+/// Counts the elements in `row` without decoding their values.
 #[inline]
 #[must_use]
 pub fn count(row: &[u8]) -> usize {
@@ -54,7 +56,7 @@ pub fn count(row: &[u8]) -> usize {
     count
 }
 
-/// Appends an element with this text: as an integer wherever the text is that of one.
+/// Appends `text`, using an integer encoding if it is a canonical integer.
 #[inline]
 pub fn encode(text: &[u8], row: &mut Vec<u8>) {
     EncodedElement::new(text).append_bare_to(row);
@@ -69,7 +71,7 @@ pub fn encode_element(element: Element<'_>, row: &mut Vec<u8>) {
     }
 }
 
-/// The elements of a checked listpack as a row.
+/// Converts a validated listpack to a row.
 #[must_use]
 pub fn from_listpack(list: ListpackRef<'_>) -> Vec<u8> {
     let mut row = Vec::with_capacity(list.as_bytes().len());
@@ -79,17 +81,17 @@ pub fn from_listpack(list: ListpackRef<'_>) -> Vec<u8> {
     row
 }
 
-/// A row as a listpack, byte for byte as the reference servers would write it.
+/// Converts a row to a listpack that is byte-identical to the one Redis would write.
 #[must_use]
 pub fn to_listpack(row: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(HEADER + row.len() + row.len() / 4 + 1);
     out.resize(HEADER, 0);
     let (mut rest, mut count) = (row, 0_u32);
     while let Some((_, size)) = decode(rest) {
-        let (element, behind) = rest.split_at_checked(size).unwrap_or((rest, &[]));
+        let (element, tail) = rest.split_at_checked(size).unwrap_or((rest, &[]));
         out.extend_from_slice(element);
         entry::push_back_length(size, &mut out);
-        rest = behind;
+        rest = tail;
         count = count.saturating_add(1);
     }
     out.push(END);

@@ -5,17 +5,16 @@ use alloc::vec::Vec;
 use super::{END, Element, HEADER, ListpackError, ListpackIter, ListpackRef, UNCOUNTED};
 use crate::listpack::encode::encode;
 
-/// Redis refuses listpacks beyond 1 GiB, and so do we.
+/// Maximum listpack size in bytes (1 GiB), as in Redis.
 pub(super) const SIZE_MAX: usize = 1 << 30;
-/// A listpack without elements.
 pub(super) const EMPTY: [u8; 7] = [7, 0, 0, 0, 0, 0, END];
 
-/// The listpack would become larger than readers accept (1 GiB).
+/// The error returned when a listpack would exceed the 1 GiB that readers accept.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("listpack would exceed 1 GiB")]
 pub struct ListpackFull;
 
-/// A listpack that can be changed.
+/// An owned, mutable listpack.
 ///
 /// ```
 /// use shoal_rdb::listpack::{Element, Listpack};
@@ -30,34 +29,34 @@ pub struct ListpackFull;
 pub struct Listpack(pub(super) Vec<u8>);
 
 impl Listpack {
-    /// A listpack without elements.
+    /// Creates an empty listpack.
     #[must_use]
     pub fn new() -> Self {
         Self(EMPTY.to_vec())
     }
 
-    /// Takes over foreign bytes after checking every one of them.
+    /// Creates a listpack from untrusted bytes, after validating all of them.
     ///
     /// # Errors
-    /// [`ListpackError`] says what is wrong.
+    /// Returns [`ListpackError`] if the listpack is malformed.
     pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, ListpackError> {
         ListpackRef::parse(&bytes)?;
         Ok(Self(bytes))
     }
 
-    /// The bytes, ready to be saved.
+    /// Returns the encoded bytes.
     #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// The bytes, ready to be saved.
+    /// Converts the listpack into its encoded bytes.
     #[must_use]
     pub fn into_bytes(self) -> Vec<u8> {
         self.0
     }
 
-    /// How many elements it has. Beyond 65534 they are counted one by one.
+    /// Returns the number of elements. Takes linear time above 65534 elements.
     #[must_use]
     pub fn len(&self) -> usize {
         match self.count() {
@@ -66,13 +65,13 @@ impl Listpack {
         }
     }
 
-    /// Whether it has no elements.
+    /// Returns whether the listpack has no elements.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.len() <= HEADER + 1
     }
 
-    /// The elements in order.
+    /// Returns an iterator over the elements.
     #[must_use]
     pub fn iter(&self) -> ListpackIter<'_> {
         ListpackIter {
@@ -81,36 +80,37 @@ impl Listpack {
         }
     }
 
-    /// Appends an element with this text.
+    /// Appends an element.
     ///
     /// # Errors
-    /// [`ListpackFull`]; nothing is changed then.
+    /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn push(&mut self, text: &[u8]) -> Result<(), ListpackFull> {
-        self.make_room(text)?;
+        self.check_size(text)?;
         self.0.pop();
         encode(text, &mut self.0);
         self.0.push(END);
-        self.seal(1);
+        self.update_header(1);
         Ok(())
     }
 
-    /// Puts an element with this text in the place of the one at `position`, which must come from
-    /// [`ListpackIter::position`]; elsewhere nothing happens.
+    /// Replaces the element at `position`, which must come from [`ListpackIter::position`]. Does
+    /// nothing if no element is there.
     ///
     /// # Errors
-    /// [`ListpackFull`]; nothing is changed then.
+    /// Returns [`ListpackFull`] if the result would be too large, leaving the listpack unchanged.
     pub fn replace(&mut self, position: usize, text: &[u8]) -> Result<(), ListpackFull> {
-        self.make_room(text)?;
+        self.check_size(text)?;
         if let Some(end) = self.element_end(position) {
             let mut element = Vec::new();
             encode(text, &mut element);
             self.0.splice(position..end, element);
-            self.seal(0);
+            self.update_header(0);
         }
         Ok(())
     }
 
-    /// Takes out `count` elements from `position` on, which must come from [`ListpackIter::position`].
+    /// Removes up to `count` elements starting at `position`, which must come from
+    /// [`ListpackIter::position`].
     pub fn remove(&mut self, position: usize, count: usize) {
         let (mut end, mut removed) = (position, 0);
         while removed < count
@@ -121,11 +121,10 @@ impl Listpack {
         }
         if removed > 0 {
             self.0.drain(position..end);
-            self.seal(-i64::try_from(removed).unwrap_or(0));
+            self.update_header(-i64::try_from(removed).unwrap_or(0));
         }
     }
 
-    /// Where the element at a position ends, if there is one.
     fn element_end(&self, position: usize) -> Option<usize> {
         if position < HEADER {
             return None;
@@ -138,7 +137,7 @@ impl Listpack {
         Some(elements.position())
     }
 
-    fn make_room(&self, text: &[u8]) -> Result<(), ListpackFull> {
+    fn check_size(&self, text: &[u8]) -> Result<(), ListpackFull> {
         // Encoding and back length take at most ten bytes.
         let size = self.0.len().saturating_add(text.len()).saturating_add(10);
         if size > SIZE_MAX {
@@ -155,10 +154,10 @@ impl Listpack {
             .map_or(0, |bytes| u16::from_le_bytes(*bytes))
     }
 
-    /// Writes the header for the present content, which has `change` elements more than before.
-    pub(super) fn seal(&mut self, change: i64) {
+    /// Updates the size in the header, and adjusts the element count by `change`.
+    pub(super) fn update_header(&mut self, change: i64) {
         let count = match self.count() {
-            // Once too many to count, they are counted again only when some were taken out.
+            // After the count has overflowed, recount only when elements are removed.
             UNCOUNTED if change < 0 => i64::try_from(self.iter().count()).unwrap_or(i64::MAX),
             UNCOUNTED => i64::from(UNCOUNTED),
             count => i64::from(count) + change,

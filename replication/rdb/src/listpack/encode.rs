@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::entry::{back_length, canonical_integer, low_byte};
 
-/// An element with its back length, encoded but not yet written anywhere: for those who lay elements out in
-/// memory of their own and have to know the size first.
+/// An encoded listpack element with its back length, for callers that manage their own memory and
+/// need the size before writing.
 ///
 /// ```
 /// use shoal_rdb::listpack::EncodedElement;
@@ -17,14 +17,14 @@ use super::entry::{back_length, canonical_integer, low_byte};
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct EncodedElement<'a> {
-    /// What stands before the text, or the whole integer.
+    /// The string header, or the whole encoded integer.
     head: ShortBytes<9>,
     text: &'a [u8],
     back: ShortBytes<5>,
 }
 
 impl<'a> EncodedElement<'a> {
-    /// Encodes a text: as an integer wherever it is that of one.
+    /// Encodes `text`, using an integer encoding if it is a canonical integer.
     #[inline]
     #[must_use]
     pub fn new(text: &'a [u8]) -> Self {
@@ -34,7 +34,7 @@ impl<'a> EncodedElement<'a> {
         }
     }
 
-    /// Encodes the decimal text of a number.
+    /// Encodes an integer.
     #[inline]
     #[must_use]
     pub fn number(number: i64) -> Self {
@@ -50,7 +50,7 @@ impl<'a> EncodedElement<'a> {
         Self { head, text, back }
     }
 
-    /// How many bytes it takes, the back length included.
+    /// Returns the encoded size in bytes, including the back length.
     #[inline]
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "an element is never empty")]
@@ -58,20 +58,21 @@ impl<'a> EncodedElement<'a> {
         self.head.len as usize + self.text.len() + self.back.len as usize
     }
 
-    /// Writes it to the start of a place that has room for it; what does not fit is left out.
+    /// Writes the element to the start of `target`, which should have at least [`len`](Self::len)
+    /// bytes. Parts that do not fit are omitted.
     #[inline]
-    pub fn write_to(&self, place: &mut [u8]) {
+    pub fn write_to(&self, target: &mut [u8]) {
         let mut at = 0;
         for part in [self.head.as_slice(), self.text, self.back.as_slice()] {
-            if let Some(place) = place.get_mut(at..at + part.len()) {
-                place.copy_from_slice(part);
+            if let Some(target) = target.get_mut(at..at + part.len()) {
+                target.copy_from_slice(part);
             }
             at += part.len();
         }
     }
 
-    /// Whether a row of elements without back lengths begins with this one. Elements tell their length first, so no
-    /// longer one can be mistaken for it.
+    /// Returns whether the [bare](super::bare) `row` starts with this element. The encoding starts
+    /// with the length, so a longer element cannot match.
     ///
     /// ```
     /// use shoal_rdb::listpack::{EncodedElement, bare};
@@ -88,28 +89,28 @@ impl<'a> EncodedElement<'a> {
             .is_some_and(|rest| rest.starts_with(self.text))
     }
 
-    /// How many bytes it takes in a row of elements without back lengths.
+    /// Returns the encoded size in bytes, without the back length.
     #[inline]
     #[must_use]
     pub const fn bare_len(&self) -> usize {
         self.head.len as usize + self.text.len()
     }
 
-    /// The bytes that it is in a row of elements without back lengths: what stands before the text, and the text.
+    /// Returns the encoding without the back length, as a header and the string data.
     #[inline]
     #[must_use]
     pub fn bare_parts(&self) -> [&[u8]; 2] {
         [self.head.as_slice(), self.text]
     }
 
-    /// Appends it without the back length.
+    /// Appends the element without its back length.
     #[inline]
     pub(super) fn append_bare_to(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self.head.as_slice());
         out.extend_from_slice(self.text);
     }
 
-    /// Appends it.
+    /// Appends the element, including its back length.
     #[inline]
     pub fn append_to(&self, out: &mut Vec<u8>) {
         for part in [self.head.as_slice(), self.text, self.back.as_slice()] {
@@ -118,7 +119,6 @@ impl<'a> EncodedElement<'a> {
     }
 }
 
-/// A few bytes.
 #[derive(Clone, Copy, Debug)]
 struct ShortBytes<const MAX: usize> {
     bytes: [u8; MAX],
@@ -139,15 +139,14 @@ impl<const MAX: usize> ShortBytes<MAX> {
 impl<const MAX: usize> FromIterator<u8> for ShortBytes<MAX> {
     fn from_iter<I: IntoIterator<Item = u8>>(items: I) -> Self {
         let (mut bytes, mut len) = ([0; MAX], 0);
-        for (place, item) in bytes.iter_mut().zip(items) {
-            *place = item;
+        for (target, item) in bytes.iter_mut().zip(items) {
+            *target = item;
             len += 1;
         }
         Self { bytes, len }
     }
 }
 
-/// Appends an element with this text.
 pub(super) fn encode(text: &[u8], out: &mut Vec<u8>) {
     EncodedElement::new(text).append_to(out);
 }
@@ -164,14 +163,13 @@ fn integer_bytes(number: i64) -> ShortBytes<9> {
     }
 }
 
-/// What stands before a string of so many bytes.
 #[inline]
 fn string_head(len: u64) -> ShortBytes<9> {
     let [a, b, c, d, ..] = len.to_le_bytes();
     match len {
         0..=0x3f => ShortBytes::new([0x80 | a, 0, 0, 0, 0, 0, 0, 0, 0], 1),
         0x40..=0xfff => ShortBytes::new([0xe0 | b, a, 0, 0, 0, 0, 0, 0, 0], 2),
-        // The listpack as a whole is kept below 4 GiB by those who append to it.
+        // The length fits in 32 bits, because callers keep the whole listpack below 4 GiB.
         _ => ShortBytes::new([0xf0, a, b, c, d, 0, 0, 0, 0], 5),
     }
 }
@@ -183,7 +181,7 @@ mod tests {
     use crate::listpack::{Element, first_element, last_element};
 
     #[test]
-    fn every_width_comes_back() {
+    fn integers_of_every_width_round_trip() {
         let mut numbers = Vec::from([0, 1, 127, 128, i64::MAX, i64::MIN]);
         for bits in [7, 12, 13, 15, 16, 23, 24, 31, 32, 62] {
             let edge = 1_i64 << bits;
@@ -198,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_is_read_from_both_ends() {
+    fn elements_decode_from_both_ends() {
         let texts: [&[u8]; 6] = [
             b"",
             b"a",
@@ -223,7 +221,7 @@ mod tests {
             back = &back[..start];
         }
         assert_eq!((first_element(front), last_element(back)), (None, None));
-        // A back length that points elsewhere, and one that never ends.
+        // Invalid back lengths: one out of range and one unterminated.
         assert_eq!(last_element(&[0x81, b'a', 5]), None);
         assert_eq!(last_element(&[0xff; 9]), None);
     }

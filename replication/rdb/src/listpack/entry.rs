@@ -1,4 +1,4 @@
-//! One element of a listpack: its encodings, and the length that stands behind it for walking backwards.
+//! The encodings of a listpack element, and the back length that follows it for backward traversal.
 //!
 //! | first byte | data |
 //! | --- | --- |
@@ -11,17 +11,17 @@
 
 use alloc::vec::Vec;
 
-/// An element: a string, or an integer that stands for its decimal text.
+/// A decoded listpack element.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Element<'a> {
-    /// These bytes.
+    /// A byte string.
     Str(&'a [u8]),
-    /// The decimal text of this number.
+    /// An integer, which represents its decimal text.
     Int(i64),
 }
 
 impl<'a> Element<'a> {
-    /// The element's text; integers are written into the buffer.
+    /// Returns the element as text, formatting an integer into `buffer`.
     pub fn text<'b>(&self, buffer: &'b mut itoa::Buffer) -> &'b [u8]
     where
         'a: 'b,
@@ -32,13 +32,13 @@ impl<'a> Element<'a> {
         }
     }
 
-    /// The element's text, owned.
+    /// Returns a copy of the element's text.
     #[must_use]
     pub fn to_vec(&self) -> Vec<u8> {
         self.text(&mut itoa::Buffer::new()).to_vec()
     }
 
-    /// Whether the element's text is this.
+    /// Returns whether the element's text equals `text`.
     #[must_use]
     pub fn is(&self, text: &[u8]) -> bool {
         match *self {
@@ -48,7 +48,7 @@ impl<'a> Element<'a> {
     }
 }
 
-/// The number whose decimal text this is: no plus sign, no leading zeros, no `-0`, within 64 bits.
+/// Parses a 64-bit integer in canonical decimal form: no plus sign, no leading zeros and no `-0`.
 #[must_use]
 pub fn canonical_integer(text: &[u8]) -> Option<i64> {
     let digits = text.strip_prefix(b"-").unwrap_or(text);
@@ -65,7 +65,7 @@ pub fn canonical_integer(text: &[u8]) -> Option<i64> {
         }
         let digit = i64::from(digit - b'0');
         let shifted = number.checked_mul(10)?;
-        // Counting down reaches the lowest number, which has no positive twin.
+        // Accumulate negative numbers downward, because `i64::MIN` has no positive counterpart.
         number = if negative {
             shifted.checked_sub(digit)?
         } else {
@@ -75,8 +75,8 @@ pub fn canonical_integer(text: &[u8]) -> Option<i64> {
     Some(number)
 }
 
-/// Reads the element at the start of `bytes` and the size of its encoding and data. `None` if the first byte
-/// has no meaning or the data is not all there.
+/// Returns the element at the start of `bytes` and its size without the back length, or `None` if
+/// the element is invalid or truncated.
 #[inline]
 pub(super) fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     let (&first, rest) = bytes.split_first()?;
@@ -115,12 +115,10 @@ pub(super) fn decode(bytes: &[u8]) -> Option<(Element<'_>, usize)> {
     }
 }
 
-/// A signed little-endian integer of so many bytes.
 fn integer<const BYTES: usize>(rest: &[u8]) -> Option<(Element<'static>, usize)> {
     Some((Element::Int(signed_le(rest.get(..BYTES)?)), 1 + BYTES))
 }
 
-/// A signed little-endian integer of up to eight bytes.
 pub(crate) fn signed_le(bytes: &[u8]) -> i64 {
     let sign = bytes.last().is_some_and(|&last| last >= 0x80);
     let start: u64 = if sign { u64::MAX } else { 0 };
@@ -131,7 +129,8 @@ pub(crate) fn signed_le(bytes: &[u8]) -> i64 {
         .cast_signed()
 }
 
-/// The first element of a row of elements with back lengths, and where the next one starts.
+/// Returns the first element of `row` and the offset of the next one. `row` holds elements with
+/// back lengths, without a listpack header or terminator.
 #[inline]
 #[must_use]
 pub fn first_element(row: &[u8]) -> Option<(Element<'_>, usize)> {
@@ -139,30 +138,31 @@ pub fn first_element(row: &[u8]) -> Option<(Element<'_>, usize)> {
     Some((element, size + back_length_size(size)))
 }
 
-/// The last element of a row of elements with back lengths, and where it starts.
+/// Returns the last element of `row` and its offset. `row` holds elements with back lengths,
+/// without a listpack header or terminator.
 #[inline]
 #[must_use]
 pub fn last_element(row: &[u8]) -> Option<(Element<'_>, usize)> {
-    let (size, behind) = size_before(row)?;
-    let start = row.len().checked_sub(size + behind)?;
+    let (size, back_size) = size_before(row)?;
+    let start = row.len().checked_sub(size + back_size)?;
     let (element, found) = decode(row.get(start..)?)?;
     (found == size).then_some((element, start))
 }
 
-/// The back length at the end of a row, and how many bytes it takes itself.
+/// Returns the value and the encoded size of the back length at the end of `row`.
 fn size_before(row: &[u8]) -> Option<(usize, usize)> {
     let mut size = 0;
-    for (place, &byte) in row.iter().rev().take(5).enumerate() {
-        size |= usize::from(byte & 0x7f) << (7 * place);
+    for (index, &byte) in row.iter().rev().take(5).enumerate() {
+        size |= usize::from(byte & 0x7f) << (7 * index);
         if byte & 0x80 == 0 {
-            return Some((size, place + 1));
+            return Some((size, index + 1));
         }
     }
     None
 }
 
-/// How many bytes the length behind an element takes. A size of 16383 takes three, though two would do:
-/// readers compare, so this is part of the format.
+/// Returns the number of bytes in the back length of an element of `size` bytes. A size of 16383
+/// takes three bytes although two would suffice, and readers depend on this.
 pub(super) const fn back_length_size(size: usize) -> usize {
     match size {
         0..=127 => 1,
@@ -173,16 +173,16 @@ pub(super) const fn back_length_size(size: usize) -> usize {
     }
 }
 
-/// Seven bits a byte, the highest first; all but the first byte have the top bit set.
+/// Encodes a back length: seven bits per byte, most significant first, with the top bit set in all
+/// but the first byte.
 pub(super) fn back_length(size: usize) -> impl Iterator<Item = u8> {
     let bytes = back_length_size(size);
-    (0..bytes).rev().map(move |place| {
-        let mark = if place + 1 == bytes { 0 } else { 0x80 };
-        low_byte((size >> (7 * place)) as u64 & 0x7f) | mark
+    (0..bytes).rev().map(move |index| {
+        let continuation = if index + 1 == bytes { 0 } else { 0x80 };
+        low_byte((size >> (7 * index)) as u64 & 0x7f) | continuation
     })
 }
 
-/// Appends the back length of an element of this size.
 pub(super) fn push_back_length(size: usize, out: &mut Vec<u8>) {
     out.extend(back_length(size));
 }
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_are_those_with_one_text() {
+    fn canonical_integer_rejects_other_forms() {
         for (text, number) in [
             (&b"0"[..], Some(0)),
             (b"-1", Some(-1)),
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn back_lengths_are_the_references() {
+    fn back_length_encoding_matches_redis() {
         for (size, bytes) in [
             (1, &[1_u8][..]),
             (127, &[127]),

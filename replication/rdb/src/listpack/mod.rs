@@ -1,9 +1,11 @@
-//! Listpacks: many small strings in one block of memory, the compact form of hashes, sets, sorted sets,
-//! lists and streams.
+//! Listpacks, which store many small strings in one allocation. They are the compact encoding of
+//! hashes, sets, sorted sets, lists and streams.
 //!
-//! Total bytes (4, little-endian), number of elements (2; 65535 means "count by walking"), the elements, `ff`.
-//! [`ListpackRef::parse`] checks every byte of foreign ones, always; what it has accepted can be walked
-//! without surprises. [`Listpack`] builds and edits own ones, byte for byte as the reference servers would.
+//! The layout is the total size (`u32`), the element count (`u16`; 65535 means unknown), the
+//! elements, and the terminator `0xff`. The header is little-endian.
+//!
+//! [`ListpackRef::parse`] always validates every byte, so iterating over the result cannot fail.
+//! [`Listpack`] builds and edits listpacks that are byte-identical to those of Redis.
 
 mod append;
 mod back;
@@ -23,30 +25,30 @@ pub use entry::{Element, canonical_integer, first_element, last_element};
 
 const HEADER: usize = 6;
 const END: u8 = 0xff;
-/// The element count that says nothing.
+/// The header count which means that the elements must be counted by traversal.
 const UNCOUNTED: u16 = u16::MAX;
 
-/// Why bytes are not a listpack.
+/// An error from parsing a listpack.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ListpackError {
-    /// Shorter than the header and the end, or than it says.
+    /// The input is too short for a listpack, or its length differs from the size in the header.
     #[error("listpack of another size than it says")]
     WrongSize,
-    /// The last byte is not the end mark.
+    /// The last byte is not the terminator.
     #[error("listpack without end mark")]
     NoEnd,
-    /// An element that cannot be read, or that reaches into the end mark; the number is its offset.
+    /// The element at this offset is invalid or overlaps the terminator.
     #[error("listpack with a bad element at {0}")]
     BadElement(usize),
-    /// The length behind an element is not that of the element.
+    /// The back length of the element at this offset does not match the element's size.
     #[error("listpack with a bad back length at {0}")]
     BadBackLength(usize),
-    /// There are more or fewer elements than the header says.
+    /// The number of elements differs from the count in the header.
     #[error("listpack with another number of elements than it says")]
     WrongCount,
 }
 
-/// A listpack that has been checked.
+/// A borrowed, validated listpack.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ListpackRef<'a> {
     bytes: &'a [u8],
@@ -54,10 +56,10 @@ pub struct ListpackRef<'a> {
 }
 
 impl<'a> ListpackRef<'a> {
-    /// Checks every element of foreign bytes.
+    /// Validates untrusted bytes as a listpack, including every element.
     ///
     /// # Errors
-    /// [`ListpackError`] says what is wrong.
+    /// Returns [`ListpackError`] if the listpack is malformed.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ListpackError> {
         let (size, count) = read_header(bytes).ok_or(ListpackError::WrongSize)?;
         if size != bytes.len() as u64 || bytes.len() <= HEADER {
@@ -78,32 +80,32 @@ impl<'a> ListpackRef<'a> {
         Ok(Self { bytes, len })
     }
 
-    /// How many elements it has.
+    /// Returns the number of elements.
     #[must_use]
     pub const fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether it has no elements.
+    /// Returns whether the listpack has no elements.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// The bytes.
+    /// Returns the encoded bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &'a [u8] {
         self.bytes
     }
 
-    /// The bytes without header and end mark: elements and their back lengths. See [`framed`].
+    /// Returns the bytes between the header and the terminator. The inverse of [`framed`].
     #[must_use]
     pub fn row(&self) -> &'a [u8] {
         let end = self.bytes.len() - 1;
         self.bytes.get(HEADER..end).unwrap_or_default()
     }
 
-    /// The elements in order.
+    /// Returns an iterator over the elements.
     #[must_use]
     pub const fn iter(&self) -> ListpackIter<'a> {
         ListpackIter {
@@ -112,14 +114,14 @@ impl<'a> ListpackRef<'a> {
         }
     }
 
-    /// The elements in pairs, as hashes and sorted sets keep them; a last one without partner is left out.
+    /// Returns the elements in pairs, as in hashes and sorted sets, ignoring an unpaired last one.
     pub fn pairs(&self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> + use<'a> {
         let mut elements = self.iter();
         core::iter::from_fn(move || Some((elements.next()?, elements.next()?)))
     }
 }
 
-/// The listpack of `count` elements that stand in a row, back lengths included.
+/// Adds a listpack header and terminator to `row`, which holds `count` elements with back lengths.
 #[must_use]
 pub fn framed(row: &[u8], count: usize) -> Vec<u8> {
     let size = u32::try_from(HEADER + row.len() + 1).unwrap_or(u32::MAX);
@@ -145,20 +147,20 @@ fn read_header(bytes: &[u8]) -> Option<(u64, u16)> {
     ))
 }
 
-/// Where the next element starts, if the one here is sound and ends before the end mark.
+/// Validates the element at `position`, which must not extend past `end`. Returns the next offset.
 fn check_element(bytes: &[u8], position: usize, end: usize) -> Result<usize, ListpackError> {
     let body = bytes.get(position..end).unwrap_or_default();
     let (_, size) = entry::decode(body).ok_or(ListpackError::BadElement(position))?;
     let back_length = body.get(size..size + entry::back_length_size(size));
-    let sound = back_length.is_some_and(|found| entry::back_length(size).eq(found.iter().copied()));
-    if sound {
+    let valid = back_length.is_some_and(|found| entry::back_length(size).eq(found.iter().copied()));
+    if valid {
         Ok(position + size + entry::back_length_size(size))
     } else {
         Err(ListpackError::BadBackLength(position))
     }
 }
 
-/// The elements of a listpack.
+/// An iterator over the elements of a listpack.
 #[derive(Clone, Debug)]
 pub struct ListpackIter<'a> {
     bytes: &'a [u8],
@@ -166,13 +168,13 @@ pub struct ListpackIter<'a> {
 }
 
 impl ListpackIter<'_> {
-    /// The offset of the element that comes next, for [`Listpack::replace`] and [`Listpack::remove`].
+    /// Returns the offset of the next element, for [`Listpack::replace`] and [`Listpack::remove`].
     #[must_use]
     pub const fn position(&self) -> usize {
         self.position
     }
 
-    /// Whether no element is left.
+    /// Returns whether no elements remain.
     #[must_use]
     pub fn is_at_end(&self) -> bool {
         self.bytes
@@ -185,7 +187,7 @@ impl<'a> Iterator for ListpackIter<'a> {
     type Item = Element<'a>;
 
     fn next(&mut self) -> Option<Element<'a>> {
-        // The end mark is no element, so this stops there.
+        // The terminator does not decode as an element, which ends the iteration.
         let (element, size) = entry::decode(self.bytes.get(self.position..)?)?;
         self.position += size + entry::back_length_size(size);
         Some(element)

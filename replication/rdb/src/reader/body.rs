@@ -1,5 +1,7 @@
-//! What stands between the header and the checksum: opcodes, and keys with their values. Every step reads one of
-//! them completely or nothing of it; only values that are rows of records are read in several steps.
+//! Decoding of the opcodes and key-value pairs between the header and the checksum.
+//!
+//! Each step consumes either a whole item or nothing. Only values that are stored as a sequence of
+//! records take several steps.
 
 use alloc::vec::Vec;
 
@@ -13,16 +15,16 @@ use crate::error::{ModuleName, RdbErrorKind};
 use crate::header::Family;
 use crate::item::{Attributes, Item};
 use crate::record::text;
-use crate::skip::PassOver;
+use crate::skip::Skipper;
 use crate::types::{VERSION_MAX, ValueType, opcode};
 use crate::value::Value;
 
-/// A key of whose value something may be missing.
+/// A key whose value is partially decoded.
 #[derive(Debug)]
 pub(super) struct Partial {
     pub(super) key: Bytes,
     attributes: Attributes,
-    /// Whether a part was handed out.
+    /// Whether the first part has been returned.
     begun: bool,
     assembly: Assembly,
 }
@@ -37,57 +39,56 @@ impl Reader {
             opcode::EOF => {
                 self.skip(1);
                 self.state = State::Checksum;
-                Ok(Step::Silent)
+                Ok(Step::Continue)
             }
             opcode::EXPIRE_MS | opcode::EXPIRE_SECS | opcode::FREQ | opcode::IDLE => {
                 self.attribute(code)
             }
             opcode::SELECT_DB | opcode::RESIZE_DB => self.database(code),
-            opcode::AUX | opcode::FUNCTION => self.about(code),
+            opcode::AUX | opcode::FUNCTION => self.aux_or_function(code),
             opcode::MODULE_AUX => {
                 let why = RdbErrorKind::Module(ModuleName::of_id(cursor.number()?));
-                if !self.leaves_out {
+                if !self.skips_unsupported {
                     return Err(Stop::bad(why, 0));
                 }
-                self.begin_passing(
-                    1,
-                    PassOver::module(),
-                    Some(Item::LeftOut { key: None, why }),
-                );
-                Ok(Step::Silent)
+                self.begin_skipping(1, Skipper::module(), Some(Item::LeftOut { key: None, why }));
+                Ok(Step::Continue)
             }
             opcode::SLOT_INFO if newer => self.slot_info(),
             opcode::KEY_METADATA if newer => {
-                let what = match is_redis {
-                    true => PassOver::metadata(),
-                    false => PassOver::slot_import(),
+                let skipper = if is_redis {
+                    Skipper::metadata()
+                } else {
+                    Skipper::slot_import()
                 };
-                self.begin_passing(1, what, None);
-                Ok(Step::Silent)
+                self.begin_skipping(1, skipper, None);
+                Ok(Step::Continue)
             }
             opcode::TEMPLATE if newer && is_redis => self.template(),
             opcode::PROTECTED if newer && is_redis => {
                 self.skip(1);
-                Ok(Step::Silent)
+                Ok(Step::Continue)
             }
             opcode::FUNCTION_PRE_RELEASE => Err(Stop::bad(RdbErrorKind::OldFunction, 0)),
-            // A streaming writer may have sent its header before it met this type; see
+            // A streaming writer may have sent its header before it encountered this type; see
             // `Writer::check_version`. Redis 8 accepts such files too.
             _ if code == ValueType::HashTimed.id() && is_redis => self.entry(ValueType::HashTimed),
-            _ => match ValueType::known_by(self.header, code) {
-                Some(ValueType::Module) if self.leaves_out => {
+            _ => match ValueType::for_header(self.header, code) {
+                Some(ValueType::Module) if self.skips_unsupported => {
                     cursor.string()?;
                     let module = ModuleName::of_id(cursor.number()?);
                     self.leave_out(code, RdbErrorKind::Module(module))
                 }
                 Some(kind) => self.entry(kind),
-                None if self.leaves_out => self.leave_out(code, RdbErrorKind::UnknownOpcode(code)),
+                None if self.skips_unsupported => {
+                    self.leave_out(code, RdbErrorKind::UnknownOpcode(code))
+                }
                 None => Err(self.unknown(code)),
             },
         }
     }
 
-    /// Names of fields that hashes have in common.
+    /// Starts reading a template, which is a list of field names that several hashes share.
     fn template(&mut self) -> Result<Step, Stop> {
         let mut cursor = self.cursor();
         cursor.byte()?;
@@ -97,16 +98,16 @@ impl Reader {
         let row = Assembly::new(ValueType::Set, None, count);
         let row = row.ok_or(Stop::bad(RdbErrorKind::EmptyAggregate, 0))?;
         self.state = State::Names(id, Vec::new(), row);
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
-    /// Some more of them.
+    /// Continues reading the field names of a template.
     pub(super) fn names(&mut self) -> Result<Step, Stop> {
         let State::Names(id, names, row) = &mut self.state else {
-            return Ok(Step::Silent);
+            return Ok(Step::Continue);
         };
         let (part, ended) = match row.step(&mut self.input)? {
-            Assembled::Nothing => return Ok(Step::Silent),
+            Assembled::Nothing => return Ok(Step::Continue),
             Assembled::Part(part) => (part, false),
             Assembled::End(part) => (part, true),
         };
@@ -117,12 +118,12 @@ impl Reader {
             self.templates.insert(*id, core::mem::take(names));
             self.state = State::Body;
         }
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
-    /// Leaves a key out, if it is known where its value ends.
+    /// Starts skipping a key with an unsupported value. Fails if the value's layout is unknown.
     fn leave_out(&mut self, code: u8, why: RdbErrorKind) -> Result<Step, Stop> {
-        let Some(value) = PassOver::value(self.header, code) else {
+        let Some(value) = Skipper::value(self.header, code) else {
             return Err(self.unknown(code));
         };
         let mut cursor = self.cursor();
@@ -131,7 +132,7 @@ impl Reader {
         let used = cursor.position();
         let key = self.input.consume(used, |bytes| text(&key, bytes))?;
         self.attributes = Attributes::default();
-        self.begin_passing(
+        self.begin_skipping(
             0,
             value,
             Some(Item::LeftOut {
@@ -139,28 +140,28 @@ impl Reader {
                 why,
             }),
         );
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
-    fn begin_passing(&mut self, used: usize, what: PassOver, remark: Option<Item>) {
+    fn begin_skipping(&mut self, used: usize, skipper: Skipper, notice: Option<Item>) {
         self.skip(used);
-        self.state = State::PassingOver(what, remark);
+        self.state = State::Skipping(skipper, notice);
     }
 
-    /// Passes over some more of what is not kept.
-    pub(super) fn pass_over(&mut self) -> Result<Step, Stop> {
-        let State::PassingOver(what, remark) = &mut self.state else {
-            return Ok(Step::Silent);
+    pub(super) fn skip_unsupported(&mut self) -> Result<Step, Stop> {
+        let State::Skipping(skipper, notice) = &mut self.state else {
+            return Ok(Step::Continue);
         };
-        if !what.step(&mut self.input)? {
-            return Ok(Step::Silent);
+        if !skipper.step(&mut self.input)? {
+            return Ok(Step::Continue);
         }
-        let remark = remark.take();
+        let notice = notice.take();
         self.state = State::Body;
-        Ok(remark.map_or(Step::Silent, Step::Item))
+        Ok(notice.map_or(Step::Continue, Step::Item))
     }
 
-    /// Newer versions have types that are not known here. Before the key of such a value is there, it is waited for.
+    /// Returns the error for an unknown type byte. In newer RDB versions the byte may be a new
+    /// value type, so this first waits for the key in order to report it.
     fn unknown(&mut self, code: u8) -> Stop {
         let newer = self.header.version > VERSION_MAX && code < opcode::PROTECTED;
         if newer && self.refused_key.is_none() {
@@ -179,7 +180,7 @@ impl Reader {
         Stop::bad(RdbErrorKind::UnknownOpcode(code), 0)
     }
 
-    /// Why a module's data cannot be read: its name stands behind the key.
+    /// Returns the error for a module value, which names the module whose ID follows the key.
     fn module(&mut self) -> Stop {
         let mut cursor = self.cursor();
         let mut parts = || Ok((cursor.byte()?, cursor.string()?, cursor.number()?));
@@ -192,7 +193,7 @@ impl Reader {
         }
     }
 
-    /// How many keys of a slot follow: a hint that is not needed.
+    /// Skips the key count hint for a slot.
     fn slot_info(&mut self) -> Result<Step, Stop> {
         let mut cursor = self.cursor();
         cursor.byte()?;
@@ -201,7 +202,7 @@ impl Reader {
         }
         let used = cursor.position();
         self.skip(used);
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
     fn attribute(&mut self, code: u8) -> Result<Step, Stop> {
@@ -219,7 +220,7 @@ impl Reader {
         let used = cursor.position();
         self.attributes = attributes;
         self.skip(used);
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
     fn database(&mut self, code: u8) -> Result<Step, Stop> {
@@ -242,7 +243,7 @@ impl Reader {
         Ok(Step::Item(item))
     }
 
-    fn about(&mut self, code: u8) -> Result<Step, Stop> {
+    fn aux_or_function(&mut self, code: u8) -> Result<Step, Stop> {
         let mut cursor = self.cursor();
         cursor.byte()?;
         let name = cursor.string()?;
@@ -266,7 +267,7 @@ impl Reader {
         }))
     }
 
-    /// A key with its value, or with the number of records that make it.
+    /// Reads a key, and either its whole value or the header of its record sequence.
     fn entry(&mut self, kind: ValueType) -> Result<Step, Stop> {
         match kind {
             ValueType::Module | ValueType::ModuleOld => return Err(self.module()),
@@ -287,9 +288,10 @@ impl Reader {
         let mut cursor = self.cursor();
         cursor.byte()?;
         let key = cursor.string()?;
-        let base = match kind.begins_with_time() {
-            true => Some(i64::from_le_bytes(cursor.array()?)),
-            false => None,
+        let base = if kind.begins_with_time() {
+            Some(i64::from_le_bytes(cursor.array()?))
+        } else {
+            None
         };
         let count = cursor.number()?;
         let used = cursor.position();
@@ -309,10 +311,10 @@ impl Reader {
             begun: false,
             assembly: assembly.ok_or(Stop::bad(RdbErrorKind::UnknownOpcode(kind.id()), 0))?,
         });
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
-    /// A key whose value is one string.
+    /// Reads a key whose value is stored as one string.
     fn blob(
         &mut self,
         after_time: bool,
@@ -342,15 +344,15 @@ impl Reader {
         Ok(self.finish_entry(key, value, attributes))
     }
 
-    /// Some more records of a value, or its end.
+    /// Continues decoding the current value, and returns a part once one is complete.
     pub(super) fn value(&mut self) -> Result<Step, Stop> {
         let State::Value(partial) = &mut self.state else {
-            return Ok(Step::Silent);
+            return Ok(Step::Continue);
         };
         let (value, ended) = match partial.assembly.step(&mut self.input)? {
-            Assembled::Nothing => return Ok(Step::Silent),
+            Assembled::Nothing => return Ok(Step::Continue),
             // Empty list nodes are dropped, and only the end shows whether the whole list is empty.
-            Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Silent),
+            Assembled::Part(value) if value.is_empty_aggregate() => return Ok(Step::Continue),
             Assembled::Part(value) => (value, false),
             Assembled::End(value) => (value, true),
         };
@@ -359,7 +361,7 @@ impl Reader {
         partial.begun = true;
         if ended {
             let said = partial.assembly.wrong_length();
-            self.remark = said.map(|said| Item::Recounted {
+            self.notice = said.map(|said| Item::Recounted {
                 key: key.clone(),
                 said,
             });

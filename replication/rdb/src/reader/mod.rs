@@ -1,9 +1,8 @@
-//! Reading a stream of RDB in whatever pieces it arrives.
+//! The streaming RDB reader, which accepts input in chunks of any size.
 //!
-//! Bytes are pushed in, items are polled out. The reader keeps its place: a value is decoded when all of it has
-//! arrived, an aggregate element by element (and a large one is handed out in parts), and nothing is reserved
-//! for lengths that are only promised. Attempts to read an item that is not complete cost the same however much
-//! of it is there.
+//! The caller feeds bytes and polls for items. A string is decoded once it is complete. A
+//! collection is decoded element by element, and a large one is returned in parts. Declared lengths
+//! never cause allocation, and polling an incomplete item takes constant time.
 
 mod body;
 
@@ -18,13 +17,14 @@ use crate::error::{RdbError, RdbErrorKind};
 use crate::header::{Family, Header};
 use crate::input::Input;
 use crate::item::{Attributes, Checksum, Item, Limits};
-use crate::skip::PassOver;
+use crate::skip::Skipper;
 use crate::template::Templates;
 use crate::types::VERSION_WITH_CHECKSUM;
 
-/// Reads one stream of RDB.
+/// A streaming reader for one RDB file.
 ///
-/// Strings share memory with what was fed; who keeps a small one for long copies it.
+/// Returned strings share the input buffer. Copy a small string before keeping it for long, or it
+/// keeps the whole buffer allocated.
 ///
 /// ```
 /// use shoal_rdb::{Item, Reader, Value, Writer, WriterConfig};
@@ -50,15 +50,15 @@ use crate::types::VERSION_WITH_CHECKSUM;
 pub struct Reader {
     limits: Limits,
     input: Input,
-    /// Where the present step started: errors count from here.
+    /// File offset at which the current step started, which is the base for error offsets.
     step_offset: u64,
     header: Header,
     attributes: Attributes,
     skipped_empty: u64,
-    /// What is to be said of the item before.
-    remark: Option<Item>,
+    /// A notice about the previous item, to be returned next.
+    notice: Option<Item>,
     refused_key: Option<Bytes>,
-    leaves_out: bool,
+    skips_unsupported: bool,
     templates: Templates,
     state: State,
 }
@@ -68,24 +68,23 @@ enum State {
     Header,
     Body,
     Value(Partial),
-    /// Names of fields that belong to this number.
+    /// Reading the field names of the hash template with this ID.
     Names(u64, Vec<Bytes>, Assembly),
-    /// Something that is not kept; what to say of it then.
-    PassingOver(PassOver, Option<Item>),
+    /// Skipping unsupported data, with an optional item to return afterward.
+    Skipping(Skipper, Option<Item>),
     Checksum,
     Done,
     Failed(RdbError),
 }
 
-/// What one step did.
 enum Step {
     Item(Item),
-    /// Something was read that is no item of its own.
-    Silent,
+    /// Input was consumed without producing an item.
+    Continue,
 }
 
 impl Reader {
-    /// A reader at the start of a stream.
+    /// Creates a reader positioned at the start of a file.
     #[must_use]
     pub fn new(limits: Limits) -> Self {
         Self {
@@ -98,51 +97,52 @@ impl Reader {
             },
             attributes: Attributes::default(),
             skipped_empty: 0,
-            remark: None,
+            notice: None,
             refused_key: None,
-            leaves_out: false,
+            skips_unsupported: false,
             templates: Templates::default(),
             state: State::Header,
         }
     }
 
-    /// Leaves out what nothing here can hold, instead of failing there, as far as its layout is known. [`Item::LeftOut`] names it.
-    /// To be said before anything is fed.
+    /// Makes the reader skip unsupported values whose layout is known, instead of failing. Each one
+    /// is reported as [`Item::LeftOut`]. Call this before feeding any input.
     pub fn leave_out_unknown(&mut self) {
-        self.leaves_out = true;
+        self.skips_unsupported = true;
     }
 
-    /// Takes the next bytes of the stream. They are copied; poll with [`Self::next`] until it wants more.
-    /// After an error they are dropped.
+    /// Copies the next chunk of input into the reader. Then call [`Self::next`] until it returns
+    /// `Ok(None)`. After an error, input is discarded.
     pub fn feed(&mut self, bytes: &[u8]) {
         if !matches!(self.state, State::Failed(_)) {
             self.input.feed(bytes);
         }
     }
 
-    /// The next item; `Ok(None)` wants more bytes, or after the end says that there is nothing more.
+    /// Returns the next item, or `Ok(None)` if more input is needed or the file has ended.
     ///
     /// # Errors
-    /// [`RdbError`] if the stream is damaged. The same error comes again on every later call.
-    #[allow(clippy::should_implement_trait)] // An iterator could not say "not yet" and go on later.
+    /// Returns [`RdbError`] if the input is invalid. All later calls return the same error.
+    #[allow(clippy::should_implement_trait)] // Unlike an iterator, it resumes after `None`.
     pub fn next(&mut self) -> Result<Option<Item>, RdbError> {
-        if let Some(remark) = self.remark.take() {
-            return Ok(Some(remark));
+        if let Some(notice) = self.notice.take() {
+            return Ok(Some(notice));
         }
         loop {
             match self.step() {
                 Ok(Step::Item(item)) => return Ok(Some(item)),
-                Ok(Step::Silent) => {}
+                Ok(Step::Continue) => {}
                 Err(Stop::Incomplete) => return Ok(None),
                 Err(Stop::Bad(kind, at)) => return Err(self.fail(kind, at)),
             }
         }
     }
 
-    /// Says that no more bytes come.
+    /// Checks that the file was read completely. Call this at the end of the input.
     ///
     /// # Errors
-    /// [`RdbErrorKind::UnexpectedEnd`] if the end of the stream was not read, or the error that was met before.
+    /// Returns [`RdbErrorKind::UnexpectedEnd`] if the file is truncated, or repeats an earlier
+    /// error.
     pub fn finish(&self) -> Result<(), RdbError> {
         match &self.state {
             State::Done => Ok(()),
@@ -154,44 +154,44 @@ impl Reader {
         }
     }
 
-    /// Whether [`Item::Eof`] was read.
+    /// Returns whether [`Item::Eof`] has been read.
     #[must_use]
     pub const fn is_done(&self) -> bool {
         matches!(self.state, State::Done)
     }
 
-    /// How many bytes of the stream were used up.
+    /// Returns the number of bytes consumed.
     #[must_use]
     pub const fn offset(&self) -> u64 {
         self.input.offset
     }
 
-    /// The version of the format, once the header was read.
+    /// Returns the RDB version, or 0 before the header is read.
     #[must_use]
     pub const fn version(&self) -> u16 {
         self.header.version
     }
 
-    /// The key whose value could not be read, after an error that concerns one.
+    /// Returns the key whose value caused the error, if the error concerns a key.
     #[must_use]
     pub const fn refused_key(&self) -> Option<&Bytes> {
         self.refused_key.as_ref()
     }
 
-    /// How many keys with an empty aggregate were left out, as the reference servers do.
+    /// Returns the number of keys skipped because their collection was empty. Redis skips them too.
     #[must_use]
     pub const fn skipped_empty(&self) -> u64 {
         self.skipped_empty
     }
 
-    /// How many bytes wait for the rest of their item.
+    /// Returns the number of bytes fed but not yet consumed.
     #[must_use]
     pub fn buffered(&self) -> usize {
         self.input.len()
     }
 
-    /// What was fed beyond the end: the commands behind the RDB part of an AOF file, the stream behind a full
-    /// synchronisation.
+    /// Takes the input that follows the end of the RDB data: the commands after an AOF's RDB
+    /// preamble, or the replication stream after a full resync. Empty until [`Item::Eof`] is read.
     #[must_use]
     pub fn rest(&mut self) -> Bytes {
         if self.is_done() {
@@ -232,7 +232,7 @@ impl Reader {
             State::Body => self.body(),
             State::Value(_) => self.value(),
             State::Names(..) => self.names(),
-            State::PassingOver(..) => self.pass_over(),
+            State::Skipping(..) => self.skip_unsupported(),
             State::Checksum => self.checksum(),
             State::Done => Err(Stop::Incomplete),
             State::Failed(error) => Err(Stop::bad(error.kind, 0)),
@@ -246,7 +246,7 @@ impl Reader {
         self.header = header;
         self.state = State::Body;
         self.skip(Header::LEN);
-        Ok(Step::Silent)
+        Ok(Step::Continue)
     }
 
     fn checksum(&mut self) -> Result<Step, Stop> {
