@@ -6,8 +6,8 @@ use shoal_commands::{AclCategories, Command, CommandFlags, NUMBERS, TABLE};
 use shoal_resp::Args;
 
 use crate::error::RuleError;
+use crate::parse::is_name;
 use crate::user::Policy;
-use crate::words::is_name;
 
 /// Commands that may be called.
 #[derive(Clone, Debug, Eq, PartialEq)]

@@ -2,8 +2,8 @@
 
 use shoal_commands::Command;
 
+use crate::parse::lossy;
 use crate::user::{Policy, User};
-use crate::words::lossy;
 
 /// Why something was denied.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]

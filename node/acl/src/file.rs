@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::error::RuleError;
+use crate::parse::{is_name, lossy, merge};
 use crate::user::{Policy, User};
 use crate::users::Users;
-use crate::words::{is_name, lossy, merge};
 
 /// What is wrong with lines so far.
 struct Complaints<'a> {

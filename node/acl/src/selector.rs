@@ -11,8 +11,8 @@ use crate::commands::AllowedCommands;
 use crate::databases::Databases;
 use crate::denied::{Denied, Reason};
 use crate::error::RuleError;
+use crate::parse::is_name;
 use crate::user::Policy;
-use crate::words::is_name;
 
 bitflags! {
     /// What a selector allows without a list.

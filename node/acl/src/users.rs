@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::error::{RuleError, SetUserError};
+use crate::parse::{lossy, merge};
 use crate::user::{Policy, User};
-use crate::words::{lossy, merge};
 
 /// All users. There is always one called `default`: who says nothing is that one.
 #[derive(Clone, Debug)]

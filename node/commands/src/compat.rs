@@ -4,7 +4,7 @@
 
 #![allow(deprecated)]
 
-use crate::words::same;
+use crate::const_str::same;
 
 macro_rules! frozen_enums {
     (

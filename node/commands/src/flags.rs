@@ -2,7 +2,7 @@
 
 use bitflags::bitflags;
 
-use crate::words::{Words, same};
+use crate::const_str::{Words, same};
 
 bitflags! {
     /// What a command does and when it may run.

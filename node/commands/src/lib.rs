@@ -9,6 +9,7 @@ mod arguments;
 mod attributes;
 mod command;
 mod compat;
+mod const_str;
 mod error;
 mod flags;
 mod glob;
@@ -19,7 +20,6 @@ mod resolve;
 mod rows;
 mod syntax;
 mod table;
-mod words;
 
 pub use arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 pub use attributes::Attributes;

@@ -3,12 +3,12 @@
 use crate::arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 use crate::attributes::Attributes;
 use crate::command::Command;
+use crate::const_str::{part, parts, same};
 use crate::flags::{AclCategories, CommandFlags, KeyFlags};
 use crate::key_spec::{BeginSearch, FindKeys, KeySpec};
 use crate::keys::{KeyFinder, keys_of_migrate, keys_of_read};
 use crate::resolve::Table;
 use crate::syntax::{Arguments, Reader};
-use crate::words::{part, parts, same};
 
 /// All commands and what is known of them.
 pub static TABLE: Table = Table::new([(); NUMBERS], &TABLE);

@@ -13,8 +13,8 @@
 //! | `by=(…)`, `auth=password` | its name, where COMMAND DOCS needs one and no rule below knows it |
 
 use crate::arguments::{ArgKind, ArgSpec};
+use crate::const_str::{Words, part, same};
 use crate::rows::Row;
-use crate::words::{Words, part, same};
 
 /// Arguments that were read, parts right behind each other.
 pub(crate) struct Arguments<const N: usize> {

@@ -7,11 +7,11 @@ use mlua::{LightUserData, Lua, MultiValue, Result, Table, Value};
 use sha1::{Digest, Sha1};
 use shoal_resp::Version;
 
-use crate::answer::whole;
 use crate::memory::function;
 use crate::raise::{bad_argument, error_table, fail, fail_reply, reveal, with_code, wrong_type};
 use crate::random::Random;
 use crate::register;
+use crate::return_value::whole;
 use crate::stack::Item;
 use crate::vm::{Purpose, RunState, Shared};
 

@@ -6,8 +6,8 @@ use std::rc::{Rc, Weak};
 use mlua::{RegistryKey, Result, Table};
 
 use crate::memory::is_over_limit;
+use crate::script_args::Words;
 use crate::stack::{Item, Stack};
-use crate::words::Words;
 
 /// A way into Lua.
 #[derive(Debug)]

@@ -19,10 +19,10 @@ use shoal_resp::{Args, ReplyWriter, Version};
 
 use crate::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
+use crate::host_link::{How, Reach};
 use crate::invoke::with_host;
 use crate::memory::Running;
 use crate::raise::with_code;
-use crate::reach::{How, Reach};
 use crate::run::Outcome;
 use crate::thread_bound::ThreadBound;
 use crate::vm::Shared;

@@ -1,13 +1,13 @@
 #![doc = include_str!("../README.md")]
 #![deny(unsafe_code)]
 
-mod answer;
 mod api;
 mod arguments;
 mod compat;
 mod entry;
 mod execution;
 mod host;
+mod host_link;
 mod invoke;
 mod libraries;
 mod libs;
@@ -15,16 +15,16 @@ mod memory;
 mod numbers;
 mod raise;
 mod random;
-mod reach;
 mod register;
 mod reply;
+mod return_value;
 mod run;
+mod script_args;
 mod scripts;
 mod shebang;
 mod stack;
 mod thread_bound;
 mod vm;
-mod words;
 
 pub use api::sha1_hex;
 #[expect(deprecated, reason = "it still works")]

@@ -3,9 +3,9 @@
 use mlua::{Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
-use crate::answer::{Answers, until_zero};
 use crate::execution::Finished;
 use crate::raise::with_code;
+use crate::return_value::{Answers, until_zero};
 use crate::vm::{Ending, Vm};
 
 /// What a script gets from its caller.

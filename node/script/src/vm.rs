@@ -13,16 +13,16 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::api;
 use crate::entry::{Entry, ScriptEntry, no_memory};
 use crate::execution::{Execution, Finished, StartError, Workers};
+use crate::host_link::Reach;
 use crate::invoke::with_host;
 use crate::libs;
 use crate::memory::{Memory, Running, is_over_limit};
 use crate::raise::fail_reply;
-use crate::reach::Reach;
 use crate::register::Registering;
 use crate::run::Run;
+use crate::script_args::Words;
 use crate::stack::{Item, MainStack, Stack};
 use crate::thread_bound::ThreadBound;
-use crate::words::Words;
 
 /// How many instructions pass between two looks at the clock.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;

@@ -2,9 +2,9 @@
 
 use mlua::{Lua, MultiValue, Result, Value};
 
-use crate::answer::whole;
 use crate::api::{number_of, text_of};
 use crate::raise::wrong_type;
+use crate::return_value::whole;
 
 /// Argument `index` (from 0) as a string; numbers are strings too.
 pub(crate) fn string(lua: &Lua, args: &MultiValue, index: usize) -> Result<Vec<u8>> {

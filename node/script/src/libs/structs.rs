@@ -3,9 +3,9 @@
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
 use super::arguments::{integer_or, number, string};
-use crate::answer::whole;
 use crate::memory::function;
 use crate::raise::{bad_argument, fail};
+use crate::return_value::whole;
 
 /// The largest integer that a format may ask for, in bytes.
 const INTEGER_MAX: usize = 32;

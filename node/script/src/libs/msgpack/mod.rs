@@ -6,9 +6,9 @@ mod unpack;
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
 use super::arguments::{integer_or, number, string};
-use crate::answer::whole;
 use crate::memory::function;
 use crate::raise::{bad_argument, fail};
+use crate::return_value::whole;
 
 /// The library.
 pub(super) fn library(lua: &Lua) -> Result<Table> {
