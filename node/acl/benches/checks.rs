@@ -1,4 +1,4 @@
-//! What it costs to check a command, by what its user may do.
+//! Benchmarks of permission checks and `ACL SETUSER` for different rule sets.
 
 use std::hint::black_box;
 

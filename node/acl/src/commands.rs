@@ -1,4 +1,4 @@
-//! The commands that a selector allows, and the rules that led there.
+//! The command permissions of a selector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,15 @@ use crate::error::RuleError;
 use crate::parse::is_name;
 use crate::user::Policy;
 
-/// Commands that may be called.
+/// The commands that a selector allows, and the rules that produced that set.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct AllowedCommands {
-    /// Each and every one: no need to look further.
+    /// Whether every command is allowed, which makes further checks unnecessary.
     all: bool,
-    /// It began with all of them: what a later version brings is allowed too.
+    /// Whether the rules start with `+@all`, which also allows commands added in later versions.
     starts_with_all: bool,
     whole: CommandSet,
-    /// First arguments with which a command is allowed that is not allowed otherwise; by the command's number.
+    /// Allowed first arguments (`+select|0`) of otherwise denied commands, by command number.
     first_args: BTreeMap<usize, BTreeSet<Vec<u8>>>,
     rules: Vec<CommandRule>,
 }
@@ -43,16 +43,15 @@ impl CommandSet {
     }
 }
 
-/// A rule about commands as it was given: shown by `ACL LIST`, in the order that matters.
+/// A command rule, kept in order of application so that `ACL LIST` can show it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct CommandRule {
     allow: bool,
-    /// `get`, `config|set`, `@hash`, in small letters.
+    /// The lowercase name: `get`, `config|set` or `@hash`.
     name: Vec<u8>,
 }
 
 impl CommandRule {
-    /// `+get`, `-@hash`
     fn text(&self) -> Vec<u8> {
         let sign = if self.allow { b'+' } else { b'-' };
         [&[sign], self.name.as_slice()].concat()
@@ -60,7 +59,7 @@ impl CommandRule {
 }
 
 impl AllowedCommands {
-    /// All (`+@all`), or none (`-@all`).
+    /// Creates a set that allows all commands (`+@all`) or none (`-@all`).
     pub(crate) const fn new(all: bool) -> Self {
         Self {
             all,
@@ -75,12 +74,11 @@ impl AllowedCommands {
         }
     }
 
-    /// Whether each and every one is allowed.
     pub(crate) const fn are_all(&self) -> bool {
         self.all
     }
 
-    /// Whether this request is one of them; `number` is that of its command.
+    /// Returns whether the request is allowed. `number` is the command's index in the table.
     pub(crate) fn allow(&self, spec: &Command<impl Sized>, number: usize, args: Args<'_>) -> bool {
         self.all
             || spec.flags.contains(CommandFlags::NO_AUTH)
@@ -88,7 +86,7 @@ impl AllowedCommands {
             || self.allow_first_arg(number, args)
     }
 
-    /// Only commands without subcommands have first arguments.
+    /// Checks rules such as `+select|0`, which exist only for commands without subcommands.
     fn allow_first_arg(&self, number: usize, args: Args<'_>) -> bool {
         let Some((allowed, arg)) = self.first_args.get(&number).zip(args.get(1)) else {
             return false;
@@ -96,21 +94,22 @@ impl AllowedCommands {
         allowed.iter().any(|known| known.eq_ignore_ascii_case(arg))
     }
 
-    /// Applies `+name` or `-name`: a command, a subcommand, a command with its first argument, or a category.
+    /// Applies `+name` or `-name`, where `name` is a command, a subcommand, a command with its
+    /// first argument, or a category.
     ///
     /// # Errors
-    /// What is wrong with the name.
+    /// Fails if the name is unknown or malformed.
     pub(crate) fn apply(&mut self, name: &[u8], allow: bool) -> Result<(), RuleError> {
         match name {
             [b'@', category @ ..] => self.set_category(category, allow)?,
             name if allow => self.add(name)?,
             name => self.set(command(name)?, false),
         }
-        self.keep_rule(name, allow);
+        self.record_rule(name, allow);
         Ok(())
     }
 
-    /// `get`, `config|get`, `select|0`
+    /// Allows a command (`get`), a subcommand (`config|get`) or a first argument (`select|0`).
     fn add(&mut self, name: &[u8]) -> Result<(), RuleError> {
         let Some(bar) = name.iter().rposition(|&byte| byte == b'|') else {
             self.set(command(name)?, true);
@@ -121,7 +120,7 @@ impl AllowedCommands {
         if spec.name.contains('|') {
             return Err(RuleError::FirstArgOfSubcommand);
         }
-        // A name with a space in it would be two rules when it is read back.
+        // A name that contains a space would be parsed as two rules when the ACL file is loaded.
         if first_arg.is_empty() || !is_name(first_arg) {
             return Err(RuleError::Syntax);
         }
@@ -148,19 +147,19 @@ impl AllowedCommands {
         Ok(())
     }
 
-    /// A command with all its subcommands.
+    /// Allows or denies a command together with all its subcommands.
     fn set(&mut self, spec: &Command<impl Sized>, allow: bool) {
         let number = spec.number();
         self.first_args.remove(&number);
         for number in number..=number + spec.subcommands.len() {
             self.whole.set(number, allow);
         }
-        // What was taken away and given back is whole again.
+        // Allowing a previously denied command can make the set complete again.
         self.all = self.whole == CommandSet::ALL;
     }
 
-    /// Keeps a rule about commands. Those that it makes meaningless go: the same one, and those about subcommands.
-    fn keep_rule(&mut self, name: &[u8], allow: bool) {
+    /// Records a rule, and removes earlier rules for the same name or its subcommands.
+    fn record_rule(&mut self, name: &[u8], allow: bool) {
         let name = name.to_ascii_lowercase();
         self.rules
             .retain(|rule| match rule.name.strip_prefix(name.as_slice()) {
@@ -170,33 +169,33 @@ impl AllowedCommands {
         self.rules.push(CommandRule { allow, name });
     }
 
-    /// `-@all +get`: the rules about commands.
     pub(crate) fn describe(&self, policy: Policy) -> Vec<u8> {
         let mut out = if self.starts_with_all {
             b"+@all".to_vec()
         } else {
             b"-@all".to_vec()
         };
-        for rule in self.told_rules(policy) {
+        for rule in self.displayed_rules(policy) {
             out.push(b' ');
             out.extend(rule.text());
         }
         out
     }
 
-    /// The rules that are shown. 7.0 works them out from what they did, so those that did nothing are left out.
-    fn told_rules(&self, policy: Policy) -> Vec<&CommandRule> {
+    /// Returns the rules to display. Redis 7.0 derives them from the resulting command set, so in
+    /// 7.0 mode rules without effect are omitted.
+    fn displayed_rules(&self, policy: Policy) -> Vec<&CommandRule> {
         if !policy.as_7_0 {
             return self.rules.iter().collect();
         }
         let mut replay = Self::new(self.starts_with_all);
-        let did_something = |rule: &&CommandRule| {
+        let has_effect = |rule: &&CommandRule| {
             let before = (replay.whole, replay.first_args.clone());
             let applied = replay.apply(&rule.name, rule.allow);
             debug_assert!(applied.is_ok());
             before != (replay.whole, replay.first_args.clone())
         };
-        self.rules.iter().filter(did_something).collect()
+        self.rules.iter().filter(has_effect).collect()
     }
 }
 
@@ -208,7 +207,7 @@ fn command(name: &[u8]) -> Result<&'static Command, RuleError> {
 mod tests {
     use super::*;
     #[test]
-    fn a_container_takes_its_subcommands_along() {
+    fn allowing_container_allows_its_subcommands() {
         let mut allowed = AllowedCommands::new(false);
         let config = TABLE.lookup(b"config").expect("a command");
         let set = TABLE
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_replaces_what_it_makes_meaningless() {
+    fn new_rule_removes_superseded_rules() {
         let mut allowed = AllowedCommands::new(false);
         for (name, allow) in [
             ("config|get", true),
@@ -236,7 +235,7 @@ mod tests {
             ("@hash", true),
             ("@HASH", false),
         ] {
-            allowed.keep_rule(name.as_bytes(), allow);
+            allowed.record_rule(name.as_bytes(), allow);
         }
         let left: Vec<_> = allowed
             .rules

@@ -6,7 +6,7 @@ use shoal_resp::Args;
 use crate::{Databases, User};
 
 impl User {
-    /// Whether this user may make this request and read every key besides, where there is only one database.
+    /// Like [`User::may_read_all_keys_in`], for a server with a single database.
     #[deprecated(note = "say which database: `may_read_all_keys_in`")]
     #[must_use]
     pub fn may_read_all_keys(&self, spec: &Command<impl Sized>, args: Args<'_>) -> bool {

@@ -1,16 +1,16 @@
-//! The databases that a request is about.
+//! Database permission checks.
 
 use std::collections::BTreeSet;
 
 use shoal_commands::{AclCategories, Attributes, Command, KeyFlags, KeySpec};
 use shoal_resp::Args;
 
-/// The databases of a server, as the client of a request sees them.
+/// The selected database and the number of databases, as input to a permission check.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Databases {
-    /// The one that the client has selected.
+    /// The index of the database that the client has selected.
     pub selected: usize,
-    /// How many there are.
+    /// The number of databases on the server.
     pub count: usize,
 }
 
@@ -24,7 +24,8 @@ impl Default for Databases {
 }
 
 impl Databases {
-    /// The argument that names a database that is not allowed; 0 if it is the selected one, or if the command is about all.
+    /// Returns the index of the first argument that names a denied database. The index is 0 if the
+    /// selected database is denied, or if the command accesses all databases and one is denied.
     pub(crate) fn first_denied(
         self,
         spec: &Command<impl Sized>,
@@ -47,14 +48,15 @@ impl Databases {
         (!allows).then_some(0)
     }
 
-    /// The databases that the arguments name, and where. None if one of them does not exist: the command will say so.
+    /// Returns the (argument index, database) pairs of the request. The list is empty if any
+    /// database is invalid, because the command itself reports that error.
     fn named(
         self,
         spec: &Command<impl Sized>,
         attributes: Attributes,
         args: Args<'_>,
     ) -> Vec<(usize, usize)> {
-        let places = if attributes.contains(Attributes::DATABASE_ARGS) {
+        let indices = if attributes.contains(Attributes::DATABASE_ARGS) {
             (1..usize::from(spec.arity.unsigned_abs())).collect()
         } else if attributes.contains(Attributes::TARGET_DATABASE_ARG) {
             vec![2]
@@ -67,7 +69,7 @@ impl Databases {
         } else {
             return Vec::new();
         };
-        let named = places.into_iter().map(|index| {
+        let named = indices.into_iter().map(|index| {
             let text = core::str::from_utf8(args.get(index)?).ok()?;
             let db = text.parse().ok().filter(|db| *db < self.count)?;
             Some((index, db))
@@ -76,7 +78,7 @@ impl Databases {
     }
 }
 
-/// Whether a command does something to the selected database. Channels of shards are no keys.
+/// Returns whether a command accesses the selected database. Shard channels do not count as keys.
 fn touches_selected(spec: &Command<impl Sized>) -> bool {
     let about_keys = AclCategories::KEYSPACE | AclCategories::READ | AclCategories::WRITE;
     let has_keys = |rule: &KeySpec| !rule.flags.contains(KeyFlags::NOT_KEY);
@@ -90,9 +92,10 @@ mod tests {
     use super::*;
     use crate::{Denied, Policy, Reason, Users};
 
-    /// What Valkey 9.1.2 denies a client that has selected a database of 16: the argument, or 0 for the command.
+    /// Expected results are those of Valkey 9.1.2 with 16 databases: the reason and the index of
+    /// the denied argument, or 0 for the command itself.
     #[test]
-    fn databases_are_looked_at_before_anything_else() {
+    fn databases_are_checked_before_commands_and_keys() {
         use Reason::{Command, Database, Key};
         let mut users = Users::new(Policy::default());
         for (rules, selected, request, denied) in [
@@ -131,7 +134,7 @@ mod tests {
             ),
             ("+@all ~* resetdbs", 0, "GET k", Some((Database, 0))),
             ("+@all -select ~* db=0", 0, "SELECT 1", Some((Database, 1))),
-            // Of several selectors, other reasons count more.
+            // With several selectors, any other reason outranks a denied database.
             ("+get ~* db=0 (+set db=1)", 0, "SET a b", Some((Command, 0))),
             ("+get ~* db=0 (+set db=1)", 1, "SET a b", Some((Key, 1))),
             ("+get ~* db=0 (+set db=1)", 1, "GET a", Some((Command, 0))),
@@ -163,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_about_databases_are_shown_as_valkey_shows_them() {
+    fn database_rule_descriptions_match_valkey() {
         let mut users = Users::new(Policy::default());
         for (rule, shown) in [
             ("+get", "-@all +get"),

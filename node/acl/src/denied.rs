@@ -1,27 +1,27 @@
-//! What was denied, in the words of the reference server: these differ from place to place and from version to version.
+//! Permission errors. The messages match Redis, where they vary by context and version.
 
 use shoal_commands::Command;
 
 use crate::parse::lossy;
 use crate::user::{Policy, User};
 
-/// Why something was denied.
+/// The cause of a denial.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Reason {
-    /// A database.
+    /// The user may not access a database.
     Database,
-    /// The command.
+    /// The user may not run the command.
     Command,
-    /// A key.
+    /// The user may not access a key.
     Key,
-    /// The password.
+    /// Authentication failed.
     Auth,
-    /// A channel.
+    /// The user may not access a Pub/Sub channel.
     Channel,
 }
 
 impl Reason {
-    /// As `ACL LOG` shows it.
+    /// Returns the name used in `ACL LOG`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -34,17 +34,17 @@ impl Reason {
     }
 }
 
-/// What was denied of a request. Of several reasons the one that counts most, so that they can be compared.
+/// A denied request. If several selectors deny a request, the greatest value is reported.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Denied {
-    /// Why.
+    /// The cause of the denial.
     pub reason: Reason,
-    /// The argument that it is about; 0 for the command itself, and for the database that the client has selected.
+    /// The index of the denied argument, or 0 for the command itself or the selected database.
     pub index: usize,
 }
 
 impl Denied {
-    /// The answer to a client, its code included.
+    /// Returns the error reply for the client, including the `NOPERM` prefix.
     #[must_use]
     pub fn reply(&self, user: &User, spec: &Command<impl Sized>, policy: Policy) -> String {
         if !policy.as_7_0 || self.reason == Reason::Database {
@@ -63,7 +63,7 @@ impl Denied {
         }
     }
 
-    /// What a command of a transaction is answered that was allowed when it was queued.
+    /// Returns the error reply for a command that was allowed when queued but is denied at `EXEC`.
     #[must_use]
     pub const fn reply_in_transaction(&self) -> &'static str {
         match self.reason {
@@ -89,7 +89,7 @@ impl Denied {
         }
     }
 
-    /// What a script gets instead of an answer.
+    /// Returns the error message for a command called from a script.
     #[must_use]
     pub fn text_in_script(
         &self,
@@ -112,7 +112,7 @@ impl Denied {
         format!("The user executing the script {why}")
     }
 
-    /// What `ACL DRYRUN` answers; `object` is the argument that it is about.
+    /// Returns the reply to `ACL DRYRUN`. `object` is the denied argument.
     #[must_use]
     pub fn text_of_dry_run(
         &self,
@@ -129,7 +129,7 @@ impl Denied {
         }
     }
 
-    /// As 7.2 puts it, with the object's name if that may be said.
+    /// Returns the Redis 7.2 message, which names the denied argument only if `object` is given.
     fn text(&self, user: &User, spec: &Command<impl Sized>, object: Option<&[u8]>) -> String {
         let name = lossy(user.name());
         let kind = match self.reason {

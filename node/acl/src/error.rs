@@ -1,62 +1,62 @@
-//! Why rules are refused. The texts are those of the reference server; clients and tests look for them.
+//! Errors in ACL rules. The messages match Redis, because clients and tests depend on them.
 
-/// What is wrong with a rule.
+/// An error in a single ACL rule.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RuleError {
-    /// There is no command or category of this name.
+    /// The command or category does not exist.
     #[error("Unknown command or category name in ACL")]
     Unknown,
-    /// Not a rule at all, or a pattern with spaces in it.
+    /// The rule is malformed, or its pattern contains spaces.
     #[error("Syntax error")]
     Syntax,
-    /// A pattern of keys for a user who may use all of them.
+    /// A key pattern was added although all keys are already allowed.
     #[error(
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any effect. \
          Try 'resetkeys' to start with an empty list of patterns"
     )]
     AllKeysAlready,
-    /// A pattern of channels for a user who may use all of them.
+    /// A channel pattern was added although all channels are already allowed.
     #[error(
         "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not have any effect. \
          Try 'resetchannels' to start with an empty list of channels"
     )]
     AllChannelsAlready,
-    /// A password to be removed that is not there.
+    /// The user does not have the password that the rule removes.
     #[error("The password you are trying to remove from the user does not exist")]
     NoSuchPassword,
-    /// A number that no database can have.
+    /// The database index is out of range.
     #[error("The provided database ID is out of range")]
     NoSuchDatabase,
-    /// Not a SHA-256 in hexadecimal digits.
+    /// The hash is not a SHA-256 digest in lowercase hexadecimal.
     #[error(
         "The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters"
     )]
     BadHash,
-    /// Two lines of a file for one user.
+    /// A file defines the same user twice.
     #[error("Duplicate user found. A user can only be defined once in config files")]
     DuplicateUser,
-    /// `+config|get|x`
+    /// The rule allows a first argument of a subcommand, as in `+config|get|x`.
     #[error("Allowing first-arg of a subcommand is not supported")]
     FirstArgOfSubcommand,
 }
 
-/// Why `ACL SETUSER` changes nothing.
+/// An error from `ACL SETUSER`. The user is left unchanged.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SetUserError {
-    /// One of the rules is wrong.
+    /// A rule is invalid.
     #[error("Error in ACL SETUSER modifier '{rule}': {error}")]
     Rule {
-        /// The rule.
+        /// The text of the invalid rule.
         rule: String,
-        /// What is wrong with it.
+        /// The reason that the rule is invalid.
         error: RuleError,
     },
-    /// A selector without an end.
+    /// A selector has no closing parenthesis.
     #[error("Unmatched parenthesis in acl selector starting at '{start}'.")]
     Unmatched {
-        /// The word that begins it.
+        /// The argument that opens the selector.
         start: String,
     },
 }

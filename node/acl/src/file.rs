@@ -1,7 +1,7 @@
-//! Users from a file: `aclfile`, or `user` lines of the configuration.
+//! Loading and saving users: the `aclfile` and the `user` lines of the configuration.
 //!
-//! A file with a single error is refused as a whole, and all its errors are told in one line: an operator who mends it
-//! wants to see them together, and half of the users may be worse than none.
+//! Any error rejects the whole file, because a partial set of users can be worse than none. All
+//! errors are reported in one message, so that the operator can fix them together.
 
 use std::collections::BTreeMap;
 
@@ -10,37 +10,37 @@ use crate::parse::{is_name, lossy, merge};
 use crate::user::{Policy, User};
 use crate::users::Users;
 
-/// What is wrong with lines so far.
-struct Complaints<'a> {
+struct LoadErrors<'a> {
     path: &'a str,
     text: String,
 }
 
-impl Complaints<'_> {
-    fn add(&mut self, line: usize, what: &str) {
+impl LoadErrors<'_> {
+    fn add(&mut self, line: usize, message: &str) {
         let path = self.path;
-        self.text.push_str(&format!("{path}:{line}{what}"));
+        self.text.push_str(&format!("{path}:{line}{message}"));
     }
 }
 
 impl Users {
-    /// The text of an ACL file, `path` being its name for errors. The users in it replace all others; a file without
-    /// `default` has the one that may do everything.
+    /// Replaces all users with those in the ACL file `text`. `path` is used in error messages.
+    ///
+    /// If the file does not define `default`, that user is unrestricted.
     ///
     /// # Errors
-    /// All errors in one line, in the words of the reference server. Nothing has changed.
+    /// Returns all errors in one line, worded as in Redis, and leaves the users unchanged.
     pub fn load(&mut self, text: &[u8], path: &str) -> Result<(), String> {
         let mut loaded = BTreeMap::new();
-        let mut complaints = Complaints {
+        let mut errors = LoadErrors {
             path,
             text: String::new(),
         };
         for (index, line) in text.split(|&byte| byte == b'\n').enumerate() {
-            read_line(line, index + 1, self.policy, &mut loaded, &mut complaints);
+            read_line(line, index + 1, self.policy, &mut loaded, &mut errors);
         }
-        if !complaints.text.is_empty() {
+        if !errors.text.is_empty() {
             let end = "WARNING: ACL errors detected, no change to the previously active ACL rules was performed";
-            return Err(complaints.text + end);
+            return Err(errors.text + end);
         }
         *self = Self::new(self.policy);
         for user in loaded.into_values() {
@@ -49,7 +49,7 @@ impl Users {
         Ok(())
     }
 
-    /// The text of an ACL file with all users.
+    /// Serializes all users in the ACL file format.
     #[must_use]
     pub fn save(&self) -> Vec<u8> {
         let mut text = Vec::new();
@@ -60,12 +60,13 @@ impl Users {
         text
     }
 
-    /// `user` lines of the configuration, each without that word. Returns what the log should say.
+    /// Adds the users from the `user` lines of the configuration, each given without the `user`
+    /// keyword. Returns warnings to log.
     ///
     /// # Errors
-    /// What the log should say before the server ends.
+    /// Returns a message to log before the server exits.
     pub fn configure(&mut self, lines: &[Vec<Vec<u8>>]) -> Result<Vec<String>, String> {
-        let mut remarks = Vec::new();
+        let mut warnings = Vec::new();
         for line in lines {
             let Some((name, words)) = line.split_first() else {
                 continue;
@@ -75,7 +76,7 @@ impl Users {
             }
             let user = self.configured(name, words)?;
             if user.flags().contains(crate::UserFlags::OFF) {
-                remarks.push(format!(
+                warnings.push(format!(
                     "The user '{}' is disabled (there is no 'on' modifier in the user description). Make sure this \
                      is not a configuration error.",
                     lossy(name)
@@ -83,14 +84,14 @@ impl Users {
             }
             self.put(user);
         }
-        Ok(remarks)
+        Ok(warnings)
     }
 
     fn configured(&self, name: &[u8], words: &[Vec<u8>]) -> Result<User, String> {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let mut user = User::new(name, self.policy);
         if name == b"default" {
-            // That one is not new: it is as after a `reset`.
+            // `default` already exists, so it starts from the `reset` state, not as a new user.
             user.apply(b"reset", self.policy)
                 .map_err(|error| error.to_string())?;
         }
@@ -110,7 +111,7 @@ fn read_line(
     number: usize,
     policy: Policy,
     loaded: &mut BTreeMap<Vec<u8>, User>,
-    complaints: &mut Complaints<'_>,
+    errors: &mut LoadErrors<'_>,
 ) {
     let line = line.trim_ascii();
     if matches!(line.first(), None | Some(b'#')) {
@@ -119,53 +120,54 @@ fn read_line(
     let mut words = line.split(|&byte| byte == b' ');
     let (first, name) = (words.next().unwrap_or_default(), words.next());
     let Some(name) = name.filter(|_| first == b"user") else {
-        complaints.add(
+        errors.add(
             number,
             " should start with user keyword followed by the username. ",
         );
         return;
     };
     if !is_name(name) {
-        complaints.text.push('\'');
-        let what = format!(": username '{}' contains invalid characters. ", lossy(name));
-        complaints.add(number, &what);
+        errors.text.push('\'');
+        let message = format!(": username '{}' contains invalid characters. ", lossy(name));
+        errors.add(number, &message);
         return;
     }
     if loaded.contains_key(name) {
         let name = lossy(name);
         let text = format!("WARNING: Duplicate user '{name}' found on line {number}. ");
-        complaints.text.push_str(&text);
+        errors.text.push_str(&text);
         return;
     }
     let words: Vec<&[u8]> = words.collect();
     let mut user = User::new(name, policy);
     match merge(&words) {
-        Ok(rules) => apply_all(&mut user, &rules, number, policy, complaints),
-        Err(_) => complaints.add(number, ": Unmatched parenthesis in selector definition."),
+        Ok(rules) => apply_all(&mut user, &rules, number, policy, errors),
+        Err(_) => errors.add(number, ": Unmatched parenthesis in selector definition."),
     }
     loaded.insert(name.to_vec(), user);
 }
 
-/// Every unknown command is named; of other errors only the first, because it may be the cause of the rest.
+/// Applies the rules of one line. Reports every unknown command, but only the first error of any
+/// other kind, because that error may cause the later ones.
 fn apply_all(
     user: &mut User,
     rules: &[Vec<u8>],
     line: usize,
     policy: Policy,
-    complaints: &mut Complaints<'_>,
+    errors: &mut LoadErrors<'_>,
 ) {
-    let mut complained = false;
+    let mut reported = false;
     for rule in rules {
         let rule = rule.trim_ascii();
         match user.apply(rule, policy) {
             Ok(()) => {}
             Err(error @ RuleError::Unknown) => {
-                let what = format!(": Error in applying operation '{}': {error}. ", lossy(rule));
-                complaints.add(line, &what);
+                let message = format!(": Error in applying operation '{}': {error}. ", lossy(rule));
+                errors.add(line, &message);
             }
-            Err(error) if !complained => {
-                complaints.add(line, &format!(": {error}. "));
-                complained = true;
+            Err(error) if !reported => {
+                errors.add(line, &format!(": {error}. "));
+                reported = true;
             }
             Err(_) => {}
         }
@@ -177,7 +179,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_saved_file_reads_back_as_the_same() {
+    fn saved_file_round_trips() {
         let mut users = Users::new(Policy::default());
         let rules: [&[u8]; 7] = [
             b"on",
@@ -208,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_told_together_and_change_nothing() {
+    fn failed_load_reports_all_errors_and_keeps_users() {
         let mut users = Users::new(Policy::default());
         let text =
             b"user alice on +nothing nonsense (\nbob\nuser bob on\nuser bob off\n\nuser a\tb on\n";
@@ -230,15 +232,15 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_the_configuration_make_users() {
+    fn config_lines_create_users() {
         let mut users = Users::new(Policy::default());
         let words = |line: &str| {
             line.split(' ')
                 .map(|word| word.as_bytes().to_vec())
                 .collect()
         };
-        let remarks = users.configure(&[words("alice on >x (+get ~a)"), words("default off")]);
-        assert_eq!(remarks.map(|remarks| remarks.len()), Ok(1));
+        let warnings = users.configure(&[words("alice on >x (+get ~a)"), words("default off")]);
+        assert_eq!(warnings.map(|warnings| warnings.len()), Ok(1));
         assert!(users.must_authenticate());
         assert!(users.authenticate(b"alice", b"x").is_some());
         let error = users.configure(&[words("bob +nothing")]).unwrap_err();

@@ -1,4 +1,4 @@
-//! `ACL LOG`: what was denied, newest first. What is denied again within a minute is counted, not listed again.
+//! The `ACL LOG`: recent denials, newest first. Repeats within a minute share one entry.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -7,24 +7,24 @@ use shoal_slots::UnixMillis;
 
 use crate::denied::Reason;
 
-/// Only so many of the newest entries are looked at for one like the new one.
-const LOOKED_AT: usize = 10;
-/// What is further apart is listed again.
-const GROUPED: Duration = Duration::from_secs(60);
+/// Number of recent entries that are searched for a match with a new denial.
+const GROUPING_SCAN_LEN: usize = 10;
+/// Maximum interval between two denials that share an entry.
+const GROUPING_WINDOW: Duration = Duration::from_secs(60);
 
-/// Where a command was denied.
+/// The context in which a command was denied.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Context {
-    /// A command as clients send it.
+    /// The client sent the command directly.
     Toplevel,
-    /// A command of a transaction.
+    /// The command was part of a transaction.
     Multi,
-    /// A command of a script.
+    /// A script called the command.
     Lua,
 }
 
 impl Context {
-    /// As `ACL LOG` shows it.
+    /// Returns the name used in `ACL LOG`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -35,31 +35,31 @@ impl Context {
     }
 }
 
-/// Something that was denied, once or several times.
+/// An `ACL LOG` entry: one denial, or a group of identical ones.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Entry {
-    /// How often.
+    /// The number of denials in this entry.
     pub count: u64,
-    /// Why.
+    /// The cause of the denial.
     pub reason: Reason,
-    /// Where.
+    /// The context in which the command was called.
     pub context: Context,
-    /// The command, key or channel.
+    /// The denied command, key or channel.
     pub object: Vec<u8>,
-    /// To whom.
+    /// The name of the user.
     pub user: Vec<u8>,
-    /// The client that tried it last, as `CLIENT LIST` shows it.
+    /// The client of the most recent denial, in the format of `CLIENT LIST`.
     pub client: String,
-    /// Never the same as that of another entry.
+    /// The unique ID of this entry.
     pub id: u64,
-    /// When it happened first.
+    /// The time of the first denial.
     pub created: UnixMillis,
-    /// When it happened last.
+    /// The time of the most recent denial.
     pub updated: UnixMillis,
 }
 
 impl Entry {
-    /// Something that was denied just now.
+    /// Creates an entry for a single denial at time `now`.
     #[must_use]
     pub fn new(
         reason: Reason,
@@ -82,17 +82,17 @@ impl Entry {
         }
     }
 
-    fn is_like(&self, other: &Self) -> bool {
+    fn groups_with(&self, other: &Self) -> bool {
         let apart = self.updated.0.abs_diff(other.updated.0);
         self.reason == other.reason
             && self.context == other.context
-            && u128::from(apart) <= GROUPED.as_millis()
+            && u128::from(apart) <= GROUPING_WINDOW.as_millis()
             && self.object == other.object
             && self.user == other.user
     }
 }
 
-/// The log.
+/// The list of recent denials that `ACL LOG` returns.
 #[derive(Clone, Debug, Default)]
 pub struct Log {
     entries: VecDeque<Entry>,
@@ -100,14 +100,14 @@ pub struct Log {
 }
 
 impl Log {
-    /// Adds an entry, or counts it with one like it. At most `len_max` are kept.
+    /// Adds an entry or merges it into a recent matching one. Keeps at most `len_max` entries.
     pub fn add(&mut self, entry: Entry, len_max: usize) {
-        let like = self
+        let matching = self
             .entries
             .iter()
-            .take(LOOKED_AT)
-            .position(|known| known.is_like(&entry));
-        let entry = match like.and_then(|index| self.entries.remove(index)) {
+            .take(GROUPING_SCAN_LEN)
+            .position(|known| known.groups_with(&entry));
+        let entry = match matching.and_then(|index| self.entries.remove(index)) {
             Some(known) => Entry {
                 count: known.count + 1,
                 id: known.id,
@@ -124,12 +124,12 @@ impl Log {
         self.entries.truncate(len_max);
     }
 
-    /// Forgets everything; numbers go on.
+    /// Removes all entries. Entry IDs continue from their previous value.
     pub fn reset(&mut self) {
         self.entries.clear();
     }
 
-    /// Newest first.
+    /// Returns the entries, newest first.
     pub fn entries(&self) -> impl ExactSizeIterator<Item = &Entry> {
         self.entries.iter()
     }
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_happens_again_is_counted_and_comes_first() {
+    fn repeated_denial_is_counted_and_moves_to_front() {
         let mut log = Log::default();
         for (object, at) in [("a", 0), ("b", 10), ("a", 60_000)] {
             log.add(entry(object, at), 128);
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_and_numbers_go_on() {
+    fn full_log_drops_oldest_and_never_reuses_ids() {
         let mut log = Log::default();
         for n in 0..20 {
             log.add(entry(&n.to_string(), 0), 3);

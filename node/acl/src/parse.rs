@@ -1,17 +1,18 @@
-//! From words to rules: a selector may be spread over several arguments.
+//! Validation of names, and grouping of arguments into rules.
 
-/// Whether this can be the name of a user, or a pattern: no spaces, no zero bytes, so that files stay readable.
+/// Returns whether `text` is a valid user name or pattern. Whitespace and NUL bytes are invalid,
+/// because they would make an ACL file unparsable.
 #[must_use]
 pub fn is_name(text: &[u8]) -> bool {
-    // As C's isspace sees it, which knows the vertical tab.
-    let odd = |byte: &u8| matches!(byte, 0 | b' ' | b'\t'..=b'\r');
-    !text.iter().any(odd)
+    // Unlike `is_ascii_whitespace`, C's `isspace` includes the vertical tab.
+    let forbidden = |byte: &u8| matches!(byte, 0 | b' ' | b'\t'..=b'\r');
+    !text.iter().any(forbidden)
 }
 
-/// Puts selectors together whose words came one by one: `(+get`, `~a)` is one rule.
+/// Joins selectors that span several arguments: `(+get` and `~a)` become one rule.
 ///
 /// # Errors
-/// The index of the word that begins a selector without an end.
+/// Returns the index of the argument that opens an unclosed selector.
 pub(crate) fn merge(words: &[&[u8]]) -> Result<Vec<Vec<u8>>, usize> {
     let mut rules: Vec<Vec<u8>> = Vec::with_capacity(words.len());
     let mut open: Option<(usize, Vec<u8>)> = None;
@@ -35,7 +36,6 @@ pub(crate) fn merge(words: &[&[u8]]) -> Result<Vec<Vec<u8>>, usize> {
     }
 }
 
-/// Bytes of a client for an error text.
 pub(crate) fn lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_selector_may_come_in_several_words() {
+    fn selector_may_span_several_arguments() {
         let words: [&[u8]; 5] = [b"on", b"(+get", b"~a", b"+set)", b"off"];
         let rules = merge(&words).expect("closed");
         assert_eq!(rules, [&b"on"[..], b"(+get ~a +set)", b"off"]);

@@ -1,15 +1,15 @@
-//! Passwords: only their SHA-256 is kept, as the hexadecimal digits that `ACL LIST` shows.
+//! Password hashes. Only the SHA-256 is stored, in the hexadecimal form that `ACL LIST` shows.
 
 use sha2::{Digest, Sha256};
 
-/// The SHA-256 of a password in small hexadecimal digits.
+/// The SHA-256 digest of a password, in lowercase hexadecimal.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct PasswordHash([u8; Self::LEN]);
 
 impl PasswordHash {
     const LEN: usize = 64;
 
-    /// Of a password as it is typed.
+    /// Hashes a cleartext password.
     #[must_use]
     pub fn of(password: &[u8]) -> Self {
         let mut digits = [0; Self::LEN];
@@ -17,21 +17,21 @@ impl PasswordHash {
         Self(digits)
     }
 
-    /// A hash as a rule gives it: exactly 64 small hexadecimal digits.
+    /// Parses a hash. Returns `None` unless `digits` is exactly 64 lowercase hexadecimal digits.
     #[must_use]
     pub fn from_digits(digits: &[u8]) -> Option<Self> {
         let digits: [u8; Self::LEN] = digits.try_into().ok()?;
-        let sound = |digit: &u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
-        digits.iter().all(sound).then_some(Self(digits))
+        let is_hex = |digit: &u8| matches!(digit, b'0'..=b'9' | b'a'..=b'f');
+        digits.iter().all(is_hex).then_some(Self(digits))
     }
 
-    /// The digits.
+    /// Returns the hexadecimal digits.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
-    /// Whether two hashes are the same; takes as long wherever they differ.
+    /// Compares two hashes in constant time.
     #[must_use]
     pub fn matches(&self, other: &Self) -> bool {
         let differences = self
@@ -43,12 +43,12 @@ impl PasswordHash {
     }
 }
 
-/// Writes bytes as small hexadecimal digits, as many as there is room for.
+/// Encodes `bytes` as lowercase hexadecimal, stopping when `digits` is full.
 pub(crate) fn hex(bytes: &[u8], digits: &mut [u8]) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     for (pair, byte) in digits.chunks_mut(2).zip(bytes) {
-        for (place, nibble) in pair.iter_mut().zip([byte >> 4, byte & 15]) {
-            *place = DIGITS[usize::from(nibble)];
+        for (digit, nibble) in pair.iter_mut().zip([byte >> 4, byte & 15]) {
+            *digit = DIGITS[usize::from(nibble)];
         }
     }
 }
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_known_hash() {
+    fn hash_matches_known_digest() {
         let digits = b"2bd806c97f0e00af1a1fc3328fa763a9269723c8db8fac4f93af71db186d6e90";
         assert_eq!(PasswordHash::of(b"alice").as_bytes(), digits);
         let same = PasswordHash::from_digits(digits).expect("a hash");
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn only_64_small_digits_are_a_hash() {
+    fn hash_requires_64_lowercase_hex_digits() {
         for bad in [&[b'a'; 63][..], &[b'a'; 65], &[b'A'; 64], &[b'g'; 64], b""] {
             assert!(PasswordHash::from_digits(bad).is_none());
         }

@@ -1,5 +1,5 @@
-//! A selector: a set of commands with the databases, keys and channels that they may be used on. A user has one of its own and
-//! may have more of them; a request is allowed if one of them allows all of it.
+//! ACL selectors. A user has a root selector and may have additional ones. A request is allowed if
+//! any single selector allows all of it.
 
 use std::collections::BTreeSet;
 
@@ -15,35 +15,34 @@ use crate::parse::is_name;
 use crate::user::Policy;
 
 bitflags! {
-    /// What a selector allows without a list.
+    /// The resources that a selector allows without restriction.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-    struct Everything: u8 {
+    struct AllowAll: u8 {
         const KEYS = 1;
         const CHANNELS = 1 << 1;
         const DATABASES = 1 << 2;
     }
 
-    /// What may be done to the keys of a pattern.
+    /// The kinds of access that a key pattern grants.
     #[derive(Clone, Copy, Debug, Eq, PartialEq)]
     pub struct Permissions: u8 {
-        /// Reading what they hold.
+        /// Permission to read values.
         const READ = 1;
-        /// Changing what they hold.
+        /// Permission to modify values.
         const WRITE = 1 << 1;
     }
 }
 
-/// Keys that may be used.
+/// A key pattern and the access that it grants.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct KeyPattern {
-    /// Which.
+    /// The glob pattern.
     pub pattern: Vec<u8>,
-    /// For what.
+    /// The access granted to matching keys.
     pub allowed: Permissions,
 }
 
 impl KeyPattern {
-    /// `~pattern`, `%R~pattern`, `%W~pattern`
     fn describe(&self, out: &mut Vec<u8>) {
         let sigil = match (
             self.allowed.contains(Permissions::READ),
@@ -51,7 +50,7 @@ impl KeyPattern {
         ) {
             (true, false) => &b"%R~"[..],
             (false, true) => b"%W~",
-            // Without a list, that would be every key there is: `allkeys`.
+            // `~*` would be parsed as `allkeys`, not as an entry in the pattern list.
             _ if self.pattern == b"*" => b"%RW~",
             _ => b"~",
         };
@@ -60,10 +59,10 @@ impl KeyPattern {
     }
 }
 
-/// Commands, and the databases, keys and channels that they may be used on.
+/// A set of allowed commands, with the databases, keys and channels that they may access.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Selector {
-    everything: Everything,
+    allow_all: AllowAll,
     commands: AllowedCommands,
     keys: Vec<KeyPattern>,
     channels: Vec<Vec<u8>>,
@@ -71,12 +70,13 @@ pub struct Selector {
 }
 
 impl Selector {
-    /// Allows nothing, unless channels are open to every user. Rules of old know no databases: all of them are allowed.
+    /// Creates a selector that allows no commands or keys, and all channels if `open_channels` is
+    /// set. All databases are allowed, for compatibility with rules that predate `db=`.
     pub(crate) fn new(open_channels: bool) -> Self {
-        let mut everything = Everything::DATABASES;
-        everything.set(Everything::CHANNELS, open_channels);
+        let mut allow_all = AllowAll::DATABASES;
+        allow_all.set(AllowAll::CHANNELS, open_channels);
         Self {
-            everything,
+            allow_all,
             commands: AllowedCommands::new(false),
             keys: Vec::new(),
             channels: Vec::new(),
@@ -84,41 +84,40 @@ impl Selector {
         }
     }
 
-    /// The patterns of keys; of no meaning if all keys are allowed.
+    /// Returns the key patterns, which are irrelevant if all keys are allowed.
     #[must_use]
     pub fn keys(&self) -> &[KeyPattern] {
         &self.keys
     }
 
-    /// The patterns of channels; of no meaning if all channels are allowed.
+    /// Returns the channel patterns, which are irrelevant if all channels are allowed.
     #[must_use]
     pub fn channels(&self) -> &[Vec<u8>] {
         &self.channels
     }
 
-    /// Whether every channel is allowed.
+    /// Returns whether every channel is allowed.
     #[must_use]
     pub const fn allows_all_channels(&self) -> bool {
-        self.everything.contains(Everything::CHANNELS)
+        self.allow_all.contains(AllowAll::CHANNELS)
     }
 
-    /// Whether every database is allowed.
+    /// Returns whether every database is allowed.
     #[must_use]
     pub const fn allows_all_databases(&self) -> bool {
-        self.everything.contains(Everything::DATABASES)
+        self.allow_all.contains(AllowAll::DATABASES)
     }
 
-    /// Whether everything is allowed.
     pub(crate) const fn is_unrestricted(&self) -> bool {
-        self.commands.are_all() && self.everything.is_all()
+        self.commands.are_all() && self.allow_all.is_all()
     }
 
-    /// What stands between parentheses.
+    /// Parses the rules between the parentheses of a selector.
     pub(crate) fn parse(rules: &[u8], policy: Policy) -> Result<Self, RuleError> {
         let mut selector = Self::new(policy.open_channels);
         let rules = rules.split(|byte| matches!(byte, b' ' | b'\t'..=b'\r'));
         for rule in rules.filter(|rule| !rule.is_empty()) {
-            // Read back from a file, the selector would end here.
+            // In a saved ACL file, this parenthesis would close the selector early.
             if rule.ends_with(b")") {
                 return Err(RuleError::Syntax);
             }
@@ -127,15 +126,14 @@ impl Selector {
         Ok(selector)
     }
 
-    /// Applies a rule about commands, databases, keys or channels.
     pub(crate) fn apply(&mut self, rule: &[u8]) -> Result<(), RuleError> {
         match rule.to_ascii_lowercase().as_slice() {
-            b"allkeys" | b"~*" => self.set_everything(Everything::KEYS, true),
-            b"resetkeys" => self.set_everything(Everything::KEYS, false),
-            b"allchannels" | b"&*" => self.set_everything(Everything::CHANNELS, true),
-            b"resetchannels" => self.set_everything(Everything::CHANNELS, false),
-            b"alldbs" => self.set_everything(Everything::DATABASES, true),
-            b"resetdbs" => self.set_everything(Everything::DATABASES, false),
+            b"allkeys" | b"~*" => self.set_allow_all(AllowAll::KEYS, true),
+            b"resetkeys" => self.set_allow_all(AllowAll::KEYS, false),
+            b"allchannels" | b"&*" => self.set_allow_all(AllowAll::CHANNELS, true),
+            b"resetchannels" => self.set_allow_all(AllowAll::CHANNELS, false),
+            b"alldbs" => self.set_allow_all(AllowAll::DATABASES, true),
+            b"resetdbs" => self.set_allow_all(AllowAll::DATABASES, false),
             b"allcommands" | b"+@all" => self.commands = AllowedCommands::new(true),
             b"nocommands" | b"-@all" => self.commands = AllowedCommands::new(false),
             _ => return self.apply_item(rule),
@@ -158,28 +156,28 @@ impl Selector {
         }
     }
 
-    fn set_everything(&mut self, what: Everything, on: bool) {
-        self.everything.set(what, on);
-        if what.contains(Everything::KEYS) {
+    fn set_allow_all(&mut self, resource: AllowAll, on: bool) {
+        self.allow_all.set(resource, on);
+        if resource.contains(AllowAll::KEYS) {
             self.keys.clear();
-        } else if what.contains(Everything::CHANNELS) {
+        } else if resource.contains(AllowAll::CHANNELS) {
             self.channels.clear();
         } else {
             self.databases.clear();
         }
     }
 
-    /// `db=0,2`: these, and no longer those that were named before.
+    /// Replaces the allowed databases with the list from a rule such as `db=0,2`.
     fn set_databases(&mut self, numbers: &[u8]) -> Result<(), RuleError> {
         let numbers = numbers.split(|byte| *byte == b',');
         let databases: Result<BTreeSet<usize>, RuleError> = numbers.map(database).collect();
         self.databases = databases?;
-        self.everything.remove(Everything::DATABASES);
+        self.allow_all.remove(AllowAll::DATABASES);
         Ok(())
     }
 
     fn add_keys(&mut self, pattern: &[u8], allowed: Permissions) -> Result<(), RuleError> {
-        if self.everything.contains(Everything::KEYS) {
+        if self.allow_all.contains(AllowAll::KEYS) {
             return Err(RuleError::AllKeysAlready);
         }
         if !is_name(pattern) {
@@ -208,10 +206,11 @@ impl Selector {
         Ok(())
     }
 
-    /// Whether it allows a request; `number` is that of its command.
+    /// Checks a request against this selector. `number` is the command's index in the table.
     ///
     /// # Errors
-    /// What it does not allow. Databases come first, as in Valkey 9, and of several refusals this one counts least.
+    /// Returns the first denial. As in Valkey 9, databases are checked first, and a denied database
+    /// ranks lowest among the results of several selectors.
     pub(crate) fn check(
         &self,
         databases: Databases,
@@ -234,10 +233,10 @@ impl Selector {
                 index: 0,
             });
         }
-        if !self.everything.contains(Everything::KEYS) && !spec.key_specs.is_empty() {
+        if !self.allow_all.contains(AllowAll::KEYS) && !spec.key_specs.is_empty() {
             self.check_keys(spec, args)?;
         }
-        if !self.everything.contains(Everything::CHANNELS) {
+        if !self.allow_all.contains(AllowAll::CHANNELS) {
             self.check_channels(attributes, args)?;
         }
         Ok(())
@@ -262,11 +261,10 @@ impl Selector {
             .any(|known| known.allowed.contains(needed) && glob_matches(&known.pattern, key))
     }
 
-    /// Whether every key may be read.
     pub(crate) fn reads_all_keys(&self) -> bool {
-        let all_of_them =
+        let reads_all =
             |known: &KeyPattern| known.allowed.contains(Permissions::READ) && known.pattern == b"*";
-        self.everything.contains(Everything::KEYS) || self.keys.iter().any(all_of_them)
+        self.allow_all.contains(AllowAll::KEYS) || self.keys.iter().any(reads_all)
     }
 
     fn check_channels(&self, attributes: Attributes, args: Args<'_>) -> Result<(), Denied> {
@@ -276,7 +274,7 @@ impl Selector {
         } else if is_pattern || attributes.contains(Attributes::SUBSCRIBES_CHANNELS) {
             args.len().saturating_sub(1)
         } else {
-            // Unsubscribing is always allowed.
+            // The command needs no channel permission. Unsubscribing is always allowed.
             return Ok(());
         };
         for index in 1..=last {
@@ -291,25 +289,29 @@ impl Selector {
         Ok(())
     }
 
-    /// A pattern is allowed only word by word: it cannot be known which channels it will meet.
+    /// Returns whether a channel is allowed. A subscription pattern must equal an allowed pattern
+    /// exactly, because the channels that it will match are unknown.
     pub(crate) fn allows_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
-        let fits = |known: &Vec<u8>| match is_pattern {
-            true => known == channel,
-            false => glob_matches(known, channel),
+        let fits = |known: &Vec<u8>| {
+            if is_pattern {
+                known == channel
+            } else {
+                glob_matches(known, channel)
+            }
         };
         self.allows_all_channels() || self.channels.iter().any(fits)
     }
 
-    /// `-@all +get`: the rules about commands.
+    /// Formats the command rules, as in `-@all +get`.
     #[must_use]
     pub fn describe_commands(&self, policy: Policy) -> Vec<u8> {
         self.commands.describe(policy)
     }
 
-    /// `~* %R~b`: the patterns of keys.
+    /// Formats the key patterns, as in `~* %R~b`.
     #[must_use]
     pub fn describe_keys(&self) -> Vec<u8> {
-        if self.everything.contains(Everything::KEYS) {
+        if self.allow_all.contains(AllowAll::KEYS) {
             return b"~*".to_vec();
         }
         let mut out = Vec::new();
@@ -322,7 +324,7 @@ impl Selector {
         out
     }
 
-    /// `&a &b`: the patterns of channels.
+    /// Formats the channel patterns, as in `&a &b`.
     #[must_use]
     pub fn describe_channels(&self) -> Vec<u8> {
         if self.allows_all_channels() {
@@ -336,20 +338,21 @@ impl Selector {
         out
     }
 
-    /// `db=0,2`: the databases; nothing if there are none.
+    /// Formats the allowed databases, as in `db=0,2`. The result is empty if none is allowed.
     #[must_use]
     pub fn describe_databases(&self) -> Vec<u8> {
         if self.allows_all_databases() {
             return b"alldbs".to_vec();
         }
         let numbers: Vec<String> = self.databases.iter().map(usize::to_string).collect();
-        match numbers.is_empty() {
-            true => Vec::new(),
-            false => format!("db={}", numbers.join(",")).into_bytes(),
+        if numbers.is_empty() {
+            Vec::new()
+        } else {
+            format!("db={}", numbers.join(",")).into_bytes()
         }
     }
 
-    /// All of it, as it can be read back.
+    /// Appends all rules to `out`, in a form that parses back to the same selector.
     pub(crate) fn describe(&self, policy: Policy, out: &mut Vec<u8>) {
         let keys = self.describe_keys();
         if !keys.is_empty() {
@@ -364,11 +367,12 @@ impl Selector {
             out.extend_from_slice(&channels);
             out.push(b' ');
         }
-        // Rules of all databases look as they always did: older servers read them, too.
+        // Omit the default `alldbs`, so that older servers can load the rules.
         if !self.allows_all_databases() {
-            match self.databases.is_empty() {
-                true => out.extend_from_slice(b"resetdbs"),
-                false => out.extend(self.describe_databases()),
+            if self.databases.is_empty() {
+                out.extend_from_slice(b"resetdbs");
+            } else {
+                out.extend(self.describe_databases());
             }
             out.push(b' ');
         }
@@ -376,7 +380,7 @@ impl Selector {
     }
 }
 
-/// The number of a database. Which ones there are is for each server to say.
+/// Parses a database index. It is not checked against this server's number of databases.
 fn database(text: &[u8]) -> Result<usize, RuleError> {
     let digits = text.strip_prefix(b"-").or(text.strip_prefix(b"+"));
     let digits = digits.unwrap_or(text);
@@ -389,7 +393,7 @@ fn database(text: &[u8]) -> Result<usize, RuleError> {
     number.ok_or(RuleError::NoSuchDatabase)
 }
 
-/// The permissions before a `~`, and the pattern behind it.
+/// Splits `RW~pattern` into the permissions and the pattern.
 fn permissions(rest: &[u8]) -> Result<(Permissions, &[u8]), RuleError> {
     let tilde = rest.iter().position(|&byte| byte == b'~');
     let (letters, pattern) = rest.split_at(tilde.ok_or(RuleError::Syntax)?);
@@ -411,7 +415,7 @@ fn permissions(rest: &[u8]) -> Result<(Permissions, &[u8]), RuleError> {
     Ok((allowed, &pattern[1..]))
 }
 
-/// What must be allowed for a key that this is done to.
+/// Returns the permissions required to access a key with the given flags.
 fn needed(flags: KeyFlags) -> Permissions {
     let changes = KeyFlags::INSERT | KeyFlags::DELETE | KeyFlags::UPDATE;
     let mut needed = Permissions::empty();

@@ -1,5 +1,7 @@
-//! Passwords for `ACL GENPASS`: the next one must not be guessed from any number of earlier ones. So they are not drawn from the
-//! generator that serves SRANDMEMBER, but are hashes of a secret and a counter.
+//! Password generation for `ACL GENPASS`.
+//!
+//! A password must be unpredictable from earlier ones, so each is the hash of a secret and a
+//! counter. The non-cryptographic RNG used by `SRANDMEMBER` would not be safe.
 
 use core::fmt;
 
@@ -7,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use crate::password::hex;
 
-/// A source of passwords.
+/// A generator of random passwords.
 #[derive(Clone)]
 pub struct Tokens {
     secret: [u8; 32],
@@ -16,7 +18,7 @@ pub struct Tokens {
 
 impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The secret does not belong into logs.
+        // Keep the secret out of logs.
         f.debug_struct("Tokens")
             .field("drawn", &self.drawn)
             .finish_non_exhaustive()
@@ -24,16 +26,16 @@ impl fmt::Debug for Tokens {
 }
 
 impl Tokens {
-    /// The most bits that a password is made of.
+    /// The maximum length of a password, in bits.
     pub const BITS_MAX: usize = 4096;
 
-    /// As good as its secret: that is to come from the system's generator.
+    /// Creates a generator. `secret` must come from the operating system's secure RNG.
     #[must_use]
     pub const fn new(secret: [u8; 32]) -> Self {
         Self { secret, drawn: 0 }
     }
 
-    /// A password of so many bits, rounded up to whole hexadecimal digits.
+    /// Generates a password of `bits` bits, rounded up to whole hexadecimal digits.
     pub fn draw(&mut self, bits: usize) -> Vec<u8> {
         let len = bits.min(Self::BITS_MAX).div_ceil(4);
         let mut digits = vec![0; len];
@@ -53,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn as_long_as_wanted_and_never_the_same() {
+    fn passwords_have_requested_length_and_differ() {
         let mut tokens = Tokens::new([7; 32]);
         for (bits, len) in [(1, 1), (4, 1), (5, 2), (256, 64), (4096, 1024)] {
             let (one, other) = (tokens.draw(bits), tokens.draw(bits));

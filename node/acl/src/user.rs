@@ -1,4 +1,4 @@
-//! A user: passwords, whether they open anything, and selectors.
+//! An ACL user: flags, passwords and selectors.
 
 use bitflags::bitflags;
 
@@ -11,28 +11,28 @@ use crate::error::RuleError;
 use crate::password::PasswordHash;
 use crate::selector::Selector;
 
-/// What the configuration says about users.
+/// The configuration options that affect ACL users.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Policy {
-    /// `acl-pubsub-default allchannels`: who is new may use every channel.
+    /// Whether new users may access every channel (`acl-pubsub-default allchannels`).
     pub open_channels: bool,
-    /// Texts and descriptions as 7.0 gives them.
+    /// Whether error messages and rule descriptions follow Redis 7.0.
     pub as_7_0: bool,
 }
 
 bitflags! {
-    /// What is said of a user in one word each.
+    /// The flags of a user, as listed by `ACL GETUSER`.
     #[derive(Clone, Copy, Debug, Eq, PartialEq)]
     pub struct UserFlags: u8 {
-        /// May authenticate.
+        /// The user is enabled and can authenticate.
         const ON = 1;
-        /// May not.
+        /// The user is disabled and cannot authenticate.
         const OFF = 1 << 1;
-        /// Any password will do.
+        /// Any password is accepted.
         const NOPASS = 1 << 2;
-        /// What RESTORE gets from this user is believed.
+        /// `RESTORE` payloads from this user are trusted.
         const SKIP_SANITIZE = 1 << 3;
-        /// It is looked at.
+        /// `RESTORE` payloads from this user are validated.
         const SANITIZE = 1 << 4;
     }
 }
@@ -46,7 +46,7 @@ impl UserFlags {
         (Self::SANITIZE, "sanitize-payload"),
     ];
 
-    /// The words of the set flags, in the order in which they are shown.
+    /// Returns the names of the set flags, in the order of `ACL LIST`.
     pub fn names(self) -> impl Iterator<Item = &'static str> + Clone {
         let set = Self::NAMES
             .iter()
@@ -55,21 +55,21 @@ impl UserFlags {
     }
 }
 
-/// A user, with what they may do. Never changes: `Users::set` makes another one.
+/// An ACL user and its permissions. Immutable: `Users::set` replaces it with a modified copy.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct User {
     name: Vec<u8>,
     flags: UserFlags,
     passwords: Vec<PasswordHash>,
-    /// Its own rules.
+    /// The rules given outside parentheses.
     root: Selector,
-    /// Further ones.
+    /// The additional selectors, each given in parentheses.
     selectors: Vec<Selector>,
     unrestricted: bool,
 }
 
 impl User {
-    /// A new user, who may do nothing.
+    /// Creates a disabled user that may not run any command.
     #[must_use]
     pub fn new(name: &[u8], policy: Policy) -> Self {
         let mut flags = UserFlags::OFF;
@@ -84,7 +84,7 @@ impl User {
         }
     }
 
-    /// The user `default` of a server without a configuration: may do everything, without a password.
+    /// Creates the initial `default` user, which is unrestricted and needs no password.
     #[must_use]
     pub fn default_user(policy: Policy) -> Self {
         let mut user = Self::new(b"default", policy);
@@ -92,58 +92,57 @@ impl User {
             let applied = user.apply(rule, policy);
             debug_assert!(applied.is_ok());
         }
-        user.settle();
+        user.update_cache();
         user
     }
 
-    /// The name.
+    /// Returns the user's name.
     #[must_use]
     pub fn name(&self) -> &[u8] {
         &self.name
     }
 
-    /// The flags.
+    /// Returns the user's flags.
     #[must_use]
     pub const fn flags(&self) -> UserFlags {
         self.flags
     }
 
-    /// The hashes of the passwords.
+    /// Returns the hashes of the user's passwords.
     #[must_use]
     pub fn passwords(&self) -> &[PasswordHash] {
         &self.passwords
     }
 
-    /// The rules of its own.
+    /// Returns the root selector, which holds the rules given outside parentheses.
     #[must_use]
     pub const fn root(&self) -> &Selector {
         &self.root
     }
 
-    /// The selectors besides.
+    /// Returns the additional selectors, excluding the root selector.
     #[must_use]
     pub fn selectors(&self) -> &[Selector] {
         &self.selectors
     }
 
-    /// Everything that may allow a request.
     pub(crate) fn all_selectors(&self) -> impl Iterator<Item = &Selector> {
         core::iter::once(&self.root).chain(&self.selectors)
     }
 
-    /// Whether nothing at all needs to be checked: all commands, all keys, all channels.
+    /// Returns whether all commands, keys, channels and databases are allowed.
     #[must_use]
     pub const fn is_unrestricted(&self) -> bool {
         self.unrestricted
     }
 
-    /// Whether a connection is this user's without saying so.
+    /// Returns whether the user is enabled and requires no password.
     #[must_use]
     pub const fn is_open(&self) -> bool {
         self.flags.contains(UserFlags::NOPASS) && !self.flags.contains(UserFlags::OFF)
     }
 
-    /// Whether this password opens the user.
+    /// Returns whether `password` authenticates this user.
     #[must_use]
     pub fn accepts(&self, password: &[u8]) -> bool {
         if self.flags.contains(UserFlags::OFF) {
@@ -156,16 +155,16 @@ impl User {
         self.passwords.iter().any(|known| known.matches(&hash))
     }
 
-    /// Works out what is asked often. To be called after the last rule.
-    pub(crate) fn settle(&mut self) {
+    /// Updates the cached `unrestricted` flag. Must be called after the last rule is applied.
+    pub(crate) fn update_cache(&mut self) {
         let unrestricted = self.all_selectors().any(Selector::is_unrestricted);
         self.unrestricted = unrestricted;
     }
 
-    /// Applies one rule. After an error the user may be half changed: it is to be thrown away.
+    /// Applies one rule.
     ///
     /// # Errors
-    /// What is wrong with the rule.
+    /// Fails if the rule is invalid. The user may then be partly modified and must be discarded.
     pub(crate) fn apply(&mut self, rule: &[u8], policy: Policy) -> Result<(), RuleError> {
         match rule {
             [] => Ok(()),
@@ -177,12 +176,12 @@ impl User {
                 self.selectors.push(Selector::parse(rules, policy)?);
                 Ok(())
             }
-            word => self.apply_word(&word.to_ascii_lowercase(), word, policy),
+            word => self.apply_keyword(&word.to_ascii_lowercase(), word, policy),
         }
     }
 
-    /// `word` is `rule` in small letters.
-    fn apply_word(&mut self, word: &[u8], rule: &[u8], policy: Policy) -> Result<(), RuleError> {
+    /// Applies a keyword rule or passes it to the root selector. `word` is `rule` in lowercase.
+    fn apply_keyword(&mut self, word: &[u8], rule: &[u8], policy: Policy) -> Result<(), RuleError> {
         match word {
             b"on" => self.switch(UserFlags::ON, UserFlags::OFF),
             b"off" => self.switch(UserFlags::OFF, UserFlags::ON),
@@ -209,7 +208,7 @@ impl User {
         self.flags = (self.flags | on) - off;
     }
 
-    /// As it was made, or nearly: that its payloads are sanitised is said from here on, in 7.0 too.
+    /// Restores the state of a new user, but sets `sanitize-payload` even in Redis 7.0 mode.
     fn reset(&mut self, policy: Policy) {
         let name = core::mem::take(&mut self.name);
         *self = Self::new(&name, policy);
@@ -231,20 +230,20 @@ impl User {
         Ok(())
     }
 
-    /// Whether this user may make this request where there is only one database.
+    /// Checks whether this user may execute a request on a server with a single database.
     ///
     /// # Errors
-    /// As [`User::check_in`].
+    /// See [`User::check_in`].
     #[inline]
     pub fn check(&self, spec: &Command<impl Sized>, args: Args<'_>) -> Result<(), Denied> {
         self.check_in(Databases::default(), spec, args)
     }
 
-    /// Whether this user may make this request.
+    /// Checks whether this user may execute a request.
     ///
     /// # Errors
-    /// What is denied. If several selectors deny different things, the last argument that one of them stumbles over:
-    /// that one came furthest.
+    /// Returns the denial. If all selectors deny the request for different causes, the result is
+    /// that of the selector whose check got furthest.
     #[inline]
     pub fn check_in(
         &self,
@@ -278,7 +277,8 @@ impl User {
         Err(worst)
     }
 
-    /// Whether this user may make this request and read every key besides: what SORT needs for its patterns.
+    /// Returns whether one selector allows both the request and reading every key, as the `BY` and
+    /// `GET` patterns of `SORT` require.
     #[must_use]
     pub fn may_read_all_keys_in(
         &self,
@@ -293,15 +293,15 @@ impl User {
             })
     }
 
-    /// Whether this user may listen to a channel, or to a pattern of them.
+    /// Returns whether this user may subscribe to a channel or a channel pattern.
     #[must_use]
     pub fn may_hear(&self, channel: &[u8], is_pattern: bool) -> bool {
         self.all_selectors()
             .any(|selector| selector.allows_channel(channel, is_pattern))
     }
 
-    /// Whether everything that the other user may listen to is open to this one too, as far as the rules show it
-    /// without looking at a channel.
+    /// Returns whether this user may subscribe to every channel that `other` may. Patterns are
+    /// compared literally, so the result can be a false negative.
     #[must_use]
     pub fn hears_all_of(&self, other: &Self) -> bool {
         if self.all_selectors().any(Selector::allows_all_channels) {
@@ -316,7 +316,7 @@ impl User {
             .all(|selector| !selector.allows_all_channels() && selector.channels().iter().all(mine))
     }
 
-    /// All rules in one line, without the name.
+    /// Formats all rules as one line, without the user's name.
     #[must_use]
     pub fn describe(&self, policy: Policy) -> Vec<u8> {
         let mut out = Vec::new();
@@ -338,7 +338,7 @@ impl User {
         out
     }
 
-    /// `user name rules`: a line of a file.
+    /// Formats the user as a line of an ACL file: `user <name> <rules>`.
     #[must_use]
     pub fn line(&self, policy: Policy) -> Vec<u8> {
         [b"user ", self.name.as_slice(), b" ", &self.describe(policy)].concat()
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_rule_is_said_as_redis_says_it() {
+    fn invalid_rules_return_same_errors_as_redis() {
         use RuleError::*;
         for (rules, error) in [
             (&["+nothing"][..], Unknown),
@@ -402,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn permissions_of_one_pattern_add_up() {
+    fn permissions_for_same_pattern_accumulate() {
         let user = apply(&["%R~a", "%w~a", "%rW~b", "%W~c"]).expect("sound");
         let keys: Vec<_> = user.root.keys().iter().map(|key| key.allowed).collect();
         assert_eq!(
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_come_and_go() {
+    fn password_rules_add_and_remove_passwords() {
         let user = apply(&["on", ">a", ">b", ">a", "<b"]).expect("sound");
         assert!(user.accepts(b"a") && !user.accepts(b"b"));
         assert_eq!(user.passwords.len(), 1);

@@ -7,7 +7,7 @@ use crate::error::{RuleError, SetUserError};
 use crate::parse::{lossy, merge};
 use crate::user::{Policy, User};
 
-/// All users. There is always one called `default`: who says nothing is that one.
+/// The ACL users of a server. Always includes `default`, the user of new connections.
 #[derive(Clone, Debug)]
 pub struct Users {
     pub(crate) all: BTreeMap<Vec<u8>, Arc<User>>,
@@ -18,14 +18,14 @@ pub struct Users {
 /// A user before and after a change.
 #[derive(Clone, Debug)]
 pub struct Changed {
-    /// `None` if the user is new.
+    /// The user before the change, or `None` if the user is new.
     pub before: Option<Arc<User>>,
-    /// As it is now.
+    /// The user after the change.
     pub after: Arc<User>,
 }
 
 impl Users {
-    /// Only `default`, who may do everything.
+    /// Creates a set that contains only the unrestricted `default` user.
     #[must_use]
     pub fn new(policy: Policy) -> Self {
         let default = Arc::new(User::default_user(policy));
@@ -37,50 +37,50 @@ impl Users {
         }
     }
 
-    /// What the configuration says from now on; users that there are stay as they are.
+    /// Sets the policy for future operations. Existing users are not modified.
     pub const fn set_policy(&mut self, policy: Policy) {
         self.policy = policy;
     }
 
-    /// What the configuration says.
+    /// Returns the current policy.
     #[must_use]
     pub const fn policy(&self) -> Policy {
         self.policy
     }
 
-    /// Who does not say who they are.
+    /// Returns the `default` user, which a connection has until it authenticates.
     #[must_use]
     pub const fn default_user(&self) -> &Arc<User> {
         &self.default
     }
 
-    /// Whether a connection must say who it is before it can do anything.
+    /// Returns whether new connections must authenticate before running commands.
     #[must_use]
     pub fn must_authenticate(&self) -> bool {
         !self.default.is_open()
     }
 
-    /// The user of this name.
+    /// Returns the user with the given name.
     #[must_use]
     pub fn get(&self, name: &[u8]) -> Option<&Arc<User>> {
         self.all.get(name)
     }
 
-    /// All of them, by name.
+    /// Returns all users, sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Arc<User>> {
         self.all.values()
     }
 
-    /// The user of this name, if that is the password.
+    /// Returns the named user if it is enabled and accepts `password`.
     #[must_use]
     pub fn authenticate(&self, name: &[u8], password: &[u8]) -> Option<&Arc<User>> {
         self.get(name).filter(|user| user.accepts(password))
     }
 
-    /// `ACL SETUSER`: makes a user or changes one. Either all rules are applied or none.
+    /// Creates or modifies a user, as `ACL SETUSER` does. Applies either all rules or none.
     ///
     /// # Errors
-    /// The first rule that is wrong.
+    /// Returns the error for the first invalid rule.
     pub fn set(&mut self, name: &[u8], words: &[&[u8]]) -> Result<Changed, SetUserError> {
         let rules = merge(words).map_err(|start| SetUserError::Unmatched {
             start: lossy(words.get(start).copied().unwrap_or_default()),
@@ -101,10 +101,10 @@ impl Users {
         Ok(Changed { before, after })
     }
 
-    /// Whether a user could be made of these words, as far as that can be said without knowing every command.
+    /// Validates rules without creating a user. Unknown command and category names are accepted.
     ///
     /// # Errors
-    /// The index of the word at fault, and what is wrong with it.
+    /// Returns the index of the invalid rule and the error.
     pub fn check_rules(words: &[&[u8]]) -> Result<(), (usize, RuleError)> {
         let rules = merge(words).map_err(|start| (start, RuleError::Syntax))?;
         let policy = Policy::default();
@@ -118,7 +118,7 @@ impl Users {
         Ok(())
     }
 
-    /// `ACL DELUSER`; `default` cannot be removed.
+    /// Removes a user and returns it. Returns `None` for an unknown user or for `default`.
     pub fn remove(&mut self, name: &[u8]) -> Option<Arc<User>> {
         if name == b"default" {
             return None;
@@ -126,7 +126,7 @@ impl Users {
         self.all.remove(name)
     }
 
-    /// `requirepass`: the only password of `default`, or none is needed.
+    /// Replaces the passwords of `default`, as `requirepass` does. `None` sets `nopass`.
     pub fn set_default_password(&mut self, password: Option<&[u8]>) -> Changed {
         let before = Some(Arc::clone(&self.default));
         let mut user = User::clone(&self.default);
@@ -142,9 +142,8 @@ impl Users {
         Changed { before, after }
     }
 
-    /// A user as it is from now on.
     pub(crate) fn put(&mut self, mut user: User) -> Arc<User> {
-        user.settle();
+        user.update_cache();
         let user = Arc::new(user);
         if user.name() == b"default" {
             self.default = Arc::clone(&user);
@@ -159,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_rule_changes_nothing() {
+    fn invalid_rule_leaves_user_unchanged() {
         let mut users = Users::new(Policy::default());
         users.set(b"alice", &[b"on", b"+get"]).expect("sound");
         let before = users.get(b"alice").cloned();
@@ -178,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn the_default_user_stays() {
+    fn default_user_is_permanent_and_follows_requirepass() {
         let mut users = Users::new(Policy::default());
         assert!(users.remove(b"default").is_none() && !users.must_authenticate());
         users.set_default_password(Some(b"secret"));

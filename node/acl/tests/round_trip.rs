@@ -1,9 +1,9 @@
-//! Whatever rules made a user, its description makes the same one.
+//! Property tests: parsing the description of any user yields an equivalent user.
 
 use proptest::prelude::*;
 use shoal_acl::{Policy, Users};
 
-/// Rules that stumble over each other in every way.
+/// Rules chosen to overlap and conflict with each other.
 const RULES: &[&str] = &[
     "on",
     "off",
@@ -75,7 +75,7 @@ const RULES: &[&str] = &[
     "~a\"b\"",
 ];
 
-/// Applies as many of the rules as fit.
+/// Applies the rules with the given indices to `alice`, skipping those that fail.
 fn with(policy: Policy, rules: &[usize]) -> Users {
     let mut users = Users::new(policy);
     for rule in rules {
@@ -86,7 +86,7 @@ fn with(policy: Policy, rules: &[usize]) -> Users {
 
 proptest! {
     #[test]
-    fn a_description_reads_back_as_the_same(
+    fn user_description_round_trips(
         rules in prop::collection::vec(0..RULES.len(), 0..20),
         open_channels: bool,
     ) {
@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn what_7_0_shows_allows_the_same(rules in prop::collection::vec(0..RULES.len(), 0..20)) {
+    fn redis_7_0_description_preserves_permissions(rules in prop::collection::vec(0..RULES.len(), 0..20)) {
         let policy = Policy { as_7_0: true, ..Policy::default() };
         let users = with(policy, &rules);
         let mut again = Users::new(policy);
