@@ -1,12 +1,12 @@
-//! What COMMAND DOCS says beyond the flags.
+//! Command groups and argument descriptions, as reported by `COMMAND DOCS`.
 
 use bitflags::bitflags;
 
-/// The chapter that a command belongs to.
+/// The functional group of a command in `COMMAND DOCS`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Group {
-    /// Keys whatever they hold.
+    /// Commands for keys of any type.
     Generic,
     /// Strings.
     String,
@@ -14,9 +14,9 @@ pub enum Group {
     Hash,
     /// Lists.
     List,
-    /// Strings as rows of bits.
+    /// Bit operations on strings.
     Bitmap,
-    /// Cardinality estimates.
+    /// HyperLogLog cardinality estimation.
     HyperLogLog,
     /// Sets.
     Set,
@@ -24,13 +24,13 @@ pub enum Group {
     Stream,
     /// Sorted sets.
     SortedSet,
-    /// Positions in sorted sets.
+    /// Geospatial indexes.
     Geo,
-    /// The connection.
+    /// Connection management.
     Connection,
-    /// The server.
+    /// Server management.
     Server,
-    /// The cluster.
+    /// Cluster management.
     Cluster,
     /// Transactions.
     Transactions,
@@ -41,7 +41,7 @@ pub enum Group {
 }
 
 impl Group {
-    /// Its name in COMMAND DOCS.
+    /// Returns the name used in `COMMAND DOCS`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -65,54 +65,54 @@ impl Group {
     }
 }
 
-/// An argument, for those who help a user to type one.
+/// The description of a command argument, which clients use for hints and completion.
 #[derive(Clone, Copy, Debug)]
 pub struct ArgSpec {
-    /// What it is called.
+    /// The name of the argument.
     pub name: &'static str,
-    /// What it is called where arguments are shown to people, if otherwise.
+    /// The name to display, if it differs from `name`.
     pub display: Option<&'static str>,
-    /// What it is.
+    /// The type of the argument.
     pub kind: ArgKind,
-    /// Which of the command's key rules finds it.
+    /// The index of the key specification that locates this argument.
     pub key_spec: Option<u8>,
-    /// The word in front of it, or the word that it is.
+    /// The literal keyword that precedes the argument or, for a pure token, is the argument.
     pub token: Option<&'static str>,
-    /// Since when it exists, if not as long as the command.
+    /// The version that added the argument, if it is newer than the command.
     pub since: Option<&'static str>,
-    /// Since when it should not be used any more.
+    /// The version that deprecated the argument.
     pub deprecated_since: Option<&'static str>,
-    /// Whether it may be left out or repeated.
+    /// Whether the argument is optional or repeatable.
     pub flags: ArgFlags,
-    /// Its parts or its alternatives.
+    /// The nested arguments of a block, or the alternatives of a choice.
     pub arguments: &'static [Self],
 }
 
-/// What an argument is.
+/// The type of a command argument.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ArgKind {
-    /// Any bytes.
+    /// A binary-safe string.
     String,
-    /// A whole number.
+    /// An integer.
     Integer,
-    /// A number.
+    /// A floating-point number.
     Double,
-    /// A key.
+    /// The name of a key.
     Key,
-    /// A pattern.
+    /// A glob pattern.
     Pattern,
-    /// Seconds or milliseconds since 1970.
+    /// A Unix timestamp in seconds or milliseconds.
     UnixTime,
-    /// A word that stands for itself.
+    /// A literal keyword without a value, such as `NX`.
     PureToken,
-    /// One of its parts.
+    /// A choice of exactly one of the nested arguments.
     OneOf,
-    /// All of its parts.
+    /// A sequence of all the nested arguments.
     Block,
 }
 
 impl ArgKind {
-    /// Its name in COMMAND DOCS.
+    /// Returns the name used in `COMMAND DOCS`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -130,20 +130,20 @@ impl ArgKind {
 }
 
 bitflags! {
-    /// How often an argument comes.
+    /// Flags that make an argument optional or repeatable.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct ArgFlags: u8 {
-        /// It may be left out.
+        /// The argument may be omitted.
         const OPTIONAL = 1;
-        /// It may be repeated.
+        /// The argument may be repeated.
         const MULTIPLE = 2;
-        /// If repeated, its word is repeated too.
+        /// Each repetition includes the argument's token.
         const MULTIPLE_TOKEN = 4;
     }
 }
 
 impl ArgFlags {
-    /// The names of the set flags, in the order of COMMAND DOCS.
+    /// Returns the names of the set flags, in the order of `COMMAND DOCS`.
     pub fn names(self) -> impl Iterator<Item = &'static str> + Clone {
         let names = [
             (Self::OPTIONAL, "optional"),
@@ -158,7 +158,7 @@ impl ArgFlags {
 }
 
 impl ArgSpec {
-    /// An argument that must be there, once.
+    /// Creates a required argument that occurs once.
     #[must_use]
     pub const fn new(name: &'static str, kind: ArgKind) -> Self {
         Self {
@@ -174,7 +174,7 @@ impl ArgSpec {
         }
     }
 
-    /// A key that this rule of the command finds.
+    /// Creates a key argument located by the key specification at index `key_spec`.
     #[must_use]
     pub const fn key(name: &'static str, key_spec: u8) -> Self {
         Self {
@@ -183,7 +183,7 @@ impl ArgSpec {
         }
     }
 
-    /// A word that stands for itself.
+    /// Creates a pure token: a literal keyword without a value.
     #[must_use]
     pub const fn word(name: &'static str, token: &'static str) -> Self {
         Self {
@@ -192,7 +192,7 @@ impl ArgSpec {
         }
     }
 
-    /// One of these.
+    /// Creates a choice between `arguments`.
     #[must_use]
     pub const fn one_of(name: &'static str, arguments: &'static [Self]) -> Self {
         Self {
@@ -201,7 +201,7 @@ impl ArgSpec {
         }
     }
 
-    /// All of these.
+    /// Creates a block that consists of all `arguments`, in order.
     #[must_use]
     pub const fn block(name: &'static str, arguments: &'static [Self]) -> Self {
         Self {
@@ -210,7 +210,7 @@ impl ArgSpec {
         }
     }
 
-    /// Shown to people by another name.
+    /// Sets the name to display.
     #[must_use]
     pub const fn shown_as(self, display: &'static str) -> Self {
         Self {
@@ -219,7 +219,7 @@ impl ArgSpec {
         }
     }
 
-    /// A key, or what leads to one, that this rule of the command finds.
+    /// Sets the index of the key specification that locates this key or key pattern.
     #[must_use]
     pub const fn led_by(self, key_spec: u8) -> Self {
         Self {
@@ -228,7 +228,7 @@ impl ArgSpec {
         }
     }
 
-    /// With this word in front.
+    /// Sets the keyword that precedes the argument.
     #[must_use]
     pub const fn token(self, token: &'static str) -> Self {
         Self {
@@ -237,7 +237,7 @@ impl ArgSpec {
         }
     }
 
-    /// Since this version.
+    /// Sets the version that added the argument.
     #[must_use]
     pub const fn since(self, version: &'static str) -> Self {
         Self {
@@ -246,7 +246,7 @@ impl ArgSpec {
         }
     }
 
-    /// Not to be used any more since this version.
+    /// Sets the version that deprecated the argument.
     #[must_use]
     pub const fn deprecated(self, version: &'static str) -> Self {
         Self {
@@ -255,7 +255,7 @@ impl ArgSpec {
         }
     }
 
-    /// It may be left out.
+    /// Marks the argument as optional.
     #[must_use]
     pub const fn optional(self) -> Self {
         Self {
@@ -264,7 +264,7 @@ impl ArgSpec {
         }
     }
 
-    /// It may be repeated.
+    /// Marks the argument as repeatable.
     #[must_use]
     pub const fn multiple(self) -> Self {
         Self {
@@ -273,7 +273,7 @@ impl ArgSpec {
         }
     }
 
-    /// It may be repeated together with its word.
+    /// Marks the argument as repeatable, with its token before each repetition.
     #[must_use]
     pub const fn multiple_token(self) -> Self {
         Self {

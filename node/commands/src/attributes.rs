@@ -24,7 +24,7 @@ bitflags! {
         const INTERNAL_QUERY = 1 << 4;
         /// Fails while persistence fails, like a write, so that health checks notice.
         const HEALTH_CHECK = 1 << 5;
-        /// Executed at once inside `MULTI`.
+        /// Executed immediately inside `MULTI` instead of being queued.
         const NOT_QUEUED = 1 << 6;
         /// Queued inside `MULTI` even if memory is exhausted.
         const QUEUED_WHEN_OOM = 1 << 7;
@@ -52,7 +52,7 @@ bitflags! {
         const STARTS_FAILOVER = 1 << 18;
         /// Sent by a primary to replicate the migration state or the owner of a slot.
         const SETS_SLOT = 1 << 19;
-        /// Visits arbitrary keys. Their expirations are propagated without `MULTI`.
+        /// Scans arbitrary keys. Their expirations are propagated without `MULTI`.
         const SCANS_KEYS = 1 << 20;
         /// Selects the database of the connection.
         const SELECTS_DATABASE = 1 << 21;

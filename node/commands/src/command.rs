@@ -1,4 +1,4 @@
-//! One command of the table.
+//! The metadata of a command.
 
 use crate::arguments::{ArgSpec, Group};
 use crate::flags::{AclCategories, CommandFlags};
@@ -6,49 +6,49 @@ use crate::key_spec::KeySpec;
 use crate::keys::KeyFinder;
 use crate::rows::TABLE;
 
-/// Everything there is to know about a command or subcommand. `H` is what a program keeps with it, such as the function
-/// that executes it.
+/// The metadata of a command or subcommand.
+///
+/// `H` is application data attached to the command, such as the function that executes it.
 #[derive(Clone, Copy, Debug)]
 pub struct Command<H: 'static = ()> {
-    /// Its name in small letters; a subcommand's is `container|sub`.
+    /// The lowercase name. Subcommands are named `container|sub`.
     pub name: &'static str,
-    /// How many arguments it takes, its own name included (and a subcommand's container); negative: at least
-    /// so many.
+    /// The number of arguments, including the command and subcommand names. `-N` means at least N.
     pub arity: i8,
-    /// What it does and when it may run.
+    /// The flags that describe the command's effects and when it may run.
     pub flags: CommandFlags,
-    /// The categories that ACL rules know it by.
+    /// The explicit ACL categories. [`Command::categories`] adds those implied by the flags.
     pub acl: AclCategories,
-    /// Where its keys are.
+    /// The key specifications, which locate the keys among the arguments.
     pub key_specs: &'static [KeySpec],
-    /// Finds its keys where the rules that clients can follow do not say enough.
+    /// A function that locates the keys if `key_specs` cannot do so reliably.
     pub key_finder: Option<KeyFinder>,
-    /// The version of Redis that brought it.
+    /// The Redis version that added the command.
     pub since: &'static str,
-    /// Its chapter.
+    /// The functional group of the command.
     pub group: Group,
-    /// How its cost grows; empty if the table does not say.
+    /// The time complexity, or an empty string if it is not documented.
     pub complexity: &'static str,
-    /// What it does, in a line.
+    /// A one-line description.
     pub summary: &'static str,
     /// Hints for clients and proxies.
     pub tips: &'static [&'static str],
-    /// What changed in which version.
+    /// The changes to the command, as (version, description) pairs.
     pub history: &'static [(&'static str, &'static str)],
-    /// Since when it should not be used any more, and what to use instead.
+    /// The version that deprecated the command, and the replacement.
     pub deprecated: Option<(&'static str, &'static str)>,
-    /// Whether it is meant for servers rather than for clients.
+    /// Whether the command is meant to be sent by servers rather than by clients.
     pub internal: bool,
-    /// Its arguments.
+    /// The argument descriptions for `COMMAND DOCS`.
     pub arguments: &'static [ArgSpec],
-    /// The subcommands of a container.
+    /// The subcommands, if this is a container command such as `CONFIG`.
     pub subcommands: &'static [Self],
-    /// What the program keeps with it.
+    /// The application data attached to the command.
     pub handler: H,
 }
 
 impl<H: Copy> Command<H> {
-    /// A command without flags, keys and documentation.
+    /// Creates a command without flags, keys or documentation.
     #[must_use]
     pub const fn new(
         name: &'static str,
@@ -78,7 +78,7 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// A command that is nothing without a subcommand.
+    /// Creates a container command, which requires a subcommand.
     #[deprecated(note = "commands are blocks of the macro `table`")]
     #[must_use]
     pub fn container(
@@ -96,25 +96,25 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// With these flags, and the categories that follow from them.
+    /// Sets the flags, which also imply ACL categories.
     #[must_use]
     pub const fn flags(self, flags: CommandFlags) -> Self {
         Self { flags, ..self }
     }
 
-    /// In these categories, beyond those that follow from its flags.
+    /// Sets the ACL categories that the flags do not imply.
     #[must_use]
     pub const fn acl(self, acl: AclCategories) -> Self {
         Self { acl, ..self }
     }
 
-    /// With these key rules.
+    /// Sets the key specifications.
     #[must_use]
     pub const fn keys_at(self, key_specs: &'static [KeySpec]) -> Self {
         Self { key_specs, ..self }
     }
 
-    /// With keys that this function finds, whatever the rules say.
+    /// Sets a function that locates the keys, overriding the key specifications.
     #[must_use]
     pub const fn keys_found_by(self, finder: KeyFinder) -> Self {
         Self {
@@ -123,7 +123,7 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// With this summary and complexity.
+    /// Sets the summary and the time complexity.
     #[must_use]
     pub const fn doc(self, summary: &'static str, complexity: &'static str) -> Self {
         Self {
@@ -133,19 +133,19 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// With these hints.
+    /// Sets the hints for clients and proxies.
     #[must_use]
     pub const fn tips(self, tips: &'static [&'static str]) -> Self {
         Self { tips, ..self }
     }
 
-    /// With this history.
+    /// Sets the change history.
     #[must_use]
     pub const fn history(self, history: &'static [(&'static str, &'static str)]) -> Self {
         Self { history, ..self }
     }
 
-    /// Not to be used any more since a version, because there is something better.
+    /// Marks the command as deprecated in version `since` and replaced by `instead`.
     #[must_use]
     pub const fn deprecated(self, since: &'static str, instead: &'static str) -> Self {
         Self {
@@ -154,7 +154,7 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// For servers rather than for clients.
+    /// Marks the command as meant for servers rather than for clients.
     #[must_use]
     pub const fn internal(self) -> Self {
         Self {
@@ -163,13 +163,13 @@ impl<H: Copy> Command<H> {
         }
     }
 
-    /// With these arguments.
+    /// Sets the argument descriptions.
     #[must_use]
     pub const fn arguments(self, arguments: &'static [ArgSpec]) -> Self {
         Self { arguments, ..self }
     }
 
-    /// With these subcommands, although it is a command of its own too.
+    /// Sets the subcommands of a command that can also run without one.
     #[must_use]
     pub const fn subcommands(self, subcommands: &'static [Self]) -> Self {
         Self {
@@ -180,7 +180,7 @@ impl<H: Copy> Command<H> {
 }
 
 impl<H> Command<H> {
-    /// All categories: the explicit ones and those that follow from the flags.
+    /// Returns all ACL categories, both explicit and implied by the flags.
     #[must_use]
     pub fn categories(&self) -> AclCategories {
         let implied = [
@@ -198,7 +198,7 @@ impl<H> Command<H> {
             .into_iter()
             .filter(|(flag, _)| self.flags.contains(*flag));
         let mut all = set.fold(self.acl, |all, (_, category)| all | category);
-        // To run a script, whatever it does, is not to read.
+        // Scripting commands are not in `@read`, even if they are read-only.
         if self.acl.contains(AclCategories::SCRIPTING) {
             all -= AclCategories::READ;
         }
@@ -209,7 +209,7 @@ impl<H> Command<H> {
         }
     }
 
-    /// Whether a request of `count` arguments, the name included, is long enough and not too long.
+    /// Returns whether `count` arguments, including the command name, satisfy the arity.
     #[inline]
     #[must_use]
     pub const fn takes(&self, count: usize) -> bool {
@@ -231,16 +231,16 @@ impl<H> Command<H> {
         original.map_or(0, |original| TABLE.number_of(original))
     }
 
-    /// Its name without its container's.
+    /// Returns the name without the `container|` prefix.
     #[must_use]
     pub fn own_name(&self) -> &'static str {
         self.name.split_once('|').map_or(self.name, |(_, own)| own)
     }
 
-    /// The subcommand of this name, in any case.
+    /// Returns the subcommand with the given name, ignoring ASCII case.
     #[must_use]
     pub fn subcommand(&self, name: &[u8]) -> Option<&'static Self> {
-        // A subcommand's full name starts with its container's and a bar.
+        // Skip the `container|` prefix of each subcommand's name.
         let (start, len) = (self.name.len() + 1, self.name.len() + 1 + name.len());
         let mut same_len = self.subcommands.iter().filter(|sub| sub.name.len() == len);
         same_len.find(|sub| sub.name.as_bytes()[start..].eq_ignore_ascii_case(name))

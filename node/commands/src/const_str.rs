@@ -1,6 +1,5 @@
-//! Reading text while the crate compiles: what `str` cannot do there yet.
+//! `const` replacements for `str` methods that are not yet available at compile time.
 
-/// The words of a text, between blanks.
 pub(crate) struct Words {
     text: &'static str,
     at: usize,
@@ -28,7 +27,7 @@ impl Words {
     }
 }
 
-/// The bytes from `start` up to `end`.
+/// Returns `text[start..end]`.
 pub(crate) const fn part(text: &'static str, start: usize, end: usize) -> &'static str {
     text.split_at(end).0.split_at(start).1
 }
@@ -42,7 +41,7 @@ pub(crate) const fn same(one: &str, other: &str) -> bool {
     at == one.len() && at == other.len()
 }
 
-/// How many parts there are between these bytes.
+/// Returns `text.split(between).count()`.
 pub(crate) const fn parts(text: &str, between: u8) -> usize {
     let (mut parts, mut at) = (1, 0);
     while at < text.len() {

@@ -1,4 +1,4 @@
-//! What is said about a request that is no command, in the words of Redis.
+//! Command lookup errors, worded as in Redis.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -7,19 +7,19 @@ use core::fmt;
 
 use shoal_resp::ReplyWriter;
 
-/// Why a request does not name a command that can be executed.
+/// An error in the command name or the argument count of a request.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum CommandError {
-    /// No such command.
+    /// The command does not exist.
     Unknown {
-        /// The name and how the arguments begin, shortened: the client's own bytes, text or not.
+        /// The quoted name and first arguments, truncated. Not necessarily valid UTF-8.
         shown: Vec<u8>,
     },
     /// The container has no such subcommand.
     UnknownSubcommand {
-        /// The container.
+        /// The name of the container command.
         container: &'static str,
-        /// The name, shortened: the client's own bytes, text or not.
+        /// The requested subcommand, truncated. Not necessarily valid UTF-8.
         shown: Vec<u8>,
     },
     /// Too few or too many arguments.

@@ -1,61 +1,61 @@
-//! The three flag words of a command, each in the order in which COMMAND lists it.
+//! Command flags, ACL categories and key flags, each in the order that `COMMAND` lists them.
 
 use bitflags::bitflags;
 
 use crate::const_str::{Words, same};
 
 bitflags! {
-    /// What a command does and when it may run.
+    /// Flags that describe a command's effects and when it may run.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct CommandFlags: u32 {
         /// May change data.
         const WRITE = 1;
         /// Only reads data.
         const READONLY = 1 << 1;
-        /// Refused when memory is used up.
+        /// Rejected when `maxmemory` is exceeded.
         const DENYOOM = 1 << 2;
-        /// For operators.
+        /// An administrative command.
         const ADMIN = 1 << 3;
-        /// Publish and subscribe.
+        /// A Pub/Sub command.
         const PUBSUB = 1 << 4;
-        /// Not from scripts.
+        /// Not allowed in scripts.
         const NOSCRIPT = 1 << 5;
-        /// May wait.
+        /// May block the client.
         const BLOCKING = 1 << 6;
-        /// Also while the data is being loaded.
+        /// Allowed while the dataset is loading.
         const LOADING = 1 << 7;
-        /// Also on a replica without its primary.
+        /// Allowed on a replica that has stale data because its primary is disconnected.
         const STALE = 1 << 8;
         /// Not shown by MONITOR.
         const SKIP_MONITOR = 1 << 9;
-        /// Not kept by SLOWLOG.
+        /// Not recorded in the slow log.
         const SKIP_SLOWLOG = 1 << 10;
         /// Implies ASKING.
         const ASKING = 1 << 11;
-        /// Constant time, or nearly.
+        /// Runs in constant or nearly constant time.
         const FAST = 1 << 12;
-        /// Before authentication.
+        /// Allowed before authentication.
         const NO_AUTH = 1 << 13;
-        /// May be called without keys although it can have some.
+        /// Accepts keys but does not require any.
         const NO_MANDATORY_KEYS = 1 << 14;
-        /// Not while data is being loaded beside the old data.
+        /// Not allowed while a replica loads a new dataset and still serves the old one.
         const NO_ASYNC_LOADING = 1 << 15;
-        /// Not in a transaction.
+        /// Not allowed in a transaction.
         const NO_MULTI = 1 << 16;
-        /// Its keys are not where first, last and step say.
+        /// The first-key, last-key and step values of `COMMAND` do not locate all keys.
         const MOVABLEKEYS = 1 << 17;
-        /// Also while a script runs for too long.
+        /// Allowed while a script has exceeded `busy-reply-threshold`.
         const ALLOW_BUSY = 1 << 18;
-        /// May enter the replication stream although it writes nothing. Redis hides this one.
+        /// May be replicated although it is not a write. As in Redis, `COMMAND` omits this flag.
         const MAY_REPLICATE = 1 << 19;
     }
 }
 
 bitflags! {
-    /// The categories that ACL rules speak of.
+    /// The command categories used in ACL rules, such as `@read`.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct AclCategories: u32 {
-        /// Keys as such, whatever they hold.
+        /// Operates on keys of any type.
         const KEYSPACE = 1;
         /// Reads data.
         const READ = 1 << 1;
@@ -73,25 +73,25 @@ bitflags! {
         const STRING = 1 << 7;
         /// Bitmaps.
         const BITMAP = 1 << 8;
-        /// Cardinality estimates.
+        /// HyperLogLog cardinality estimation.
         const HYPERLOGLOG = 1 << 9;
-        /// Places.
+        /// Geospatial indexes.
         const GEO = 1 << 10;
         /// Streams.
         const STREAM = 1 << 11;
         /// Publish and subscribe.
         const PUBSUB = 1 << 12;
-        /// For operators.
+        /// Administrative commands.
         const ADMIN = 1 << 13;
-        /// Constant time, or nearly.
+        /// Runs in constant or nearly constant time.
         const FAST = 1 << 14;
-        /// Not fast.
+        /// Every command that is not in `@fast`.
         const SLOW = 1 << 15;
-        /// May wait.
+        /// May block the client.
         const BLOCKING = 1 << 16;
-        /// Not for applications.
+        /// Potentially dangerous commands that applications should not need.
         const DANGEROUS = 1 << 17;
-        /// The connection itself.
+        /// Connection management.
         const CONNECTION = 1 << 18;
         /// Transactions.
         const TRANSACTION = 1 << 19;
@@ -101,7 +101,7 @@ bitflags! {
 }
 
 bitflags! {
-    /// What a command does to a key.
+    /// Flags that describe how a command accesses a key.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct KeyFlags: u16 {
         /// Reads the value.
@@ -114,34 +114,34 @@ bitflags! {
         const RM = 1 << 3;
         /// The reply depends on the value.
         const ACCESS = 1 << 4;
-        /// Changes what is there.
+        /// Updates existing data in the value.
         const UPDATE = 1 << 5;
-        /// Adds to what is there.
+        /// Adds data to the value.
         const INSERT = 1 << 6;
-        /// Removes from what is there.
+        /// Deletes data from the value.
         const DELETE = 1 << 7;
-        /// Looks like a key, but only for routing.
+        /// The argument is not a key, but is hashed like one for cluster routing.
         const NOT_KEY = 1 << 8;
-        /// Not all keys are found by this rule.
+        /// The key specification may not find all keys.
         const INCOMPLETE = 1 << 9;
-        /// What is done depends on the arguments.
+        /// The actual flags depend on the arguments.
         const VARIABLE_FLAGS = 1 << 10;
     }
 }
 
-/// The names that COMMAND uses for flags.
+/// Defines the names that `COMMAND` uses for the flags of a type.
 macro_rules! names {
     ($flags:ty, $prefix:literal, but for $hidden:expr, [$($flag:ident => $name:literal),+ $(,)?]) => {
         impl $flags {
             const NAMES: &'static [(Self, &'static str)] = &[$((Self::$flag, concat!($prefix, $name))),+];
 
-            /// The names of the set flags, in the order of COMMAND.
+            /// Returns the names of the set flags, in the order of `COMMAND`.
             pub fn names(self) -> impl Iterator<Item = &'static str> + Clone {
                 let shown = self.difference($hidden);
                 Self::NAMES.iter().filter(move |(flag, _)| shown.contains(*flag)).map(|(_, name)| *name)
             }
 
-            /// The flags that a block of the table names.
+            /// Parses space-separated flag names from a table row. Panics on an unknown name.
             pub(crate) const fn named(names: &'static str) -> Self {
                 let (mut flags, mut words) = (Self::empty(), Words::of(names));
                 while let Some(word) = words.next() {
@@ -220,7 +220,7 @@ names!(KeyFlags, "", but for Self::empty(), [
 ]);
 
 impl AclCategories {
-    /// The category of this name, without its `@`.
+    /// Returns the category with the given name, which excludes the `@`. Ignores ASCII case.
     #[must_use]
     pub fn from_text(name: &[u8]) -> Option<Self> {
         let same = |known: &str| {

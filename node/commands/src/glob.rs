@@ -1,16 +1,16 @@
-//! Patterns of KEYS, SCAN and CONFIG GET: `*`, `?`, `[a-z]`, `[^a]` and `\` before a literal.
+//! Glob patterns for `KEYS`, `SCAN` and `CONFIG GET`: `*`, `?`, `[a-z]`, `[^a]` and `\` escapes.
 //!
-//! Matching goes back only to the last `*`, which is enough, and never recurses: a pattern of a thousand
-//! stars costs at most pattern times text, and a budget of steps cuts off what would take longer still.
+//! The matcher is not recursive and only needs to backtrack to the last `*`, so it takes at most
+//! O(pattern length × text length) steps. A step limit bounds the remaining worst cases.
 
-/// More steps than this per text mean "no match". Honest patterns stay far below.
+/// Maximum number of steps before a match is abandoned as failed. Real patterns need far fewer.
 const STEPS_MAX: usize = 4_000_000;
 
 /// A glob pattern, for matching against many texts.
 #[derive(Clone, Copy, Debug)]
 pub struct Glob<'a> {
     pattern: &'a [u8],
-    everything: bool,
+    matches_all: bool,
 }
 
 impl<'a> Glob<'a> {
@@ -20,21 +20,21 @@ impl<'a> Glob<'a> {
     pub fn new(pattern: &'a [u8]) -> Self {
         Self {
             pattern,
-            everything: pattern == b"*",
+            matches_all: pattern == b"*",
         }
     }
 
-    /// Whether the whole text matches.
+    /// Returns whether the whole text matches the pattern.
     #[inline]
     #[must_use]
     pub fn matches(&self, text: &[u8]) -> bool {
-        // The reference server does not even look at the stars of a pattern if there is no text.
-        let nothing_fits = text.is_empty() && !self.pattern.is_empty();
-        self.everything || (!nothing_fits && matches(self.pattern, text))
+        // As in Redis, empty text matches only `*` and the empty pattern; even `**` fails.
+        let empty_mismatch = text.is_empty() && !self.pattern.is_empty();
+        self.matches_all || (!empty_mismatch && matches(self.pattern, text))
     }
 }
 
-/// Whether a text matches a pattern of `KEYS` or `PSUBSCRIBE`.
+/// Returns whether `text` matches a glob pattern, as used by `KEYS` and `PSUBSCRIBE`.
 ///
 /// ```
 /// assert!(shoal_commands::glob_matches(b"news.*", b"news.sport"));
@@ -47,7 +47,7 @@ pub fn glob_matches(pattern: &[u8], text: &[u8]) -> bool {
 
 fn matches(pattern: &[u8], text: &[u8]) -> bool {
     let (mut p, mut t) = (0, 0);
-    // Where to go on if what follows the last star does not match here.
+    // The pattern and text positions to backtrack to after a mismatch.
     let mut retry: Option<(usize, usize)> = None;
     for _ in 0..STEPS_MAX {
         let step = match (pattern.get(p), text.get(t)) {
@@ -65,7 +65,7 @@ fn matches(pattern: &[u8], text: &[u8]) -> bool {
         };
         match (step, &mut retry) {
             (Some(next), _) => (p, t) = (next, t + 1),
-            // The last star takes one byte more.
+            // Backtrack: let the last `*` consume one more byte.
             (None, Some((after_star, from))) if *from < text.len() => {
                 *from += 1;
                 (p, t) = (*after_star, *from);
@@ -76,7 +76,7 @@ fn matches(pattern: &[u8], text: &[u8]) -> bool {
     false
 }
 
-/// Matches one byte against the element at `p`; returns where the next element begins.
+/// Matches one byte against the pattern element at `p`. Returns the start of the next element.
 fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     match pattern.get(p..)? {
         [b'?', ..] => Some(p + 1),
@@ -90,7 +90,8 @@ fn match_one(pattern: &[u8], p: usize, byte: u8) -> Option<usize> {
     }
 }
 
-/// Matches a byte against the class that begins at `p`; a class that is never closed ends with the pattern.
+/// Matches a byte against the character class at `start`. Returns the result and the position after
+/// the class. An unclosed class extends to the end of the pattern.
 fn match_class(pattern: &[u8], start: usize, byte: u8) -> (bool, usize) {
     let mut p = start;
     let negated = pattern.get(p) == Some(&b'^');
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn row_31_a_thousand_stars_are_no_stall() {
+    fn row_31_pattern_with_many_stars_terminates() {
         let pattern: Vec<u8> = b"a*".repeat(1000).into_iter().chain(*b"b").collect();
         assert!(!matches(&pattern, &[b'a'; 10_000]));
         assert!(!matches(&pattern, &vec![b'a'; 10_000_000]));

@@ -1,62 +1,62 @@
-//! Where the keys of a command are, as a rule that clients can follow too.
+//! Key specifications, which `COMMAND` also reports so that clients can locate keys.
 
 use crate::flags::KeyFlags;
 
-/// One rule: where to begin, and how to go on from there.
+/// A key specification: a rule that locates keys among the arguments of a command.
 #[derive(Clone, Copy, Debug)]
 pub struct KeySpec {
-    /// A remark for readers of COMMAND.
+    /// A human-readable note included in the reply to `COMMAND`.
     pub notes: Option<&'static str>,
-    /// What is done to the keys.
+    /// The kind of access to the keys.
     pub flags: KeyFlags,
-    /// Where the keys begin.
+    /// The step that finds the position where the keys begin.
     pub begin: BeginSearch,
-    /// Which arguments from there on are keys.
+    /// The step that selects the keys, starting from that position.
     pub find: FindKeys,
 }
 
-/// Where keys begin. Positions count the command's name as 0.
+/// A method of finding the position where keys begin. The command name is at position 0.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum BeginSearch {
-    /// The rule cannot say.
+    /// The position cannot be determined from the arguments.
     Unknown,
-    /// At this position.
+    /// The keys begin at a fixed position.
     Index(u16),
-    /// Behind the last one of this word, if there is any: a rule that COMMAND does not tell.
+    /// The key follows the last occurrence of an option, if any. `COMMAND` does not report this.
     Option {
-        /// The word, in any case.
+        /// The name of the option, matched case-insensitively.
         word: &'static str,
-        /// Other options, and how many arguments they take: these are not looked at.
+        /// The other options and their argument counts, so that the search can skip their values.
         others: &'static [(&'static str, u16)],
     },
-    /// Behind this word.
+    /// The keys begin after a keyword.
     Keyword {
-        /// The word, in any case.
+        /// The keyword, matched case-insensitively.
         word: &'static str,
-        /// Where to start looking for it; negative positions count from the end and look backwards.
+        /// The position to search from. A negative value counts from the end and searches backward.
         start_from: i16,
     },
 }
 
-/// Which arguments are keys.
+/// A method of selecting keys, relative to the position found by [`BeginSearch`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum FindKeys {
-    /// The rule cannot say.
+    /// The keys cannot be determined from the arguments.
     Unknown,
-    /// Every `step`-th up to the last one.
+    /// Every `step`-th argument up to `last` is a key.
     Range {
-        /// The last key, counted from the first one; if negative, from the end of the arguments.
+        /// The offset of the last key from the first or, if negative, from the end of the request.
         last: i16,
         /// The distance between keys.
         step: u16,
-        /// With a `last` of -1: only the first of so many equal parts of what follows; 0 and 1 mean all.
+        /// If `last` is -1, only the first `1/limit` of the remainder is keys. 0 and 1 mean all.
         limit: u16,
     },
-    /// An argument says how many there are.
+    /// An argument such as `numkeys` gives the number of keys.
     KeyNum {
-        /// Where the number is, counted from the beginning.
+        /// The offset of the key count from the begin position.
         number_at: u16,
-        /// Where the first key is, counted from the beginning.
+        /// The offset of the first key from the begin position.
         first: u16,
         /// The distance between keys.
         step: u16,
@@ -64,13 +64,13 @@ pub enum FindKeys {
 }
 
 impl KeySpec {
-    /// One key at a position.
+    /// Creates a specification for a single key at position `at`.
     #[must_use]
     pub const fn one(at: u16, flags: KeyFlags) -> Self {
         Self::range(at, 0, 1, flags)
     }
 
-    /// As many keys as the argument at a position says, right behind it.
+    /// Creates a specification for a key count at position `at`, followed by that many keys.
     #[must_use]
     pub const fn counted(at: u16, flags: KeyFlags) -> Self {
         let find = FindKeys::KeyNum {
@@ -84,7 +84,7 @@ impl KeySpec {
         }
     }
 
-    /// Keys from a position to a last one, counted from there or, if negative, from the end.
+    /// Creates a specification for a [range](FindKeys::Range) of keys that starts at position `at`.
     #[must_use]
     pub const fn range(at: u16, last: i16, step: u16, flags: KeyFlags) -> Self {
         let find = FindKeys::Range {
@@ -100,7 +100,7 @@ impl KeySpec {
         }
     }
 
-    /// The key behind a word, which is looked for from a position on.
+    /// Creates a specification for the key after the keyword `word`, searched from `start_from`.
     #[must_use]
     pub const fn behind(word: &'static str, start_from: i16, flags: KeyFlags) -> Self {
         let begin = BeginSearch::Keyword { word, start_from };
@@ -110,12 +110,12 @@ impl KeySpec {
         }
     }
 
-    /// Whether it need not fit the arguments: a destination that is named by a word may be left out.
+    /// Returns whether the key may be absent, as for a destination that follows `STORE`.
     pub(crate) const fn is_optional(&self) -> bool {
         matches!(self.begin, BeginSearch::Keyword { .. }) && self.flags.contains(KeyFlags::OW)
     }
 
-    /// Adds a remark.
+    /// Sets the note that `COMMAND` reports.
     #[must_use]
     pub const fn noting(self, notes: &'static str) -> Self {
         Self {

@@ -1,5 +1,4 @@
-//! Finds the keys of a request by the rules of its command. Nothing is allocated: this runs for every
-//! request that a cluster node routes.
+//! Key extraction. Never allocates, because a cluster node runs it to route every request.
 
 use shoal_resp::Args;
 
@@ -7,27 +6,27 @@ use crate::command::Command;
 use crate::flags::KeyFlags;
 use crate::key_spec::{BeginSearch, FindKeys, KeySpec};
 
-/// A key of a request.
+/// A key found in a request.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyPosition<'a> {
-    /// Which argument it is; the command's name is argument 0.
+    /// The index of the argument. The command name is argument 0.
     pub index: usize,
-    /// The key.
+    /// The name of the key.
     pub key: &'a [u8],
-    /// The rule that found it.
+    /// The key specification that located the key.
     pub rule: &'static KeySpec,
 }
 
-/// Finds the first and the last of a command's keys, which stand side by side; `None` if there are none.
+/// A function that returns the first and last index of a command's consecutive keys, if any.
 pub type KeyFinder = fn(Args<'_>) -> Option<(usize, usize)>;
 
-/// The keys of a request, in the order of the rules.
+/// An iterator over the keys of a request, in the order of the key specifications.
 #[derive(Clone, Debug)]
 pub struct Keys<'a> {
     args: Args<'a>,
-    /// What is left of the rule at work.
+    /// The remaining positions for the current key specification.
     span: Span,
-    /// The rule at work and those that come after it.
+    /// The current key specification, followed by the remaining ones.
     rules: &'static [KeySpec],
 }
 
@@ -48,8 +47,8 @@ impl Span {
 }
 
 impl<H> Command<H> {
-    /// The keys of a request to this command. If one rule does not fit the arguments there are none at all:
-    /// the command itself will say what is wrong.
+    /// Returns the keys of a request. The iterator is empty if a required key specification does
+    /// not match the arguments, because the command itself reports that error.
     #[inline]
     #[must_use]
     pub fn keys<'a>(&self, args: Args<'a>) -> Keys<'a> {
@@ -80,7 +79,7 @@ impl<H> Command<H> {
         }
     }
 
-    /// What is done to a key; where its rule leaves that open, the arguments decide.
+    /// Returns the access flags of a key, using the arguments to resolve `VARIABLE_FLAGS`.
     #[must_use]
     pub fn flags_of(&self, found: &KeyPosition<'_>, args: Args<'_>) -> KeyFlags {
         let flags = found.rule.flags;
@@ -88,8 +87,8 @@ impl<H> Command<H> {
             return flags;
         }
         match self.name {
-            // SET reads the old value only if it is asked to return it, or compares it.
-            "set" if !args.iter().skip(3).any(tells_old_value) => {
+            // SET reads the old value only to return or compare it.
+            "set" if !args.iter().skip(3).any(reveals_old_value) => {
                 KeyFlags::OW.union(KeyFlags::UPDATE)
             }
             "bitfield" if only_reads(args) => KeyFlags::RO.union(KeyFlags::ACCESS),
@@ -112,21 +111,21 @@ impl<'a> Iterator for Keys<'a> {
                 return Some(KeyPosition { index, key, rule });
             }
             self.rules = later;
-            // What may be left out and does not fit has no keys.
+            // An optional specification that does not match yields no keys.
             self.span = locate(later.first()?, self.args).unwrap_or(Span::EMPTY);
         }
     }
 }
 
-/// Whether an option of SET lets the client know what was there.
-fn tells_old_value(option: &[u8]) -> bool {
+/// Returns whether an option of `SET` reveals information about the old value.
+fn reveals_old_value(option: &[u8]) -> bool {
     let options: [&[u8]; 5] = [b"get", b"ifeq", b"ifne", b"ifdeq", b"ifdne"];
     options
         .iter()
         .any(|known| option.eq_ignore_ascii_case(known))
 }
 
-/// Whether this BITFIELD has no subcommand but GET. What cannot be understood may change anything.
+/// Returns whether a `BITFIELD` request only reads. Malformed requests count as writes.
 fn only_reads(args: Args<'_>) -> bool {
     let mut at = 2;
     while let Some(word) = args.get(at) {
@@ -140,25 +139,25 @@ fn only_reads(args: Args<'_>) -> bool {
     true
 }
 
-/// Where a rule's keys are among these arguments; `None` if the rule does not fit them.
+/// Returns the key positions for a specification, or `None` if it does not match the arguments.
 #[inline]
 fn locate(rule: &KeySpec, args: Args<'_>) -> Option<Span> {
     let begin = match rule.begin {
         BeginSearch::Index(at) => usize::from(at),
         BeginSearch::Keyword { word, start_from } if rule.is_optional() => {
             let from = usize::try_from(start_from).ok()?;
-            behind_option(word, from, BESIDE_A_DESTINATION, args)?
+            after_option(word, from, GEORADIUS_OPTIONS, args)?
         }
-        BeginSearch::Keyword { word, start_from } => behind_keyword(word, start_from, args)?,
-        BeginSearch::Option { word, others } => match behind_option(word, 2, others, args) {
+        BeginSearch::Keyword { word, start_from } => after_keyword(word, start_from, args)?,
+        BeginSearch::Option { word, others } => match after_option(word, 2, others, args) {
             Some(at) => at,
             None => return Some(Span::EMPTY),
         },
-        // Which keys these are only the command finds out.
+        // These keys are only known during execution.
         BeginSearch::Unknown => return Some(Span::EMPTY),
     };
     let span = match rule.find {
-        // Up to the end of the arguments, which is here: what PFMERGE has after its destination.
+        // An open-ended range may be empty, as in PFMERGE with only a destination.
         FindKeys::Range { last: -1, .. } if begin == args.len() => return Some(Span::EMPTY),
         FindKeys::Range { last, step, limit } => range(begin, last, step, limit, args.len())?,
         FindKeys::KeyNum {
@@ -170,7 +169,7 @@ fn locate(rule: &KeySpec, args: Args<'_>) -> Option<Span> {
             let number = plain_number(number)?;
             let step = usize::from(step);
             let next = begin + usize::from(first);
-            // No keys at all is a request like any other, e.g. a script without keys.
+            // A count of zero is valid, as for a script without keys.
             let Some(others) = number.checked_sub(1) else {
                 return Some(Span::EMPTY);
             };
@@ -182,7 +181,7 @@ fn locate(rule: &KeySpec, args: Args<'_>) -> Option<Span> {
     (span.next <= span.last && span.last < args.len() && span.step > 0).then_some(span)
 }
 
-/// Digits only: the standard parser would take a plus sign.
+/// Parses a number that consists only of digits. `str::parse` alone would accept a plus sign.
 fn plain_number(text: &[u8]) -> Option<usize> {
     let plain = text.iter().all(u8::is_ascii_digit);
     core::str::from_utf8(text)
@@ -209,8 +208,7 @@ fn range(begin: usize, last: i16, step: u16, limit: u16, count: usize) -> Option
     })
 }
 
-/// The position behind a word.
-fn behind_keyword(word: &str, start_from: i16, args: Args<'_>) -> Option<usize> {
+fn after_keyword(word: &str, start_from: i16, args: Args<'_>) -> Option<usize> {
     let is_word = |&at: &usize| {
         args.get(at)
             .is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
@@ -225,11 +223,11 @@ fn behind_keyword(word: &str, start_from: i16, args: Args<'_>) -> Option<usize> 
 }
 
 /// Options of GEORADIUS and GEORADIUSBYMEMBER that take arguments.
-const BESIDE_A_DESTINATION: &[(&str, u16)] = &[("COUNT", 1), ("STORE", 1), ("STOREDIST", 1)];
+const GEORADIUS_OPTIONS: &[(&str, u16)] = &[("COUNT", 1), ("STORE", 1), ("STOREDIST", 1)];
 
-/// The position behind the last one of an option, which are looked for from a position on, among others that take
-/// arguments. What an option takes is no option, whatever it looks like: the command reads it so, too.
-fn behind_option(word: &str, from: usize, others: &[(&str, u16)], args: Args<'_>) -> Option<usize> {
+/// Returns the position after the last occurrence of the option `word`, searching from `from`. Like
+/// the command's own parser, skips option values even if they resemble an option name.
+fn after_option(word: &str, from: usize, others: &[(&str, u16)], args: Args<'_>) -> Option<usize> {
     let is = |arg: &[u8], word: &str| arg.eq_ignore_ascii_case(word.as_bytes());
     let (mut at, mut found) = (from, None);
     while let Some(arg) = args.get(at) {
@@ -245,7 +243,8 @@ fn behind_option(word: &str, from: usize, others: &[(&str, u16)], args: Args<'_>
     found
 }
 
-/// XREAD and XREADGROUP have their keys behind `STREAMS`, which may be the name of a group or a consumer, too.
+/// Locates the keys of `XREAD` and `XREADGROUP`. A plain search for `STREAMS` is not enough,
+/// because a group or consumer can have that name.
 pub(crate) fn keys_of_read(args: Args<'_>) -> Option<(usize, usize)> {
     let mut at = 1;
     while let Some(option) = args.get(at) {
@@ -263,7 +262,7 @@ pub(crate) fn keys_of_read(args: Args<'_>) -> Option<(usize, usize)> {
     None
 }
 
-/// MIGRATE has its key at a fixed place, unless that is empty and `KEYS` follows among the options.
+/// Locates the keys of `MIGRATE`: argument 3 or, if that is empty, the arguments after `KEYS`.
 pub(crate) fn keys_of_migrate(args: Args<'_>) -> Option<(usize, usize)> {
     let mut at = 6;
     while let Some(option) = args.get(at) {
@@ -288,7 +287,7 @@ mod tests {
     use crate::arguments::Group;
     use crate::rows::TABLE;
 
-    /// The positions of keys by these rules, in a request of these words.
+    /// Returns the key positions that `rules` find in a space-separated request.
     fn positions(rules: &'static [KeySpec], words: &str) -> Vec<usize> {
         let spec = Command::new("x", -1, Group::Generic, "1.0.0", ()).keys_at(rules);
         let words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
@@ -313,7 +312,7 @@ mod tests {
     };
 
     #[test]
-    fn a_number_says_how_many_keys_there_are() {
+    fn keynum_spec_reads_key_count_from_argument() {
         const RULES: &[KeySpec] = &[spec(
             BeginSearch::Index(2),
             FindKeys::KeyNum {
@@ -337,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn a_word_says_where_keys_begin() {
+    fn keyword_spec_finds_keys_after_keyword() {
         const HALF: FindKeys = FindKeys::Range {
             last: -1,
             step: 1,
@@ -380,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn one_rule_that_does_not_fit_leaves_no_keys() {
+    fn unmatched_required_spec_yields_no_keys() {
         const TWO: &[KeySpec] = &[KeySpec::one(1, KeyFlags::RO), KeySpec::one(2, KeyFlags::OW)];
         assert_eq!(positions(TWO, "copy a b"), [1, 2]);
         assert_eq!(positions(TWO, "copy a"), []);
@@ -399,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_may_hold_a_key() {
+    fn option_spec_finds_key_after_last_occurrence() {
         const RULES: &[KeySpec] = &[
             KeySpec::one(1, KeyFlags::RO),
             spec(BeginSearch::Unknown, FindKeys::Unknown),
@@ -427,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn migrate_names_its_keys_in_one_of_two_places() {
+    fn migrate_keys_come_from_key_argument_or_keys_option() {
         let migrate = TABLE.lookup(b"migrate").unwrap();
         for (words, expected) in [
             ("migrate h 1 k 0 9", &[3][..]),
@@ -447,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_found_as_the_command_reads_its_arguments() {
+    fn key_search_ignores_values_that_resemble_keywords() {
         for (words, expected) in [
             ("pfmerge a", &[1][..]),
             ("pfmerge a b c", &[1, 2, 3]),
@@ -467,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_comes_with_its_bytes_and_its_flags() {
+    fn found_key_has_index_name_and_flags() {
         let words: [&[u8]; 3] = [b"SET", b"k\0", b"v"];
         let (args, set) = (Args::from_slices(&words), TABLE.lookup(b"set").unwrap());
         let found: Vec<_> = set.keys(args).collect();

@@ -1,25 +1,24 @@
-//! From a name to its command, for every request: a table that is built as the program compiles, so that
-//! looking up is one hash, usually one comparison, and never an allocation.
+//! Command lookup by name, using a hash table built at compile time. A lookup takes one hash and
+//! usually one comparison, and never allocates.
 
 use crate::command::Command;
 use crate::rows::NUMBERS;
 
-/// The size of the table: a power of two, several times the number of commands.
+/// Number of hash table buckets: a power of two, several times the number of commands.
 const SIZE: usize = 1024;
 
-/// Commands by the hash of their names. Open addressing: a command is in the first free place from its hash on.
+/// A hash table from name to command, using open addressing with linear probing.
 #[derive(Debug)]
-pub(crate) struct Names<H: 'static>([Option<Place<H>>; SIZE]);
+pub(crate) struct Names<H: 'static>([Option<Bucket<H>>; SIZE]);
 
-/// A command and its name in a form that is compared at once.
 #[derive(Debug)]
-struct Place<H: 'static> {
+struct Bucket<H: 'static> {
     name: Folded,
     command: &'static Command<H>,
 }
 
-/// A name in small letters: its length, its first and its last eight bytes. Up to 16 bytes these are all
-/// there is; longer names are compared once more.
+/// A lowercase name, packed for fast comparison as its length and its first and last eight bytes.
+/// Names longer than 16 bytes also need a full comparison.
 #[derive(Clone, Copy, Debug)]
 struct Folded {
     first: u64,
@@ -28,39 +27,39 @@ struct Folded {
 }
 
 impl<H> Names<H> {
-    /// Of these commands, which will lie at `home`.
+    /// Builds the table. `home` is the static that will hold `commands`; entries point into it.
     pub(crate) const fn new(
         commands: &[Command<H>; NUMBERS],
         home: &'static [Command<H>; NUMBERS],
     ) -> Self {
-        let mut places = [const { None }; SIZE];
+        let mut buckets = [const { None }; SIZE];
         let (mut number, mut used) = (0, 0);
         while number < NUMBERS {
             let name = Folded::new(commands[number].name.as_bytes());
             let mut at = name.hash();
-            while places[at % SIZE].is_some() {
+            while buckets[at % SIZE].is_some() {
                 at += 1;
             }
             let command = &home[number];
-            places[at % SIZE] = Some(Place { name, command });
+            buckets[at % SIZE] = Some(Bucket { name, command });
             used += 1;
             number += 1 + commands[number].subcommands.len();
         }
-        // At most half of the table is used, or a miss would search for long.
+        // Keep the load factor at most 1/2, so that failed lookups stay short.
         assert!(used * 2 <= SIZE);
-        Self(places)
+        Self(buckets)
     }
 
-    /// The command of this name, in any case.
     #[inline]
     pub(crate) fn get(&self, name: &[u8]) -> Option<&'static Command<H>> {
         let folded = Folded::new(name);
         let mut at = folded.hash();
-        // The table is never full, so there is a free place to stop at.
-        while let Some(place) = &self.0[at % SIZE] {
-            if place.name.same(folded) && (name.len() <= 16 || is_called(place.command.name, name))
+        // The table is never full, so probing always reaches an empty bucket.
+        while let Some(bucket) = &self.0[at % SIZE] {
+            if bucket.name.same(folded)
+                && (name.len() <= 16 || name_matches(bucket.command.name, name))
             {
-                return Some(place.command);
+                return Some(bucket.command);
             }
             at = at.wrapping_add(1);
         }
@@ -69,7 +68,7 @@ impl<H> Names<H> {
 }
 
 #[cold]
-fn is_called(known: &str, name: &[u8]) -> bool {
+fn name_matches(known: &str, name: &[u8]) -> bool {
     known.as_bytes().eq_ignore_ascii_case(name)
 }
 
@@ -79,11 +78,11 @@ impl Folded {
         let len = name.len();
         let (first, last) = match (name.first_chunk::<8>(), name.last_chunk::<8>()) {
             (Some(first), Some(last)) => (u64::from_le_bytes(*first), u64::from_le_bytes(*last)),
-            _ => (short_word(name), 0),
+            _ => (pack_short(name), 0),
         };
         Self {
-            first: to_small(first),
-            last: to_small(last),
+            first: to_lowercase(first),
+            last: to_lowercase(last),
             len,
         }
     }
@@ -95,17 +94,17 @@ impl Folded {
 
     #[inline]
     const fn hash(self) -> usize {
-        // An odd number that spreads the names of all commands of Redis 7.2 well, found by trying.
+        // An odd multiplier, found by search, that distributes the Redis 7.2 command names well.
         const SPREAD: u64 = 0xa8b3_b3de_efbf_fa3d;
         let word = self.first ^ self.last.rotate_left(29) ^ self.len as u64;
         (word.wrapping_mul(SPREAD) >> 54) as usize
     }
 }
 
-/// Fewer than eight bytes as a number. With the length it tells them all: from four bytes on the two halves
-/// overlap, below that each byte has its place.
+/// Packs fewer than eight bytes into an integer that, with the length, identifies them. Four or
+/// more bytes are stored as two overlapping halves.
 #[inline]
-const fn short_word(name: &[u8]) -> u64 {
+const fn pack_short(name: &[u8]) -> u64 {
     match (name.first_chunk::<4>(), name.last_chunk::<4>(), name) {
         (Some(first), Some(last), _) => {
             u32::from_le_bytes(*first) as u64 | (u32::from_le_bytes(*last) as u64) << 32
@@ -117,17 +116,19 @@ const fn short_word(name: &[u8]) -> u64 {
     }
 }
 
-/// Makes the capital letters among eight bytes small, all at once: adding to the low seven bits of a byte
-/// carries into its top bit exactly from a chosen letter on, and capitals are what lies between two such.
+/// Converts eight packed bytes to ASCII lowercase without branches.
+///
+/// Adding a constant to the low seven bits of a byte sets the top bit exactly if the byte reaches a
+/// threshold. Uppercase letters reach the threshold `A` but not `Z + 1`.
 #[inline]
-const fn to_small(word: u64) -> u64 {
+const fn to_lowercase(word: u64) -> u64 {
     const EACH: u64 = 0x0101_0101_0101_0101;
     let low = word & (EACH * 0x7f);
     let from_a = low + EACH * (0x80 - b'A' as u64);
     let beyond_z = low + EACH * (0x7f - b'Z' as u64);
     let ascii = !word & (EACH * 0x80);
     let capitals = ascii & (from_a ^ beyond_z);
-    // From the top bit of a byte to the bit that tells small from capital.
+    // Shift each marker from bit 7 to bit 5, the ASCII case bit.
     word | (capitals >> 2)
 }
 
@@ -142,16 +143,16 @@ mod tests {
     #[test]
     fn every_command_is_found_in_any_case() {
         for spec in TABLE.commands() {
-            let loud = spec.name.to_ascii_uppercase();
+            let upper = spec.name.to_ascii_uppercase();
             assert_eq!(
-                TABLE.lookup(loud.as_bytes()).map(|found| found.name),
+                TABLE.lookup(upper.as_bytes()).map(|found| found.name),
                 Some(spec.name)
             );
         }
     }
 
     #[test]
-    fn every_command_has_a_number_of_its_own() {
+    fn command_numbers_are_unique_and_contiguous() {
         let all = TABLE
             .commands()
             .flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_almost_a_name_is_not_found() {
+    fn near_miss_names_are_not_found() {
         for spec in TABLE.commands() {
             let longer = format!("{}~", spec.name);
             assert!(TABLE.lookup(longer.as_bytes()).is_none(), "{longer}");
@@ -172,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn most_commands_are_found_at_once() {
+    fn most_commands_are_found_on_first_probe() {
         let direct = TABLE.commands().filter(|spec| {
             let first = &TABLE.names().0[Folded::new(spec.name.as_bytes()).hash() % SIZE];
             first
@@ -187,21 +188,21 @@ mod tests {
     }
 
     #[test]
-    fn only_capital_letters_become_small() {
+    fn to_lowercase_changes_only_uppercase_letters() {
         for byte in 0..=u8::MAX {
-            let word = to_small(u64::from_le_bytes([
+            let word = to_lowercase(u64::from_le_bytes([
                 byte, b'A', 0xff, b'z', b'Z', 0, 0x80, byte,
             ]));
-            let small = byte.to_ascii_lowercase();
+            let lower = byte.to_ascii_lowercase();
             assert_eq!(
                 word.to_le_bytes(),
-                [small, b'a', 0xff, b'z', b'z', 0, 0x80, small]
+                [lower, b'a', 0xff, b'z', b'z', 0, 0x80, lower]
             );
         }
     }
 
     #[test]
-    fn one_changed_byte_is_another_name() {
+    fn lookup_compares_every_byte_of_name() {
         for spec in TABLE.commands() {
             for at in 0..spec.name.len() {
                 for byte in 0..=u8::MAX {

@@ -1,4 +1,4 @@
-//! All commands together, and how a request finds its own.
+//! The table of all commands, and resolution of a request to its command.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -10,10 +10,10 @@ use crate::error::CommandError;
 use crate::lookup::Names;
 use crate::rows::{self, NUMBERS};
 
-/// How much of a client's words an error repeats.
-const SHOWN: usize = 128;
+/// Maximum number of bytes of a name, or of the arguments, that an error message echoes.
+const ECHO_LEN_MAX: usize = 128;
 
-/// All commands, with what a program keeps with each: [`TABLE`](crate::TABLE), or one of your own.
+/// All commands, each with a handler of type `H`. [`TABLE`](crate::TABLE) has no handlers.
 #[derive(Debug)]
 pub struct Table<H: 'static = ()> {
     commands: [Command<H>; NUMBERS],
@@ -21,8 +21,8 @@ pub struct Table<H: 'static = ()> {
 }
 
 impl<H: Copy> Table<H> {
-    /// The table that keeps these with its commands. It is a static and has to know itself, because containers point to their
-    /// subcommands:
+    /// Creates a table with one handler per command. `itself` must be the static that is being
+    /// initialized, because containers hold references to their subcommands:
     ///
     /// ```
     /// use shoal_commands::{NUMBERS, Table};
@@ -44,13 +44,13 @@ impl<H> Table<H> {
         &self.names
     }
 
-    /// Commands and subcommands by number; those of a container follow it.
+    /// Returns all commands, indexed by command number. Subcommands follow their container.
     #[must_use]
     pub const fn all(&'static self) -> &'static [Command<H>; NUMBERS] {
         &self.commands
     }
 
-    /// Every command, without subcommands, in the order of COMMAND.
+    /// Returns the top-level commands, in the order of `COMMAND`.
     pub fn commands(&'static self) -> impl Iterator<Item = &'static Command<H>> {
         let mut next = 0;
         core::iter::from_fn(move || {
@@ -60,7 +60,7 @@ impl<H> Table<H> {
         })
     }
 
-    /// The command of this name, in any case.
+    /// Returns the command with the given name, ignoring ASCII case.
     ///
     /// ```
     /// use shoal_commands::TABLE;
@@ -74,8 +74,8 @@ impl<H> Table<H> {
         self.names.get(name)
     }
 
-    /// The number of a command or subcommand, below [`NUMBERS`]: its place in tables and sets of commands. Stays the
-    /// same only as long as the program runs.
+    /// Returns the command number: the index of a command or subcommand in the table, below
+    /// [`NUMBERS`]. Numbers are not stable between builds and must not be persisted.
     #[inline]
     #[must_use]
     pub fn number_of(&'static self, command: &Command<H>) -> usize {
@@ -88,11 +88,10 @@ impl<H> Table<H> {
         }
     }
 
-    /// The command that a request names and, if it is a container, the subcommand; with the right number of
-    /// arguments.
+    /// Returns the command or subcommand that a request names, after checking its arity.
     ///
     /// # Errors
-    /// [`CommandError`], which writes the error reply; boxed, so that the good case stays small.
+    /// Returns a [`CommandError`], boxed to keep the `Result` small.
     #[inline]
     pub fn resolve(
         &'static self,
@@ -101,10 +100,10 @@ impl<H> Table<H> {
         self.resolve_with(args, |name| self.lookup(name))
     }
 
-    /// As [`resolve`](Self::resolve), where commands are called otherwise: `lookup` knows which one has a name.
+    /// Like [`resolve`](Self::resolve), but finds the command with `lookup`, to support renaming.
     ///
     /// # Errors
-    /// As [`resolve`](Self::resolve).
+    /// See [`resolve`](Self::resolve).
     #[inline]
     pub fn resolve_with(
         &'static self,
@@ -129,7 +128,7 @@ impl<H> Table<H> {
         }
     }
 
-    /// The command or subcommand that these words name, whatever follows them.
+    /// Returns the command or subcommand that a request names, without checking its arity.
     #[must_use]
     pub fn find(&'static self, args: Args<'_>) -> Option<&'static Command<H>> {
         let command = self.lookup(args.first()?)?;
@@ -139,7 +138,7 @@ impl<H> Table<H> {
         }
     }
 
-    /// The command of a full name: `get`, `config|set`.
+    /// Returns the command with a full name such as `get` or `config|set`.
     #[must_use]
     pub fn find_by_full_name(&'static self, name: &[u8]) -> Option<&'static Command<H>> {
         match name.iter().position(|&byte| byte == b'|') {
@@ -151,20 +150,20 @@ impl<H> Table<H> {
     }
 }
 
-/// `'FOO', with args beginning with: 'a' 'b' `
+/// Builds an unknown-command error that shows `'FOO', with args beginning with: 'a' 'b' `.
 #[cold]
 fn unknown(args: Args<'_>) -> Box<CommandError> {
     let mut shown: Vec<u8> = b"'".to_vec();
-    shown.extend_from_slice(shortened(args.first().unwrap_or_default(), SHOWN));
+    shown.extend_from_slice(shortened(args.first().unwrap_or_default(), ECHO_LEN_MAX));
     shown.extend_from_slice(b"', with args beginning with: ");
     let before = shown.len();
     for arg in args.iter().skip(1) {
         let used = shown.len() - before;
-        if used >= SHOWN {
+        if used >= ECHO_LEN_MAX {
             break;
         }
         shown.push(b'\'');
-        shown.extend_from_slice(shortened(arg, SHOWN - used));
+        shown.extend_from_slice(shortened(arg, ECHO_LEN_MAX - used));
         shown.extend_from_slice(b"' ");
     }
     Box::new(CommandError::Unknown { shown })
@@ -172,7 +171,7 @@ fn unknown(args: Args<'_>) -> Box<CommandError> {
 
 #[cold]
 fn unknown_subcommand(container: &'static str, word: &[u8]) -> Box<CommandError> {
-    let shown = shortened(word, SHOWN).to_vec();
+    let shown = shortened(word, ECHO_LEN_MAX).to_vec();
     Box::new(CommandError::UnknownSubcommand { container, shown })
 }
 
@@ -181,7 +180,7 @@ fn wrong_arity(name: &'static str) -> Box<CommandError> {
     Box::new(CommandError::WrongArity { name })
 }
 
-/// At most `max` bytes of what a client sent, and none from a zero byte on.
+/// Truncates client input at the first NUL byte, and to at most `max` bytes.
 fn shortened(bytes: &[u8], max: usize) -> &[u8] {
     let text = bytes.split(|&byte| byte == 0).next().unwrap_or_default();
     text.get(..max).unwrap_or(text)

@@ -1,4 +1,4 @@
-//! From the blocks of the table to what programs ask. All of it happens while the crate compiles.
+//! Compile-time conversion of the rows in `table.rs` to [`Command`] values.
 
 use crate::arguments::{ArgFlags, ArgKind, ArgSpec, Group};
 use crate::attributes::Attributes;
@@ -10,38 +10,38 @@ use crate::keys::{KeyFinder, keys_of_migrate, keys_of_read};
 use crate::resolve::Table;
 use crate::syntax::{Arguments, Reader};
 
-/// All commands and what is known of them.
+/// The metadata of all commands, without handlers.
 pub static TABLE: Table = Table::new([(); NUMBERS], &TABLE);
 
-/// How many commands and subcommands there are; each has a number below.
+/// The total number of commands and subcommands. Every command number is less than this.
 pub const NUMBERS: usize = ROWS.len();
 
-/// A block of the table.
+/// A row of the command table, as written in `table.rs`.
 #[derive(Clone, Copy)]
 pub(crate) struct Row {
     /// The command's name and its arguments.
     pub(crate) syntax: &'static str,
-    /// What it does, in a line; begins with a blank.
+    /// A one-line description. Starts with a space, because it comes from a doc comment.
     summary: &'static str,
     group: Group,
     since: &'static str,
-    /// How its cost grows.
+    /// The time complexity.
     cost: &'static str,
     flags: &'static str,
-    /// Its categories beside those that follow from its flags, if not the one of its group.
+    /// The ACL categories not implied by the flags. Defaults to the category of the group.
     acl: &'static str,
-    /// What is done to its keys, rule by rule. Where they are follows from the syntax.
+    /// Comma-separated flags for each key specification. The syntax determines the positions.
     keys: &'static str,
-    /// A remark on the first rule.
+    /// A note on the first key specification.
     note: &'static str,
-    /// Rules for keys that the syntax does not tell.
+    /// Explicit key specifications, for keys that the syntax does not locate.
     rules: &'static [KeySpec],
     finder: Option<KeyFinder>,
-    /// The number of arguments, if it does not follow from the syntax.
+    /// The arity, or 0 to derive it from the syntax.
     arity: i8,
-    /// Which version brought which arguments: `2.6.12 EX PX; 6.0.0 KEEPTTL`.
+    /// The versions that added arguments, as in `2.6.12 EX PX; 6.0.0 KEEPTTL`.
     pub(crate) added: &'static str,
-    /// Since which version arguments should not be used any more.
+    /// The versions that deprecated arguments, in the same format as `added`.
     pub(crate) dropped: &'static str,
     tips: &'static [&'static str],
     history: &'static [(&'static str, &'static str)],
@@ -115,7 +115,7 @@ const READ: KeyFlags = KeyFlags::named("RO access");
 const OVERWRITTEN: KeyFlags = KeyFlags::named("OW update");
 const MOVED: KeyFlags = KeyFlags::named("RW access delete");
 
-/// What SORT reads beside the key that it sorts.
+/// The key specification for the `BY` and `GET` patterns of `SORT`.
 const SORTED_BY: KeySpec = KeySpec {
     notes: Some(
         "For the optional BY/GET keyword. It is marked 'unknown' because the key names derive from the content of \
@@ -137,7 +137,7 @@ const SORTED_INTO: KeySpec = KeySpec {
     ..KeySpec::one(0, OVERWRITTEN)
 };
 
-/// The first half of what follows `STREAMS`, which is not looked for before `start_from`.
+/// Returns a specification for the first half of the arguments after the `STREAMS` keyword.
 const fn streams_after(start_from: i16) -> KeySpec {
     KeySpec {
         find: FindKeys::Range {
@@ -162,7 +162,7 @@ const MIGRATED: &[KeySpec] = &[
 ];
 
 impl Row {
-    /// The command's first word.
+    /// Returns the name of the command, or of the container for a subcommand.
     const fn word(&self) -> &'static str {
         let mut end = 0;
         while end < self.syntax.len() && self.syntax.as_bytes()[end] != b' ' {
@@ -179,7 +179,8 @@ impl Row {
         }
     }
 
-    /// The category of most commands of its group. A container is in none, as it does nothing.
+    /// Returns the explicit ACL categories, or else the default for the group. A container has no
+    /// default, because it does nothing itself.
     const fn categories(&self, is_container: bool) -> AclCategories {
         if !self.acl.is_empty() {
             return AclCategories::named(self.acl);
@@ -204,12 +205,12 @@ impl Row {
     }
 }
 
-/// Whether a row is a subcommand: the command before it has the same first word.
+/// Returns whether a row is a subcommand, meaning that the previous row has the same first word.
 const fn is_subcommand(number: usize) -> bool {
     number > 0 && same(ROWS[number].word(), ROWS[number - 1].word())
 }
 
-/// How many words the name of a command has.
+/// Returns the number of arguments that form the command name: 2 for a subcommand, otherwise 1.
 const fn name_words(number: usize) -> usize {
     1 + is_subcommand(number) as usize
 }
@@ -222,9 +223,10 @@ const fn subcommands(container: usize) -> usize {
     next - container - 1
 }
 
-/// All syntaxes in small letters, one behind the other; a bar joins the names of subcommands.
-static SMALL: [u8; small_len()] = {
-    let mut text = [0; small_len()];
+/// The concatenated syntax strings of all rows in lowercase, with `|` between container and
+/// subcommand. Command and token names are slices of this text.
+static LOWERCASE: [u8; lowercase_len()] = {
+    let mut text = [0; lowercase_len()];
     let (mut number, mut at) = (0, 0);
     while number < NUMBERS {
         let (syntax, start) = (ROWS[number].syntax.as_bytes(), at);
@@ -240,7 +242,7 @@ static SMALL: [u8; small_len()] = {
     text
 };
 
-const fn small_len() -> usize {
+const fn lowercase_len() -> usize {
     let (mut len, mut number) = (0, 0);
     while number < NUMBERS {
         len += ROWS[number].syntax.len();
@@ -249,7 +251,7 @@ const fn small_len() -> usize {
     len
 }
 
-/// The arguments of all commands, and where those of each begin.
+/// The arguments of all commands, and the (start, count) range of each command.
 struct AllArguments<const N: usize> {
     arguments: Arguments<N>,
     of: [(usize, usize); NUMBERS],
@@ -271,7 +273,7 @@ const fn read_arguments<const N: usize>(home: Option<&'static AllArguments<N>>) 
                 None => None,
             },
             row,
-            small: small(at, at + end),
+            lowercase: lowercase(at, at + end),
             key_rules: row.key_rules(),
             next_rule: 0,
         };
@@ -282,24 +284,24 @@ const fn read_arguments<const N: usize>(home: Option<&'static AllArguments<N>>) 
     AllArguments { arguments, of }
 }
 
-const fn small(start: usize, end: usize) -> &'static str {
-    let bytes: &'static [u8] = &SMALL;
+const fn lowercase(start: usize, end: usize) -> &'static str {
+    let bytes: &'static [u8] = &LOWERCASE;
     match core::str::from_utf8(bytes.split_at(end).0.split_at(start).1) {
         Ok(text) => text,
         Err(_) => "",
     }
 }
 
-/// The name of a command whose syntax begins here in [`SMALL`].
+/// Returns the name of the command whose syntax starts at offset `at` in [`LOWERCASE`].
 const fn name(number: usize, at: usize) -> &'static str {
     let mut end = at;
-    while end < at + ROWS[number].syntax.len() && SMALL[end] != b' ' {
+    while end < at + ROWS[number].syntax.len() && LOWERCASE[end] != b' ' {
         end += 1;
     }
-    small(at, end)
+    lowercase(at, end)
 }
 
-/// The key rules that follow from syntax.
+/// The key specifications derived from the syntax strings.
 static KEY_RULES: [KeySpec; key_rule_count()] = {
     let mut rules = [KeySpec::one(0, KeyFlags::empty()); key_rule_count()];
     let (mut number, mut next) = (0, 0);
@@ -324,7 +326,7 @@ const fn key_rule_count() -> usize {
     count
 }
 
-/// Writes the rules of a command; returns the place behind them.
+/// Writes a command's key specifications to `rules[first..]`. Returns the next free index.
 const fn derive_rules(number: usize, rules: &mut [KeySpec], first: usize) -> usize {
     let (row, arguments) = (&ROWS[number], arguments_of(number));
     let (mut next, mut position, mut at) = (first, name_words(number), 0);
@@ -339,10 +341,10 @@ const fn derive_rules(number: usize, rules: &mut [KeySpec], first: usize) -> usi
             while end < flags.len() && flags.as_bytes()[end] != b',' {
                 end += 1;
             }
-            let what = KeyFlags::named(part(flags, 0, end));
+            let key_flags = KeyFlags::named(part(flags, 0, end));
             flags = part(flags, end + comma as usize, flags.len());
             let step = if is_pair { arg.arguments.len() } else { 1 } as u16;
-            let last = -1 - least(arguments, at + 1) as i16;
+            let last = -1 - min_len(arguments, at + 1) as i16;
             let position = position as u16;
             rules[next] = if at > 0 && same(arguments[at - 1].name, "numkeys") {
                 let find = FindKeys::KeyNum {
@@ -352,19 +354,19 @@ const fn derive_rules(number: usize, rules: &mut [KeySpec], first: usize) -> usi
                 };
                 KeySpec {
                     find,
-                    ..KeySpec::one(position - 1, what)
+                    ..KeySpec::one(position - 1, key_flags)
                 }
             } else if arg.flags.contains(ArgFlags::MULTIPLE) {
-                KeySpec::range(position, last, step, what)
+                KeySpec::range(position, last, step, key_flags)
             } else {
-                KeySpec::one(position, what)
+                KeySpec::one(position, key_flags)
             };
             next += 1;
         }
         if !is_fixed(arg) {
             break;
         }
-        position += least_of(arg);
+        position += min_len_of(arg);
         at += 1;
     }
     assert!(next - first == row.key_rules(), "{}", row.syntax);
@@ -379,27 +381,27 @@ const fn arguments_of(number: usize) -> &'static [ArgSpec] {
     ARGUMENTS.arguments.slice(first, count)
 }
 
-/// How many words the arguments from this one on have at least.
-const fn least(arguments: &[ArgSpec], mut from: usize) -> usize {
+/// Returns the minimum number of request arguments needed to match `arguments[from..]`.
+const fn min_len(arguments: &[ArgSpec], mut from: usize) -> usize {
     let mut words = 0;
     while from < arguments.len() {
-        words += least_of(&arguments[from]);
+        words += min_len_of(&arguments[from]);
         from += 1;
     }
     words
 }
 
-const fn least_of(arg: &ArgSpec) -> usize {
+const fn min_len_of(arg: &ArgSpec) -> usize {
     if arg.flags.contains(ArgFlags::OPTIONAL) {
         return 0;
     }
     let inner = match arg.kind {
         ArgKind::PureToken => 0,
-        ArgKind::Block => least(arg.arguments, 0),
+        ArgKind::Block => min_len(arg.arguments, 0),
         ArgKind::OneOf => {
             let (mut fewest, mut at) = (usize::MAX, 0);
             while at < arg.arguments.len() {
-                let words = least_of(&arg.arguments[at]);
+                let words = min_len_of(&arg.arguments[at]);
                 fewest = if words < fewest { words } else { fewest };
                 at += 1;
             }
@@ -410,18 +412,17 @@ const fn least_of(arg: &ArgSpec) -> usize {
     inner + arg.token.is_some() as usize
 }
 
-/// Whether it always has as many words.
+/// Returns whether `arg` always matches the same number of request arguments.
 const fn is_fixed(arg: &ArgSpec) -> bool {
     let (mut fixed, mut at) = (arg.flags.is_empty(), 0);
     while at < arg.arguments.len() {
-        let same_len = least_of(&arg.arguments[at]) == least_of(&arg.arguments[0]);
+        let same_len = min_len_of(&arg.arguments[at]) == min_len_of(&arg.arguments[0]);
         fixed &= is_fixed(&arg.arguments[at]) && (same_len || matches!(arg.kind, ArgKind::Block));
         at += 1;
     }
     fixed
 }
 
-/// The number of arguments that COMMAND tells.
 const fn arity(number: usize) -> i8 {
     if ROWS[number].arity != 0 {
         return ROWS[number].arity;
@@ -435,11 +436,12 @@ const fn arity(number: usize) -> i8 {
         fixed &= is_fixed(&arguments[at]);
         at += 1;
     }
-    let words = (name_words(number) + least(arguments, 0)) as i8;
+    let words = (name_words(number) + min_len(arguments, 0)) as i8;
     if fixed { words } else { -words }
 }
 
-/// All commands, with what a program keeps with each. They will lie at `home`.
+/// Builds all commands. `home` is the static that will hold the result, and is needed for the
+/// references from containers to their subcommands.
 pub(crate) const fn commands<H: Copy>(
     handlers: [H; NUMBERS],
     home: &'static [Command<H>; NUMBERS],

@@ -1,22 +1,22 @@
-//! From the syntax of a command to its arguments, as COMMAND DOCS tells them.
+//! Parser that turns the syntax string of a command into its `COMMAND DOCS` arguments.
 //!
-//! The text is read while the crate compiles; what cannot be read does not compile.
+//! Parsing happens at compile time, so invalid syntax is a compile error.
 //!
-//! | in the table | is |
+//! | Syntax | Meaning |
 //! | --- | --- |
-//! | `key`, `count` | an argument; its kind follows from its name, or is said: `min:string` |
-//! | `NX`, `*` | a word that stands for itself |
-//! | `EX seconds`, `LIMIT (offset count)` | a word in front of an argument |
-//! | `[…]`, `(…)` | may be left out; belongs together |
-//! | `A \| B` | one of these |
-//! | `key...` | repeated; with its word in front: `[GET pattern]...` |
-//! | `by=(…)`, `auth=password` | its name, where COMMAND DOCS needs one and no rule below knows it |
+//! | `key`, `count` | An argument. Its type is inferred from its name, or given: `min:string`. |
+//! | `NX`, `*` | A pure token. |
+//! | `EX seconds`, `LIMIT (offset count)` | A token followed by an argument. |
+//! | `[…]`, `(…)` | An optional group, and a required group. |
+//! | `A \| B` | A choice. |
+//! | `key...` | A repeated argument. `[GET pattern]...` also repeats the token. |
+//! | `by=(…)`, `auth=password` | An explicit name, for cases where none can be inferred. |
 
 use crate::arguments::{ArgKind, ArgSpec};
 use crate::const_str::{Words, part, same};
 use crate::rows::Row;
 
-/// Arguments that were read, parts right behind each other.
+/// An arena of parsed arguments. The children of each group are contiguous.
 pub(crate) struct Arguments<const N: usize> {
     all: [ArgSpec; N],
     len: usize,
@@ -34,39 +34,37 @@ impl<const N: usize> Arguments<N> {
         self.len
     }
 
-    /// The `count` arguments from this place on.
     pub(crate) const fn slice(&'static self, start: usize, count: usize) -> &'static [ArgSpec] {
         self.all.split_at(start).1.split_at(count).0
     }
 }
 
-/// Reads the syntax of one command.
 pub(crate) struct Reader<'a, const N: usize> {
-    /// Where arguments are put.
+    /// The arena that receives the parsed arguments.
     pub(crate) into: &'a mut Arguments<N>,
-    /// Where `into` will lie in the end, so that arguments can point to their parts.
+    /// The static that will hold `into`, so that groups can reference their children.
     pub(crate) home: Option<&'static Arguments<N>>,
     pub(crate) row: &'static Row,
-    /// The syntax in small letters: words have names there.
-    pub(crate) small: &'static str,
-    /// How many key rules the command has.
+    /// The syntax in lowercase, from which the names of tokens are sliced.
+    pub(crate) lowercase: &'static str,
+    /// The number of key specifications of the command.
     pub(crate) key_rules: usize,
-    /// The rule that finds the next key.
+    /// The index of the key specification for the next key argument.
     pub(crate) next_rule: usize,
 }
 
 impl<const N: usize> Reader<'_, N> {
-    /// Reads all arguments between two places of the text; returns the first one's place, and how many there are.
+    /// Parses the arguments in the byte range `at..end`. Returns their first arena index and count.
     pub(crate) const fn list(&mut self, mut at: usize, end: usize) -> (usize, usize) {
         let (first, count) = (self.into.len, self.count(at, end));
         self.into.len += count;
-        let mut place = first;
-        while place < first + count {
+        let mut index = first;
+        while index < first + count {
             at = self.skip(at, end);
             let next = self.end_of_argument(at, end);
-            self.into.all[place] = self.argument(at, next);
+            self.into.all[index] = self.argument(at, next);
             at = next;
-            place += 1;
+            index += 1;
         }
         (first, count)
     }
@@ -74,20 +72,20 @@ impl<const N: usize> Reader<'_, N> {
     const fn argument(&mut self, at: usize, end: usize) -> ArgSpec {
         let word_end = self.end_of_piece(at, end);
         let (mut arg, mut at) = (ArgSpec::new("", ArgKind::PureToken), at);
-        if self.is_word(at, word_end) {
-            let word_at = self.behind_name(at, word_end);
+        if self.is_token(at, word_end) {
+            let word_at = self.after_name(at, word_end);
             let word = part(self.row.syntax, word_at, word_end);
             arg.token = Some(word);
             arg.name = match self.name(at, word_end) {
                 Some(name) => name,
-                None => name_of_word(word, part(self.small, word_at, word_end)),
+                None => name_of_token(word, part(self.lowercase, word_at, word_end)),
             };
             if word_end == end {
-                return self.dated(arg);
+                return self.with_versions(arg);
             }
             at = word_end + 1;
         }
-        let body = self.behind_name(at, end);
+        let body = self.after_name(at, end);
         let text = self.row.syntax.as_bytes();
         let repeated = end > body + 3 && text[end - 1] == b'.';
         let end = if repeated { end - 3 } else { end };
@@ -110,7 +108,7 @@ impl<const N: usize> Reader<'_, N> {
             };
             arg.name = match (self.name(at, end), arg.token) {
                 (Some(name), _) => name,
-                (None, Some(_)) => part(self.small, self.word_before(at), at - 1),
+                (None, Some(_)) => part(self.lowercase, self.token_before(at), at - 1),
                 (None, None) => name_of_group(self.first_word(from, to)),
             };
             if text[body] == b'[' {
@@ -126,17 +124,17 @@ impl<const N: usize> Reader<'_, N> {
         if repeated {
             arg = arg.multiple();
         }
-        self.dated(arg)
+        self.with_versions(arg)
     }
 
-    /// Something that the caller fills in.
+    /// Parses a placeholder such as `count` or `min:string` into `arg`.
     const fn value(&mut self, arg: &mut ArgSpec, at: usize, body: usize, end: usize) {
         let mut name_end = end;
         arg.kind = ArgKind::String;
         let mut colon = body;
         while colon < end {
             if self.row.syntax.as_bytes()[colon] == b':'
-                && let Some(kind) = kind_called(part(self.row.syntax, colon + 1, end))
+                && let Some(kind) = parse_kind(part(self.row.syntax, colon + 1, end))
             {
                 arg.kind = kind;
                 name_end = colon;
@@ -162,14 +160,14 @@ impl<const N: usize> Reader<'_, N> {
             arg.key_spec = Some(rule as u8);
             self.next_rule += 1;
         } else if matches!(arg.kind, ArgKind::Pattern) && self.key_rules > 1 {
-            // SORT reads the keys that its patterns lead to.
+            // The BY and GET patterns of SORT share key specification 1; STORE uses 2.
             arg.key_spec = Some(1);
             self.next_rule = 2;
         }
     }
 
-    /// With the versions that brought and dropped it.
-    const fn dated(&self, mut arg: ArgSpec) -> ArgSpec {
+    /// Sets the versions that added and deprecated the argument.
+    const fn with_versions(&self, mut arg: ArgSpec) -> ArgSpec {
         let word = match arg.token {
             Some(token) => token,
             None => arg.name,
@@ -191,7 +189,6 @@ impl<const N: usize> Reader<'_, N> {
         }
     }
 
-    /// Over blanks and bars.
     const fn skip(&self, mut at: usize, end: usize) -> usize {
         while at < end && matches!(self.row.syntax.as_bytes()[at], b' ' | b'|') {
             at += 1;
@@ -199,23 +196,24 @@ impl<const N: usize> Reader<'_, N> {
         at
     }
 
-    /// A word belongs to what follows it, unless that may be left out or is a word, too.
+    /// Returns the end of the argument at `at`. A token and the following piece form one argument,
+    /// unless that piece is optional or is also a token.
     const fn end_of_argument(&self, at: usize, end: usize) -> usize {
         let piece_end = self.end_of_piece(at, end);
         let next = piece_end + 1;
-        if next >= end || !self.is_word(at, piece_end) {
+        if next >= end || !self.is_token(at, piece_end) {
             return piece_end;
         }
         let next_end = self.end_of_piece(next, end);
-        let body = self.row.syntax.as_bytes()[self.behind_name(next, next_end)];
-        if self.is_word(next, next_end) || matches!(body, b'[' | b'|') {
+        let body = self.row.syntax.as_bytes()[self.after_name(next, next_end)];
+        if self.is_token(next, next_end) || matches!(body, b'[' | b'|') {
             piece_end
         } else {
             next_end
         }
     }
 
-    /// The next blank outside of brackets.
+    /// Returns the offset of the next space outside brackets, or `end`.
     const fn end_of_piece(&self, mut at: usize, end: usize) -> usize {
         let mut open = 0;
         while at < end {
@@ -241,10 +239,10 @@ impl<const N: usize> Reader<'_, N> {
         false
     }
 
-    /// Whether this piece stands for itself: it has no small letters.
-    const fn is_word(&self, at: usize, end: usize) -> bool {
+    /// Returns whether the text in `at..end` is a literal token, which has no lowercase letters.
+    const fn is_token(&self, at: usize, end: usize) -> bool {
         let text = self.row.syntax.as_bytes();
-        let mut at = self.behind_name(at, end);
+        let mut at = self.after_name(at, end);
         if matches!(text[at], b'[' | b'(' | b'|') {
             return false;
         }
@@ -257,8 +255,8 @@ impl<const N: usize> Reader<'_, N> {
         true
     }
 
-    /// Where a piece begins behind its `name=`.
-    const fn behind_name(&self, start: usize, end: usize) -> usize {
+    /// Returns the offset after the `name=` prefix at `start`, or `start` if there is none.
+    const fn after_name(&self, start: usize, end: usize) -> usize {
         let (text, mut at) = (self.row.syntax.as_bytes(), start);
         while at < end && matches!(text[at], b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_') {
             at += 1;
@@ -271,7 +269,7 @@ impl<const N: usize> Reader<'_, N> {
     }
 
     const fn name(&self, at: usize, end: usize) -> Option<&'static str> {
-        let body = self.behind_name(at, end);
+        let body = self.after_name(at, end);
         if body == at {
             None
         } else {
@@ -279,8 +277,7 @@ impl<const N: usize> Reader<'_, N> {
         }
     }
 
-    /// Where the word begins that ends in front of this place.
-    const fn word_before(&self, at: usize) -> usize {
+    const fn token_before(&self, at: usize) -> usize {
         let mut start = at - 1;
         while start > 0 && !matches!(self.row.syntax.as_bytes()[start - 1], b' ' | b'[' | b'(') {
             start -= 1;
@@ -288,7 +285,7 @@ impl<const N: usize> Reader<'_, N> {
         start
     }
 
-    /// The first word or name inside of a group, however deep.
+    /// Returns the first token or name in a group, at any nesting depth.
     const fn first_word(&self, mut at: usize, end: usize) -> &'static str {
         let text = self.row.syntax.as_bytes();
         while matches!(text[at], b'[' | b'(') {
@@ -302,7 +299,7 @@ impl<const N: usize> Reader<'_, N> {
     }
 }
 
-/// The version that a list such as `2.6.12 EX PX; 6.0.0 KEEPTTL` gives for a word.
+/// Looks up the version of a token or name in a list such as `2.6.12 EX PX; 6.0.0 KEEPTTL`.
 const fn version_of(wanted: &str, list: &'static str) -> Option<&'static str> {
     let (mut words, mut version) = (Words::of(list), "");
     while let Some(word) = words.next() {
@@ -319,7 +316,7 @@ const fn version_of(wanted: &str, list: &'static str) -> Option<&'static str> {
     None
 }
 
-const fn kind_called(name: &str) -> Option<ArgKind> {
+const fn parse_kind(name: &str) -> Option<ArgKind> {
     Some(match name.as_bytes() {
         b"string" => ArgKind::String,
         b"integer" => ArgKind::Integer,
@@ -328,7 +325,7 @@ const fn kind_called(name: &str) -> Option<ArgKind> {
     })
 }
 
-/// What is behind a name in nearly all commands.
+/// Returns the default type for an argument name.
 const fn kind_of(name: &str) -> ArgKind {
     match name.as_bytes() {
         b"bit" | b"bits" | b"client-id" | b"cluster_bus_port" | b"config-epoch" | b"count"
@@ -349,8 +346,8 @@ const fn kind_of(name: &str) -> ArgKind {
     }
 }
 
-/// What COMMAND DOCS calls a word, if not as the word itself.
-const fn name_of_word(word: &str, small: &'static str) -> &'static str {
+/// Returns the `COMMAND DOCS` name of a token, which is usually the token in lowercase.
+const fn name_of_token(word: &str, lowercase: &'static str) -> &'static str {
     match word.as_bytes() {
         b"*" => "auto-id",
         b"$" => "new-id",
@@ -364,11 +361,11 @@ const fn name_of_word(word: &str, small: &'static str) -> &'static str {
         b"NOLOOP" => "NOLOOP",
         b"OPTIN" => "OPTIN",
         b"OPTOUT" => "OPTOUT",
-        _ => small,
+        _ => lowercase,
     }
 }
 
-/// What COMMAND DOCS calls a group that begins with this word, in nearly all commands.
+/// Returns the default `COMMAND DOCS` name of a group that starts with `first`.
 #[expect(
     clippy::panic,
     reason = "ends the build: a group needs a name, `name=(...)`"
@@ -404,9 +401,8 @@ mod tests {
     use super::*;
     use crate::rows::TABLE;
 
-    /// Name, kind, and what else there is to say of each argument.
-    fn told(arguments: &[ArgSpec]) -> String {
-        let told_one = |arg: &ArgSpec| {
+    fn describe(arguments: &[ArgSpec]) -> String {
+        let describe_one = |arg: &ArgSpec| {
             let mut text = format!("{}:{}", arg.name, arg.kind.as_str());
             text.extend(arg.token.map(|token| format!(" {token}")));
             text.extend(arg.display.map(|shown| format!(" shown={shown}")));
@@ -414,24 +410,24 @@ mod tests {
             text.extend(arg.since.map(|since| format!(" since={since}")));
             text.extend(arg.flags.names().map(|flag| format!(" {flag}")));
             if !arg.arguments.is_empty() {
-                text += &format!(" ({})", told(arg.arguments));
+                text += &format!(" ({})", describe(arg.arguments));
             }
             text
         };
         arguments
             .iter()
-            .map(told_one)
+            .map(describe_one)
             .collect::<Vec<_>>()
             .join(", ")
     }
 
     fn of(name: &str) -> String {
         let command = TABLE.find_by_full_name(name.as_bytes());
-        command.map_or(String::new(), |command| told(command.arguments))
+        command.map_or(String::new(), |command| describe(command.arguments))
     }
 
     #[test]
-    fn options_are_named_by_their_words() {
+    fn option_names_derive_from_tokens() {
         let expected = "key:key rule=0, value:string, \
                         condition:oneof since=2.6.12 optional (nx:pure-token NX, xx:pure-token XX), \
                         comparison:oneof since=8.4.0 optional (comparison-value:string IFEQ, \
@@ -466,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn words_belong_to_what_follows_them() {
+    fn tokens_attach_to_following_argument() {
         let expected = "group-block:block GROUP (group:string, consumer:string), \
                         count:integer COUNT optional, milliseconds:integer BLOCK optional, \
                         noack:pure-token NOACK optional, \
