@@ -1,5 +1,5 @@
-//! A script that calls one command: with the sandbox and API of Redis, and in plain Lua with a function of our own, which is
-//! the least that it can cost.
+//! Benchmarks a script that calls one command, both in the sandbox and, as a lower bound, in plain
+//! Lua with a Rust callback.
 
 #![allow(clippy::unwrap_used, reason = "nothing here may fail")]
 
@@ -13,7 +13,6 @@ use shoal_script::{HostCall, LogLevel, Refused, Run, ScriptHost, Scripts, Tick, 
 const SCRIPT: &str = "return redis.call('GET', KEYS[1])";
 const VALUE: &[u8] = b"value-of-16-byte";
 
-/// Every command is answered with the same value.
 struct Host;
 
 impl ScriptHost for Host {

@@ -1,4 +1,4 @@
-//! The functions and constants of `redis`, and what the prelude needs beyond Lua.
+//! The Rust side of the Lua `redis` table, and the native helpers that `prelude.lua` uses.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -11,24 +11,25 @@ use crate::memory::function;
 use crate::raise::{bad_argument, error_table, fail, fail_reply, reveal, with_code, wrong_type};
 use crate::random::Random;
 use crate::register;
-use crate::return_value::whole;
+use crate::return_value::truncate_to_i64;
 use crate::stack::Item;
 use crate::vm::{Purpose, RunState, Shared};
 
-/// The longest text that a script may have compiled; longer ones overflow counters of the parser.
+/// Maximum size in bytes of source that a script may compile. More overflows parser counters.
 const SOURCE_MAX: usize = 512 * 1024 * 1024;
 
-/// What the function that reaches the host is asked for, if it is not a command: a word that no script can make.
+/// A request to the host other than `redis.call`. It is passed as the first argument of the host
+/// function, as a light userdata, which scripts cannot forge.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[repr(usize)]
 pub(crate) enum Operation {
-    /// A command whose error is returned instead of raised.
+    /// Runs a command and returns its error instead of raising it.
     Pcall = 1,
-    /// A line for the log.
+    /// Writes a line to the server log.
     Log,
-    /// Whether the user may run a command.
+    /// Checks whether the ACL user may run a command.
     Allowed,
-    /// Time passed.
+    /// Lets the host pause or kill a long-running script.
     Tick,
     /// Returns the value of `os.clock()`.
     Clock,
@@ -43,20 +44,19 @@ impl Operation {
         Self::Clock,
     ];
 
-    pub(crate) const fn word(self) -> LightUserData {
+    pub(crate) const fn tag(self) -> LightUserData {
         LightUserData(core::ptr::without_provenance_mut(self as usize))
     }
 
-    /// The operation that an argument stands for.
     pub(crate) fn of(item: Item<'_>) -> Option<Self> {
-        let Item::Word(word) = item else {
+        let Item::LightUserData(address) = item else {
             return None;
         };
-        Self::ALL.into_iter().find(|it| *it as usize == word)
+        Self::ALL.into_iter().find(|it| *it as usize == address)
     }
 }
 
-/// What the prelude gets from us.
+/// Builds the table of native functions and constants that is passed to `prelude.lua`.
 pub(crate) fn natives(
     lua: &Lua,
     shared: &Rc<Shared>,
@@ -67,7 +67,7 @@ pub(crate) fn natives(
     native.set("source_max", SOURCE_MAX)?;
     native.set("for_functions", purpose == Purpose::Functions)?;
     native.set("operations", operations(lua)?)?;
-    add_plumbing(lua, &native, shared)?;
+    add_error_helpers(lua, &native, shared)?;
     add_constants(&native, redis_version)?;
     add_replies(lua, &native)?;
     add_settings(lua, &native, shared)?;
@@ -84,26 +84,26 @@ pub(crate) fn natives(
 
 fn operations(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
-    table.set("pcall", Value::LightUserData(Operation::Pcall.word()))?;
-    table.set("log", Value::LightUserData(Operation::Log.word()))?;
-    table.set("allowed", Value::LightUserData(Operation::Allowed.word()))?;
-    table.set("clock", Value::LightUserData(Operation::Clock.word()))?;
+    table.set("pcall", Value::LightUserData(Operation::Pcall.tag()))?;
+    table.set("log", Value::LightUserData(Operation::Log.tag()))?;
+    table.set("allowed", Value::LightUserData(Operation::Allowed.tag()))?;
+    table.set("clock", Value::LightUserData(Operation::Clock.tag()))?;
     Ok(table)
 }
 
-fn add_plumbing(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
+fn add_error_helpers(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     native.set(
         "reveal",
         function(lua, |lua, object: Value| reveal(lua, &object))?,
     )?;
-    native.set("place", function(lua, |lua, ()| Ok(place(lua)))?)?;
+    native.set("place", function(lua, |lua, ()| Ok(script_location(lua)))?)?;
     let own = Rc::clone(shared);
-    native.set("alive", function(lua, move |_, ()| own.still_wanted())?)
+    native.set("alive", function(lua, move |_, ()| own.check_not_killed())?)
 }
 
-/// The innermost place in a script: its chunk, the line, and the chunk as messages show it.
-fn place(lua: &Lua) -> (Option<String>, Option<usize>, Option<String>) {
-    // The running function and the handler that asks come first.
+/// Returns the chunk name, line and short chunk name of the innermost frame in user code.
+fn script_location(lua: &Lua) -> (Option<String>, Option<usize>, Option<String>) {
+    // Skip this function (level 0) and the error handler that called it (level 1).
     for level in 2.. {
         let frame = lua.inspect_stack(level, |frame| {
             let source = frame.source();
@@ -189,8 +189,8 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
         "setresp",
         function(lua, move |_, args: MultiValue| {
             let version = match (args.len(), args.front().and_then(number_of)) {
-                (1, Some(number)) if whole(number) == 2 => Version::Resp2,
-                (1, Some(number)) if whole(number) == 3 => Version::Resp3,
+                (1, Some(number)) if truncate_to_i64(number) == 2 => Version::Resp2,
+                (1, Some(number)) if truncate_to_i64(number) == 3 => Version::Resp3,
                 (1, _) => return Err(fail_reply(b"RESP version must be 2 or 3.")),
                 _ => return Err(fail_reply(b"redis.setresp() requires one argument.")),
             };
@@ -208,7 +208,7 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
             if args.len() != 1 {
                 return Err(fail_reply(b"redis.set_repl() requires one argument."));
             }
-            let flags = whole(args.front().and_then(number_of).unwrap_or(0.0));
+            let flags = truncate_to_i64(args.front().and_then(number_of).unwrap_or(0.0));
             if !(0..=3).contains(&flags) {
                 return Err(fail_reply(
                     b"Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
@@ -228,12 +228,12 @@ fn add_settings(lua: &Lua, native: &Table, shared: &Rc<Shared>) -> Result<()> {
     )
 }
 
-/// The level and the text of a line for the log.
+/// Validates the arguments of `redis.log`, and returns the level and the joined message.
 fn log_line(lua: &Lua, args: &MultiValue) -> Result<(i64, Value)> {
     if args.len() < 2 {
         return Err(fail_reply(b"redis.log() requires two arguments or more."));
     }
-    let Some(level) = args.front().and_then(number_of).map(whole) else {
+    let Some(level) = args.front().and_then(number_of).map(truncate_to_i64) else {
         return Err(fail_reply(b"First argument must be a number (log level)."));
     };
     if !(0..=3).contains(&level) {
@@ -244,7 +244,7 @@ fn log_line(lua: &Lua, args: &MultiValue) -> Result<(i64, Value)> {
     Ok((level, Value::String(text)))
 }
 
-/// `math.random` and `math.randomseed`: the same numbers for the same seed everywhere.
+/// Adds `math.random` and `math.randomseed`, which give the same sequence on every platform.
 fn add_random(lua: &Lua, native: &Table) -> Result<()> {
     let generator = Rc::new(Cell::new(Random::default()));
     let own = Rc::clone(&generator);
@@ -284,15 +284,14 @@ fn add_random(lua: &Lua, native: &Table) -> Result<()> {
     )
 }
 
-/// An argument as a C `int`.
+/// Converts an argument to a C `int`, truncating and wrapping.
 fn integer(lua: &Lua, args: &MultiValue, index: usize) -> Result<f64> {
     match args.get(index).and_then(number_of) {
-        Some(number) => Ok(f64::from(whole(number) as i32)),
+        Some(number) => Ok(f64::from(truncate_to_i64(number) as i32)),
         None => Err(wrong_type(lua, index + 1, "number", args.get(index))),
     }
 }
 
-/// A number, or a string that is one.
 pub(crate) fn number_of(value: &Value) -> Option<f64> {
     match value {
         Value::String(text) => {
@@ -307,7 +306,7 @@ pub(crate) fn number_of(value: &Value) -> Option<f64> {
     }
 }
 
-/// A number.
+/// Returns the value if it is a number, without coercing strings.
 pub(crate) const fn plain_number(value: &Value) -> Option<f64> {
     match value {
         Value::Integer(number) => Some(*number as f64),
@@ -316,7 +315,7 @@ pub(crate) const fn plain_number(value: &Value) -> Option<f64> {
     }
 }
 
-/// A string, or a number as Lua prints it.
+/// Returns the bytes of a string, or a number formatted as Lua does.
 pub(crate) fn text_of(value: &Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => Some(text.as_bytes().to_vec()),
@@ -325,7 +324,6 @@ pub(crate) fn text_of(value: &Value) -> Option<Vec<u8>> {
     }
 }
 
-/// The only argument, if it is a string.
 fn only_string(args: &MultiValue) -> Option<Vec<u8>> {
     match (args.len(), args.front()) {
         (1, Some(Value::String(text))) => Some(text.as_bytes().to_vec()),
@@ -333,7 +331,7 @@ fn only_string(args: &MultiValue) -> Option<Vec<u8>> {
     }
 }
 
-/// The SHA1 of a text in 40 hexadecimal digits.
+/// Returns the SHA1 digest of `text` as 40 lowercase hexadecimal digits.
 #[must_use]
 pub fn sha1_hex(text: &[u8]) -> [u8; 40] {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";

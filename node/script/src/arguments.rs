@@ -1,16 +1,16 @@
-//! From the arguments of `redis.call` to a command.
+//! Conversion of the arguments of `redis.call` to a command.
 
 use shoal_resp::{ArgRange, Args, ReplyWriter, Version, push_double};
 
 use crate::stack::Item;
 
-/// Whole numbers beyond this may get an exponent.
-const WHOLE_MAX: f64 = (1_u64 << 62) as f64;
+/// Largest magnitude that is formatted as a plain integer. Larger numbers may get an exponent.
+const INTEGER_MAX: f64 = (1_u64 << 62) as f64;
 
-/// How much memory is kept for the next command.
-const KEPT_MAX: usize = 64 * 1024;
+/// Maximum buffer capacity that is retained between commands.
+const RETAINED_CAPACITY: usize = 64 * 1024;
 
-/// A command that a script calls, in the form in which a client would send it. Its memory is used again.
+/// A reusable buffer that holds a script's command, encoded in RESP as a client would send it.
 #[derive(Debug, Default)]
 pub(crate) struct Request {
     encoded: Vec<u8>,
@@ -18,18 +18,18 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Takes over these arguments. `false` if one is neither a string nor a number.
+    /// Replaces the command. Returns `false` if an argument is neither a string nor a number.
     pub(crate) fn fill<'a>(&mut self, values: impl ExactSizeIterator<Item = Item<'a>>) -> bool {
         self.encoded.clear();
-        self.encoded.shrink_to(KEPT_MAX);
+        self.encoded.shrink_to(RETAINED_CAPACITY);
         self.ranges.clear();
-        self.ranges.shrink_to(KEPT_MAX);
+        self.ranges.shrink_to(RETAINED_CAPACITY);
         ReplyWriter::new(&mut self.encoded, Version::Resp2).array(values.len());
         for value in values {
             match value {
                 Item::Text(text) => self.push(text),
                 Item::Number(number)
-                    if number.abs() <= WHOLE_MAX && number as i64 as f64 == number =>
+                    if number.abs() <= INTEGER_MAX && number as i64 as f64 == number =>
                 {
                     self.push(itoa::Buffer::new().format(number as i64).as_bytes());
                 }
@@ -55,15 +55,14 @@ impl Request {
         Args::from_ranges(&self.encoded, &self.ranges)
     }
 
-    /// As a client would send it.
     pub(crate) fn encoded(&self) -> &[u8] {
         &self.encoded
     }
 }
 
-/// A number as an argument, if it is not a whole one of the usual size.
+/// Formats a number that is fractional, not finite or greater in magnitude than `INTEGER_MAX`.
 fn push_number(out: &mut Vec<u8>, number: f64) {
-    // Not a number has a sign too.
+    // Preserve the sign of NaN.
     if number.is_nan() && number.is_sign_negative() {
         out.push(b'-');
     }
@@ -75,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_strings_become_a_command() {
+    fn fill_encodes_strings_and_numbers() {
         let values = [
             Item::Text(b"set"),
             Item::Number(3.0),
@@ -96,9 +95,9 @@ mod tests {
     }
 
     #[test]
-    fn other_values_are_no_arguments() {
+    fn fill_rejects_other_value_types() {
         let mut request = Request::default();
-        for value in [Item::Nil, Item::Boolean(true), Item::Word(0)] {
+        for value in [Item::Nil, Item::Boolean(true), Item::LightUserData(0)] {
             assert!(!request.fill([value].into_iter()));
         }
     }

@@ -1,4 +1,4 @@
-//! How a script, a function or a library is called.
+//! Entry points for calling a script, a function or the top-level code of a library.
 
 use core::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -6,49 +6,50 @@ use std::rc::{Rc, Weak};
 use mlua::{RegistryKey, Result, Table};
 
 use crate::memory::is_over_limit;
-use crate::script_args::Words;
+use crate::script_args::ScriptArgs;
 use crate::stack::{Item, Stack};
 
-/// A way into Lua.
+/// A calling convention for entering Lua.
 #[derive(Debug)]
 pub(crate) enum Entry {
-    /// A function of the prelude. It gets the host, what is to be called, keys and arguments, and returns whether that went well,
-    /// and its value.
+    /// A wrapper in `prelude.lua`. It takes the host function, the callee, the keys and the
+    /// arguments, and returns a success flag and the result.
     Prelude(RegistryKey),
-    /// Straight into a script, whose keys and arguments are globals.
+    /// A direct call of a script, with its keys and arguments in the globals `KEYS` and `ARGV`.
     Script(ScriptEntry),
 }
 
 impl Entry {
-    /// Puts all that a call needs on an empty stack.
+    /// Pushes the callee and its arguments onto an empty stack.
     pub(crate) fn prepare(
         &self,
         stack: &mut Stack,
-        reach: &Rc<RegistryKey>,
+        host_fn: &Rc<RegistryKey>,
         called: &RegistryKey,
-        words: &mut Words,
+        args: &mut ScriptArgs,
     ) -> Result<()> {
         match self {
-            Self::Script(entry) => return entry.prepare(stack, reach, called, words),
+            Self::Script(entry) => return entry.prepare(stack, host_fn, called, args),
             Self::Prelude(entry) => {
-                for kept in [entry, reach, called] {
-                    stack.push_kept(kept);
+                for key in [entry, host_fn, called] {
+                    stack.push_registry(key);
                 }
-                words.move_to(stack, |_, _| ());
+                args.move_to(stack, |_, _| ());
             }
         }
         Ok(())
     }
 
-    /// Lets go of the keys and arguments of the last call, which else stay until the next one.
-    pub(crate) fn forget_words(&self, stack: &mut Stack) {
+    /// Clears `KEYS` and `ARGV`, which otherwise stay alive until the next call.
+    pub(crate) fn clear_args(&self, stack: &mut Stack) {
         if let Self::Script(entry) = self {
-            stack.push_kept(&entry.globals);
-            Words::default().move_to(stack, Stack::set_field);
+            stack.push_registry(&entry.globals);
+            ScriptArgs::default().move_to(stack, Stack::set_field);
         }
     }
 
-    /// Makes the call, and leaves its value or its error on top. Whether it went well; `None` if the prelude itself has failed.
+    /// Makes the call and leaves the result or the error on top of the stack. Returns whether the
+    /// call succeeded, or `None` if the wrapper in `prelude.lua` itself failed.
     pub(crate) fn call(&self, stack: &mut Stack) -> Option<bool> {
         match self {
             Self::Script(_) => Some(stack.call_with_handler()),
@@ -59,14 +60,14 @@ impl Entry {
     }
 }
 
-/// What the prelude has for scripts.
+/// The values from `prelude.lua` that are needed to call a script directly.
 #[derive(Debug)]
 pub(crate) struct ScriptEntry {
     globals: RegistryKey,
     environment: RegistryKey,
-    /// The handler of errors.
+    /// The error handler.
     report: RegistryKey,
-    /// Tells the prelude which function reaches the host.
+    /// A Lua function that installs the host function in the sandbox.
     attach: RegistryKey,
     attached: RefCell<Weak<RegistryKey>>,
 }
@@ -82,28 +83,28 @@ impl ScriptEntry {
         })
     }
 
-    /// Leaves the handler of errors and the script on the stack.
+    /// Sets `KEYS` and `ARGV`, and pushes the error handler and the script.
     fn prepare(
         &self,
         stack: &mut Stack,
-        reach: &Rc<RegistryKey>,
+        host_fn: &Rc<RegistryKey>,
         script: &RegistryKey,
-        words: &mut Words,
+        args: &mut ScriptArgs,
     ) -> Result<()> {
-        stack.push_kept(&self.globals);
-        words.move_to(stack, Stack::set_field);
+        stack.push_registry(&self.globals);
+        args.move_to(stack, Stack::set_field);
         stack.clear();
-        if self.attached.borrow().as_ptr() != Rc::as_ptr(reach) {
-            stack.push_kept(&self.attach);
-            stack.push_kept(reach);
+        if self.attached.borrow().as_ptr() != Rc::as_ptr(host_fn) {
+            stack.push_registry(&self.attach);
+            stack.push_registry(host_fn);
             if is_over_limit() || !stack.call(0) {
                 return Err(no_memory());
             }
-            self.attached.replace(Rc::downgrade(reach));
+            self.attached.replace(Rc::downgrade(host_fn));
         }
-        // Whatever it did to its environment when it ran before: the next caller may be another user.
-        for kept in [&self.report, script, &self.environment] {
-            stack.push_kept(kept);
+        // Reset the environment: an earlier run, perhaps by another user, may have replaced it.
+        for key in [&self.report, script, &self.environment] {
+            stack.push_registry(key);
         }
         stack.set_environment();
         Ok(())

@@ -1,11 +1,11 @@
-//! A script under way, which can stand still.
+//! Pausable script execution.
 //!
-//! A script runs on a stack of its own. Whenever it wants something of its host, that stack stands still, the host is
-//! asked on the caller's, and the script goes on with the answer. So a script that takes long can be left alone in the
-//! middle while the server does something else, although neither Lua nor the script know anything of it.
+//! A script runs in a stackful coroutine. To call the host, the coroutine yields a request, which
+//! the caller serves on its own stack before resuming the script with the response. The server can
+//! thus pause a slow script and do other work, invisibly to Lua and to the script.
 //!
-//! A stack, and what a script needs to reach its host, take longer to make than a short script runs. So they stay, and run one
-//! script after the other.
+//! Creating a coroutine stack and a host function takes longer than running a short script, so both
+//! are reused for later scripts.
 
 use core::cell::RefCell;
 use core::fmt;
@@ -19,7 +19,7 @@ use shoal_resp::{Args, ReplyWriter, Version};
 
 use crate::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
-use crate::host_link::{How, Reach};
+use crate::host_link::{CallOptions, HostLink};
 use crate::invoke::with_host;
 use crate::memory::Running;
 use crate::raise::with_code;
@@ -31,26 +31,26 @@ use crate::vm::Shared;
 /// deepest MessagePack nesting that is accepted needs about 10 MiB.
 const STACK: usize = 16 * 1024 * 1024;
 
-/// A script from its first instruction to its reply. It gets the function that reaches the host.
+/// A closure that runs one script to completion. Its argument is the Lua host function.
 pub(crate) type Job = Box<dyn FnOnce(&Rc<RegistryKey>) -> Finished>;
 
-/// What a script wants.
-enum Question {
+/// A request that the script's coroutine yields to the host.
+enum HostRequest {
     Call {
         request: Request,
         reply: Vec<u8>,
-        how: How,
+        options: CallOptions,
     },
     Allowed(Request),
     Log(LogLevel, Vec<u8>),
     Tick,
     Clock,
-    /// Nothing: it has ended. The next answer is another script.
+    /// The script has finished, and the coroutine is waiting for the next job.
     Done(Finished),
 }
 
-/// What it gets.
-enum Answer {
+/// The value with which the script's coroutine is resumed.
+enum HostResponse {
     Nothing,
     Run(Job),
     Called {
@@ -66,16 +66,16 @@ enum Answer {
     Clock(Duration),
 }
 
-/// A script's reply and how it ended.
+/// The result of a finished script.
 #[derive(Debug)]
 pub struct Finished {
-    /// The reply.
+    /// The RESP-encoded reply for the client.
     pub reply: Vec<u8>,
-    /// How it ended.
+    /// Additional information about the reply.
     pub outcome: Outcome,
 }
 
-/// A script could not start: memory is short, or reloading it on another thread failed.
+/// An error starting a script: memory ran out, or reloading it on another thread failed.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("{0}")]
 pub struct StartError(pub String);
@@ -86,33 +86,33 @@ impl StartError {
     }
 }
 
-/// What makes a worker useless, if it could not begin.
+/// The error, if any, that prevented a worker from starting.
 type Failure = Option<mlua::Error>;
-type Body = Coroutine<Answer, Question, Failure, DefaultStack>;
+type Body = Coroutine<HostResponse, HostRequest, Failure, DefaultStack>;
 
-/// A stack on which one script after the other runs.
+/// A coroutine that runs scripts one after another.
 struct Worker(Body);
 
 impl Worker {
     fn new(lua: Lua, shared: Rc<Shared>) -> std::io::Result<Self> {
         let stack = DefaultStack::new(STACK)?;
         Ok(Self(Coroutine::with_stack(stack, move |yielder, first| {
-            let mut host = Remote { yielder };
-            let worked = with_host(&lua, &shared, &mut host, |reach| {
+            let mut host = HostProxy { yielder };
+            let worked = with_host(&lua, &shared, &mut host, |host_fn| {
                 let mut answer = first;
-                while let Answer::Run(job) = answer {
-                    answer = yielder.suspend(Question::Done(job(reach)));
+                while let HostResponse::Run(job) = answer {
+                    answer = yielder.suspend(HostRequest::Done(job(host_fn)));
                 }
             });
             worked.err()
         })))
     }
 
-    fn resume(&mut self, answer: Answer) -> CoroutineResult<Question, Failure> {
+    fn resume(&mut self, answer: HostResponse) -> CoroutineResult<HostRequest, Failure> {
         // Scripts of other Lua states may have run on this thread in the meantime. A paused script
         // is always inside a function that uses the Lua stack directly.
         let _running = match answer {
-            Answer::Run(_) => Running::ours(),
+            HostResponse::Run(_) => Running::callback(),
             _ => Running::unguarded(),
         };
         self.0.resume(answer)
@@ -120,15 +120,15 @@ impl Worker {
 }
 
 impl Drop for Worker {
-    /// Who waits for another script gets none, and takes down what belongs to Lua.
+    /// Resumes the idle coroutine without a job, so that it exits and releases its Lua values.
     fn drop(&mut self) {
         if self.0.started() && !self.0.done() {
-            self.resume(Answer::Nothing);
+            self.resume(HostResponse::Nothing);
         }
     }
 }
 
-/// A worker that has nothing to do.
+/// A cache that holds at most one idle worker.
 #[derive(Default)]
 pub(crate) struct Workers(RefCell<Option<Worker>>);
 
@@ -138,14 +138,14 @@ impl fmt::Debug for Workers {
     }
 }
 
-/// A script that was started.
+/// A started script or function, which runs during calls to [`Execution::resume`].
 pub struct Execution {
     worker: Option<Worker>,
-    /// What it waits for, if it stands still.
-    waiting: Answer,
-    /// It has begun, and not ended.
-    is_under_way: bool,
-    /// What it shares with the Lua state that it runs in.
+    /// The value with which to resume the coroutine next.
+    pending: HostResponse,
+    /// Whether the script has been resumed at least once and has not finished.
+    is_running: bool,
+    /// The data shared with the callbacks of the script's Lua state.
     shared: Rc<Shared>,
     /// The idle workers of that Lua state.
     workers: Weak<Workers>,
@@ -172,7 +172,7 @@ impl fmt::Debug for Execution {
 }
 
 impl Execution {
-    /// Something that runs when it is resumed.
+    /// Creates an execution of `job`, which does not run until the first `resume`.
     pub(crate) fn start(
         workers: &Rc<Workers>,
         lua: &Lua,
@@ -186,8 +186,8 @@ impl Execution {
         shared.reply_limit.set(None);
         Ok(Self {
             worker: Some(worker),
-            waiting: Answer::Run(job),
-            is_under_way: false,
+            pending: HostResponse::Run(job),
+            is_running: false,
             shared: Rc::clone(shared),
             workers: Rc::downgrade(workers),
         })
@@ -201,62 +201,64 @@ impl Execution {
         self.shared.reply_limit.set(Some(limit));
     }
 
-    /// Goes on until the script ends (then here is its reply), or the host pauses it.
+    /// Runs the script until it finishes and returns the result, or returns `None` if the host
+    /// pauses it.
     ///
     /// A Lua state runs one script at a time. A script that is first resumed while another one is
     /// paused in the same state finishes with an error reply.
     pub fn resume(&mut self, host: &mut dyn ScriptHost) -> Option<Finished> {
         if !self.can_run() {
             let busy = mlua::Error::runtime("another script is running");
-            return (!self.is_under_way).then(|| Finished::not_begun(Some(busy)));
+            return (!self.is_running).then(|| Finished::start_failed(Some(busy)));
         }
-        let mut answer = core::mem::replace(&mut self.waiting, Answer::Nothing);
+        let mut answer = core::mem::replace(&mut self.pending, HostResponse::Nothing);
         let worker = self.worker.as_mut()?;
         if worker.0.done() {
             return None;
         }
-        self.is_under_way = true;
+        self.is_running = true;
         loop {
-            let question = match worker.resume(answer) {
-                CoroutineResult::Yield(Question::Done(finished)) => {
-                    self.is_under_way = false;
+            let host_request = match worker.resume(answer) {
+                CoroutineResult::Yield(HostRequest::Done(finished)) => {
+                    self.is_running = false;
                     return Some(finished);
                 }
-                CoroutineResult::Yield(question) => question,
+                CoroutineResult::Yield(host_request) => host_request,
                 CoroutineResult::Return(failure) => {
-                    self.is_under_way = false;
-                    return Some(Finished::not_begun(failure));
+                    self.is_running = false;
+                    return Some(Finished::start_failed(failure));
                 }
             };
-            answer = match question {
-                Question::Tick => match host.tick() {
+            answer = match host_request {
+                HostRequest::Tick => match host.tick() {
                     Tick::Pause => {
-                        self.waiting = Answer::Tick(Tick::Continue);
+                        self.pending = HostResponse::Tick(Tick::Continue);
                         return None;
                     }
-                    tick => Answer::Tick(tick),
+                    tick => HostResponse::Tick(tick),
                 },
-                call @ Question::Call { .. } => {
-                    let called = answer_with(host, call);
+                call @ HostRequest::Call { .. } => {
+                    let called = serve(host, call);
                     if host.waits() {
-                        self.waiting = called;
+                        self.pending = called;
                         return None;
                     }
                     called
                 }
-                other => answer_with(host, other),
+                other => serve(host, other),
             };
         }
     }
 
     /// Returns `false` if the top of the Lua stack belongs to another call.
     fn can_run(&self) -> bool {
-        self.shared.depth.get() == usize::from(self.is_under_way)
+        self.shared.depth.get() == usize::from(self.is_running)
     }
 
-    /// Brings the reply to the command for which the script stands still, in the version that it asked for.
+    /// Supplies the reply to the command that the paused script is waiting for. The reply must be
+    /// encoded in the RESP version given by [`HostCall::version`].
     pub fn answer(&mut self, answer: &[u8]) {
-        if let Answer::Called { reply, .. } = &mut self.waiting {
+        if let HostResponse::Called { reply, .. } = &mut self.pending {
             reply.clear();
             reply.extend_from_slice(answer);
         }
@@ -270,7 +272,7 @@ impl Execution {
 
     /// Returns the worker of a finished script to its Lua state, if that still exists.
     pub(crate) fn recycle(mut self) {
-        if !self.is_under_way
+        if !self.is_running
             && let Some(workers) = self.workers.upgrade()
             && let Some(worker) = self.worker.take_if(|worker| !worker.0.done())
         {
@@ -280,8 +282,7 @@ impl Execution {
 }
 
 impl Finished {
-    /// Returns the error reply of a script that could not start.
-    fn not_begun(failure: Failure) -> Self {
+    fn start_failed(failure: Failure) -> Self {
         let text = failure.map_or_else(String::new, |error| error.to_string());
         let mut reply = Vec::new();
         ReplyWriter::new(&mut reply, Version::Resp2).error_bytes(&with_code(text.as_bytes()));
@@ -293,72 +294,72 @@ impl Finished {
 }
 
 impl Drop for Execution {
-    /// A script that stands still is ended first: its stack holds what belongs to Lua.
+    /// Kills a paused script first, because its coroutine stack holds Lua values.
     fn drop(&mut self) {
-        if self.is_under_way && !self.can_run() {
+        if self.is_running && !self.can_run() {
             // Unwinding would corrupt the library load whose host callback drops this script.
             return core::mem::forget(self.worker.take());
         }
-        let Some(worker) = self.worker.as_mut().filter(|_| self.is_under_way) else {
+        let Some(worker) = self.worker.as_mut().filter(|_| self.is_running) else {
             return;
         };
         const KILL: Tick = Tick::Kill("Script killed");
-        let mut answer = Answer::Tick(KILL);
-        while let CoroutineResult::Yield(question) = worker.resume(answer) {
-            if let Question::Done(_) = question {
+        let mut answer = HostResponse::Tick(KILL);
+        while let CoroutineResult::Yield(host_request) = worker.resume(answer) {
+            if let HostRequest::Done(_) = host_request {
                 break;
             }
-            answer = answer_with(&mut NoHost(KILL), question);
+            answer = serve(&mut NoHost(KILL), host_request);
         }
     }
 }
 
-fn answer_with(mut host: &mut dyn ScriptHost, question: Question) -> Answer {
-    match question {
-        Question::Call {
+fn serve(mut host: &mut dyn ScriptHost, host_request: HostRequest) -> HostResponse {
+    match host_request {
+        HostRequest::Call {
             mut request,
             mut reply,
-            how,
+            options,
         } => {
-            let result = Reach::call(&mut host, &mut request, &mut reply, how);
-            Answer::Called {
+            let result = HostLink::call(&mut host, &mut request, &mut reply, options);
+            HostResponse::Called {
                 request,
                 reply,
                 result,
             }
         }
-        Question::Allowed(request) => {
+        HostRequest::Allowed(request) => {
             let allowed = host.is_allowed(request.args());
-            Answer::Allowed { request, allowed }
+            HostResponse::Allowed { request, allowed }
         }
-        Question::Log(level, text) => {
+        HostRequest::Log(level, text) => {
             host.log(level, &text);
-            Answer::Nothing
+            HostResponse::Nothing
         }
-        Question::Tick => Answer::Tick(host.tick()),
-        Question::Clock => Answer::Clock(host.clock()),
-        Question::Done(_) => Answer::Nothing,
+        HostRequest::Tick => HostResponse::Tick(host.tick()),
+        HostRequest::Clock => HostResponse::Clock(host.clock()),
+        HostRequest::Done(_) => HostResponse::Nothing,
     }
 }
 
-/// The host, as seen from the stack of the script.
-struct Remote<'a> {
-    yielder: &'a Yielder<Answer, Question>,
+/// A proxy for the host, used inside the coroutine. Each call yields to `Execution::resume`.
+struct HostProxy<'a> {
+    yielder: &'a Yielder<HostResponse, HostRequest>,
 }
 
-impl Reach for Remote<'_> {
+impl HostLink for HostProxy<'_> {
     fn call(
         &mut self,
         request: &mut Request,
         reply: &mut Vec<u8>,
-        how: How,
+        options: CallOptions,
     ) -> Result<(), Refused> {
-        let answer = self.yielder.suspend(Question::Call {
+        let answer = self.yielder.suspend(HostRequest::Call {
             request: core::mem::take(request),
             reply: core::mem::take(reply),
-            how,
+            options,
         });
-        let Answer::Called {
+        let HostResponse::Called {
             request: asked,
             reply: written,
             result,
@@ -371,15 +372,15 @@ impl Reach for Remote<'_> {
     }
 
     fn log(&mut self, level: LogLevel, text: &[u8]) {
-        self.yielder.suspend(Question::Log(level, text.to_vec()));
+        self.yielder.suspend(HostRequest::Log(level, text.to_vec()));
     }
 
     fn is_allowed(&mut self, request: &mut Request) -> Option<bool> {
-        let question = Question::Allowed(core::mem::take(request));
-        let Answer::Allowed {
+        let host_request = HostRequest::Allowed(core::mem::take(request));
+        let HostResponse::Allowed {
             request: asked,
             allowed,
-        } = self.yielder.suspend(question)
+        } = self.yielder.suspend(host_request)
         else {
             return None;
         };
@@ -388,15 +389,15 @@ impl Reach for Remote<'_> {
     }
 
     fn tick(&mut self) -> Tick {
-        match self.yielder.suspend(Question::Tick) {
-            Answer::Tick(tick) => tick,
+        match self.yielder.suspend(HostRequest::Tick) {
+            HostResponse::Tick(tick) => tick,
             _ => Tick::Continue,
         }
     }
 
     fn clock(&mut self) -> Duration {
-        match self.yielder.suspend(Question::Clock) {
-            Answer::Clock(time) => time,
+        match self.yielder.suspend(HostRequest::Clock) {
+            HostResponse::Clock(time) => time,
             _ => Duration::ZERO,
         }
     }

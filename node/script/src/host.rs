@@ -1,31 +1,32 @@
-//! What a script may ask of the server that runs it.
+//! The interface between a running script and the server.
 
 use core::time::Duration;
 
 use shoal_resp::{Args, Version};
 
-/// The server, as a running script sees it.
+/// The services that a server provides to a running script.
 pub trait ScriptHost {
-    /// Executes a command for the script and appends its reply, in the version that the call says.
+    /// Executes a command and appends its reply to `reply`, in the RESP version `call.version`.
     ///
     /// # Errors
-    /// [`Refused`] if the command may not run; nothing is appended then.
+    /// Returns [`Refused`] and appends nothing if the command is not allowed to run.
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused>;
 
-    /// Asked after each command: whether its answer comes later. The script stands still then:
-    /// [`Execution::resume`](crate::Execution::resume) returns, and is to be called again after
-    /// [`Execution::answer`](crate::Execution::answer).
+    /// Returns whether the reply to the last command is deferred. Called after each command.
+    ///
+    /// If so, the script pauses and [`Execution::resume`](crate::Execution::resume) returns. Supply
+    /// the reply with [`Execution::answer`](crate::Execution::answer), then resume.
     fn waits(&mut self) -> bool {
         false
     }
 
-    /// Writes a line into the server's log, if that is as talkative.
+    /// Writes a line to the server log, unless the configured log level filters it out.
     fn log(&mut self, level: LogLevel, text: &[u8]);
 
-    /// Whether the user may run this command; `None` if there is no such command.
+    /// Returns whether the ACL user may run the command, or `None` if the command does not exist.
     fn is_allowed(&mut self, args: Args<'_>) -> Option<bool>;
 
-    /// Asked from time to time while a script runs.
+    /// Decides whether the script continues. Called periodically while a script runs.
     fn tick(&mut self) -> Tick;
 
     /// Returns the value of `os.clock()`: the time since an arbitrary, fixed moment. The default
@@ -35,34 +36,35 @@ pub trait ScriptHost {
     }
 }
 
-/// A command of a script.
+/// A command called by a script.
 #[derive(Clone, Copy, Debug)]
 pub struct HostCall<'a> {
-    /// The command.
+    /// The command name and its arguments.
     pub args: Args<'a>,
-    /// The same as a client would send it.
+    /// The command encoded in RESP, as a client would send it.
     pub encoded: &'a [u8],
-    /// What the script wants to get.
+    /// The RESP version in which the script expects the reply.
     pub version: Version,
-    /// Whether replicas are to be told of its effects.
+    /// Whether the command's effects are propagated to replicas.
     pub to_replicas: bool,
-    /// Whether the append-only file is to be told of its effects.
+    /// Whether the command's effects are written to the AOF.
     pub to_log: bool,
 }
 
-/// Why a command was not executed: a text with or without a code. `-CODE text` has one, others get `ERR`.
+/// The error message for a rejected command. A message of the form `-CODE text` keeps its error
+/// code; any other gets `ERR`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Refused(pub Vec<u8>);
 
 impl Refused {
-    /// With this text.
+    /// Creates an error with the given message.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(text.as_bytes().to_vec())
     }
 }
 
-/// How much a line of the log matters.
+/// The severity of a `redis.log` message.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum LogLevel {
     /// `redis.LOG_DEBUG`
@@ -75,13 +77,13 @@ pub enum LogLevel {
     Warning,
 }
 
-/// What a running script is to do next.
+/// The host's decision about a running script, returned by [`ScriptHost::tick`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Tick {
-    /// Go on.
+    /// Continues the script.
     Continue,
-    /// Stand still: [`Execution::resume`](crate::Execution::resume) returns, and the next call of it goes on.
+    /// Pauses the script until the next call to [`Execution::resume`](crate::Execution::resume).
     Pause,
-    /// End with this error, whatever the script does to catch it.
+    /// Terminates the script with this error, which `pcall` cannot suppress.
     Kill(&'static str),
 }

@@ -1,7 +1,7 @@
-//! How a running script reaches its host, wherever that is.
+//! An abstraction over calling the host directly or from a coroutine.
 //!
-//! The memory of a command and of its reply is handed over and comes back, so that nothing is copied on the way to a host on
-//! another stack, and nothing is allocated for the next command.
+//! The command and reply buffers are moved to the host and back, which avoids copies between stacks
+//! and an allocation for each command.
 
 use core::time::Duration;
 
@@ -10,18 +10,21 @@ use shoal_resp::Version;
 use crate::arguments::Request;
 use crate::host::{HostCall, LogLevel, Refused, ScriptHost, Tick};
 
-/// How a command is to be called.
 #[derive(Clone, Copy)]
-pub(crate) struct How {
+pub(crate) struct CallOptions {
     pub(crate) version: Version,
     pub(crate) to_replicas: bool,
     pub(crate) to_log: bool,
 }
 
-/// The way of a script to its host. What can be asked is what [`ScriptHost`] answers.
-pub(crate) trait Reach {
-    fn call(&mut self, request: &mut Request, reply: &mut Vec<u8>, how: How)
-    -> Result<(), Refused>;
+/// A script's connection to its host. The methods mirror those of [`ScriptHost`].
+pub(crate) trait HostLink {
+    fn call(
+        &mut self,
+        request: &mut Request,
+        reply: &mut Vec<u8>,
+        options: CallOptions,
+    ) -> Result<(), Refused>;
 
     fn log(&mut self, level: LogLevel, text: &[u8]);
 
@@ -32,20 +35,20 @@ pub(crate) trait Reach {
     fn clock(&mut self) -> Duration;
 }
 
-/// A host on the same stack.
-impl Reach for &mut dyn ScriptHost {
+/// Calls the host directly, on the current stack.
+impl HostLink for &mut dyn ScriptHost {
     fn call(
         &mut self,
         request: &mut Request,
         reply: &mut Vec<u8>,
-        how: How,
+        options: CallOptions,
     ) -> Result<(), Refused> {
         let call = HostCall {
             args: request.args(),
             encoded: request.encoded(),
-            version: how.version,
-            to_replicas: how.to_replicas,
-            to_log: how.to_log,
+            version: options.version,
+            to_replicas: options.to_replicas,
+            to_log: options.to_log,
         };
         (**self).call(&call, reply)
     }

@@ -1,4 +1,4 @@
-//! The one function through which a running script reaches its host.
+//! The host function: the single Lua function through which a script calls the server.
 
 use std::rc::Rc;
 
@@ -7,20 +7,20 @@ use mlua::{Lua, RegistryKey};
 use crate::api::Operation;
 use crate::arguments::Request;
 use crate::host::{LogLevel, Tick};
-use crate::host_link::{How, Reach};
+use crate::host_link::{CallOptions, HostLink};
 use crate::raise::with_code;
-use crate::reply::{NoMemory, Replies, push_error};
+use crate::reply::{NoMemory, ReplyDecoder, push_error};
 use crate::stack::{Item, Raise, Stack, lend_function};
 use crate::vm::Shared;
 
-/// How much memory is kept for the next reply.
-const KEPT_MAX: usize = 64 * 1024;
+/// Maximum capacity of the reply buffer that is retained between commands, in bytes.
+const RETAINED_CAPACITY: usize = 64 * 1024;
 
-/// Calls `run` with a function through which Lua reaches a host, for as long as that takes.
+/// Calls `run` with a Lua function that forwards to `host` and is valid until `run` returns.
 pub(crate) fn with_host<R>(
     lua: &Lua,
     shared: &Shared,
-    host: &mut dyn Reach,
+    host: &mut dyn HostLink,
     run: impl FnOnce(&Rc<RegistryKey>) -> R,
 ) -> mlua::Result<R> {
     let mut invocation = Invocation {
@@ -29,21 +29,21 @@ pub(crate) fn with_host<R>(
         request: Request::default(),
         reply: Vec::new(),
     };
-    lend_function(lua, &mut |stack| invocation.perform(stack), |reach| {
-        Ok(run(&Rc::new(lua.create_registry_value(reach)?)))
+    lend_function(lua, &mut |stack| invocation.perform(stack), |host_fn| {
+        Ok(run(&Rc::new(lua.create_registry_value(host_fn)?)))
     })?
 }
 
-/// A script's way to its host, with memory that its calls share.
+/// The state of the host function: the host, and buffers that are reused between commands.
 struct Invocation<'a> {
-    host: &'a mut dyn Reach,
+    host: &'a mut dyn HostLink,
     shared: &'a Shared,
     request: Request,
     reply: Vec<u8>,
 }
 
 impl Invocation<'_> {
-    /// A command, or what the first argument says instead.
+    /// Performs the [`Operation`] in the first argument or, if there is none, `redis.call`.
     fn perform(&mut self, stack: &mut Stack) -> Result<(), Raise> {
         let operation = stack.items().next().and_then(Operation::of);
         match operation {
@@ -67,26 +67,27 @@ impl Invocation<'_> {
         Ok(())
     }
 
-    /// Executes a command. `raises`: its error ends the script unless it is caught.
+    /// Executes the command after the first `skip` arguments. If `raises` is set, an error is
+    /// raised (`redis.call`) instead of returned (`redis.pcall`).
     fn call(&mut self, stack: &mut Stack, skip: usize, raises: bool) -> Result<(), Raise> {
         let failed = if raises { Err(Raise) } else { Ok(()) };
         if self.take_arguments(stack, skip).is_err() {
             return failed;
         }
         let run = self.shared.run.get();
-        let how = How {
+        let options = CallOptions {
             version: run.version,
             to_replicas: run.to_replicas,
             to_log: run.to_log,
         };
         let Self { request, reply, .. } = self;
         reply.clear();
-        reply.shrink_to(KEPT_MAX);
-        let text = match self.host.call(request, reply, how) {
+        reply.shrink_to(RETAINED_CAPACITY);
+        let text = match self.host.call(request, reply, options) {
             Err(refused) => with_code(&refused.0),
             Ok(()) if raises && reply.first() == Some(&b'-') => with_code(reply),
             Ok(()) => {
-                return Replies::new(stack, reply).push().map_err(|NoMemory| {
+                return ReplyDecoder::new(stack, reply).push().map_err(|NoMemory| {
                     stack.clear();
                     stack.push_text(b"not enough memory");
                     Raise
@@ -97,7 +98,7 @@ impl Invocation<'_> {
         failed
     }
 
-    /// Moves the arguments from the stack into the request. If they are none of a command, an error takes their place.
+    /// Moves the arguments from the stack into the request. Pushes an error table if invalid.
     fn take_arguments(&mut self, stack: &mut Stack, skip: usize) -> Result<(), Raise> {
         let has_any = stack.len() > skip;
         let are_fine = has_any && self.request.fill(stack.items().skip(skip));
@@ -111,7 +112,7 @@ impl Invocation<'_> {
         Err(Raise)
     }
 
-    /// The prelude has checked the level, and joined the words.
+    /// Implements `redis.log`. The prelude has already validated the level and joined the message.
     fn log(&mut self, stack: &Stack) {
         let mut items = stack.items().skip(1);
         let level = match items.next() {

@@ -1,4 +1,4 @@
-//! Libraries of functions: how they are loaded, exchanged and called.
+//! Function libraries, as used by `FUNCTION` and `FCALL`.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,15 +9,15 @@ use mlua::{RegistryKey, Value};
 use crate::api::text_of;
 use crate::execution::{Execution, NoHost, StartError};
 use crate::host::{ScriptHost, Tick};
-use crate::register::{BAD_NAME, Registered, Registering, is_good_name};
+use crate::register::{BAD_NAME, Registered, Registering, is_valid_name};
 use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_library};
-use crate::vm::{Compiled, Ending, LazyVm, Purpose, Vm};
+use crate::vm::{Compiled, Completion, LazyVm, Purpose, Vm};
 
 /// The bytes that a function is reported to use besides its name and description.
 const FUNCTION_OVERHEAD: usize = 40;
 
-/// The libraries of a server, and the Lua state that they live in. The state is made when the first one is loaded.
+/// The function libraries of a server and their Lua state, which is created on first use.
 ///
 /// The libraries can move to another thread. They get a new Lua state there, and each is run again
 /// when one of its functions is next started, which resets its local variables.
@@ -25,37 +25,37 @@ const FUNCTION_OVERHEAD: usize = 40;
 pub struct Libraries {
     vm: LazyVm,
     libraries: BTreeMap<Vec<u8>, Arc<Library>>,
-    /// Which library a function is in, by its name in small letters.
+    /// The library of each function, keyed by the function's lowercase name.
     functions: BTreeMap<Vec<u8>, Arc<Library>>,
 }
 
-/// One library.
+/// A loaded function library.
 #[derive(Debug)]
 pub struct Library {
-    /// Its name.
+    /// The name from the shebang line.
     pub name: Vec<u8>,
-    /// Its text, first line included.
+    /// The source code, including the shebang line.
     pub source: Vec<u8>,
-    /// Its functions by their names.
+    /// The registered functions, keyed by name.
     pub functions: BTreeMap<Vec<u8>, Function>,
 }
 
-/// One function of a library.
+/// A function registered by a library.
 #[derive(Debug)]
 pub struct Function {
-    /// What its author says of it.
+    /// The description passed to `redis.register_function`.
     pub description: Option<Vec<u8>>,
-    /// What it says of itself.
+    /// The flags passed to `redis.register_function`.
     pub flags: ScriptFlags,
     called: Compiled,
 }
 
-/// Why a library could not be loaded: a text without a code.
+/// An error loading a library. Holds the message, without an error code.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct LoadLibraryError(pub Vec<u8>);
 
 impl Libraries {
-    /// No libraries yet. `redis_version` is what they see as the server's version.
+    /// Creates an empty set. Functions see `redis_version` as `redis.REDIS_VERSION`.
     #[must_use]
     pub fn new(redis_version: &'static str) -> Self {
         Self {
@@ -64,15 +64,16 @@ impl Libraries {
         }
     }
 
-    /// Bounds the memory of the Lua state, in bytes; 0: no bound.
+    /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub fn limit_memory(&mut self, bytes: usize) {
         self.vm.limit_memory(bytes);
     }
 
-    /// Loads a library. Returns its name.
+    /// Loads a library and returns its name.
     ///
     /// # Errors
-    /// [`LoadLibraryError`] says what is wrong with it; nothing has changed then.
+    /// Returns [`LoadLibraryError`] and changes nothing if the library is invalid or a name is
+    /// taken.
     pub fn load(
         &mut self,
         host: &mut dyn ScriptHost,
@@ -94,7 +95,7 @@ impl Libraries {
         Ok(name)
     }
 
-    /// Compiles a library and lets it register its functions.
+    /// Compiles a library and runs its top-level code, which registers its functions.
     fn prepare(
         &mut self,
         host: &mut dyn ScriptHost,
@@ -102,7 +103,7 @@ impl Libraries {
         replace: bool,
     ) -> Result<Library, LoadLibraryError> {
         let head = of_library(source).map_err(LoadLibraryError)?;
-        if !is_good_name(&head.name) {
+        if !is_valid_name(&head.name) {
             return Err(LoadLibraryError(BAD_NAME.as_bytes().to_vec()));
         }
         if !head.engine.eq_ignore_ascii_case(b"lua") {
@@ -120,7 +121,7 @@ impl Libraries {
             let function = Function {
                 description: registered.description,
                 flags: registered.flags,
-                called: Compiled::new(registered.called),
+                called: Compiled::new(registered.callback),
             };
             (name, function)
         };
@@ -139,10 +140,10 @@ impl Libraries {
         let vm = self
             .vm
             .get_or_create(Purpose::Functions)
-            .map_err(|words| broken("compiling function", &words))?;
+            .map_err(|message| load_error("compiling function", &message))?;
         let chunk = vm
             .compile("@user_function", code)
-            .map_err(|words| broken("compiling function", &words))?;
+            .map_err(|message| load_error("compiling function", &message))?;
         *vm.shared().registering.borrow_mut() = Some(Registering::default());
         let ended = vm.load(&mut host, chunk);
         let registered = vm
@@ -151,14 +152,14 @@ impl Libraries {
             .borrow_mut()
             .take()
             .unwrap_or_default();
-        let failed = |words: &[u8]| Err(broken("registering functions", words));
+        let failed = |message: &[u8]| Err(load_error("registering functions", message));
         match ended {
-            Ok(Ending::Replied(_) | Ending::Returned(_)) => {}
-            Ok(Ending::Failed(Value::Table(error))) => {
+            Ok(Completion::Replied(_) | Completion::Returned(_)) => {}
+            Ok(Completion::Failed(Value::Table(error))) => {
                 let text: Value = error.get("err").unwrap_or(Value::Nil);
                 return failed(&text_of(&text).unwrap_or_default());
             }
-            Ok(Ending::Failed(other)) => {
+            Ok(Completion::Failed(other)) => {
                 let text = text_of(&other).unwrap_or_default();
                 return failed(&[b"ERR ", &text[..]].concat());
             }
@@ -167,7 +168,7 @@ impl Libraries {
         Ok(registered.functions)
     }
 
-    /// Returns this thread's Lua state and `function` in it, running its library there if necessary.
+    /// Returns this thread's Lua state and `function` in it, reloading its library if necessary.
     fn called(
         &self,
         library: &Library,
@@ -181,7 +182,7 @@ impl Libraries {
         let registered = self.register(&mut NoHost(Tick::Continue), code);
         for (name, registered) in registered.map_err(|error| error.0)? {
             if let Some(function) = library.functions.get(&name) {
-                function.called.set(registered.called);
+                function.called.set(registered.callback);
             }
         }
         let called = function.called.get(&vm);
@@ -209,22 +210,22 @@ impl Libraries {
         true
     }
 
-    /// Forgets a library. Whether there was one.
+    /// Removes a library. Returns whether it existed.
     pub fn delete(&mut self, name: &[u8]) -> bool {
         self.unlink(name)
     }
 
-    /// Forgets all libraries, and the Lua state with them.
+    /// Removes all libraries and drops the Lua state.
     pub fn flush(&mut self) {
         self.vm.discard();
         self.libraries.clear();
         self.functions.clear();
     }
 
-    /// Takes over all libraries of another set. `replace`: those of the same name give way.
+    /// Adds all libraries of `other`. If `replace` is set, they replace those of the same name.
     ///
     /// # Errors
-    /// [`LoadLibraryError`] if a name is taken; nothing has changed then.
+    /// Returns [`LoadLibraryError`] and changes nothing if a library or function name is taken.
     pub fn join(&mut self, other: &Self, replace: bool) -> Result<(), LoadLibraryError> {
         let mut joined = self.clone();
         for name in other.libraries.keys() {
@@ -249,11 +250,11 @@ impl Libraries {
         Ok(())
     }
 
-    /// An empty set whose libraries can [`join`](Self::join) this one.
+    /// Returns an empty set that shares this set's Lua state, for a later [`join`](Self::join).
     #[must_use]
     pub fn beside(&mut self) -> Self {
-        // Functions belong to the state that they were compiled in. If there is none yet, the first to need one
-        // makes it; both must have the same.
+        // A function only runs in the state that compiled it. Create the state now, or each set
+        // would lazily create its own.
         let _ = self.vm.get_or_create(Purpose::Functions);
         Self {
             vm: self.vm.clone(),
@@ -261,41 +262,41 @@ impl Libraries {
         }
     }
 
-    /// The libraries by their names.
+    /// Returns the libraries, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = &Library> {
         self.libraries.values().map(|library| &**library)
     }
 
-    /// How many libraries there are.
+    /// Returns the number of libraries.
     #[must_use]
     pub fn len(&self) -> usize {
         self.libraries.len()
     }
 
-    /// Whether there is none.
+    /// Returns whether there are no libraries.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.libraries.is_empty()
     }
 
-    /// How many functions there are in all.
+    /// Returns the total number of functions in all libraries.
     #[must_use]
     pub fn functions(&self) -> usize {
         self.functions.len()
     }
 
-    /// The function of this name, in any case, and its own name.
+    /// Looks up a function, ignoring ASCII case. Returns its registered name and the function.
     #[must_use]
     pub fn function(&self, name: &[u8]) -> Option<(&[u8], &Function)> {
         let library = self.functions.get(&name.to_ascii_lowercase())?;
         library.function(name)
     }
 
-    /// Starts a function, which runs when it is resumed. `None` if there is no such function.
+    /// Creates an execution of a function, which runs when resumed. Returns `None` if the function
+    /// does not exist.
     ///
     /// # Errors
-    /// [`StartError`] if there is no memory for it, or if its library fails to reload on this
-    /// thread.
+    /// Returns [`StartError`] if memory runs out, or if the library fails to reload on this thread.
     pub fn start(&self, name: &[u8], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let library = self.functions.get(&name.to_ascii_lowercase())?;
         let (name, function) = library.function(name)?;
@@ -308,18 +309,18 @@ impl Libraries {
         })
     }
 
-    /// A function that was started has ended: what it ran on is kept for the next one.
+    /// Keeps the coroutine stack of a finished execution for reuse by the next function.
     pub fn recycle(&self, execution: Execution) {
         execution.recycle();
     }
 
-    /// The memory of the texts, roughly.
+    /// Returns the approximate size of the sources and metadata, in bytes.
     #[must_use]
     pub fn cache_memory(&self) -> usize {
         self.iter().map(Library::memory).sum()
     }
 
-    /// The memory of the Lua state.
+    /// Returns the memory used by the Lua state, in bytes.
     #[must_use]
     pub fn lua_memory(&self) -> usize {
         self.vm.memory()
@@ -348,6 +349,6 @@ fn already_exists(what: &str, name: &[u8], after: &str) -> LoadLibraryError {
     LoadLibraryError(text)
 }
 
-fn broken(doing: &str, words: &[u8]) -> LoadLibraryError {
-    LoadLibraryError([b"Error ", doing.as_bytes(), b": ", words].concat())
+fn load_error(doing: &str, message: &[u8]) -> LoadLibraryError {
+    LoadLibraryError([b"Error ", doing.as_bytes(), b": ", message].concat())
 }

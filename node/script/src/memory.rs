@@ -1,12 +1,12 @@
-//! The memory of a Lua state, which may run out.
+//! A fallible allocator for Lua states.
 //!
-//! Lua can live with that: a script that wants more than there is ends with an error. The bridge to Lua would end the process
-//! instead when the system has no more, so a state gets its memory from here. What comes from either can be given back to the
-//! other: both ask the allocator of the program in the same way.
+//! Lua survives allocation failure by raising an error in the script, but mlua's allocator aborts
+//! the process when the system is out of memory. This allocator replaces it. Both use the global
+//! allocator with the same layouts, so each can free the other's blocks.
 //!
-//! Lua reports such an error by leaving everything that was called since the script began, which must not be functions of ours:
-//! they would not be cleaned up. So a script is stopped while there is some memory left. What a function of ours needs comes
-//! from that, and Lua hears of it as soon as it wants something itself.
+//! Lua raises the error with `longjmp`, which must not cross Rust frames, because their destructors
+//! would not run. Scripts are therefore stopped while a reserve is still available. Rust callbacks
+//! may allocate from that reserve; the next allocation by Lua code then fails.
 #![allow(unsafe_code)]
 
 use core::alloc::Layout;
@@ -22,28 +22,29 @@ use mlua::{FromLuaMulti, Function, IntoLuaMulti, Lua, Result};
 
 use crate::stack::main_state;
 
-/// So many bytes are to be left for others.
-const LEFT: usize = 4 * 1024 * 1024;
-/// Whether they are is looked at whenever a state has taken so much more.
-const STEP: usize = 1024 * 1024;
+/// Bytes of system memory that must remain available after a Lua allocation.
+const RESERVE: usize = 4 * 1024 * 1024;
+/// Growth of a Lua state, in bytes, between checks that the reserve is still available.
+const RESERVE_CHECK_STEP: usize = 1024 * 1024;
 
-/// Who wants memory.
+/// The kind of code that is running, which determines whether an allocation may fail.
 #[derive(Clone, Copy, Eq, PartialEq)]
 enum Runner {
     Lua,
-    /// A function of ours, through the bridge.
-    Ours,
-    /// One that uses the [stack](crate::stack) itself. Nothing would catch an error, whatever the limit is.
+    /// A Rust callback invoked through mlua.
+    Callback,
+    /// Rust code that uses the [Lua stack](crate::stack) directly. Nothing would catch an error, so
+    /// its allocations never fail, regardless of the limit.
     Unguarded,
-    /// The same, after it has got more than the limit allows.
+    /// Unguarded code that has allocated beyond the limit.
     OverLimit,
 }
 
 thread_local! {
-    static RUNNER: Cell<Runner> = const { Cell::new(Runner::Ours) };
+    static RUNNER: Cell<Runner> = const { Cell::new(Runner::Callback) };
 }
 
-/// Lua runs, or a function of ours does, until this is dropped.
+/// A guard that sets the thread's [`Runner`], and restores the previous one when dropped.
 pub(crate) struct Running(Runner);
 
 impl Running {
@@ -51,8 +52,8 @@ impl Running {
         Self(RUNNER.replace(Runner::Lua))
     }
 
-    pub(crate) fn ours() -> Self {
-        Self(RUNNER.replace(Runner::Ours))
+    pub(crate) fn callback() -> Self {
+        Self(RUNNER.replace(Runner::Callback))
     }
 
     pub(crate) fn unguarded() -> Self {
@@ -60,7 +61,8 @@ impl Running {
     }
 }
 
-/// Whether the unguarded function that runs has got more than the limit allows. It has to fail by itself.
+/// Returns whether the running unguarded code has exceeded the memory limit. The allocator cannot
+/// raise an error there, so that code must check this and fail explicitly.
 pub(crate) fn is_over_limit() -> bool {
     RUNNER.get() == Runner::OverLimit
 }
@@ -71,7 +73,7 @@ impl Drop for Running {
     }
 }
 
-/// A function of ours that Lua may call.
+/// Creates a Lua function from a Rust callback, which runs as [`Runner::Callback`].
 pub(crate) fn function<A, R>(
     lua: &Lua,
     called: impl Fn(&Lua, A) -> Result<R> + 'static,
@@ -81,7 +83,7 @@ where
     R: IntoLuaMulti,
 {
     lua.create_function(move |lua, arguments| {
-        let _running = Running::ours();
+        let _running = Running::callback();
         called(lua, arguments)
     })
 }
@@ -93,31 +95,32 @@ pub(crate) struct Memory {
     lua: Lua,
     /// The main thread of `lua`.
     state: *mut lua_State,
-    books: Rc<Books>,
+    accounting: Rc<Accounting>,
     /// The allocation function of mlua, and its user data.
-    bridge: (lua_Alloc, *mut c_void),
+    mlua_allocator: (lua_Alloc, *mut c_void),
 }
 
-/// All in bytes.
+/// Memory accounting for a Lua state. Sizes are in bytes.
 #[derive(Debug)]
-struct Books {
+struct Accounting {
     used: Cell<usize>,
-    /// Zero: none. With one the bridge expects that memory may run out, and guards whatever may need some.
+    /// Zero means no limit. If a limit is set, mlua expects allocations to fail, and makes every
+    /// allocating call in protected mode.
     limit: Cell<usize>,
-    /// There was not enough.
-    short: Cell<bool>,
-    /// A function of ours took from what was to be left: Lua gets nothing more.
-    over: Cell<bool>,
+    /// Whether memory ran out since the last call to [`Memory::take_exhausted`].
+    exhausted: Cell<bool>,
+    /// Whether Rust code allocated from the reserve, so that Lua's allocations must now fail.
+    reserve_used: Cell<bool>,
 }
 
 impl Memory {
-    /// Takes over from the bridge.
+    /// Installs this allocator in place of mlua's.
     pub(crate) fn of(lua: &Lua) -> Result<Self> {
-        let books = Rc::new(Books {
+        let accounting = Rc::new(Accounting {
             used: Cell::new(lua.used_memory()),
             limit: Cell::new(0),
-            short: Cell::new(false),
-            over: Cell::new(false),
+            exhausted: Cell::new(false),
+            reserve_used: Cell::new(false),
         });
         let (state, mut data) = (main_state(lua)?, ptr::null_mut());
         // SAFETY: `lua` keeps the state alive.
@@ -125,43 +128,41 @@ impl Memory {
         let memory = Self {
             lua: lua.clone(),
             state,
-            books,
-            bridge: (function, data),
+            accounting,
+            mlua_allocator: (function, data),
         };
-        memory.take_over();
+        memory.install();
         Ok(memory)
     }
 
-    fn take_over(&self) {
-        let books = Rc::as_ptr(&self.books).cast_mut().cast();
-        // SAFETY: `self.lua` keeps the state alive, and `drop` uninstalls `books` before they are
+    fn install(&self) {
+        let accounting = Rc::as_ptr(&self.accounting).cast_mut().cast();
+        // SAFETY: `self.lua` keeps the state alive, and `drop` uninstalls `accounting` before it is
         // freed. Both allocators use the same layouts, so each can free the blocks of the other.
-        unsafe { ffi::lua_setallocf(self.state, allocate, books) }
+        unsafe { ffi::lua_setallocf(self.state, allocate, accounting) }
     }
 
-    /// What the state has, in bytes.
     pub(crate) fn used(&self) -> usize {
-        self.books.used.get()
+        self.accounting.used.get()
     }
 
-    /// Bounds the memory of the state; 0: no bound.
+    /// Limits the memory of the state, in bytes. Zero means no limit.
     pub(crate) fn limit(&self, bytes: usize) {
-        self.give_back();
+        self.uninstall();
         // This fails only if the allocator of mlua is not installed.
         let _ = self.lua.set_memory_limit(bytes);
-        self.books.limit.set(bytes);
-        self.take_over();
+        self.accounting.limit.set(bytes);
+        self.install();
     }
 
-    /// Whether a script has met the end of the memory since this was asked last.
-    pub(crate) fn was_short(&self) -> bool {
-        self.books.over.set(false);
-        self.books.short.take()
+    /// Returns whether memory ran out since the previous call, and resets that condition.
+    pub(crate) fn take_exhausted(&self) -> bool {
+        self.accounting.reserve_used.set(false);
+        self.accounting.exhausted.take()
     }
 
-    /// Restores the allocator of mlua.
-    fn give_back(&self) {
-        let (function, data) = self.bridge;
+    fn uninstall(&self) {
+        let (function, data) = self.mlua_allocator;
         // SAFETY: `self.lua` keeps the state and the user data of its allocator alive.
         unsafe { ffi::lua_setallocf(self.state, function, data) }
     }
@@ -169,26 +170,26 @@ impl Memory {
 
 impl Drop for Memory {
     fn drop(&mut self) {
-        self.give_back();
+        self.uninstall();
     }
 }
 
-impl Books {
-    /// Whether Lua may be told that there is no memory.
+impl Accounting {
+    /// Returns whether the running code can handle a failed allocation.
     fn may_fail(&self) -> bool {
         match RUNNER.get() {
             Runner::Lua => true,
-            Runner::Ours => self.limit.get() > 0,
+            Runner::Callback => self.limit.get() > 0,
             Runner::Unguarded | Runner::OverLimit => false,
         }
     }
 
-    /// Whether Lua wants something although there is too little left.
-    fn is_over(&self) -> bool {
-        self.over.get() && RUNNER.get() == Runner::Lua
+    /// Returns whether Lua code is allocating after Rust code has used the reserve.
+    fn must_fail(&self) -> bool {
+        self.reserve_used.get() && RUNNER.get() == Runner::Lua
     }
 
-    /// Whether a block may grow from `old` to `new` bytes while `others` are in use.
+    /// Returns whether a block may grow from `old` to `new` bytes, with `others` bytes in use.
     fn allow(&self, others: usize, old: usize, new: usize) -> bool {
         let limit = self.limit.get();
         if limit > 0 && new > limit.saturating_sub(others) {
@@ -196,78 +197,80 @@ impl Books {
                 return false;
             }
             RUNNER.set(Runner::OverLimit);
-            self.short.set(true);
+            self.exhausted.set(true);
         }
-        if self.is_over() {
+        if self.must_fail() {
             return false;
         }
-        if (others + new) / STEP == (others + old) / STEP || has_room(new - old + LEFT) {
+        if (others + new) / RESERVE_CHECK_STEP == (others + old) / RESERVE_CHECK_STEP
+            || has_room(new - old + RESERVE)
+        {
             return true;
         }
-        self.short.set(true);
-        self.over.set(!self.may_fail());
-        self.over.get()
+        self.exhausted.set(true);
+        self.reserve_used.set(!self.may_fail());
+        self.reserve_used.get()
     }
 }
 
-/// Whether there are so many bytes to be had at once.
+/// Returns whether a block of `bytes` bytes can be allocated, by trying it.
 pub(crate) fn has_room(bytes: usize) -> bool {
     let mut room = Vec::<u8>::new();
-    let had = room.try_reserve_exact(bytes).is_ok();
+    let available = room.try_reserve_exact(bytes).is_ok();
     // A compiler may leave out an allocation whose result is not used, and assume that it succeeds.
     black_box(&room);
-    had
+    available
 }
 
-/// What Lua calls for all its memory: it makes, resizes and (with a new size of zero) frees a block. A null pointer says that
-/// there is no memory, which is an error of the script.
+/// The `lua_Alloc` function: allocates, resizes or, if `new` is zero, frees a block. Returns null
+/// if there is no memory, which Lua raises as an error in the script.
 ///
 /// # Safety
-/// `books` are those of [`Memory`], and `block` is of `old` bytes, or null.
+/// `accounting` must belong to a live [`Memory`]. `block` must be null or a block of `old` bytes.
 unsafe extern "C" fn allocate(
-    books: *mut c_void,
+    accounting: *mut c_void,
     block: *mut c_void,
     old: usize,
     new: usize,
 ) -> *mut c_void {
-    // SAFETY: the caller passes the `Books` of a live `Memory`.
-    let books = unsafe { &*books.cast_const().cast::<Books>() };
+    // SAFETY: the caller passes the `Accounting` of a live `Memory`.
+    let accounting = unsafe { &*accounting.cast_const().cast::<Accounting>() };
     let block = block.cast::<u8>();
     let old = if block.is_null() { 0 } else { old };
-    let others = books.used.get().saturating_sub(old);
+    let others = accounting.used.get().saturating_sub(old);
     // SAFETY: the alignment is a power of two. `old` is the size of a live block, and `new` is
     // checked against `isize::MAX` before it is used.
     let layout = |size| unsafe { Layout::from_size_align_unchecked(size, ffi::SYS_MIN_ALIGN) };
     if new == 0 {
         if !block.is_null() {
-            // SAFETY: it was allocated with this layout, here or by the bridge.
+            // SAFETY: the block was allocated with this layout, either here or by mlua.
             unsafe { dealloc(block, layout(old)) };
-            books.used.set(others);
+            accounting.used.set(others);
         }
         return ptr::null_mut();
     }
     if new > isize::MAX as usize - ffi::SYS_MIN_ALIGN {
         return ptr::null_mut();
     }
-    if new > old && !books.allow(others, old, new) {
+    if new > old && !accounting.allow(others, old, new) {
         return ptr::null_mut();
     }
     // SAFETY: the sizes are not zero, and the block has this layout.
-    let made = unsafe {
+    let allocated = unsafe {
         if block.is_null() {
             alloc(layout(new))
         } else {
             realloc(block, layout(old), new)
         }
     };
-    if made.is_null() {
-        if new > old && books.may_fail() {
-            books.short.set(true);
+    if allocated.is_null() {
+        if new > old && accounting.may_fail() {
+            accounting.exhausted.set(true);
             return ptr::null_mut();
         }
-        // Lua relies on it that a block can become smaller, and we on it that our functions get what they need.
+        // Lua assumes that shrinking never fails, and Rust callbacks cannot handle a failure.
         handle_alloc_error(layout(new));
     }
-    books.used.set(others + new);
-    made.cast()
+    accounting.used.set(others + new);
+    allocated.cast()
 }

@@ -11,7 +11,7 @@ pub(crate) fn push_general(out: &mut Vec<u8>, number: f64, precision: usize) {
         return out.extend_from_slice(text.as_bytes());
     }
     let precision = precision.clamp(1, 17);
-    // One digit before the point and the exponent: `1.2300e-5`.
+    // Start from scientific notation, such as `1.2300e-5`, to get the rounded exponent.
     let text = format!("{number:.*e}", precision - 1);
     let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
     let exponent: i32 = exponent.parse().unwrap_or(0);
@@ -26,11 +26,12 @@ pub(crate) fn push_general(out: &mut Vec<u8>, number: f64, precision: usize) {
     out.extend_from_slice(trimmed(&text).as_bytes());
 }
 
-/// Without zeros at the end of the fraction.
+/// Removes trailing zeros from the fraction, and the decimal point if no digits follow it.
 fn trimmed(text: &str) -> &str {
-    match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.'),
-        false => text,
+    if text.contains('.') {
+        text.trim_end_matches('0').trim_end_matches('.')
+    } else {
+        text
     }
 }
 
@@ -39,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_printed_as_c_does() {
+    fn general_format_matches_printf() {
         for (number, precision, text) in [
             (0.0, 14, "0"),
             (-0.0, 14, "-0"),

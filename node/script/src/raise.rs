@@ -1,19 +1,18 @@
-//! Errors that functions of ours raise in a script.
+//! Errors that Rust callbacks raise in a script.
 //!
-//! The bridge to Lua turns an error of a Rust function into an object that only we can read. The prelude shows it to
-//! scripts as what the reference server would have raised: a text, or a table whose `err` holds one. The function that reaches
-//! the host does not pass the bridge, and raises such a table itself.
+//! mlua wraps a Rust error in an opaque userdata. The prelude converts it to the value that Redis
+//! would raise: a string, or a table with an `err` field. The host function bypasses mlua and
+//! raises such a table directly.
 
 use core::fmt;
 
 use mlua::{Error, Lua, Table, Value};
 
-/// What a function of ours raises.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum Raised {
-    /// A text, as Lua itself raises them.
+    /// A string, like Lua's own errors.
     Text(Vec<u8>),
-    /// A table whose `err` is this code and text.
+    /// A table whose `err` field holds this error code and message.
     Reply(Vec<u8>),
 }
 
@@ -26,24 +25,22 @@ impl fmt::Display for Raised {
 
 impl core::error::Error for Raised {}
 
-/// Raises a text, with the place in the script that called the running function in front.
+/// Returns a string error, prefixed with the script location of the call.
 pub(crate) fn fail(lua: &Lua, text: &str) -> Error {
     fail_bytes(lua, text.as_bytes())
 }
 
-/// As [`fail`], for a text that quotes bytes of the script.
 pub(crate) fn fail_bytes(lua: &Lua, text: &[u8]) -> Error {
     let mut raised = caller(lua).into_bytes();
     raised.extend_from_slice(text);
     Error::external(Raised::Text(raised))
 }
 
-/// Raises a text as it is.
-pub(crate) fn fail_plainly(text: &str) -> Error {
+pub(crate) fn fail_without_location(text: &str) -> Error {
     Error::external(Raised::Text(text.as_bytes().to_vec()))
 }
 
-/// Raises a text about an argument of the running function.
+/// Returns Lua's standard `bad argument` error for the running function.
 pub(crate) fn bad_argument(lua: &Lua, position: usize, text: &str) -> Error {
     let called = lua.inspect_stack(0, |frame| frame.names().name.map(|name| name.into_owned()));
     let called = called.flatten().unwrap_or_else(|| "?".to_owned());
@@ -53,18 +50,17 @@ pub(crate) fn bad_argument(lua: &Lua, position: usize, text: &str) -> Error {
     )
 }
 
-/// Raises that an argument is of the wrong type.
 pub(crate) fn wrong_type(lua: &Lua, position: usize, wanted: &str, got: Option<&Value>) -> Error {
     let got = got.map_or("no value", type_name);
     bad_argument(lua, position, &format!("{wanted} expected, got {got}"))
 }
 
-/// Raises a table with an error in the form of [`with_code`].
+/// Returns a table error whose message is normalized by [`with_code`].
 pub(crate) fn fail_reply(text: &[u8]) -> Error {
     Error::external(Raised::Reply(with_code(text)))
 }
 
-/// The name of a value's type, as Lua has it.
+/// Returns the type name that Lua's `type` function would report.
 pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
         Value::LightUserData(_) | Value::UserData(_) | Value::Error(_) => "userdata",
@@ -73,7 +69,8 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// `-CODE text` without its dash, any other text with the code `ERR`. The text does not end in line breaks.
+/// Normalizes an error to `CODE message`. `-CODE message` keeps its code; any other text gets
+/// `ERR`. Line breaks around the message are removed.
 pub(crate) fn with_code(text: &[u8]) -> Vec<u8> {
     let (code, message) = match text.strip_prefix(b"-") {
         None => (&b"ERR"[..], text),
@@ -95,14 +92,14 @@ fn trim_line_breaks(mut text: &[u8]) -> &[u8] {
     text
 }
 
-/// The table that stands for an error in a script.
+/// Creates the table `{err = text}`, which represents an error reply in Lua.
 pub(crate) fn error_table(lua: &Lua, text: &[u8]) -> mlua::Result<Table> {
     let table = lua.create_table()?;
     table.raw_set("err", lua.create_string(text)?)?;
     Ok(table)
 }
 
-/// What a script sees of an error object of the bridge.
+/// Converts an mlua error object to the value that scripts see. Other values are unchanged.
 pub(crate) fn reveal(lua: &Lua, object: &Value) -> mlua::Result<Value> {
     let Value::Error(error) = object else {
         return Ok(object.clone());
@@ -114,7 +111,7 @@ pub(crate) fn reveal(lua: &Lua, object: &Value) -> mlua::Result<Value> {
     }
 }
 
-/// What the bridge itself has to say: the memory is used up, too many values.
+/// Returns the message for an error of mlua itself, such as out of memory or stack overflow.
 fn plain_text(error: &Error) -> String {
     match error {
         Error::CallbackError { cause, .. } => plain_text(cause),
@@ -124,14 +121,14 @@ fn plain_text(error: &Error) -> String {
     }
 }
 
-/// `user_script:1: `, if a line is known. The running function is the one that was called.
+/// Returns the location of the running function's caller, such as `user_script:1: `, if known.
 fn caller(lua: &Lua) -> String {
-    let place = lua.inspect_stack(1, |frame| {
+    let location = lua.inspect_stack(1, |frame| {
         let line = frame.current_line()?;
         let source = frame.source().short_src?.into_owned();
         Some(format!("{source}:{line}: "))
     });
-    place.flatten().unwrap_or_default()
+    location.flatten().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -139,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_error_has_a_code() {
+    fn with_code_keeps_or_adds_error_code() {
         for (given, shown) in [
             ("-WRONGTYPE Operation\r\n", "WRONGTYPE Operation"),
             ("plain words", "ERR plain words"),

@@ -1,6 +1,5 @@
-//! The numbers of `math.random`: those of the classic 48-bit generator, the same on every machine.
+//! The generator behind `math.random`: the `rand48` LCG, which is identical on every platform.
 
-/// The state of the generator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Random(u64);
 
@@ -17,7 +16,7 @@ impl Random {
         Self((seed.cast_unsigned() as u64) << 16 | 0x330e)
     }
 
-    /// The next number from 0 to below 1.
+    /// Returns the next number in the range `[0, 1)`.
     pub(crate) fn fraction(&mut self) -> f64 {
         const MAX: u32 = i32::MAX.cast_unsigned();
         self.0 = self.0.wrapping_mul(0x5_deec_e66d).wrapping_add(0xb) & MASK;
@@ -31,7 +30,7 @@ mod tests {
     use super::Random;
 
     #[test]
-    fn a_seed_gives_the_numbers_of_the_reference_server() {
+    fn seeded_fractions_are_in_unit_range() {
         let mut random = Random::from_seed(10);
         let drawn: Vec<f64> = (0..3)
             .map(|_| (random.fraction() * 1000.0).floor())

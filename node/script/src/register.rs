@@ -1,4 +1,4 @@
-//! `redis.register_function`: what a library says of its functions while it is loaded.
+//! `redis.register_function`, which a library calls while it is being loaded.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +15,10 @@ pub(crate) struct Registering {
     pub(crate) functions: BTreeMap<Vec<u8>, Registered>,
 }
 
-/// One function.
+/// The arguments of one `redis.register_function` call, except for the name.
 #[derive(Debug)]
 pub(crate) struct Registered {
-    pub(crate) called: RegistryKey,
+    pub(crate) callback: RegistryKey,
     pub(crate) description: Option<Vec<u8>>,
     pub(crate) flags: ScriptFlags,
 }
@@ -26,13 +26,12 @@ pub(crate) struct Registered {
 pub(crate) const BAD_NAME: &str = "Library names can only contain letters, numbers, or underscores(_) and must be at \
      least one character long";
 
-/// Names of libraries and functions are plain words.
-pub(crate) fn is_good_name(name: &[u8]) -> bool {
+pub(crate) fn is_valid_name(name: &[u8]) -> bool {
     let plain = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     !name.is_empty() && name.iter().all(plain)
 }
 
-/// `redis.register_function(name, callback)`, or with a table of named arguments.
+/// Implements `redis.register_function`, with `(name, callback)` or a table of named arguments.
 pub(crate) fn register(lua: &Lua, shared: &Shared, args: &MultiValue) -> Result<()> {
     let mut registering = shared.registering.borrow_mut();
     let Some(registering) = registering.as_mut() else {
@@ -49,7 +48,7 @@ pub(crate) fn register(lua: &Lua, shared: &Shared, args: &MultiValue) -> Result<
             ));
         }
     };
-    if !is_good_name(&name) {
+    if !is_valid_name(&name) {
         return Err(fail_reply(BAD_NAME.as_bytes()));
     }
     if registering.functions.contains_key(&name) {
@@ -65,13 +64,13 @@ fn positional(lua: &Lua, args: &MultiValue) -> Result<(Vec<u8>, Registered)> {
             b"first argument to redis.register_function must be a string",
         ));
     };
-    let Some(Value::Function(called)) = args.get(1) else {
+    let Some(Value::Function(callback)) = args.get(1) else {
         return Err(fail_reply(
             b"second argument to redis.register_function must be a function",
         ));
     };
     let registered = Registered {
-        called: lua.create_registry_value(called)?,
+        callback: lua.create_registry_value(callback)?,
         description: None,
         flags: ScriptFlags::empty(),
     };
@@ -85,7 +84,7 @@ fn named(lua: &Lua, argument: Option<&Value>) -> Result<(Vec<u8>, Registered)> {
               named arguments).",
         ));
     };
-    let (mut name, mut description, mut called) = (None, None, None);
+    let (mut name, mut description, mut callback) = (None, None, None);
     let mut flags = ScriptFlags::empty();
     for pair in table.pairs::<Value, Value>() {
         let (key, value) = pair?;
@@ -98,7 +97,7 @@ fn named(lua: &Lua, argument: Option<&Value>) -> Result<(Vec<u8>, Registered)> {
             b"function_name" => name = Some(text(&value, "function_name")?),
             b"description" => description = Some(text(&value, "description")?),
             b"callback" => match value {
-                Value::Function(function) => called = Some(function),
+                Value::Function(function) => callback = Some(function),
                 _ => {
                     return Err(fail_reply(
                         b"callback argument given to redis.register_function must be a function",
@@ -115,10 +114,10 @@ fn named(lua: &Lua, argument: Option<&Value>) -> Result<(Vec<u8>, Registered)> {
     }
     let name = name
         .ok_or_else(|| fail_reply(b"redis.register_function must get a function name argument"))?;
-    let called = called
+    let callback = callback
         .ok_or_else(|| fail_reply(b"redis.register_function must get a callback argument"))?;
     let registered = Registered {
-        called: lua.create_registry_value(called)?,
+        callback: lua.create_registry_value(callback)?,
         description,
         flags,
     };
@@ -149,7 +148,8 @@ fn flags_of(table: &Table) -> Result<ScriptFlags> {
             break;
         }
         let name = text_of(&value).unwrap_or_default().to_ascii_lowercase();
-        flags |= ScriptFlags::called(&name).ok_or_else(|| fail_reply(b"unknown flag given"))?;
+        flags |=
+            ScriptFlags::from_flag_name(&name).ok_or_else(|| fail_reply(b"unknown flag given"))?;
     }
     Ok(flags)
 }

@@ -1,32 +1,31 @@
-//! From the reply of a command to what a script gets.
+//! Conversion of a command's RESP reply to a Lua value.
 
 use crate::memory::{has_room, is_over_limit};
 use crate::raise::with_code;
 use crate::stack::{Stack, TABLE_LEN_MAX};
 
-/// How deep replies of commands nest at most; no command comes near.
+/// Maximum nesting depth of a reply. No command comes close to this.
 const DEPTH_MAX: usize = 64;
 
-/// What an element of a table takes, in bytes.
-const PLACE: usize = 16;
+/// Size of one array element of a Lua table, in bytes.
+const ELEMENT_SIZE: usize = 16;
 
-/// A reply is too large for the memory that is left.
+/// An error indicating that a reply does not fit in the remaining memory.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NoMemory;
 
-/// Makes the values of a reply. Each method leaves one on the stack.
-pub(crate) struct Replies<'a> {
+/// A decoder from RESP to Lua values. Each conversion method pushes one value onto the stack.
+pub(crate) struct ReplyDecoder<'a> {
     stack: &'a mut Stack,
     rest: &'a [u8],
 }
 
-impl<'a> Replies<'a> {
-    /// Reads this reply, which a command wrote.
+impl<'a> ReplyDecoder<'a> {
     pub(crate) const fn new(stack: &'a mut Stack, reply: &'a [u8]) -> Self {
         Self { stack, rest: reply }
     }
 
-    /// The next value. What is no reply is nothing.
+    /// Pushes the next value of the reply, or nil if the input is malformed.
     pub(crate) fn push(&mut self) -> Result<(), NoMemory> {
         self.nested(0)
     }
@@ -80,7 +79,7 @@ impl<'a> Replies<'a> {
 
     fn array(&mut self, len: usize, depth: usize) -> Result<(), NoMemory> {
         let len = len.min(self.rest.len());
-        need(len * PLACE)?;
+        need(len * ELEMENT_SIZE)?;
         self.stack.push_table(len, 0);
         for position in 1..=len {
             self.nested(depth + 1)?;
@@ -89,7 +88,7 @@ impl<'a> Replies<'a> {
         Ok(())
     }
 
-    /// A table whose only field has so many keys, each with what `value` makes.
+    /// Pushes `{name = {...}}`. The inner table has `len` keys, and `value` pushes each value.
     fn pairs(
         &mut self,
         name: &str,
@@ -111,13 +110,13 @@ impl<'a> Replies<'a> {
         Ok(())
     }
 
-    /// The value of each member of a set.
+    /// Pushes `true`, the value that every member of a set maps to.
     fn member(&mut self, _depth: usize) -> Result<(), NoMemory> {
         self.stack.push_boolean(true);
         Ok(())
     }
 
-    /// What describes a reply is not shown to scripts.
+    /// Discards a RESP3 attribute, which scripts do not see, and pushes the reply that follows.
     fn attribute(&mut self, len: usize, depth: usize) -> Result<(), NoMemory> {
         self.pairs("map", len, depth, Self::nested)?;
         self.stack.pop();
@@ -140,7 +139,7 @@ impl<'a> Replies<'a> {
         self.stack.set_field("verbatim_string");
     }
 
-    /// The kind and the rest of the next line.
+    /// Consumes a line, and returns its type byte and its contents.
     fn line(&mut self) -> Option<(u8, &'a [u8])> {
         let (&kind, rest) = self.rest.split_first()?;
         let end = rest.iter().position(|byte| *byte == b'\r')?;
@@ -156,7 +155,7 @@ impl<'a> Replies<'a> {
     }
 }
 
-/// Pushes the table that stands for an error. `counted`: the command that failed was counted as such already.
+/// Pushes `{err = text}`. `counted` marks an error that is already in the error statistics.
 pub(crate) fn push_error(stack: &mut Stack, text: &[u8], counted: bool) {
     stack.push_table(0, 0);
     stack.push_text(text);
@@ -167,7 +166,7 @@ pub(crate) fn push_error(stack: &mut Stack, text: &[u8], counted: bool) {
     }
 }
 
-/// Fails if there is no memory for something large.
+/// Checks that `bytes` can be allocated. Sizes below 1 MiB are assumed to fit.
 fn need(bytes: usize) -> Result<(), NoMemory> {
     const LARGE: usize = 1024 * 1024;
     (bytes < LARGE || has_room(bytes))
@@ -175,7 +174,7 @@ fn need(bytes: usize) -> Result<(), NoMemory> {
         .ok_or(NoMemory)
 }
 
-/// `None` for the -1 of a null.
+/// Parses a length. Returns `None` for the -1 of a null reply.
 fn length(line: &[u8]) -> Option<usize> {
     line.iter().try_fold(0_usize, |len, digit| {
         let digit = char::from(*digit).to_digit(10)?;

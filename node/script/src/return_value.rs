@@ -1,23 +1,22 @@
-//! From the value that a script returns to the reply of its client.
+//! Conversion of a script's return value to a RESP reply.
 //!
-//! Tables may nest deeply and may even contain themselves, so nothing here recurses: open tables are kept in a list,
-//! and headers whose lengths are known only at the end of a table are put in afterwards, all at once.
+//! Tables can be deeply nested or cyclic, so the encoder uses an explicit stack instead of
+//! recursion. Aggregate headers are inserted in a final pass, when all lengths are known.
 
 use mlua::{Function, Result, Table, Value};
 use shoal_resp::{ReplyWriter, Version};
 
 use crate::api::plain_number;
 
-/// How deep tables may nest; the reference server's stack ends near there.
+/// Maximum nesting depth of tables, close to the depth at which Redis runs out of Lua stack.
 const DEPTH_MAX: usize = 7_900;
 /// The length of the shortest aggregate header, such as `*0\r\n`.
 const HEADER_LEN_MIN: usize = 4;
 
-/// What a script answers.
-pub(crate) struct Answers<'a> {
-    /// The version of the client.
+pub(crate) struct ReplyEncoder<'a> {
+    /// The RESP version of the client.
     client: Version,
-    /// What the script itself asked for decides what booleans are.
+    /// The RESP version set by `redis.setresp`, which determines how booleans are encoded.
     script: Version,
     /// Lua's `next`.
     next: &'a Function,
@@ -26,7 +25,7 @@ pub(crate) struct Answers<'a> {
     open: Vec<Open>,
 }
 
-/// The header of a table, written when its length is known.
+/// An aggregate header, to be inserted at byte offset `at` of the body.
 struct Header {
     at: usize,
     kind: Kind,
@@ -40,17 +39,17 @@ enum Kind {
     Set,
 }
 
-/// A table of which only a part is written.
+/// A partially encoded table.
 struct Open {
     header: usize,
     table: Table,
-    /// The last key of a map or set.
+    /// The most recently encoded key of a map or set.
     key: Value,
-    /// The value of a map's key that is being written.
+    /// The map value to encode after the current key.
     value: Option<Value>,
 }
 
-impl<'a> Answers<'a> {
+impl<'a> ReplyEncoder<'a> {
     pub(crate) fn new(client: Version, script: Version, next: &'a Function) -> Self {
         Self {
             client,
@@ -75,7 +74,7 @@ impl<'a> Answers<'a> {
         Ok(counted)
     }
 
-    /// The next value inside of the innermost open table; tables that end are closed.
+    /// Returns the next value of the innermost open table, closing tables that are exhausted.
     fn advance(&mut self) -> Result<Option<Value>> {
         while let Some(open) = self.open.last_mut() {
             let Some(header) = self.headers.get_mut(open.header) else {
@@ -106,7 +105,7 @@ impl<'a> Answers<'a> {
         Ok(None)
     }
 
-    /// Writes a value, or opens it if it is a table with something in it.
+    /// Encodes a scalar or opens a table. Returns `true` for an already counted error.
     fn put(&mut self, value: Value) -> Result<bool> {
         let reply_version = self.client;
         let mut reply = ReplyWriter::new(&mut self.body, reply_version);
@@ -118,7 +117,7 @@ impl<'a> Answers<'a> {
                 Version::Resp2 => reply.null(),
             },
             Value::Integer(number) => reply.integer(number),
-            Value::Number(number) => reply.integer(whole(number)),
+            Value::Number(number) => reply.integer(truncate_to_i64(number)),
             Value::Table(table) => return self.put_table(table),
             _ => reply.null(),
         }
@@ -181,7 +180,7 @@ impl<'a> Answers<'a> {
         });
     }
 
-    /// Puts the headers in.
+    /// Appends the body to `out`, inserting the aggregate headers.
     fn join(self, out: &mut Vec<u8>) {
         if self.headers.is_empty() && out.is_empty() {
             *out = self.body;
@@ -202,8 +201,8 @@ impl<'a> Answers<'a> {
     }
 }
 
-/// A number as an integer reply: cut off, and what does not fit is what the reference server's processor makes of it.
-pub(crate) fn whole(number: f64) -> i64 {
+/// Truncates to an integer. NaN and out-of-range values give `i64::MIN`, as in Redis on x86-64.
+pub(crate) fn truncate_to_i64(number: f64) -> i64 {
     const LIMIT: f64 = 9_223_372_036_854_775_808.0;
     if (-LIMIT..LIMIT).contains(&number) {
         number as i64
@@ -212,14 +211,14 @@ pub(crate) fn whole(number: f64) -> i64 {
     }
 }
 
-/// Texts of C end at a zero byte.
-pub(crate) fn until_zero(text: &[u8]) -> &[u8] {
+/// Truncates `text` at the first NUL byte, as C string functions do.
+pub(crate) fn until_nul(text: &[u8]) -> &[u8] {
     text.split(|&byte| byte == 0).next().unwrap_or_default()
 }
 
-/// An error ends before its line breaks.
+/// Truncates an error message at the first NUL byte and strips trailing line breaks.
 fn one_line(text: &[u8]) -> &[u8] {
-    let mut text = until_zero(text);
+    let mut text = until_nul(text);
     while let [rest @ .., b'\r' | b'\n'] = text {
         text = rest;
     }
@@ -228,7 +227,7 @@ fn one_line(text: &[u8]) -> &[u8] {
 
 fn status(reply: &mut ReplyWriter<'_>, text: &[u8]) {
     let mut line = vec![b'+'];
-    line.extend(until_zero(text).iter().map(without_line_break));
+    line.extend(until_nul(text).iter().map(without_line_break));
     line.extend_from_slice(b"\r\n");
     reply.raw(&line);
 }
@@ -242,10 +241,10 @@ fn big_number(reply: &mut ReplyWriter<'_>, text: &[u8]) {
 }
 
 fn verbatim(reply: &mut ReplyWriter<'_>, format: &[u8], text: &[u8]) {
-    // Three bytes, whatever the script says; the reference server pads with nothing else either.
+    // As in Redis, truncate or pad the format to exactly three bytes.
     let mut three = [b' '; 3];
-    for (place, byte) in three.iter_mut().zip(until_zero(format)) {
-        *place = *byte;
+    for (slot, byte) in three.iter_mut().zip(until_nul(format)) {
+        *slot = *byte;
     }
     reply.verbatim(&three, text);
 }
@@ -259,10 +258,10 @@ fn without_line_break(byte: &u8) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use super::whole;
+    use super::truncate_to_i64;
 
     #[test]
-    fn numbers_are_cut_off() {
+    fn number_conversion_truncates_like_c_cast() {
         for (number, integer) in [
             (3.99, 3),
             (-3.99, -3),
@@ -272,7 +271,7 @@ mod tests {
             (-1e300, i64::MIN),
             (9e18, 9_000_000_000_000_000_000),
         ] {
-            assert_eq!(whole(number), integer, "{number}");
+            assert_eq!(truncate_to_i64(number), integer, "{number}");
         }
     }
 }

@@ -1,31 +1,31 @@
-//! The keys and other arguments of a script, from its start until it runs.
+//! Storage for a script's keys and arguments between starting it and first resuming it.
 
 use crate::run::Run;
 use crate::stack::Stack;
 
-/// How much memory is kept for the next script.
-const KEPT_MAX: usize = 16 * 1024;
+/// Maximum buffer capacity that is retained between scripts, in bytes.
+const RETAINED_CAPACITY: usize = 16 * 1024;
 
-/// A copy of them. Its memory is used again.
+/// A reusable copy of `KEYS` and `ARGV`, concatenated in one buffer.
 #[derive(Debug, Default)]
-pub(crate) struct Words {
+pub(crate) struct ScriptArgs {
     bytes: Vec<u8>,
     lens: Vec<usize>,
-    /// How many of them are keys.
+    /// The number of leading entries of `lens` that are keys.
     keys: usize,
 }
 
-impl Words {
+impl ScriptArgs {
     pub(crate) fn fill(&mut self, run: &Run<'_>) {
         self.keys = run.keys.len();
-        for word in run.keys.iter().chain(run.argv) {
-            self.bytes.extend_from_slice(word);
-            self.lens.push(word.len());
+        for arg in run.keys.iter().chain(run.argv) {
+            self.bytes.extend_from_slice(arg);
+            self.lens.push(arg.len());
         }
     }
 
-    /// Moves them to the stack, as two tables. `place` is called after each, with the name that scripts know it by.
-    pub(crate) fn move_to(&mut self, stack: &mut Stack, mut place: impl FnMut(&mut Stack, &str)) {
+    /// Drains `self` into two tables on the stack, calling `store` with the name of each.
+    pub(crate) fn move_to(&mut self, stack: &mut Stack, mut store: impl FnMut(&mut Stack, &str)) {
         let mut rest = self.bytes.as_slice();
         let (keys, argv) = self.lens.split_at(self.keys);
         for (name, lens) in [("KEYS", keys), ("ARGV", argv)] {
@@ -34,12 +34,12 @@ impl Words {
                 stack.push_text(rest.split_off(..*len).unwrap_or_default());
                 stack.set_element(position);
             }
-            place(stack, name);
+            store(stack, name);
         }
         self.keys = 0;
         self.bytes.clear();
-        self.bytes.shrink_to(KEPT_MAX);
+        self.bytes.shrink_to(RETAINED_CAPACITY);
         self.lens.clear();
-        self.lens.shrink_to(KEPT_MAX / size_of::<usize>());
+        self.lens.shrink_to(RETAINED_CAPACITY / size_of::<usize>());
     }
 }

@@ -1,4 +1,4 @@
-//! Scripts by their SHA1, and how they are run.
+//! The script cache of `EVAL` and `EVALSHA`.
 
 use core::cell::Cell;
 use std::collections::BTreeMap;
@@ -12,12 +12,12 @@ use crate::run::{Run, finish};
 use crate::shebang::{ScriptFlags, of_script};
 use crate::vm::{Compiled, LazyVm, Purpose, Vm};
 
-/// What a cached script costs beyond its text.
+/// Estimated memory of a cached script in addition to its source, in bytes.
 const OVERHEAD: usize = 128;
 /// Maximum number of evictable scripts, as in Redis and Valkey.
 const EVICTABLE_MAX: usize = 500;
 
-/// The cache of scripts, and the Lua state that they run in. The state is made when the first script comes.
+/// A cache of scripts keyed by SHA1, with their Lua state, which is created on first use.
 ///
 /// The cache can move to another thread. It creates a new Lua state there, and compiles each script
 /// again when the script is next started.
@@ -44,12 +44,12 @@ struct Script {
     queued_at: Option<u64>,
 }
 
-/// Why a script could not be cached: a text without a code.
+/// An error compiling a script. Holds the message, without an error code.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct CompileError(pub Vec<u8>);
 
 impl Scripts {
-    /// No scripts yet. `redis_version` is what scripts see as the server's version.
+    /// Creates an empty cache. Scripts see `redis_version` as `redis.REDIS_VERSION`.
     #[must_use]
     pub fn new(redis_version: &'static str) -> Self {
         Self {
@@ -58,25 +58,25 @@ impl Scripts {
         }
     }
 
-    /// Bounds the memory of the Lua state, in bytes; 0: no bound.
+    /// Limits the memory of the Lua state, in bytes. Zero means no limit.
     pub fn limit_memory(&mut self, bytes: usize) {
         self.vm.limit_memory(bytes);
     }
 
-    /// What a script says of itself, cached or not; `None` if its first line is wrong.
+    /// Returns the flags of a script, cached or not. Returns `None` if its shebang is invalid.
     #[must_use]
     pub fn flags_of_text(&self, sha: &[u8; 40], text: &[u8]) -> Option<ScriptFlags> {
         self.flags(sha)
             .or_else(|| of_script(text).ok().map(|(flags, _)| flags))
     }
 
-    /// What a cached script says of itself.
+    /// Returns the flags of a cached script.
     #[must_use]
     pub fn flags(&self, sha: &[u8; 40]) -> Option<ScriptFlags> {
         self.cache.get(sha).map(|script| script.flags)
     }
 
-    /// The text of a cached script.
+    /// Returns the source of a cached script.
     #[must_use]
     pub fn text(&self, sha: &[u8; 40]) -> Option<&[u8]> {
         self.cache.get(sha).map(|script| &*script.text)
@@ -116,8 +116,7 @@ impl Scripts {
         Ok(evicted)
     }
 
-    /// Evicts the least recently used scripts until the queue has room for one more, and returns
-    /// their number.
+    /// Evicts least recently used scripts until the queue has room, and returns their number.
     fn evict(&mut self) -> usize {
         let (mut evicted, mut running) = (0, Vec::new());
         while self.eviction_queue.len() + running.len() >= EVICTABLE_MAX
@@ -158,8 +157,8 @@ impl Scripts {
     ) -> Result<(), CompileError> {
         let (flags, code) = of_script(text).map_err(CompileError)?;
         let vm = self.vm.get_or_create(Purpose::Scripts);
-        let function = vm.and_then(|vm| compile(&vm, code)).map_err(|words| {
-            CompileError([b"Error compiling script (new function): ", &words[..]].concat())
+        let function = vm.and_then(|vm| compile(&vm, code)).map_err(|message| {
+            CompileError([b"Error compiling script (new function): ", &message[..]].concat())
         })?;
         self.bytes += text.len() + OVERHEAD;
         let text = text.into();
@@ -186,10 +185,11 @@ impl Scripts {
         Ok((vm, function))
     }
 
-    /// Starts a cached script, which runs when it is resumed. `None` if there is no such script.
+    /// Creates an execution of a cached script, which runs when resumed. Returns `None` if the
+    /// script is not cached.
     ///
     /// # Errors
-    /// [`StartError`] if there is no memory for it.
+    /// Returns [`StartError`] if memory runs out.
     pub fn start(&self, sha: &[u8; 40], run: &Run<'_>) -> Option<Result<Execution, StartError>> {
         let script = self.cache.get(sha)?;
         script.used_at.set(self.next_use());
@@ -202,12 +202,12 @@ impl Scripts {
         })
     }
 
-    /// A script that was started has ended: what it ran on is kept for the next one.
+    /// Keeps the coroutine stack of a finished execution for reuse by the next script.
     pub fn recycle(&self, execution: Execution) {
         execution.recycle();
     }
 
-    /// Forgets all scripts, and the Lua state with them.
+    /// Removes all scripts and drops the Lua state.
     pub fn flush(&mut self) {
         self.vm.discard();
         self.cache.clear();
@@ -215,25 +215,25 @@ impl Scripts {
         self.bytes = 0;
     }
 
-    /// How many scripts are cached.
+    /// Returns the number of cached scripts.
     #[must_use]
     pub fn len(&self) -> usize {
         self.cache.len()
     }
 
-    /// Whether none is cached.
+    /// Returns whether the cache is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.cache.is_empty()
     }
 
-    /// The memory of the cached texts, roughly.
+    /// Returns the approximate size of the cached sources, in bytes.
     #[must_use]
     pub const fn cache_memory(&self) -> usize {
         self.bytes
     }
 
-    /// The memory of the Lua state.
+    /// Returns the memory used by the Lua state, in bytes.
     #[must_use]
     pub fn lua_memory(&self) -> usize {
         self.vm.memory()

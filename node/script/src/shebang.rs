@@ -1,22 +1,22 @@
-//! The first line of a script or library: `#!lua name=… flags=…`.
+//! Parsing of the shebang line of a script or library: `#!lua name=… flags=…`.
 
 use bitflags::bitflags;
 
 bitflags! {
-    /// What a script says of itself.
+    /// The flags that a script declares in its shebang, or a function when it is registered.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub struct ScriptFlags: u8 {
-        /// It changes nothing.
+        /// The script does not write data.
         const NO_WRITES = 1;
-        /// It runs although the memory is used up.
+        /// The script may run when `maxmemory` is exceeded.
         const ALLOW_OOM = 1 << 1;
-        /// It runs on a replica that lost its primary.
+        /// The script may run on a replica that is disconnected from its primary.
         const ALLOW_STALE = 1 << 2;
-        /// It does not run in a cluster.
+        /// The script may not run in cluster mode.
         const NO_CLUSTER = 1 << 3;
-        /// Its keys may be in several slots.
+        /// The script may access keys in several slots.
         const ALLOW_CROSS_SLOT_KEYS = 1 << 4;
-        /// It says nothing of itself: the rules of before there were flags hold.
+        /// The script has no shebang, so the rules from before Redis 7.0 apply.
         const UNDECLARED = 1 << 5;
     }
 }
@@ -30,14 +30,14 @@ impl ScriptFlags {
         (Self::ALLOW_CROSS_SLOT_KEYS, "allow-cross-slot-keys"),
     ];
 
-    pub(crate) fn called(name: &[u8]) -> Option<Self> {
+    pub(crate) fn from_flag_name(name: &[u8]) -> Option<Self> {
         let known = Self::NAMES
             .iter()
             .find(|(_, known)| known.as_bytes() == name);
         known.map(|(flag, _)| *flag)
     }
 
-    /// The names of the flags that are set.
+    /// Returns the names of the flags that are set.
     pub fn names(self) -> impl Iterator<Item = &'static str> + Clone {
         Self::NAMES
             .into_iter()
@@ -46,8 +46,8 @@ impl ScriptFlags {
     }
 }
 
-/// What a script's first line says, and where its code begins: at the end of that line, so that lines keep their
-/// numbers.
+/// Parses the shebang of a script, and returns the flags and the code. The code starts with the
+/// shebang's newline, so that line numbers are preserved.
 pub(crate) fn of_script(body: &[u8]) -> Result<(ScriptFlags, &[u8]), Vec<u8>> {
     let Some((line, code)) = split(body, "Invalid script shebang")? else {
         return Ok((ScriptFlags::UNDECLARED, body));
@@ -69,14 +69,13 @@ pub(crate) fn of_script(body: &[u8]) -> Result<(ScriptFlags, &[u8]), Vec<u8>> {
             .split(|&byte| byte == b',')
             .filter(|_| !list.is_empty())
         {
-            flags |= ScriptFlags::called(name)
+            flags |= ScriptFlags::from_flag_name(name)
                 .ok_or_else(|| [b"Unexpected flag in script shebang: ", name].concat())?;
         }
     }
     Ok((flags, code))
 }
 
-/// What a library's first line says.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) struct LibraryHead<'a> {
     pub(crate) engine: Vec<u8>,
@@ -84,7 +83,6 @@ pub(crate) struct LibraryHead<'a> {
     pub(crate) code: &'a [u8],
 }
 
-/// Reads the first line of a library.
 pub(crate) fn of_library(source: &[u8]) -> Result<LibraryHead<'_>, Vec<u8>> {
     const INVALID: &str = "Invalid library metadata";
     let Some((line, code)) = split(source, INVALID)? else {
@@ -115,7 +113,7 @@ pub(crate) fn of_library(source: &[u8]) -> Result<LibraryHead<'_>, Vec<u8>> {
     Ok(LibraryHead { engine, name, code })
 }
 
-/// The first line and what follows it, if there is a `#!` at all.
+/// Splits `body` into the shebang line and the rest. Returns `None` if there is no `#!`.
 #[allow(clippy::type_complexity, reason = "two slices and an error")]
 fn split<'a>(body: &'a [u8], invalid: &str) -> Result<Option<(&'a [u8], &'a [u8])>, Vec<u8>> {
     if !body.starts_with(b"#!") {
@@ -128,7 +126,7 @@ fn split<'a>(body: &'a [u8], invalid: &str) -> Result<Option<(&'a [u8], &'a [u8]
     }
 }
 
-/// The words of a line, quotes resolved as in a configuration file; `None` if the quotes do not match.
+/// Splits a line into arguments, quoted as in redis.conf. Returns `None` for unbalanced quotes.
 fn words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     shoal_resp::split_words(line)
 }

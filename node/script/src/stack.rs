@@ -20,15 +20,14 @@ use crate::memory::Running;
 /// Lua raises an error when a table has more entries than this.
 pub(crate) const TABLE_LEN_MAX: usize = 1 << 26;
 
-/// A value on the stack.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Item<'a> {
     Nil,
     Boolean(bool),
     Number(f64),
     Text(&'a [u8]),
-    /// A light userdata, which no script can make.
-    Word(usize),
+    /// The address of a light userdata, which scripts cannot create.
+    LightUserData(usize),
     Other,
 }
 
@@ -69,13 +68,14 @@ impl Stack {
                     let text = ffi::lua_tolstring(state, index, &raw mut len);
                     Item::Text(slice::from_raw_parts(text.cast(), len))
                 }
-                ffi::LUA_TLIGHTUSERDATA => Item::Word(ffi::lua_touserdata(state, index).addr()),
+                ffi::LUA_TLIGHTUSERDATA => {
+                    Item::LightUserData(ffi::lua_touserdata(state, index).addr())
+                }
                 _ => Item::Other,
             }
         })
     }
 
-    /// Removes all values above the index `top`.
     fn truncate(&mut self, top: c_int) {
         assert!((self.base..=self.top()).contains(&top));
         // SAFETY: the new top is not negative and not above the current one.
@@ -134,7 +134,7 @@ impl Stack {
         unsafe { ffi::lua_createtable(self.with_room(), elements, fields.into()) }
     }
 
-    pub(crate) fn push_kept(&mut self, key: &RegistryKey) {
+    pub(crate) fn push_registry(&mut self, key: &RegistryKey) {
         // SAFETY: there is room for the value, and any index of the registry table may be read.
         unsafe { ffi::lua_rawgeti_(self.with_room(), ffi::LUA_REGISTRYINDEX, key.id()) }
     }
@@ -214,16 +214,15 @@ pub(crate) fn main_state(lua: &Lua) -> Result<*mut lua_State> {
     Ok(state)
 }
 
-/// The stack on which scripts begin.
+/// The stack of the main Lua thread, on which scripts start.
 #[derive(Debug)]
 pub(crate) struct MainStack {
     state: *mut lua_State,
-    /// Keeps it alive.
+    /// Keeps `state` alive.
     _lua: Lua,
 }
 
 impl MainStack {
-    /// That of a state in which nothing runs.
     pub(crate) fn of(lua: &Lua) -> Result<Self> {
         Ok(Self {
             state: main_state(lua)?,
@@ -231,7 +230,7 @@ impl MainStack {
         })
     }
 
-    /// Lends it, and leaves it as it was.
+    /// Calls `work` with the stack, then pops all values that it left there.
     pub(crate) fn with<R>(&self, work: impl FnOnce(&mut Stack) -> R) -> R {
         let mut stack = Stack {
             state: self.state,
@@ -245,25 +244,26 @@ impl MainStack {
     }
 }
 
-/// The top value of the stack is to be raised as an error.
+/// A marker that the value on top of the stack must be raised as a Lua error.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise;
 
-/// A function of ours. It finds its arguments on the stack, and leaves its result on top.
-type Called<'a> = RefCell<&'a mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>>;
+/// A Rust callback that reads its arguments from the stack and leaves its result on top.
+type Callback<'a> = RefCell<&'a mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>>;
 
-/// Lets Lua call a function of ours for as long as `run` takes. A script that keeps it for longer gets an error.
+/// Exposes `callback` as a Lua function until `run` returns. Later calls raise a Lua error.
 pub(crate) fn lend_function<R>(
     lua: &Lua,
-    called: &mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>,
+    callback: &mut dyn FnMut(&mut Stack) -> core::result::Result<(), Raise>,
     run: impl FnOnce(&Function) -> R,
 ) -> Result<R> {
-    let called: Called<'_> = RefCell::new(called);
-    let address = ptr::from_ref(&called).cast_mut().cast();
-    // The closure points to a block that points to the function: the block can be changed without memory, so without failing.
+    let callback: Callback<'_> = RefCell::new(callback);
+    let address = ptr::from_ref(&callback).cast_mut().cast();
+    // The Lua closure reaches the callback through a userdata block, which can be cleared without
+    // allocating and therefore without failing.
     let mut block = ptr::null_mut();
     // SAFETY: mlua runs the closure in protected mode, and the block has the size of a pointer.
-    // `Loan` clears the block before `called` goes out of scope.
+    // `Loan` clears the block before `callback` goes out of scope.
     let function: Function = unsafe {
         lua.exec_raw((), |state| {
             block = ffi::lua_newuserdata(state, size_of::<*mut ()>()).cast::<*mut ()>();
@@ -275,7 +275,7 @@ pub(crate) fn lend_function<R>(
     Ok(run(&function))
 }
 
-/// Ends the loan of a function, also in a panic. It must be dropped while the closure is held.
+/// A guard that revokes a lent function, even on panic. Must be dropped before the Lua closure.
 struct Loan(*mut *mut ());
 
 impl Drop for Loan {
@@ -285,16 +285,16 @@ impl Drop for Loan {
     }
 }
 
-/// What Lua calls. A panic ends the process: it must not pass through Lua.
+/// The C entry point of a lent function. A panic aborts, because it must not unwind through Lua.
 ///
 /// # Safety
-/// The first upvalue is the block of [`lend_function`].
+/// The first upvalue must be the block created by [`lend_function`].
 unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
     unsafe extern "C" fn run(state: *mut lua_State) -> bool {
         // SAFETY: the upvalue is the block, which holds null or a function that is still lent.
-        let called = unsafe {
+        let callback = unsafe {
             let block = ffi::lua_touserdata(state, ffi::lua_upvalueindex(1));
-            block.cast::<*const Called<'_>>().read().as_ref()
+            block.cast::<*const Callback<'_>>().read().as_ref()
         };
         let _running = Running::unguarded();
         let stack = &mut Stack {
@@ -302,12 +302,13 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
             base: 0,
             _running,
         };
-        let Some(mut called) = called.and_then(|called| called.try_borrow_mut().ok()) else {
+        let Some(mut callback) = callback.and_then(|callback| callback.try_borrow_mut().ok())
+        else {
             stack.clear();
             stack.push_text(b"redis.call can only be called inside a script invocation");
             return false;
         };
-        let result = called(stack);
+        let result = callback(stack);
         assert!(stack.len() > 0);
         result.is_ok()
     }

@@ -1,8 +1,8 @@
-//! Handles that are `Send` to values that are not.
+//! `Send` handles to values that are not `Send`.
 //!
 //! A Lua state cannot change threads: it is shared through `Rc`, and the frames on the stack of a
-//! paused script may refer to thread-local variables. The thread therefore owns the value, and
-//! only a key travels.
+//! paused script may refer to thread-local variables. The thread therefore owns the value, and the
+//! handle holds only a key.
 
 use core::any::Any;
 use core::cell::RefCell;
@@ -54,7 +54,6 @@ impl<T> Drop for ThreadBound<T> {
     }
 }
 
-/// The values of one thread.
 struct Store {
     values: RefCell<BTreeMap<u64, Rc<dyn Any>>>,
     release: Sender<u64>,
@@ -89,7 +88,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the test needs a second thread")]
-    fn value_is_dropped_by_its_own_thread_wherever_the_handle_is_dropped() {
+    fn value_is_always_dropped_on_owning_thread() {
         let owners = Arc::new(());
         let bind = || ThreadBound::new(Rc::new(Arc::clone(&owners)));
         drop(bind());

@@ -1,4 +1,4 @@
-//! One Lua state with the sandbox in it.
+//! A sandboxed Lua state.
 
 use core::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -13,39 +13,38 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::api;
 use crate::entry::{Entry, ScriptEntry, no_memory};
 use crate::execution::{Execution, Finished, StartError, Workers};
-use crate::host_link::Reach;
+use crate::host_link::HostLink;
 use crate::invoke::with_host;
 use crate::libs;
 use crate::memory::{Memory, Running, is_over_limit};
 use crate::raise::fail_reply;
 use crate::register::Registering;
 use crate::run::Run;
-use crate::script_args::Words;
+use crate::script_args::ScriptArgs;
 use crate::stack::{Item, MainStack, Stack};
 use crate::thread_bound::ThreadBound;
 
-/// How many instructions pass between two looks at the clock.
+/// Number of Lua instructions between calls to the host's `tick`.
 const INSTRUCTIONS_PER_TICK: u32 = 100_000;
-/// Memory is collected when there is so much of it, in hundredths of what was in use after the last time. Scripts leave little,
-/// and most of what is in use are the libraries: to look at these is what it costs.
-const COLLECTED_AT: i32 = 200;
+/// Heap size that starts a GC cycle, as a percentage of the size after the previous cycle. Scripts
+/// produce little garbage, so a cycle mostly traverses the long-lived libraries.
+const GC_PAUSE_PERCENT: i32 = 200;
 
-/// What a bulk string needs around its text, in bytes.
+/// Upper bound on the RESP framing of a bulk string, in bytes.
 const BULK_FRAME_MAX: usize = 32;
 
-/// What kind of code a state is for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
-    /// `EVAL` and its like.
+    /// Scripts run by `EVAL` and its variants.
     Scripts,
-    /// Libraries of functions.
+    /// Function libraries.
     Functions,
 }
 
-/// What a script may change about its own run.
+/// The per-run settings that a script changes with `redis.setresp` and `redis.set_repl`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RunState {
-    /// The version of the replies that it gets.
+    /// The RESP version of the command replies that the script receives.
     pub(crate) version: Version,
     pub(crate) to_replicas: bool,
     pub(crate) to_log: bool,
@@ -61,15 +60,15 @@ impl Default for RunState {
     }
 }
 
-/// What functions of ours share with the run at hand.
+/// The data shared between the Rust callbacks and the current run.
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     pub(crate) run: Cell<RunState>,
-    /// The function that reaches the host, while there is one.
+    /// The host function, while a script is running.
     pub(crate) host: RefCell<Option<Rc<RegistryKey>>>,
-    /// The error that ends the script, whatever it does.
+    /// The error message of a killed script, raised again whenever the script catches it.
     killed: Cell<Option<&'static str>>,
-    /// Functions that the library at hand registers.
+    /// The functions registered so far, while a library is loading.
     pub(crate) registering: RefCell<Option<Registering>>,
     /// See [`Execution::limit_reply`].
     pub(crate) reply_limit: Cell<Option<usize>>,
@@ -87,13 +86,13 @@ impl Shared {
         result
     }
 
-    /// Ends the script at hand.
+    /// Marks the current script as killed, with the error message `text`.
     pub(crate) fn kill(&self, text: &'static str) {
         self.killed.set(Some(text));
     }
 
-    /// Fails if a client ended the script. Asked wherever a script may have caught an error.
-    pub(crate) fn still_wanted(&self) -> Result<()> {
+    /// Fails if the script was killed. Called wherever a script may have caught an error.
+    pub(crate) fn check_not_killed(&self) -> Result<()> {
         match self.killed.get() {
             None => Ok(()),
             Some(text) => Err(fail_reply(text.as_bytes())),
@@ -172,7 +171,6 @@ impl Compiled {
         vm.lua.owns_registry_value(&key).then_some(key)
     }
 
-    /// Replaces the function, and returns the new one.
     pub(crate) fn set(&self, key: RegistryKey) -> Arc<RegistryKey> {
         let key = Arc::new(key);
         *self.lock() = Arc::clone(&key);
@@ -185,7 +183,6 @@ impl Compiled {
     }
 }
 
-/// A Lua state, ready for scripts.
 #[derive(Debug)]
 pub(crate) struct Vm {
     lua: Lua,
@@ -195,39 +192,38 @@ pub(crate) struct Vm {
     next: Function,
     /// The unguarded `collectgarbage` of Lua. mlua cannot run a step of a given size.
     collect_garbage: Function,
-    /// How scripts, or functions, are called.
+    /// The entry point for running scripts or functions.
     call: Entry,
     load: Entry,
-    /// Where the value of a script waits for the bridge.
+    /// A registry slot that passes the script's return value from the raw stack to mlua.
     result: RegistryKey,
     stack: MainStack,
-    /// Kept for their memory.
-    words: RefCell<Words>,
+    /// The buffers for keys and arguments, reused between runs.
+    args: RefCell<ScriptArgs>,
     workers: Rc<Workers>,
 }
 
-/// How a script ended.
-pub(crate) enum Ending {
-    /// With a string, of which this is the reply.
+pub(crate) enum Completion {
+    /// The script returned a string, which is already encoded as this reply.
     Replied(Vec<u8>),
-    /// With this other value.
+    /// The script returned a value other than a string.
     Returned(Value),
-    /// With this error.
+    /// The script raised this error.
     Failed(Value),
 }
 
 impl Vm {
-    /// A new state.
+    /// Creates a Lua state and sets up the sandbox.
     ///
     /// # Errors
-    /// If memory is short.
+    /// Fails if memory runs out.
     fn new(purpose: Purpose, redis_version: &str) -> Result<Self> {
         let lua = Lua::new_with(
             StdLib::TABLE | StdLib::STRING | StdLib::MATH,
             LuaOptions::new(),
         )?;
         lua.gc_set_mode(GcMode::Incremental(
-            GcIncParams::default().pause(COLLECTED_AT),
+            GcIncParams::default().pause(GC_PAUSE_PERCENT),
         ));
         let shared = Rc::new(Shared::default());
         let native = api::natives(&lua, &shared, purpose, redis_version)?;
@@ -240,8 +236,8 @@ impl Vm {
         let entries: Table = prelude.call((native, lua.globals()))?;
         let environment: Table = entries.get("environment")?;
         lua.set_globals(environment.clone())?;
-        watch(&lua, &shared)?;
-        // What was needed to get here goes before anything is measured by it.
+        install_tick_hook(&lua, &shared)?;
+        // Collect the garbage from setup, so that it does not inflate the memory baseline.
         lua.gc_collect()?;
         let memory = Memory::of(&lua)?;
         Ok(Self {
@@ -254,7 +250,7 @@ impl Vm {
             },
             result: lua.create_registry_value(false)?,
             stack: MainStack::of(&lua)?,
-            words: RefCell::default(),
+            args: RefCell::default(),
             load: Entry::Prelude(entries.get("load")?),
             environment,
             shared,
@@ -263,23 +259,22 @@ impl Vm {
         })
     }
 
-    /// Lua's own `next`.
+    /// Returns Lua's original `next` function.
     pub(crate) const fn next(&self) -> &Function {
         &self.next
     }
 
-    /// What the script at hand asked for.
     pub(crate) fn run_state(&self) -> RunState {
         self.shared.run.get()
     }
 
-    /// Compiles a chunk. `Err` holds Lua's words.
+    /// Compiles a chunk. `Err` holds Lua's error message.
     pub(crate) fn compile(
         &self,
         name: &str,
         source: &[u8],
     ) -> core::result::Result<Function, Vec<u8>> {
-        // The parser does not hold on to everything that it works with.
+        // Stop the GC, because the parser does not anchor all the objects that it uses.
         self.lua.gc_stop();
         let before = self.memory.used();
         let compiled = self
@@ -300,11 +295,11 @@ impl Vm {
         })
     }
 
-    /// Keeps a function for as long as the key lives. A state has room for some thousand handles at a time, and for any number of
-    /// functions that are kept.
+    /// Stores a function in the registry for as long as the returned key lives. A state supports
+    /// only a few thousand mlua handles at a time, but any number of registry entries.
     ///
     /// # Errors
-    /// If memory is short.
+    /// Fails if memory runs out.
     pub(crate) fn keep(&self, function: Function) -> Result<RegistryKey> {
         self.lua.create_registry_value(function)
     }
@@ -314,80 +309,79 @@ impl Vm {
         self.lua.expire_registry_values();
     }
 
-    /// Runs the text of a library.
-    pub(crate) fn load(&self, host: &mut dyn Reach, library: Function) -> Result<Ending> {
+    /// Runs the top-level code of a library.
+    pub(crate) fn load(&self, host: &mut dyn HostLink, library: Function) -> Result<Completion> {
         let library = self.keep(library)?;
-        with_host(&self.lua, &self.shared, host, |reach| {
-            let load = || self.run(&self.load, reach, &library, Words::default());
+        with_host(&self.lua, &self.shared, host, |host_fn| {
+            let load = || self.run(&self.load, host_fn, &library, ScriptArgs::default());
             self.shared.nested(load)
         })?
     }
 
-    /// Starts a script or a function, which runs on a stack of its own when it is resumed. `finish` makes its reply.
+    /// Creates an execution that runs `called` when resumed. `finish` builds the reply.
     pub(crate) fn start(
         self: &Rc<Self>,
         called: Arc<RegistryKey>,
         run: &Run<'_>,
-        finish: impl FnOnce(&Self, Result<Ending>) -> Finished + 'static,
+        finish: impl FnOnce(&Self, Result<Completion>) -> Finished + 'static,
     ) -> core::result::Result<Execution, StartError> {
-        let (vm, mut words) = (Rc::clone(self), self.words.take());
-        words.fill(run);
-        let job = Box::new(move |reach: &Rc<RegistryKey>| {
-            let call = || finish(&vm, vm.run(&vm.call, reach, &called, words));
+        let (vm, mut args) = (Rc::clone(self), self.args.take());
+        args.fill(run);
+        let job = Box::new(move |host_fn: &Rc<RegistryKey>| {
+            let call = || finish(&vm, vm.run(&vm.call, host_fn, &called, args));
             vm.shared.nested(call)
         });
         Execution::start(&self.workers, &self.lua, &self.shared, job)
             .map_err(|error| StartError(error.to_string()))
     }
 
-    /// What functions of ours share with the run at hand.
     pub(crate) fn shared(&self) -> &Shared {
         &self.shared
     }
 
-    /// Calls a script, a function or a library.
     fn run(
         &self,
         entry: &Entry,
-        reach: &Rc<RegistryKey>,
+        host_fn: &Rc<RegistryKey>,
         called: &RegistryKey,
-        mut words: Words,
-    ) -> Result<Ending> {
+        mut args: ScriptArgs,
+    ) -> Result<Completion> {
         self.shared.run.set(RunState::default());
         self.shared.killed.set(None);
-        self.shared.host.replace(Some(Rc::clone(reach)));
-        // What happened before is not its fault.
-        self.memory.was_short();
-        let ending = self.stack.with(|stack| {
-            entry.prepare(stack, reach, called, &mut words)?;
-            self.words.replace(words);
+        self.shared.host.replace(Some(Rc::clone(host_fn)));
+        // Do not attribute an earlier out-of-memory condition to this run.
+        self.memory.take_exhausted();
+        let completion = self.stack.with(|stack| {
+            entry.prepare(stack, host_fn, called, &mut args)?;
+            self.args.replace(args);
             if is_over_limit() {
                 return Err(no_memory());
             }
-            let went_well = entry.call(stack);
-            self.ending(stack, went_well)
+            let succeeded = entry.call(stack);
+            self.completion(stack, succeeded)
         });
         self.shared.host.replace(None);
-        if self.memory.was_short() {
-            // It is all garbage now, and others need it. To collect it takes a little, also beyond the limit.
-            self.stack.with(|stack| entry.forget_words(stack));
+        if self.memory.take_exhausted() {
+            // Free the script's garbage now, because memory is scarce. The collector itself
+            // allocates, so it runs unguarded and may exceed the limit.
+            self.stack.with(|stack| entry.clear_args(stack));
             let _running = Running::unguarded();
             self.lua.gc_collect()?;
         }
-        ending
+        completion
     }
 
-    /// Takes the value on top of the stack. `went_well` is what [`Entry::call`] has said.
-    fn ending(&self, stack: &mut Stack, went_well: Option<bool>) -> Result<Ending> {
+    /// Converts the value on top of the stack. `succeeded` is the result of [`Entry::call`].
+    fn completion(&self, stack: &mut Stack, succeeded: Option<bool>) -> Result<Completion> {
         let plain = match stack
             .items()
             .next_back()
-            .filter(|_| went_well == Some(true))
+            .filter(|_| succeeded == Some(true))
         {
             Some(Item::Text(text)) => {
                 let mut reply = Vec::with_capacity(text.len() + BULK_FRAME_MAX);
                 ReplyWriter::new(&mut reply, Version::Resp2).bulk(text);
-                return Ok(Ending::Replied(reply));
+                return Ok(Completion::Replied(reply));
             }
             Some(Item::Number(number)) => Some(Value::Number(number)),
             Some(Item::Boolean(value)) => Some(Value::Boolean(value)),
@@ -395,15 +389,15 @@ impl Vm {
             _ => None,
         };
         if let Some(value) = plain {
-            return Ok(Ending::Returned(value));
+            return Ok(Completion::Returned(value));
         }
         stack.keep(&self.result);
         let value = self.lua.registry_value(&self.result);
         stack.push_boolean(false);
         stack.keep(&self.result);
-        match (went_well, value?) {
-            (Some(true), value) => Ok(Ending::Returned(value)),
-            (Some(false), error) => Ok(Ending::Failed(error)),
+        match (succeeded, value?) {
+            (Some(true), value) => Ok(Completion::Returned(value)),
+            (Some(false), error) => Ok(Completion::Failed(error)),
             (None, Value::Error(error)) => Err(*error),
             (None, error) => match error.to_string()? {
                 text if text == "not enough memory" => Err(mlua::Error::MemoryError(text)),
@@ -413,20 +407,20 @@ impl Vm {
     }
 }
 
-/// Asks the host every so many instructions whether the script is to go on.
-fn watch(lua: &Lua, shared: &Rc<Shared>) -> Result<()> {
+/// Installs the instruction-count hook that lets the host pause or kill a script.
+fn install_tick_hook(lua: &Lua, shared: &Rc<Shared>) -> Result<()> {
     let shared = Rc::clone(shared);
     let triggers = HookTriggers::new().every_nth_instruction(INSTRUCTIONS_PER_TICK);
     lua.set_global_hook(triggers, move |lua, _| {
-        let _running = Running::ours();
+        let _running = Running::callback();
         let host = shared.host.borrow().clone();
         if let Some(host) = host
             && shared.killed.get().is_none()
         {
             lua.registry_value::<Function>(&host)?
-                .call::<()>(api::Operation::Tick.word())?;
+                .call::<()>(api::Operation::Tick.tag())?;
         }
-        shared.still_wanted()?;
+        shared.check_not_killed()?;
         Ok(VmState::Continue)
     })
 }

@@ -1,10 +1,10 @@
-//! What broke the scripts of Redis, by the numbers of its CVEs. Those of commands are tested in `shoal-core`.
+//! Regression tests for Redis scripting CVEs. Those in commands are tested in `shoal-core`.
 
 mod common;
 
 use common::{fails, run};
 
-/// Compiled code was loaded, and could do anything.
+/// In Redis, scripts could load bytecode and escape the sandbox.
 #[test]
 fn cve_2015_4335_bytecode() {
     assert_eq!(
@@ -22,7 +22,7 @@ fn cve_2015_4335_bytecode() {
     assert!(run("\x1bLua").contains("Error compiling script"));
 }
 
-/// Sizes in the formats of `struct` overflowed.
+/// In Redis, sizes in `struct` format strings overflowed.
 #[test]
 fn cve_2015_8080_struct_sizes() {
     for format in ["i2147483648", "i99999999999999999999", "c4294967296"] {
@@ -33,7 +33,7 @@ fn cve_2015_8080_struct_sizes() {
     }
 }
 
-/// MessagePack that nests deeply, or promises more than there is.
+/// MessagePack input that is deeply nested or declares a length beyond its end.
 #[test]
 fn cve_2018_11218_msgpack_depth() {
     fails(
@@ -50,9 +50,9 @@ fn cve_2018_11218_msgpack_depth() {
     );
 }
 
-/// Alignments and lengths of `struct` that reach beyond the text.
+/// Alignments and lengths in `struct` formats that reach beyond the input.
 #[test]
-fn cve_2018_11219_struct_places() {
+fn cve_2018_11219_struct_offsets() {
     for format in ["i33", "!3i", "!0i"] {
         let reply = run(&format!("return struct.pack('{format}', 1)"));
         assert!(reply.starts_with('-'), "{format}: {reply}");
@@ -71,7 +71,7 @@ fn cve_2018_11219_struct_places() {
     );
 }
 
-/// The mending of CVE-2015-8080 was lost: a size whose digits just overflow.
+/// Redis lost the fix for CVE-2015-8080. These sizes are at or just above the integer limits.
 #[test]
 fn cve_2020_14147_struct_sizes_again() {
     for digits in ["2147483647", "2147483650", "4294967297", "4294967300"] {
@@ -82,7 +82,7 @@ fn cve_2020_14147_struct_sizes_again() {
     }
 }
 
-/// Replies that nest deeply, or contain themselves.
+/// Return values that are deeply nested or cyclic.
 #[test]
 fn cve_2021_32626_nested_replies() {
     let reply = run("local a = {} local b = {a} a[1] = b return a");
@@ -91,7 +91,7 @@ fn cve_2021_32626_nested_replies() {
     assert!(reply.ends_with("*1|:1|"));
 }
 
-/// Debian's build left a door open: `package` loads libraries of the system.
+/// Debian's build of Redis exposed `package`, which can load system libraries.
 #[test]
 fn cve_2022_0543_package() {
     for way in [
@@ -108,9 +108,9 @@ fn cve_2022_0543_package() {
     }
 }
 
-/// What one user left behind ran in the scripts of another.
+/// In Redis, one user could inject code that then ran in the scripts of another.
 #[test]
-fn cve_2022_24735_code_left_behind() {
+fn cve_2022_24735_code_injection_between_scripts() {
     let mut host = common::Host::default();
     let mut scripts = shoal_script::Scripts::new("7.2.4");
     let mut run = |text: &str| common::run_with(&mut scripts, &mut host, text);
@@ -132,9 +132,9 @@ fn cve_2022_24735_code_left_behind() {
     }
 }
 
-/// A script that ends the function around it: nothing was there to be called.
+/// In Redis, a script could close its wrapper function early, which left nothing to call.
 #[test]
-fn cve_2022_24736_scripts_that_end_early() {
+fn cve_2022_24736_unbalanced_end_fails_to_compile() {
     for text in [
         "return 1 end",
         "return 1 end function g() return 2",
@@ -147,9 +147,9 @@ fn cve_2022_24736_scripts_that_end_early() {
     }
 }
 
-/// Texts that grow when they are written as JSON or MessagePack.
+/// Large strings that grow when encoded as JSON or MessagePack.
 #[test]
-fn cve_2022_24834_what_libraries_write() {
+fn cve_2022_24834_large_json_and_msgpack_output() {
     assert_eq!(
         run("return #cjson.encode(string.rep('\\1', 1e6))"),
         ":6000002|"
@@ -170,13 +170,13 @@ fn cve_2022_24834_what_libraries_write() {
     );
 }
 
-/// The number of digits was the smallest integer.
+/// In Redis, `bit.tohex` overflowed the stack for a digit count of `INT_MIN`.
 #[test]
 fn cve_2024_31449_tohex() {
     assert_eq!(run("return bit.tohex(65535, -2147483648)"), "$8|0000FFFF|");
 }
 
-/// Code of a script ran while the state that it belonged to was taken apart.
+/// In Redis, a script's finalizers ran while its Lua state was being closed.
 #[test]
 fn cve_2024_46981_finalizers() {
     fails("return newproxy(true)", "nonexistent global");
@@ -188,7 +188,7 @@ fn cve_2024_46981_finalizers() {
         return ran";
     fails(text, "readonly table");
     assert_eq!(run(&text.replace("kept = nil", "")), ":0|");
-    // Coroutines that were never finished are there when the state ends.
+    // Suspended coroutines still exist when the state is closed.
     assert_eq!(
         run(
             "local all = {} for i = 1, 100 do all[i] = coroutine.wrap(function() coroutine.yield(all) end) all[i]() end \
@@ -198,7 +198,7 @@ fn cve_2024_46981_finalizers() {
     );
 }
 
-/// The count of what is unpacked overflowed.
+/// In Redis, the element count in `unpack` overflowed.
 #[test]
 fn cve_2025_46817_unpack() {
     for range in [
@@ -216,7 +216,7 @@ fn cve_2025_46817_unpack() {
     assert_eq!(run("return {unpack({1, 2, 3}, 2)}"), "*2|:2|:3|");
 }
 
-/// Metatables of strings, numbers and the like were everybody's.
+/// In Redis, all users shared writable metatables for strings, numbers and other basic types.
 #[test]
 fn cve_2025_46818_metatables_of_basic_types() {
     for value in ["nil", "1", "true", "function() end"] {
@@ -228,7 +228,7 @@ fn cve_2025_46818_metatables_of_basic_types() {
     );
 }
 
-/// The signs between long brackets were counted in a number that overflowed.
+/// In Redis, the count of `=` signs in a long bracket overflowed.
 #[test]
 fn cve_2025_46819_long_brackets() {
     for text in [
@@ -242,20 +242,20 @@ fn cve_2025_46819_long_brackets() {
         ));
         assert_eq!(reply, "$3|nil|", "{text}");
     }
-    // What is long enough for that is not even looked at.
+    // A chunk long enough to overflow the count is rejected.
     let long =
         "local part = string.rep('=', 2^26) return select(2, load(function() return part end))";
     assert_eq!(run(long), "$24|chunk has too many bytes|");
 }
 
-/// The name of a chunk was collected while the chunk was parsed.
+/// In Redis, the GC freed the name of a chunk while the chunk was being parsed.
 #[test]
 fn cve_2025_49844_chunk_names() {
     let text = "for i = 1, 50 do loadstring(string.rep('local a = {} ', 200), '=' .. string.rep('x', 40) .. i) end return 1";
     assert_eq!(run(text), ":1|");
 }
 
-/// Line breaks in an error made a reply of their own.
+/// In Redis, line breaks in an error message could inject an extra reply.
 #[test]
 fn cve_2025_67733_line_breaks_in_errors() {
     for text in [
@@ -270,9 +270,9 @@ fn cve_2025_67733_line_breaks_in_errors() {
     }
 }
 
-/// Patterns used up the stack: the same fault as CVE-2024-31228, in Lua's own matcher.
+/// Unbounded recursion as in CVE-2024-31228, but in Lua's own pattern matcher.
 #[test]
-fn patterns_do_not_use_up_the_stack() {
+fn complex_patterns_do_not_overflow_stack() {
     fails(
         "return string.find(string.rep('a', 1e6), string.rep('a?', 5e5))",
         "pattern too complex",

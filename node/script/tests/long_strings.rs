@@ -1,13 +1,13 @@
-//! Strings that are nearly the same: documents, log lines.
+//! Hashing of long strings that are nearly identical, such as documents or log lines.
 
 mod common;
 
 use common::run;
 
-/// Lua looks at 32 characters of a long string to tell it from others, unless it is built as ours is. Then strings that differ
-/// elsewhere stand in one line, in a table as well: each gets the place before the last one's, and they come out in that order.
+/// Stock Lua hashes only 32 characters of a long string; `lua/strings.h` changes that. Colliding
+/// keys take consecutive free slots of a table, so `pairs` would return them in sequence.
 #[test]
-fn every_character_of_a_long_string_counts_for_its_hash() {
+fn long_string_hash_covers_every_character() {
     let neighbours = run("local t, last, neighbours = {}, 0, 0
          for i = 1, 64 do t[('x'):rep(329) .. string.char(i) .. 'x'] = i end
          for _, i in pairs(t) do

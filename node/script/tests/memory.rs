@@ -1,4 +1,4 @@
-//! Scripts that want more memory than there is. This program has little.
+//! Tests scripts that exhaust the system's memory, using a global allocator with a low limit.
 
 mod common;
 
@@ -8,18 +8,18 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use common::{Host, run_with};
 use shoal_script::Scripts;
 
-/// What all tests of this file may take together, in bytes.
-const ALL: usize = 32 << 20;
+/// Maximum memory of the whole test process, in bytes.
+const MEMORY_MAX: usize = 32 << 20;
 
-struct Little(AtomicUsize);
+struct LimitedAllocator(AtomicUsize);
 
 #[global_allocator]
-static MEMORY: Little = Little(AtomicUsize::new(0));
+static MEMORY: LimitedAllocator = LimitedAllocator(AtomicUsize::new(0));
 
 // SAFETY: every call either fails with null or is forwarded unchanged to the system allocator.
-unsafe impl GlobalAlloc for Little {
+unsafe impl GlobalAlloc for LimitedAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        if self.0.fetch_add(layout.size(), Ordering::Relaxed) + layout.size() > ALL {
+        if self.0.fetch_add(layout.size(), Ordering::Relaxed) + layout.size() > MEMORY_MAX {
             self.0.fetch_sub(layout.size(), Ordering::Relaxed);
             return core::ptr::null_mut();
         }
@@ -34,16 +34,16 @@ unsafe impl GlobalAlloc for Little {
     }
 }
 
-/// One after the other: each takes all there is.
+/// The cases share one test, because each exhausts the memory of the process.
 #[test]
-fn a_script_without_memory_ends_with_an_error_and_nothing_else_does() {
+fn out_of_memory_fails_only_the_script() {
     let mut scripts = Scripts::new("7.2.4");
     let mut run = |text: &str| run_with(&mut scripts, &mut Host::default(), text);
     for greedy in [
         "local s = ('x'):rep(100000) while true do s = s .. s end",
         "local t = {} while true do t[#t + 1] = ('x'):rep(1000) .. #t end",
         "local t = {} for i = 1, 1e9 do t[i] = {i} end",
-        // Here it is a function of ours that finds no memory.
+        // In this case, memory runs out inside a Rust callback.
         "local t = {} while true do t[#t + 1] = cjson.decode('[\"' .. ('x'):rep(5000) .. #t .. '\"]') end",
     ] {
         let reply = run(greedy);

@@ -1,4 +1,4 @@
-//! Scripts can neither get out of their sandbox nor leave anything behind in it.
+//! Tests that scripts can neither escape the sandbox nor leave state behind in it.
 
 mod common;
 
@@ -7,7 +7,7 @@ use shoal_resp::Version;
 use shoal_script::{Libraries, Run, Scripts, sha1_hex};
 
 #[test]
-fn shared_tables_cannot_be_changed() {
+fn shared_tables_are_read_only() {
     for text in [
         "a = 10",
         "_G.a = 10",
@@ -36,7 +36,7 @@ fn shared_tables_cannot_be_changed() {
 }
 
 #[test]
-fn functions_that_all_scripts_share_keep_their_environment() {
+fn setfenv_cannot_change_shared_functions() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let refused = "'setfenv' cannot change environment of given object";
     for shared in [
@@ -51,21 +51,22 @@ fn functions_that_all_scripts_share_keep_their_environment() {
         let reply = run_with(&mut scripts, &mut host, &text);
         assert!(reply.contains(refused), "{shared}: {reply}");
     }
-    // Nor can those be changed that call a script: the next one finds them as they were.
+    // A script cannot change the environments of its callers for the next script either.
     let change = "local all = _G \
          for level = 1, 20 do pcall(setfenv, level, setmetatable({}, {__index = all})) end return 1";
     assert_eq!(run_with(&mut scripts, &mut host, change), ":1|");
-    let look = "for level = 1, 20 do \
+    let probe = "for level = 1, 20 do \
              local ok, found = pcall(getfenv, level) \
              if ok and found ~= _G then return level end \
          end return 0";
-    assert_eq!(run_with(&mut scripts, &mut host, look), ":0|");
+    assert_eq!(run_with(&mut scripts, &mut host, probe), ":0|");
 }
 
-/// The functions around a script had Lua's own globals as their environment: `loadfile`, and `loadstring` for compiled code.
+/// Regression test: the functions that call a script had the real globals as their environment,
+/// which exposed `loadfile` and a `loadstring` that accepts bytecode.
 #[test]
-fn no_caller_of_a_script_leads_out_of_the_sandbox() {
-    let look = "local function look() \
+fn getfenv_on_callers_does_not_escape_sandbox() {
+    let probe = "local function look() \
              for level = 1, 20 do \
                  local ok, found = pcall(getfenv, level) \
                  if ok and rawget(found, 'loadfile') then return level end \
@@ -83,12 +84,12 @@ fn no_caller_of_a_script_leads_out_of_the_sandbox() {
          loadstring('\\27', setmetatable({}, {__tostring = function() at = look() return '' end})) return at",
         "local at = 0 tostring(setmetatable({}, {__tostring = function() at = look() return '' end})) return at",
     ] {
-        assert_eq!(run(&format!("{look}{from}")), ":0|", "{from}");
+        assert_eq!(run(&format!("{probe}{from}")), ":0|", "{from}");
     }
 }
 
 #[test]
-fn a_script_finds_nothing_that_it_did_to_itself() {
+fn script_environment_is_reset_between_runs() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "local seen = rawget(getfenv(1), 'mine') setfenv(1, setmetatable({mine = 1}, {__index = _G})) return seen";
     for _ in 0..2 {
@@ -110,7 +111,7 @@ fn unknown_globals_are_errors() {
 }
 
 #[test]
-fn nothing_that_is_handed_out_leads_behind_a_proxy() {
+fn iteration_does_not_expose_tables_behind_read_only_proxies() {
     assert_eq!(
         run(
             "for k, v in pairs(_G) do if k == 'redis' then return rawget(v, 'call') ~= nil end end"
@@ -126,7 +127,7 @@ fn nothing_that_is_handed_out_leads_behind_a_proxy() {
 }
 
 #[test]
-fn an_endless_script_can_be_killed_whatever_it_catches() {
+fn infinite_loop_can_be_killed_despite_pcall() {
     for text in [
         "while true do end",
         "while true do pcall(function() while true do end end) end",
@@ -145,7 +146,7 @@ fn an_endless_script_can_be_killed_whatever_it_catches() {
 }
 
 #[test]
-fn errors_say_where_they_happened() {
+fn errors_include_script_and_line() {
     let sha =
         |text: &str| String::from_utf8(shoal_script::sha1_hex(text.as_bytes()).to_vec()).unwrap();
     for (text, words, line) in [
@@ -209,7 +210,7 @@ fn errors_say_where_they_happened() {
 }
 
 #[test]
-fn scripts_leave_little_memory_behind() {
+fn repeated_runs_keep_lua_memory_small() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let script = (Version::Resp2, "return {redis.call('GET', ARGV[1])}");
     for _ in 0..10_000 {
@@ -220,9 +221,9 @@ fn scripts_leave_little_memory_behind() {
     assert!(memory < 200 * 1024, "{memory}");
 }
 
-/// Who writes values into the text of a script instead of giving them as arguments has a new one each time.
+/// A client that embeds values in the source instead of passing arguments creates many scripts.
 #[test]
-fn there_is_room_for_any_number_of_scripts() {
+fn cache_holds_20000_loaded_scripts() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     for n in 0..20_000 {
         let text = format!("return {n}");
@@ -232,9 +233,9 @@ fn there_is_room_for_any_number_of_scripts() {
     assert_eq!(scripts.len(), 20_000);
 }
 
-/// The same goes for functions, whose libraries are replaced again and again besides.
+/// The number of functions is not limited either, even if their libraries are replaced.
 #[test]
-fn there_is_room_for_any_number_of_functions() {
+fn libraries_hold_20000_functions() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     for part in 0..20 {
         let functions = format!(
@@ -256,9 +257,9 @@ fn there_is_room_for_any_number_of_functions() {
     assert_eq!(reply_of(started, &mut host), ":123|");
 }
 
-/// A dataset that comes from a primary replaces the state while a script stands still.
+/// A full resync can replace the Lua state while an execution still exists.
 #[test]
-fn a_script_that_outlives_its_state_leaves_nothing_to_the_next() {
+fn recycling_execution_after_flush_does_not_affect_new_state() {
     let (mut scripts, mut host) = (Scripts::new("7.2.4"), Host::default());
     let text = "return redis.call('GET', 'a key')";
     let sha = sha1_hex(text.as_bytes());
@@ -278,7 +279,7 @@ fn a_script_that_outlives_its_state_leaves_nothing_to_the_next() {
 }
 
 #[test]
-fn replies_and_arguments_count_for_the_memory_limit() {
+fn replies_and_arguments_count_toward_memory_limit() {
     let mut scripts = Scripts::new("7.2.4");
     scripts.limit_memory(1 << 20);
     let mut run = |text, argv: &[&[u8]]| {
@@ -286,7 +287,7 @@ fn replies_and_arguments_count_for_the_memory_limit() {
         run_in(&mut scripts, &mut Host::default(), (version, text), argv)
     };
     let reply = format!("*1\r\n*20000\r\n{}", ":1\r\n".repeat(20_000));
-    // Lua itself wants no memory in the loop.
+    // Lua code allocates nothing in this loop; only the replies do.
     let keeps = "local kept = {1, 2, 3, 4} for i = 1, 4 do kept[i] = redis.call('raw', ARGV[1]) end return 1";
     let large = vec![b'x'; 2 << 20];
     for (text, argument) in [(keeps, reply.as_bytes()), ("return 1", &large)] {
@@ -300,14 +301,14 @@ fn replies_and_arguments_count_for_the_memory_limit() {
 }
 
 #[test]
-fn a_command_may_have_as_many_arguments_as_lua_can_pass() {
+fn redis_call_accepts_thousands_of_arguments() {
     let text = "local words = {} for i = 1, 7990 do words[i] = i end \
                 return redis.call('raw', '*1\\r\\n*1\\r\\n:7\\r\\n', unpack(words))";
     assert_eq!(run(text), "*1|*1|:7|");
 }
 
 #[test]
-fn a_function_that_keeps_the_way_to_a_host_that_is_gone_gets_an_error() {
+fn saved_redis_call_fails_after_its_invocation_ends() {
     let (mut libraries, mut host) = (Libraries::new("7.2.4"), Host::default());
     let library = "#!lua name=l\nlocal kept\n\
                    redis.register_function('f', function() kept = kept or redis.call return kept('ping') end)";
@@ -319,7 +320,7 @@ fn a_function_that_keeps_the_way_to_a_host_that_is_gone_gets_an_error() {
         argv: &[],
         version: Version::Resp2,
     };
-    // What the first call ran on is not kept for the second.
+    // The first execution is not recycled, so the second gets a new host function.
     let [first, second] =
         [(); 2].map(|()| reply_of(libraries.start(b"f", &run).unwrap().unwrap(), &mut host));
     assert_eq!(first, "+OK|");

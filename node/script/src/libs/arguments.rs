@@ -1,12 +1,12 @@
-//! Arguments of library functions, checked as Lua's own library of C helpers checks them.
+//! Argument checks for library functions, equivalent to Lua's `luaL_check*` helpers.
 
 use mlua::{Lua, MultiValue, Result, Value};
 
 use crate::api::{number_of, text_of};
 use crate::raise::wrong_type;
-use crate::return_value::whole;
+use crate::return_value::truncate_to_i64;
 
-/// Argument `index` (from 0) as a string; numbers are strings too.
+/// Returns the argument at the zero-based `index` as a string, coercing numbers.
 pub(crate) fn string(lua: &Lua, args: &MultiValue, index: usize) -> Result<Vec<u8>> {
     let given = args.get(index);
     given
@@ -14,7 +14,7 @@ pub(crate) fn string(lua: &Lua, args: &MultiValue, index: usize) -> Result<Vec<u
         .ok_or_else(|| wrong_type(lua, index + 1, "string", given))
 }
 
-/// Argument `index` as a number; strings that spell one are numbers too.
+/// Returns the argument at `index` as a number, coercing numeric strings.
 pub(crate) fn number(lua: &Lua, args: &MultiValue, index: usize) -> Result<f64> {
     let given = args.get(index);
     given
@@ -22,10 +22,10 @@ pub(crate) fn number(lua: &Lua, args: &MultiValue, index: usize) -> Result<f64> 
         .ok_or_else(|| wrong_type(lua, index + 1, "number", given))
 }
 
-/// Argument `index` as an integer, or this one if it is missing.
+/// Returns the argument at `index` as an integer, or `default` if it is missing or nil.
 pub(crate) fn integer_or(lua: &Lua, args: &MultiValue, index: usize, default: i64) -> Result<i64> {
     match args.get(index) {
         None | Some(Value::Nil) => Ok(default),
-        Some(_) => number(lua, args, index).map(whole),
+        Some(_) => number(lua, args, index).map(truncate_to_i64),
     }
 }

@@ -1,4 +1,4 @@
-//! The libraries that scripts find beside Lua's own: `bit`, `cjson`, `cmsgpack` and `struct`.
+//! The Lua libraries that Redis adds to the standard ones: `bit`, `cjson`, `cmsgpack` and `struct`.
 
 mod arguments;
 mod bits;
@@ -8,7 +8,6 @@ mod structs;
 
 use mlua::{Lua, Result, Table};
 
-/// Adds all libraries to a table.
 pub(crate) fn add(lua: &Lua, native: &Table) -> Result<()> {
     native.set("bit", bits::library(lua)?)?;
     native.set("cjson", json::library(lua)?)?;

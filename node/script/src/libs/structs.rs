@@ -1,18 +1,17 @@
-//! `struct`: values in the forms of C.
+//! The Lua `struct` library, which packs and unpacks C binary layouts.
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
 use super::arguments::{integer_or, number, string};
 use crate::memory::function;
 use crate::raise::{bad_argument, fail};
-use crate::return_value::whole;
+use crate::return_value::truncate_to_i64;
 
-/// The largest integer that a format may ask for, in bytes.
+/// Maximum size of an integer in a format string, in bytes.
 const INTEGER_MAX: usize = 32;
 /// The alignment of `!` without a number.
 const ALIGN_DEFAULT: usize = 8;
 
-/// The library.
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     table.set(
@@ -27,7 +26,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// A format, and what was set by what was read of it.
+/// The unparsed rest of a format string, and the current byte order and alignment.
 struct Format<'a> {
     lua: &'a Lua,
     text: &'a [u8],
@@ -37,7 +36,7 @@ struct Format<'a> {
 
 impl<'a> Format<'a> {
     fn new(lua: &'a Lua, text: &'a [u8]) -> Self {
-        // Texts of C end at a zero byte.
+        // As in C, a NUL byte ends the format.
         let text = text.split(|&byte| byte == 0).next().unwrap_or_default();
         Self {
             lua,
@@ -47,7 +46,7 @@ impl<'a> Format<'a> {
         }
     }
 
-    /// The next option and the size of its value.
+    /// Returns the next format option and the size of its value in bytes.
     fn next(&mut self) -> Result<Option<(u8, usize)>> {
         let Some((&option, rest)) = self.text.split_first() else {
             return Ok(None);
@@ -94,7 +93,7 @@ impl<'a> Format<'a> {
         number.ok_or_else(|| fail(self.lua, "integral size overflow"))
     }
 
-    /// How many bytes are to be left out in front of a value.
+    /// Returns the number of padding bytes needed to align a value at offset `at`.
     fn padding(&self, at: usize, option: u8, size: usize) -> usize {
         if size == 0 || option == b'c' {
             return 0;
@@ -103,7 +102,7 @@ impl<'a> Format<'a> {
         unit.wrapping_sub(at & (unit - 1)) & (unit - 1)
     }
 
-    /// What is no value.
+    /// Applies an option that has no value: byte order, alignment or a space.
     fn control(&mut self, option: u8) -> Result<()> {
         match option {
             b' ' => {}
@@ -135,7 +134,7 @@ impl<'a> Format<'a> {
 
 fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
     let text = string(lua, args, 0)?;
-    // A missing argument is complained about as if it were nil.
+    // Report the first missing argument as nil rather than as "no value".
     let mut args = args.clone();
     args.push_back(Value::Nil);
     let args = &args;
@@ -180,9 +179,9 @@ fn pack(lua: &Lua, args: &MultiValue) -> Result<Vec<u8>> {
 }
 
 fn push_integer(out: &mut Vec<u8>, number: f64, size: usize, big_endian: bool) {
-    // Numbers that do not fit become what the reference server's processor makes of them.
+    // Out-of-range numbers convert as they do in Redis on x86-64.
     let value = if number < 0.0 || number.is_nan() {
-        whole(number).cast_unsigned()
+        truncate_to_i64(number).cast_unsigned()
     } else if number < 18_446_744_073_709_551_616.0 {
         number as u64
     } else {
@@ -200,9 +199,10 @@ fn push_integer(out: &mut Vec<u8>, number: f64, size: usize, big_endian: bool) {
 
 fn read_integer(bytes: &[u8], big_endian: bool, signed: bool) -> f64 {
     let push = |value: u64, byte: &u8| value << 8 | u64::from(*byte);
-    let value = match big_endian {
-        true => bytes.iter().fold(0, push),
-        false => bytes.iter().rev().fold(0, push),
+    let value = if big_endian {
+        bytes.iter().fold(0, push)
+    } else {
+        bytes.iter().rev().fold(0, push)
     };
     if !signed {
         return value as f64;
@@ -251,7 +251,7 @@ fn unpack(lua: &Lua, args: &MultiValue) -> Result<MultiValue> {
                     let Some(previous) = previous else {
                         return Err(fail(lua, "format 'c0' needs a previous size"));
                     };
-                    size = usize::try_from(whole(previous)).unwrap_or(usize::MAX);
+                    size = usize::try_from(truncate_to_i64(previous)).unwrap_or(usize::MAX);
                     bytes = range(size).ok_or_else(too_short)?;
                 }
                 values.push(Value::String(lua.create_string(bytes)?));

@@ -1,4 +1,4 @@
-//! A host for scripts that are tested without a server.
+//! A mock host for testing scripts without a server.
 #![allow(dead_code, reason = "not every test needs all of it")]
 
 use shoal_resp::{Args, Version};
@@ -6,21 +6,22 @@ use shoal_script::{
     Execution, HostCall, LogLevel, Refused, Run, ScriptHost, Scripts, Tick, sha1_hex,
 };
 
-/// Answers commands with what their arguments say, and remembers what it was told.
+/// A mock host that replies as the command's arguments specify, and records all calls.
 #[derive(Debug, Default)]
 pub(crate) struct Host {
-    /// Lines of the log.
+    /// The logged lines.
     pub(crate) lines: Vec<(LogLevel, String)>,
-    /// Calls: their words, and whether replicas and the log are told.
+    /// The arguments of each command, and its `to_replicas` and `to_log` flags.
     pub(crate) calls: Vec<(Vec<String>, bool, bool)>,
-    /// How often a script may be interrupted before it is killed; none: as often as it likes.
+    /// The number of ticks that pause the script before one kills it. `None` never interrupts.
     pub(crate) ticks: Option<u32>,
-    /// How often a script stood still.
+    /// The number of times that a script was paused.
     pub(crate) pauses: u32,
 }
 
 impl ScriptHost for Host {
-    /// `raw <bytes>` answers with those bytes, `refuse <text>` is refused, anything else is `OK`.
+    /// Replies to `raw <bytes>` with those bytes, to `version` with the RESP version, and to other
+    /// commands with `OK`. Rejects `refuse <text>`.
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
         let words = call
             .args
@@ -65,12 +66,11 @@ impl ScriptHost for Host {
     }
 }
 
-/// Compiles and runs a script; its reply, or why it was not compiled.
+/// Runs a script in a new Lua state. Returns its reply or its compile error.
 pub(crate) fn run_as(host: &mut Host, version: Version, text: &str, argv: &[&[u8]]) -> String {
     run_in(&mut Scripts::new("7.2.4"), host, (version, text), argv)
 }
 
-/// Runs a script in a state that others have used before.
 pub(crate) fn run_with(scripts: &mut Scripts, host: &mut Host, text: &str) -> String {
     run_in(scripts, host, (Version::Resp2, text), &[])
 }
@@ -94,7 +94,7 @@ pub(crate) fn run_in(
     reply_of(started.expect("there is memory"), host)
 }
 
-/// Runs what was started to its end.
+/// Resumes an execution until it finishes, and returns its reply.
 pub(crate) fn reply_of(mut execution: Execution, host: &mut Host) -> String {
     let finished = loop {
         match execution.resume(host) {
@@ -105,16 +105,16 @@ pub(crate) fn reply_of(mut execution: Execution, host: &mut Host) -> String {
     String::from_utf8_lossy(&finished.reply).replace("\r\n", "|")
 }
 
-/// The reply of a script in RESP2, line ends shown as bars.
+/// Runs a script and returns its RESP2 reply, with `|` in place of CRLF.
 pub(crate) fn run(text: &str) -> String {
     run_as(&mut Host::default(), Version::Resp2, text, &[])
 }
 
-/// The script fails with an error that contains these words.
-pub(crate) fn fails(text: &str, words: &str) {
+/// Asserts that the script fails with an error that contains `expected`.
+pub(crate) fn fails(text: &str, expected: &str) {
     let reply = run(text);
     assert!(
-        reply.starts_with('-') && reply.contains(words),
+        reply.starts_with('-') && reply.contains(expected),
         "{text}\n{reply}"
     );
 }

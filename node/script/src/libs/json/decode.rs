@@ -1,4 +1,4 @@
-//! Reading JSON into tables.
+//! The JSON parser behind `cjson.decode`.
 
 use mlua::{Lua, Result, Table, Value};
 
@@ -6,10 +6,9 @@ use super::settings::Settings;
 use super::token::{Token, Tokens};
 use crate::raise::fail;
 
-/// How deep JSON may nest whatever a script allows: each level costs stack.
+/// Hard limit on nesting, regardless of `decode_max_depth`, because the parser is recursive.
 const DEPTH_MAX: i64 = 1_000;
 
-/// The value of a text.
 pub(super) fn decode(lua: &Lua, settings: Settings, text: &[u8]) -> Result<Value> {
     if matches!(text, [0, _, ..] | [_, 0, ..]) {
         return Err(fail(lua, "JSON parser does not support UTF-16 or UTF-32"));

@@ -1,4 +1,4 @@
-//! Writing JSON.
+//! The JSON serializer behind `cjson.encode`.
 
 use mlua::{Lua, Result, Table, Value};
 
@@ -7,10 +7,9 @@ use crate::api::number_of;
 use crate::numbers::push_general;
 use crate::raise::{fail, type_name};
 
-/// How deep tables may nest whatever a script allows: each level costs stack.
+/// Hard limit on nesting, regardless of `encode_max_depth`, because the encoder is recursive.
 const DEPTH_MAX: i64 = 1_000;
 
-/// The JSON of a value.
 pub(super) fn encode(lua: &Lua, settings: Settings, value: &Value) -> Result<Vec<u8>> {
     let mut writer = Writer {
         lua,
@@ -54,7 +53,7 @@ impl Writer<'_> {
         }
     }
 
-    /// How long the array is, if the table is one.
+    /// Returns the length of the table if it encodes as an array, or `None` for an object.
     fn array_len(&self, table: &Table) -> Result<Option<i64>> {
         let (mut max, mut items) = (0i64, 0i64);
         for pair in table.pairs::<Value, Value>() {
@@ -80,7 +79,7 @@ impl Writer<'_> {
             }
             return Ok(None);
         }
-        // Longer ones cannot be; a sparse one may claim to be.
+        // No real array is longer, but a sparse one can have a larger index.
         Ok(Some(max.min(i64::from(i32::MAX))))
     }
 

@@ -1,7 +1,7 @@
-//! `cjson`.
+//! The Lua `cjson` library.
 //!
-//! Neither of the well-kept JSON crates reads what this library reads (`nan`, hexadecimal numbers, bytes that are no
-//! UTF-8) nor complains in its words, and scripts compare those; hence a reader and a writer of our own.
+//! Established JSON crates reject input that cjson accepts (`nan`, hexadecimal numbers, invalid
+//! UTF-8), and scripts depend on cjson's error messages, so this module has its own codec.
 
 mod decode;
 mod encode;
@@ -17,7 +17,7 @@ use crate::memory::function;
 use crate::raise::bad_argument;
 use settings::Settings;
 
-/// The library, with settings of its own.
+/// Creates an instance of the library with independent settings.
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let settings = Rc::new(Cell::new(Settings::default()));
     let table = lua.create_table()?;

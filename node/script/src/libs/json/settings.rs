@@ -1,4 +1,4 @@
-//! What scripts may change about `cjson`. It holds for all scripts, as in the reference server.
+//! The settings of `cjson`. As in Redis, a change made by one script affects all scripts.
 
 use core::cell::Cell;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use super::super::arguments::{integer_or, string};
 use crate::memory::function;
 use crate::raise::bad_argument;
 
-/// What is done with numbers that JSON has no form for.
+/// The policy for encoding NaN and infinity, which JSON cannot represent.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Invalid {
     Refuse,
@@ -48,7 +48,6 @@ impl Default for Settings {
 
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// Adds the functions that show and change settings.
 pub(super) fn add_functions(lua: &Lua, table: &Table, settings: &Rc<Cell<Settings>>) -> Result<()> {
     add(
         lua,
@@ -166,15 +165,15 @@ fn integer(
     lua: &Lua,
     args: &MultiValue,
     index: usize,
-    now: i64,
+    current: i64,
     min: i64,
     max: i64,
 ) -> Result<i64> {
     if matches!(args.get(index), None | Some(Value::Nil)) {
-        return Ok(now);
+        return Ok(current);
     }
-    // As a C `int`, wrapped.
-    let wanted = i64::from(integer_or(lua, args, index, now)? as i32);
+    // Wrap like a cast to a C `int`.
+    let wanted = i64::from(integer_or(lua, args, index, current)? as i32);
     if (min..=max).contains(&wanted) {
         return Ok(wanted);
     }
@@ -182,17 +181,17 @@ fn integer(
     Err(bad_argument(lua, 1, &text))
 }
 
-fn switch(lua: &Lua, args: &MultiValue, now: bool) -> Result<bool> {
+fn switch(lua: &Lua, args: &MultiValue, current: bool) -> Result<bool> {
     match args.front() {
-        None | Some(Value::Nil) => Ok(now),
+        None | Some(Value::Nil) => Ok(current),
         Some(Value::Boolean(value)) => Ok(*value),
         Some(_) => Ok(word(lua, args, &["off", "on"])? == 1),
     }
 }
 
-fn invalid(lua: &Lua, args: &MultiValue, now: Invalid) -> Result<Invalid> {
+fn invalid(lua: &Lua, args: &MultiValue, current: Invalid) -> Result<Invalid> {
     match args.front() {
-        None | Some(Value::Nil) => Ok(now),
+        None | Some(Value::Nil) => Ok(current),
         Some(Value::Boolean(true)) => Ok(Invalid::Write),
         Some(Value::Boolean(false)) => Ok(Invalid::Refuse),
         Some(_) => Ok(match word(lua, args, &["off", "on", "null"])? {
@@ -203,10 +202,10 @@ fn invalid(lua: &Lua, args: &MultiValue, now: Invalid) -> Result<Invalid> {
     }
 }
 
-/// Which of these words the first argument is.
-fn word(lua: &Lua, args: &MultiValue, words: &[&str]) -> Result<usize> {
+/// Returns the index of the first argument in `options`, like `luaL_checkoption`.
+fn word(lua: &Lua, args: &MultiValue, options: &[&str]) -> Result<usize> {
     let given = string(lua, args, 0)?;
-    let known = words.iter().position(|word| word.as_bytes() == given);
+    let known = options.iter().position(|word| word.as_bytes() == given);
     known.ok_or_else(|| {
         let text = format!("invalid option '{}'", String::from_utf8_lossy(&given));
         bad_argument(lua, 1, &text)

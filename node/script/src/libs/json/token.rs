@@ -1,4 +1,4 @@
-//! The tokens of JSON, as this library knows them: more lenient than the standard, with names that its errors show.
+//! A JSON tokenizer that is as lenient as cjson and uses its token names in errors.
 
 use shoal_resp::parse_double_prefix;
 
@@ -19,7 +19,6 @@ pub(super) enum Token {
 }
 
 impl Token {
-    /// What errors call it.
     pub(super) const fn name(&self) -> &'static str {
         match self {
             Self::ObjectBegin => "T_OBJ_BEGIN",
@@ -38,18 +37,17 @@ impl Token {
     }
 }
 
-/// A text, and how far it was read.
 pub(super) struct Tokens<'a> {
     text: &'a [u8],
-    /// Where the next byte is read.
+    /// The offset of the next byte to read.
     pub(super) at: usize,
-    /// Where the last token began, or where its error is.
+    /// The offset of the last token, or of the error within it.
     pub(super) token_at: usize,
     lenient: bool,
 }
 
 impl<'a> Tokens<'a> {
-    /// `lenient`: numbers may have forms that only C knows.
+    /// Creates a tokenizer. If `lenient` is set, it accepts any number that C's `strtod` accepts.
     pub(super) const fn new(text: &'a [u8], lenient: bool) -> Self {
         Self {
             text,
@@ -60,7 +58,7 @@ impl<'a> Tokens<'a> {
     }
 
     fn peek(&self, ahead: usize) -> u8 {
-        // The text ends with a zero, as in C.
+        // Emulate the NUL terminator of a C string.
         self.text.get(self.at + ahead).copied().unwrap_or(0)
     }
 
@@ -120,7 +118,7 @@ impl<'a> Tokens<'a> {
     }
 
     fn any_number(&mut self) -> Token {
-        // The text ends at a zero byte.
+        // As in C, a NUL byte ends the input.
         let text = self
             .rest()
             .split(|&byte| byte == 0)
@@ -135,7 +133,7 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// Whether what comes could be a number for C, but is none in JSON.
+    /// Returns whether the input starts with a number that `strtod` accepts but JSON forbids.
     fn is_invalid_number(&self) -> bool {
         if self.peek(0) == b'+' {
             return true;
@@ -194,13 +192,13 @@ impl<'a> Tokens<'a> {
         Ok(())
     }
 
-    /// The code of a unicode escape, and how long it is.
+    /// Parses a `\u` escape. Returns the code point and the length of the escape in bytes.
     fn unicode(&self) -> Option<(u32, usize)> {
         let first = self.four_digits(2)?;
         if first & 0xf800 != 0xd800 {
             return Some((first, 6));
         }
-        // Two halves, the high one first.
+        // A surrogate pair: the high surrogate must be followed by a low one.
         if first & 0x400 != 0 || self.peek(6) != b'\\' || self.peek(7) != b'u' {
             return None;
         }

@@ -1,4 +1,4 @@
-//! `cmsgpack`.
+//! The Lua `cmsgpack` library.
 
 mod pack;
 mod unpack;
@@ -8,9 +8,8 @@ use mlua::{Lua, MultiValue, Result, Table, Value};
 use super::arguments::{integer_or, number, string};
 use crate::memory::function;
 use crate::raise::{bad_argument, fail};
-use crate::return_value::whole;
+use crate::return_value::truncate_to_i64;
 
-/// The library.
 pub(super) fn library(lua: &Lua) -> Result<Table> {
     let table = lua.create_table()?;
     table.set(
@@ -40,7 +39,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     table.set(
         "unpack_limit",
         function(lua, |lua, args: MultiValue| {
-            let limit = whole(number(lua, &args, 1)?);
+            let limit = truncate_to_i64(number(lua, &args, 1)?);
             let offset = integer_or(lua, &args, 2, 0)?;
             unpack(lua, &args, limit, offset)
         })?,
@@ -52,7 +51,8 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
     Ok(table)
 }
 
-/// At most `limit` values from `offset` on, after the offset that follows them; with neither, all values alone.
+/// Decodes at most `limit` values starting at `offset`. Returns the next offset (-1 at the end)
+/// followed by the values. If `limit` and `offset` are both 0, returns just all the values.
 fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<MultiValue> {
     let text = string(lua, args, 0)?;
     let all = limit == 0 && offset == 0;
@@ -82,9 +82,10 @@ fn unpack(lua: &Lua, args: &MultiValue, limit: i64, offset: i64) -> Result<Multi
         count += 1;
     }
     if !all {
-        let next = match cursor.is_at_end() {
-            true => -1,
-            false => i64::try_from(text.len() - cursor.left()).unwrap_or(-1),
+        let next = if cursor.is_at_end() {
+            -1
+        } else {
+            i64::try_from(text.len() - cursor.left()).unwrap_or(-1)
         };
         values.insert(0, Value::Integer(next));
     }

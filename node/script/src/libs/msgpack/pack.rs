@@ -1,11 +1,10 @@
-//! Writing MessagePack.
+//! The MessagePack encoder.
 
 use mlua::{Result, Table, Value};
 
-/// Tables nested deeper than this are written as nothing, so that those that contain themselves end.
+/// Nesting depth beyond which tables are encoded as nil, so that cyclic tables terminate.
 const DEPTH_MAX: usize = 16;
 
-/// Appends a value.
 pub(super) fn pack(out: &mut Vec<u8>, value: &Value) -> Result<()> {
     push(out, value, 0)
 }
@@ -16,7 +15,7 @@ fn push(out: &mut Vec<u8>, value: &Value, depth: usize) -> Result<()> {
         Value::Boolean(false) => out.push(0xc2),
         Value::Boolean(true) => out.push(0xc3),
         Value::Integer(number) => push_integer(out, *number),
-        // Not a whole number, or a negative zero, which the reference takes for one.
+        // mlua passes -0.0 as a float, but Redis encodes it as the integer 0.
         Value::Number(0.0) => push_integer(out, 0),
         Value::Number(number) => push_float(out, *number),
         Value::Table(table) if depth < DEPTH_MAX => push_table(out, table, depth)?,
@@ -48,7 +47,7 @@ struct Shape {
     is_array: bool,
 }
 
-/// An array has the keys from 1 to the number of its elements.
+/// Counts the entries of a table. It is an array if its keys are exactly 1 to that count.
 fn shape(table: &Table) -> Result<Shape> {
     let (mut count, mut max, mut is_array) = (0usize, 0i64, true);
     for pair in table.pairs::<Value, Value>() {
@@ -63,7 +62,7 @@ fn shape(table: &Table) -> Result<Shape> {
     Ok(Shape { count, is_array })
 }
 
-/// The header of an array or map: in the byte itself up to 15, then with two or four bytes of length.
+/// Writes an array or map header. Counts up to 15 fit in the type byte; others take 2 or 4 bytes.
 fn push_header(out: &mut Vec<u8>, count: usize, [fixed, short, long]: [u8; 3]) {
     if let Ok(small @ 0..=15) = u8::try_from(count) {
         out.push(fixed | small);

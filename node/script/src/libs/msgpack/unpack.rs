@@ -1,13 +1,12 @@
-//! Reading MessagePack.
+//! The MessagePack decoder.
 
 use mlua::{Lua, Result, Value};
 
-use crate::raise::{fail, fail_plainly};
+use crate::raise::{fail, fail_without_location};
 
-/// How deep values may nest: each level costs stack.
+/// Maximum nesting depth, which bounds the recursion of the decoder.
 const DEPTH_MAX: usize = 1_000;
 
-/// Bytes, and how many are left.
 pub(super) struct Cursor<'a> {
     lua: &'a Lua,
     rest: &'a [u8],
@@ -31,7 +30,6 @@ impl<'a> Cursor<'a> {
         self.rest.len()
     }
 
-    /// The next value.
     pub(super) fn value(&mut self) -> Result<Value> {
         let [kind] = self.take()?;
         Ok(match kind {
@@ -47,7 +45,7 @@ impl<'a> Cursor<'a> {
             0xcc => Value::Integer(i64::from(u8::from_be_bytes(self.take()?))),
             0xcd => Value::Integer(i64::from(u16::from_be_bytes(self.take()?))),
             0xce => Value::Integer(i64::from(u32::from_be_bytes(self.take()?))),
-            // The reference takes large ones for negative ones.
+            // Like Redis, read a uint64 as signed, so values of 2^63 or more become negative.
             0xcf => Value::Number(i64::from_be_bytes(self.take()?) as f64),
             0xd0 => Value::Integer(i64::from(i8::from_be_bytes(self.take()?))),
             0xd1 => Value::Integer(i64::from(i16::from_be_bytes(self.take()?))),
@@ -121,9 +119,9 @@ impl<'a> Cursor<'a> {
         for _ in 0..len {
             let (key, value) = (self.value()?, self.value()?);
             match &key {
-                Value::Nil => return Err(fail_plainly("table index is nil")),
+                Value::Nil => return Err(fail_without_location("table index is nil")),
                 Value::Number(number) if number.is_nan() => {
-                    return Err(fail_plainly("table index is NaN"));
+                    return Err(fail_without_location("table index is NaN"));
                 }
                 _ => table.raw_set(key, value)?,
             }
