@@ -1,44 +1,44 @@
-//! The options of the append-only log, together: the node copies all of them when one changes.
+//! The AOF options, grouped because the node copies all of them when one changes.
 
 use crate::config::Config;
 use crate::options;
 
-/// When what was written to the log is made to survive a power cut (`appendfsync`).
+/// The policy for syncing the AOF to disk (`appendfsync`).
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum AppendFsync {
-    /// When the system likes.
+    /// Leaves syncing to the operating system.
     No,
-    /// Once per second.
+    /// Syncs once per second.
     #[default]
     Everysec,
-    /// Before a command is answered.
+    /// Syncs before replying to a write.
     Always,
 }
 
-/// What the append-only log is to be like.
+/// The settings of the append-only file (AOF).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct AppendOnly {
-    /// Whether there is one (`appendonly`).
+    /// Whether the AOF is enabled (`appendonly`).
     pub enabled: bool,
-    /// Where its files are (`appenddirname`).
+    /// The directory that contains the AOF files (`appenddirname`).
     pub directory: String,
-    /// How they begin (`appendfilename`).
+    /// The prefix of the AOF file names (`appendfilename`).
     pub file: String,
-    /// `appendfsync`.
+    /// The sync policy (`appendfsync`).
     pub fsync: AppendFsync,
-    /// Whether nothing is synced while a snapshot is written (`no-appendfsync-on-rewrite`).
+    /// Whether syncing is suspended while a snapshot is written (`no-appendfsync-on-rewrite`).
     pub no_fsync_on_rewrite: bool,
-    /// Growth in percent after which it is rewritten; 0: never (`auto-aof-rewrite-percentage`).
+    /// Growth in percent that triggers a rewrite; 0 disables (`auto-aof-rewrite-percentage`).
     pub rewrite_percentage: u64,
-    /// Bytes below which it is not rewritten (`auto-aof-rewrite-min-size`).
+    /// Minimum size in bytes for an automatic rewrite (`auto-aof-rewrite-min-size`).
     pub rewrite_min_size: u64,
-    /// Whether a log that ends in the middle of a command is repaired (`aof-load-truncated`).
+    /// Whether an AOF that ends in the middle of a command is repaired (`aof-load-truncated`).
     pub load_truncated: bool,
-    /// Whether bases are written as RDB (`aof-use-rdb-preamble`).
+    /// Whether base files use the RDB format (`aof-use-rdb-preamble`).
     pub rdb_preamble: bool,
-    /// Whether commands are preceded by the time (`aof-timestamp-enabled`).
+    /// Whether timestamp annotations are written (`aof-timestamp-enabled`).
     pub timestamps: bool,
-    /// Whether files that are no part of it any more stay (`aof-disable-auto-gc`).
+    /// Whether files made obsolete by a rewrite are kept (`aof-disable-auto-gc`).
     pub keep_history: bool,
 }
 
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_defaults_are_those_of_redis() {
+    fn aof_defaults_match_redis() {
         let defaults = Config::new().append_only();
         assert_eq!(
             defaults,

@@ -1,29 +1,29 @@
-//! redis-server's command line: `[redis.conf] [-] [--option value …]`.
+//! The command line of redis-server: `[redis.conf] [-] [--option value …]`.
 //!
-//! Options become lines that are read after the file, each value quoted, so that errors and precedence are
-//! those of the file. A word that begins with `--` right after an option's name is its value, except that a
-//! bare `--save` means `save ""`.
+//! Options are converted to configuration lines with quoted values and appended to the file, so
+//! they follow its rules for errors and precedence. An argument right after an option name is a
+//! value even if it starts with `--`, except that a bare `--save` means `save ""`.
 
 use std::borrow::Cow;
 
 use crate::line::{quote, split_words};
 use crate::text::read_text;
 
-/// What a command line asks for.
+/// A parsed server command line.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct CommandLine {
-    /// The configuration file.
+    /// The path of the configuration file.
     pub file: Option<Vec<u8>>,
-    /// Whether more is to be read from standard input.
+    /// Whether to read additional configuration from standard input.
     pub stdin: bool,
     /// The options as lines of redis.conf.
     options: Vec<u8>,
-    /// Whether there were any words at all.
+    /// Whether the command line had any arguments.
     given: bool,
 }
 
 impl CommandLine {
-    /// Reads the words after the program's name.
+    /// Parses the arguments that follow the program name.
     ///
     /// ```
     /// use shoal_config::CommandLine;
@@ -62,7 +62,7 @@ impl CommandLine {
         line
     }
 
-    /// Begins the line of an option; answers whether the next `--word` is another option.
+    /// Starts the line for an option. Returns whether a following `--name` is another option.
     fn option_name(&mut self, word: &[u8], next: Option<&Vec<u8>>) -> bool {
         if !self.options.is_empty() {
             self.options.push(b'\n');
@@ -70,7 +70,7 @@ impl CommandLine {
         self.options
             .extend_from_slice(word.get(2..).unwrap_or_default());
         self.options.push(b' ');
-        // `--port 7000` in one word brings its value along.
+        // A single argument such as `"--port 7000"` already includes its value.
         if split_words(word).is_none_or(|words| words.len() != 1) {
             return true;
         }
@@ -82,8 +82,10 @@ impl CommandLine {
         word.eq_ignore_ascii_case(b"--sentinel") && next_is_option
     }
 
-    /// The whole configuration: the file's text, then standard input's, then the options. Each part may be saved in its own way;
-    /// one that cannot be read stays as it is, for [`Config::load`](crate::Config::load) to refuse.
+    /// Concatenates the file, standard input and the options into one configuration text.
+    ///
+    /// Each part is decoded separately. A part that cannot be decoded is left unchanged, so that
+    /// [`Config::load`](crate::Config::load) rejects it.
     #[must_use]
     pub fn compose(&self, file: &[u8], stdin: &[u8]) -> Vec<u8> {
         let plain = |part| read_text(part).unwrap_or(Cow::Borrowed(part));
@@ -106,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn values_may_be_several_and_may_begin_with_dashes() {
+    fn options_accept_multiple_values_and_leading_dashes() {
         assert_eq!(
             options("--bind 127.0.0.1 ::1 --port 1"),
             "bind \"127.0.0.1\" \"::1\" \nport \"1\" "
@@ -119,14 +121,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bare_save_is_an_empty_one() {
+    fn bare_save_means_empty_value() {
         assert_eq!(options("--save --port 1"), "save \"\"\nport \"1\" ");
         assert_eq!(options("--port 1 --save"), "port \"1\" \nsave \"\"");
         assert_eq!(options("--save 900 1"), "save \"900\" \"1\" ");
     }
 
     #[test]
-    fn a_value_may_be_part_of_the_word() {
+    fn name_and_value_may_share_one_argument() {
         let words = [
             b"--port 6380".to_vec(),
             b"--save".to_vec(),
@@ -139,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn standard_input_is_a_dash_at_either_end() {
+    fn dash_as_first_or_last_argument_selects_stdin() {
         for words in [
             vec!["-"],
             vec!["a.conf", "-"],

@@ -1,12 +1,12 @@
-//! What some texts must look like, with Redis' words when they do not.
+//! Validation of text options, with the error messages of Redis.
 
 use crate::kind::Check;
 use crate::title::is_title;
 
-/// The longest host name that the bus carries, plus its end mark.
+/// Maximum length of a host name on the cluster bus, including the NUL terminator.
 const HOSTNAME_LEN: usize = 256;
 
-/// Refuses a text that an option cannot take.
+/// Validates the value of a text option. `Err` holds the reason for rejecting it.
 pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
     let is_path = text.iter().any(|byte| matches!(byte, b'/' | b'\\'));
     let refusal = match check {
@@ -26,7 +26,7 @@ pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
         {
             "Hostnames may only contain alphanumeric characters, hyphens or dots"
         }
-        Check::NodeName if !text.iter().all(|byte| can_stand_in_nodes_conf(*byte)) => {
+        Check::NodeName if !text.iter().all(|byte| is_valid_aux_byte(*byte)) => {
             "Announced human node name contained invalid character"
         }
         Check::ProcTitle if !is_title(text) => {
@@ -37,9 +37,9 @@ pub(crate) fn check_text(check: Check, text: &[u8]) -> Result<(), String> {
     Err(refusal.into())
 }
 
-/// Characters of auxiliary fields in nodes.conf. Redis lets blanks, commas, `=` and quotes through as well,
-/// and then cannot read its own file any more.
-fn can_stand_in_nodes_conf(byte: u8) -> bool {
+/// Returns whether a byte is allowed in an auxiliary field of nodes.conf. Redis also accepts
+/// spaces, commas, `=` and quotes, and then fails to parse its own file.
+fn is_valid_aux_byte(byte: u8) -> bool {
     byte > b' ' && byte != 0x7f && !b"!#$%&()*+:;<>?@[]{|}~^,=\"'\\".contains(&byte)
 }
 
@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hostnames_have_a_length_and_an_alphabet() {
+    fn hostname_length_and_characters_are_validated() {
         assert_eq!(check_text(Check::Hostname, b"node-1.example"), Ok(()));
         assert!(check_text(Check::Hostname, &[b'a'; 255]).is_ok());
         assert!(check_text(Check::Hostname, &[b'a'; 256]).is_err());

@@ -1,17 +1,16 @@
-//! Trailing comments, which Redis does not have: `timeout 5 # seconds`.
+//! Trailing comments such as `timeout 5 # seconds`, which Redis does not support.
 
 use crate::line::{Split, split};
 
-/// A line without its trailing comment.
+/// A configuration line, split into its arguments and its trailing comment.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) struct Words {
-    pub(crate) words: Vec<Vec<u8>>,
-    /// The comment, from its `#` on.
+pub(crate) struct ParsedLine {
+    pub(crate) tokens: Vec<Vec<u8>>,
+    /// The comment, including the `#`.
     pub(crate) comment: Option<Vec<u8>>,
 }
 
-impl Words {
-    /// Splits a line; `None` if its quotes do not match.
+impl ParsedLine {
     pub(crate) fn of(line: &[u8]) -> Option<Self> {
         let found = split(line);
         let cut = comment_index(&found);
@@ -19,34 +18,34 @@ impl Words {
             return None;
         }
         let start = cut
-            .and_then(|index| found.words.get(index))
-            .map(|word| word.start);
+            .and_then(|index| found.tokens.get(index))
+            .map(|token| token.start);
         let comment = start
             .and_then(|start| line.get(start..))
             .map(<[u8]>::to_vec);
-        let kept = cut.unwrap_or(found.words.len());
-        let words = found
-            .words
+        let kept = cut.unwrap_or(found.tokens.len());
+        let tokens = found
+            .tokens
             .into_iter()
             .take(kept)
-            .map(|word| word.bytes)
+            .map(|token| token.bytes)
             .collect();
-        Some(Self { words, comment })
+        Some(Self { tokens, comment })
     }
 }
 
-/// Where a trailing comment begins. A word such as `#secret` can be a value, so it only counts as a comment
-/// where Redis would find the line wrong.
+/// Returns the index of the token that starts a trailing comment. A token such as `#secret` can be
+/// a value, so it starts a comment only where Redis would reject the line.
 fn comment_index(found: &Split) -> Option<usize> {
-    let name = found.words.first()?.bytes.to_ascii_lowercase();
+    let name = found.tokens.first()?.bytes.to_ascii_lowercase();
     let first_possible = match name.as_slice() {
         b"rename-command" => 3,
         _ => 2,
     };
     let bare_only = name == b"user";
-    let mut words = found.words.iter().enumerate().skip(first_possible);
-    words
-        .find(|(_, word)| word.looks_like_comment() && (!bare_only || word.bytes == b"#"))
+    let mut tokens = found.tokens.iter().enumerate().skip(first_possible);
+    tokens
+        .find(|(_, token)| token.looks_like_comment() && (!bare_only || token.bytes == b"#"))
         .map(|(index, _)| index)
 }
 
@@ -55,8 +54,8 @@ mod tests {
     use super::*;
 
     fn kept(line: &str) -> Option<String> {
-        let words = Words::of(line.as_bytes())?.words;
-        Some(String::from_utf8(words.join(&b' ')).unwrap())
+        let tokens = ParsedLine::of(line.as_bytes())?.tokens;
+        Some(String::from_utf8(tokens.join(&b' ')).unwrap())
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The configuration in force: one value per option, and the directives that are no options.
+//! The current configuration: one value per option, plus the directives that are not options.
 
 use crate::error::{FatalError, SetError};
 use crate::load::Host;
@@ -7,7 +7,7 @@ use crate::set::{SetContext, Update};
 use crate::value::{Value, parse, show};
 use crate::{get, load, rewrite, set, title};
 
-/// The configuration in force.
+/// The current configuration of a node.
 ///
 /// Read an option by passing a constant from [`options`] to [`Config::read`], or with its getter.
 #[derive(Clone, Debug, PartialEq)]
@@ -17,12 +17,12 @@ pub struct Config {
     directives: Directives,
 }
 
-/// Directives that are no options: they can repeat, and CONFIG GET does not know them.
+/// Directives that are not options: they can repeat, and CONFIG GET does not return them.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Directives {
     /// `user` lines: the name and its rules, in order.
     pub users: Vec<Vec<Vec<u8>>>,
-    /// `rename-command` lines: from, to (empty: the command disappears).
+    /// `rename-command` lines: the old and the new name. An empty new name disables the command.
     pub renamed_commands: Vec<(Vec<u8>, Vec<u8>)>,
     /// `loadmodule` lines: the path and its arguments.
     pub modules: Vec<Vec<Vec<u8>>>,
@@ -35,7 +35,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// The defaults of Redis 7.2.
+    /// Creates a configuration with the defaults of Redis 7.2.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -77,7 +77,7 @@ impl Config {
         *self.raw(id) == default_value(id.definition())
     }
 
-    /// Directives that are no options.
+    /// Returns the `user`, `rename-command` and `loadmodule` directives.
     #[must_use]
     pub const fn directives(&self) -> &Directives {
         &self.directives
@@ -87,18 +87,17 @@ impl Config {
         &mut self.directives
     }
 
-    /// Puts a value in force that was read for this option.
+    /// Stores a value, which must have been parsed for this option.
     pub(crate) fn put(&mut self, id: Id, value: Value) {
         self.values[id.row()] = value;
     }
 
-    /// Tells the configuration which directory the process is in (`dir`), as an absolute path.
+    /// Records the absolute path of the process's working directory in the `dir` option.
     pub fn set_working_dir(&mut self, dir: &[u8]) {
         self.put(Id::DIR, Value::Text(Some(dir.to_vec())));
     }
 
-    /// Tells the configuration that this node now follows (or no longer follows) a primary, so that
-    /// CONFIG GET and CONFIG REWRITE say so.
+    /// Records this node's primary, or that it has none, for CONFIG GET and CONFIG REWRITE.
     pub fn set_primary(&mut self, primary: Option<(&[u8], u16)>) {
         self.put(
             Id::REPLICAOF,
@@ -106,11 +105,12 @@ impl Config {
         );
     }
 
-    /// Reads a configuration over the present one. `path` is the file that `text` came from, if any.
-    /// Answers what the log should warn of.
+    /// Applies a configuration text on top of the current values, and returns warnings to log.
+    /// `path` is the file that `text` came from, if any.
     ///
     /// # Errors
-    /// The first line that is wrong, or what does not fit together. The configuration is half read then.
+    /// Fails on the first invalid line or on conflicting options. The configuration is then only
+    /// partly updated.
     pub fn load(
         &mut self,
         path: Option<&[u8]>,
@@ -120,8 +120,10 @@ impl Config {
         load::load(self, path, text, host)
     }
 
-    /// The options that any of the patterns names, each once, with their values. An exact name is answered in
-    /// the client's own spelling, as Redis does; hidden options are found by exact name only.
+    /// Returns the name and value of each option that matches any pattern, as CONFIG GET does.
+    ///
+    /// Each name appears once. As in Redis, an exact name is returned in the caller's spelling, and
+    /// hidden options match only their exact name.
     ///
     /// ```
     /// let config = shoal_config::Config::new();
@@ -156,8 +158,10 @@ impl Config {
         }
     }
 
-    /// The new text of the configuration file, given its present text. `users` are the rules of all users
-    /// (each without the word `user`); `None` leaves their lines alone.
+    /// Returns the file `old` updated with the current values, as CONFIG REWRITE does.
+    ///
+    /// `users` holds the line of each ACL user, without the `user` keyword. `None` keeps the
+    /// existing `user` lines.
     ///
     /// ```
     /// use shoal_config::{Config, SetContext};
@@ -173,9 +177,9 @@ impl Config {
         rewrite::rewrite(self, old, users)
     }
 
-    /// What `ps` is to show of this process; `None`: leave it as it is.
+    /// Returns the process title for `ps`, or `None` if the title should not be changed.
     ///
-    /// `program` is the name by which it was called, `file` its configuration file.
+    /// `program` is `argv[0]`, and `file` is the path of the configuration file.
     ///
     /// ```
     /// let config = shoal_config::Config::new();
@@ -187,18 +191,17 @@ impl Config {
     }
 }
 
-/// The default of an option, read from the table as a file would give it.
 fn default_value(spec: &Definition) -> Value {
     let words: Vec<&[u8]> = match (spec.default, spec.is_multi()) {
         ("", _) => vec![b""],
         (text, true) => text.split(' ').map(str::as_bytes).collect(),
         (text, false) => vec![text.as_bytes()],
     };
-    // A test reads every default, so this fallback is never taken.
+    // A test parses every default, so the fallback is unreachable.
     parse(spec, &words, None, true).unwrap_or(Value::Text(None))
 }
 
-/// Whether the value of the option called `name` must not reach a log.
+/// Returns whether the value of the named option must be kept out of logs.
 #[must_use]
 pub fn is_sensitive(name: &[u8]) -> bool {
     options::find(name).is_some_and(|(spec, _)| spec.is_sensitive())
@@ -209,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_default_can_be_read_and_is_shown_as_written() {
+    fn every_default_parses_and_round_trips() {
         for spec in options::all() {
             let value = default_value(spec);
             let shown = String::from_utf8(show(spec, &value)).unwrap();

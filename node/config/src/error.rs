@@ -1,86 +1,87 @@
-//! Why a configuration is refused: Redis' own words, which its users and its test suite search for.
+//! Configuration errors. The messages match Redis, because users and its tests search for them.
 
 use std::borrow::Cow;
 
-/// The version of Redis that this node says it is. It behaves as 7.2 and has the commands of 7.4; redis-py and Jedis keep values on
-/// the client's side only from 7.4 on. From 8 on clients would expect vector sets, JSON and search.
+/// The Redis version that this node reports.
+///
+/// The node behaves like 7.2 and has the commands of 7.4. redis-py and Jedis enable client-side
+/// caching only from 7.4; from version 8, clients would expect vector sets, JSON and search.
 pub const REDIS_VERSION: &str = "7.4.7";
 
-/// What is said to those who want this node to be a Sentinel.
+/// The error message for an attempt to run this node as a Sentinel.
 pub const NO_SENTINEL: &str = "Shoal has no Sentinel. Run the redis-sentinel of Redis or the valkey-sentinel of Valkey: they watch \
      Shoal's servers as they do redis-servers. Or run a cluster (cluster-enabled yes), which replaces failed primaries by itself.";
 
-/// Why the process cannot start with this configuration. `Display` is what Redis prints.
+/// A configuration error that prevents startup. `Display` matches the output of Redis.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum FatalError {
-    /// A line is wrong; goes to standard error.
+    /// A line is invalid. Reported on standard error.
     #[error("\n*** FATAL CONFIG FILE ERROR (Redis {REDIS_VERSION}) ***\n{}", at_line(*line, text, reason))]
     AtLine {
-        /// Counted from 1 within its file.
+        /// The line number within its file, starting at 1.
         line: usize,
-        /// The line, trimmed.
+        /// The line, without surrounding whitespace.
         text: String,
-        /// What is wrong with it.
+        /// The reason that the line is invalid.
         reason: String,
     },
-    /// The whole does not fit together; goes to standard error.
+    /// Options conflict with each other. Reported on standard error.
     #[error("\n*** FATAL CONFIG FILE ERROR (Redis {REDIS_VERSION}) ***\n{reason}")]
     Whole {
-        /// What does not fit.
+        /// A description of the conflict.
         reason: String,
     },
-    /// A file cannot be read; goes to the log.
+    /// A file cannot be read. Reported in the server log.
     #[error("Fatal error, can't open config file '{path}': {reason}")]
     CannotOpen {
-        /// Its path as written.
+        /// The path, as written in the configuration.
         path: String,
-        /// What the system said.
+        /// The I/O or decoding error.
         reason: String,
     },
 }
 
-/// Why CONFIG SET changed nothing. `Display` is the error reply without its dash.
+/// An error from CONFIG SET. `Display` is the error reply without the leading `-`.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum SetError {
-    /// A name without a value.
+    /// An option name has no value.
     #[error("ERR syntax error")]
     Syntax,
-    /// There is no such option.
+    /// The option does not exist.
     #[error("ERR Unknown option or number of arguments for CONFIG SET - '{0}'")]
     Unknown(String),
-    /// The option cannot be set, or not to this value.
+    /// The option cannot be set, or the value is invalid.
     #[error("ERR CONFIG SET failed (possibly related to argument '{argument}') - {reason}")]
     Refused {
-        /// The option, as the client spelled it (its value was not looked at) or as the table does.
+        /// The option name: in the client's spelling, or in lowercase if the value is invalid.
         argument: String,
-        /// Why.
+        /// The reason for the rejection.
         reason: String,
     },
-    /// Not while a dataset is being loaded.
+    /// The option cannot be set while the dataset is loading.
     #[error("LOADING Redis is loading the dataset in memory")]
     Loading,
 }
 
-/// A line and what is wrong with it, as Redis says it. Behind a line of many screens the reason would be lost: there it comes
-/// first.
+/// Formats a line error as Redis does. If the line is long enough to be truncated, the reason comes
+/// first so that it is not overlooked.
 fn at_line(line: usize, text: &str, reason: &str) -> String {
-    let place = format!("Reading the configuration file, at line {line}");
-    match cut(text) {
-        Cow::Borrowed(text) => format!("{place}\n>>> '{text}'\n{reason}"),
-        Cow::Owned(text) => format!("{reason}\n{place}\n>>> '{text}'"),
+    let location = format!("Reading the configuration file, at line {line}");
+    match truncate(text) {
+        Cow::Borrowed(text) => format!("{location}\n>>> '{text}'\n{reason}"),
+        Cow::Owned(text) => format!("{reason}\n{location}\n>>> '{text}'"),
     }
 }
 
-/// A text that is not too long for a message: borrowed if it is whole.
-pub(crate) fn cut(text: &str) -> Cow<'_, str> {
-    const SHOWN: usize = 200;
-    match text.char_indices().nth(SHOWN) {
+/// Truncates `text` to 200 characters for a message. Borrows `text` if it already fits.
+pub(crate) fn truncate(text: &str) -> Cow<'_, str> {
+    const CHARS_MAX: usize = 200;
+    match text.char_indices().nth(CHARS_MAX) {
         Some((end, _)) => format!("{}...", text.get(..end).unwrap_or_default()).into(),
         None => text.into(),
     }
 }
 
-/// Bytes as text for a message.
 pub(crate) fn lossy(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }

@@ -1,10 +1,9 @@
-//! CONFIG GET: names and globs.
+//! CONFIG GET: lookup of options by name or glob pattern.
 
 use crate::config::Config;
 use crate::kind::Flags;
 use crate::options;
 
-/// See [`Config::get`].
 pub(crate) fn get(config: &Config, patterns: &[&[u8]]) -> Vec<(Vec<u8>, Vec<u8>)> {
     let mut found: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
     for pattern in patterns {
@@ -42,8 +41,8 @@ fn add(found: &mut Vec<(Vec<u8>, Vec<u8>)>, name: &[u8], value: impl FnOnce() ->
     }
 }
 
-/// Redis' glob, ignoring case: `*`, `?`, `[a-z]`, `[^a]` and `\`. Goes back to the last `*` only, which is
-/// enough for globs and keeps the work at pattern times text.
+/// Matches a Redis glob, ignoring case: `*`, `?`, `[a-z]`, `[^a]` and `\`. Backtracking only to the
+/// last `*` is sufficient, and bounds the work at O(pattern length × text length).
 pub(crate) fn matches_glob(pattern: &[u8], text: &[u8]) -> bool {
     let (mut at, mut pos) = (0, 0);
     let mut star: Option<(usize, usize)> = None;
@@ -76,7 +75,7 @@ pub(crate) fn matches_glob(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Matches one byte (lower case) against the head of the pattern; answers how much of the pattern it used.
+/// Matches a lowercase byte against the start of `pattern`. Returns the pattern bytes consumed.
 fn match_one(pattern: &[u8], byte: u8) -> Option<usize> {
     match *pattern.first()? {
         b'?' => Some(1),
@@ -86,7 +85,7 @@ fn match_one(pattern: &[u8], byte: u8) -> Option<usize> {
     }
 }
 
-/// Matches a class `[…]`; an unclosed one ends with the pattern.
+/// Matches a character class `[…]`. An unclosed class extends to the end of the pattern.
 fn match_class(pattern: &[u8], byte: u8) -> Option<usize> {
     let negated = pattern.get(1) == Some(&b'^');
     let mut at = if negated { 2 } else { 1 };

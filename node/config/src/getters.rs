@@ -5,22 +5,22 @@ use crate::config::Config;
 use crate::options;
 use crate::process::{OomScores, Syslog};
 
-/// How much is logged (`loglevel`): lines that matter at least so much.
+/// The minimum severity of logged messages (`loglevel`).
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum LogLevel {
-    /// Everything.
+    /// All messages, including those for debugging.
     Debug,
-    /// Much, but not everything.
+    /// Detailed messages that are rarely needed.
     Verbose,
-    /// What an operator wants to know.
+    /// Messages of interest to an operator.
     Notice,
-    /// Only what is wrong.
+    /// Only warnings and errors.
     Warning,
-    /// Nothing at all.
+    /// No messages.
     Nothing,
 }
 
-/// Who may use a command or an option that is closed by default.
+/// The clients that may use a command or an option that is disabled by default.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Allowed {
     /// No client.
@@ -31,20 +31,20 @@ pub enum Allowed {
     Local,
 }
 
-/// What becomes of the payload of a full synchronisation (`repl-diskless-load`).
+/// The way a replica loads the snapshot of a full resync (`repl-diskless-load`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum DisklessLoad {
-    /// It goes to a file first.
+    /// Saves the snapshot to a file before loading it.
     Disabled,
-    /// It is loaded as it comes, if there is no data yet.
+    /// Loads directly from the socket if the dataset is empty.
     OnEmptyDb,
-    /// It is loaded as it comes, beside the old data.
+    /// Loads directly from the socket, and keeps the old dataset until loading completes.
     SwapDb,
-    /// It is loaded as it comes, and the old data goes before.
+    /// Flushes the old dataset, then loads directly from the socket.
     FlushBeforeLoad,
 }
 
-/// What a signal asks of the shutdown.
+/// The options of a shutdown triggered by a signal.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct ShutdownFlags {
     /// Save a snapshot even if none is configured.
@@ -55,16 +55,16 @@ pub struct ShutdownFlags {
     pub now: bool,
     /// Exit even if saving fails.
     pub force: bool,
-    /// A replica takes over first.
+    /// Fail over to a replica first.
     pub failover: bool,
 }
 
-/// Which program watches over the process (`supervised`).
+/// The service manager that supervises the process (`supervised`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Supervised {
-    /// None.
+    /// No service manager.
     No,
-    /// Whichever the environment names.
+    /// The service manager is detected from environment variables.
     Auto,
     /// systemd.
     Systemd,
@@ -72,14 +72,14 @@ pub enum Supervised {
     Upstart,
 }
 
-/// What is asked of a client's certificate.
+/// The requirement for TLS client certificates (`tls-auth-clients`).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum TlsAuthClients {
-    /// Nothing.
+    /// No certificate is requested.
     No,
-    /// That there is one and that it is valid.
+    /// A valid certificate is required.
     Yes,
-    /// That it is valid if there is one.
+    /// A certificate is optional, but must be valid if present.
     Optional,
 }
 

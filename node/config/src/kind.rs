@@ -1,29 +1,30 @@
 //! The syntax and flags of options.
 
-/// How the text of an option is read and shown.
+/// The syntax of an option's value, used for parsing and formatting.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     /// `yes` or `no`.
     Bool,
     /// A decimal integer within bounds.
     Int(i128, i128),
-    /// Bytes with an optional unit, within bounds.
+    /// A size in bytes with an optional unit, within bounds.
     Memory(i128, i128),
-    /// Bytes, or `N%` up to the bound; kept as a negative number then.
+    /// A size in bytes, or `N%` up to the bound. A percentage is stored as a negative number.
     MemoryOrPercent(i128),
     /// An octal number up to the bound.
     Octal(i128),
-    /// One of these words; with [`Flags::MULTI`] several of them, OR-ed together.
+    /// One of these keywords or, with [`Flags::MULTI`], several whose values are ORed together.
     Enum(&'static [(&'static str, u32)]),
     /// Any text.
     Text(Check),
-    /// Any text, where the empty one means that it is not set.
+    /// Any text. An empty string means that the option is unset.
     OptionalText(Check),
-    /// The working directory: the shell changes into it as it is read.
+    /// The working directory. Loading the option calls
+    /// [`Host::change_dir`](crate::Host::change_dir).
     Dir,
     /// Addresses to listen on.
     Bind,
-    /// Where members of the cluster may be found.
+    /// Addresses at which to find cluster members.
     Seeds,
     /// Snapshot points: pairs of seconds and changes.
     Save,
@@ -39,12 +40,12 @@ pub enum Kind {
     Percentiles,
 }
 
-/// What a text must look like beyond being text.
+/// An additional constraint on a text option.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Check {
-    /// Nothing more.
+    /// No constraint.
     Any,
-    /// A file name without a directory; may be empty. Names the option in its error.
+    /// A file name without a directory, possibly empty. The error message names `dbfilename`.
     FileName,
     /// A file name without a directory; not empty.
     FileNameNotEmpty,
@@ -52,37 +53,37 @@ pub enum Check {
     DirNameNotEmpty,
     /// A host name of at most 255 letters, digits, hyphens and dots.
     Hostname,
-    /// A name that can stand in nodes.conf.
+    /// A name that is safe to store in nodes.conf.
     NodeName,
     /// A template of the process title.
     ProcTitle,
 }
 
-/// How an option may be used.
+/// The restrictions and attributes of an option.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Flags(pub(crate) u16);
 
 impl Flags {
-    /// CONFIG SET refuses it.
+    /// CONFIG SET rejects the option.
     pub const IMMUTABLE: Self = Self(1);
-    /// CONFIG GET shows it only by its exact name.
+    /// CONFIG GET returns the option only for its exact name, not for a pattern.
     pub const HIDDEN: Self = Self(2);
     /// CONFIG SET needs `enable-protected-configs`.
     pub const PROTECTED: Self = Self(4);
-    /// Its value must not reach a log.
+    /// The value must be kept out of logs.
     pub const SENSITIVE: Self = Self(8);
-    /// It takes several words.
+    /// The option takes several arguments.
     pub const MULTI: Self = Self(16);
-    /// CONFIG SET refuses it while a dataset is being loaded.
+    /// CONFIG SET rejects the option while the dataset is loading.
     pub const DENY_LOADING: Self = Self(32);
-    /// CONFIG SET to the value that it has is a change too: what the value names may have changed.
+    /// Setting the same value counts as a change, because the file that it names may have changed.
     pub const VOLATILE: Self = Self(128);
-    /// Known and kept, but nothing in this node acts on it yet.
+    /// The option is accepted and stored, but has no effect yet.
     pub const LATER: Self = Self(64);
-    /// A number that may be `auto` instead, which is kept as zero.
+    /// The numeric option also accepts `auto`, which is stored as zero.
     pub const AUTO: Self = Self(256);
 
-    /// Whether all of `other`'s flags are set.
+    /// Returns whether all flags in `other` are set.
     #[must_use]
     pub const fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0

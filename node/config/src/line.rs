@@ -1,41 +1,39 @@
-//! One line of redis.conf: splitting into words and writing words back.
+//! Tokenizing and quoting for the lines of redis.conf.
 //!
-//! A word is a run of characters without blanks; `"…"` takes the escapes `\n \r \t \b \a \xHH` and `\` before
-//! any other character, `'…'` only `\'`. A closing quote must end its word. Beyond Redis' grammar we remember
-//! where each word began and whether it was quoted, because a trailing ` # comment` is accepted here
-//! (Redis refuses it, and users write it all the time).
+//! Tokens are separated by whitespace. `"…"` supports the escapes `\n \r \t \b \a \xHH` and `\`
+//! before any other character; `'…'` supports only `\'`. A closing quote must end its token.
+//!
+//! The tokenizer also records the offset and quoting of each token, to support a trailing
+//! ` # comment`. Redis rejects such comments, but users often write them.
 
-/// One word of a line.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub(crate) struct Word {
+pub(crate) struct Token {
     pub(crate) bytes: Vec<u8>,
-    /// Offset of its first character (or quote) in the line.
+    /// The byte offset of the token in the line, including any opening quote.
     pub(crate) start: usize,
-    /// Whether it began with a quote.
+    /// Whether the token starts with a quote.
     quoted: bool,
 }
 
-impl Word {
-    /// Whether this word may begin a trailing comment.
+impl Token {
     pub(crate) fn looks_like_comment(&self) -> bool {
         !self.quoted && self.bytes.first() == Some(&b'#')
     }
 }
 
-/// A line split into words. `balanced` is false when the quotes did not match;
-/// `words` then holds what came before the faulty word.
+/// A tokenized line. If not `balanced`, `tokens` ends before the token with an unmatched quote.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) struct Split {
-    pub(crate) words: Vec<Word>,
+    pub(crate) tokens: Vec<Token>,
     pub(crate) balanced: bool,
 }
 
-/// What C's `isspace` accepts.
+/// Equivalent to C's `isspace`.
 fn is_space(byte: u8) -> bool {
     matches!(byte, b' ' | b'\t' | b'\n' | 0x0b | 0x0c | b'\r')
 }
 
-/// Removes what Redis trims from both ends of a line.
+/// Trims spaces, tabs and line breaks from both ends of a line, as Redis does.
 pub(crate) fn trim(line: &[u8]) -> &[u8] {
     let blank = |byte: &u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
     let start = line
@@ -49,10 +47,10 @@ pub(crate) fn trim(line: &[u8]) -> &[u8] {
     line.get(start..end).unwrap_or_default()
 }
 
-/// Splits a line into words. A NUL byte ends the line, as it does in C.
+/// Splits a line into tokens. As in C, a NUL byte ends the line.
 pub(crate) fn split(line: &[u8]) -> Split {
     let line = line.split(|byte| *byte == 0).next().unwrap_or_default();
-    let mut words = Vec::new();
+    let mut tokens = Vec::new();
     let mut at = 0;
     loop {
         while line.get(at).copied().is_some_and(is_space) {
@@ -60,14 +58,14 @@ pub(crate) fn split(line: &[u8]) -> Split {
         }
         let Some(&first) = line.get(at) else {
             return Split {
-                words,
+                tokens,
                 balanced: true,
             };
         };
         let quoted = matches!(first, b'"' | b'\'');
-        match word(line, at) {
+        match token(line, at) {
             Some((bytes, end)) => {
-                words.push(Word {
+                tokens.push(Token {
                     bytes,
                     start: at,
                     quoted,
@@ -75,16 +73,16 @@ pub(crate) fn split(line: &[u8]) -> Split {
                 at = end;
             }
             None => {
-                // An apostrophe in a trailing comment leaves the quotes open and does no harm.
+                // An unmatched apostrophe in a trailing comment is harmless.
                 if first == b'#' {
-                    words.push(Word {
+                    tokens.push(Token {
                         bytes: b"#".to_vec(),
                         start: at,
                         quoted,
                     });
                 }
                 return Split {
-                    words,
+                    tokens,
                     balanced: false,
                 };
             }
@@ -92,17 +90,18 @@ pub(crate) fn split(line: &[u8]) -> Split {
     }
 }
 
-/// The words of a line, or `None` when its quotes do not match: Redis' grammar without our superset.
+/// Splits a line into arguments as Redis does, without recognizing trailing comments. Returns
+/// `None` if the quotes are unbalanced.
 #[must_use]
 pub fn split_words(line: &[u8]) -> Option<Vec<Vec<u8>>> {
     let split = split(line);
     split
         .balanced
-        .then(|| split.words.into_iter().map(|word| word.bytes).collect())
+        .then(|| split.tokens.into_iter().map(|token| token.bytes).collect())
 }
 
-/// Reads the word at `at`; returns it and where it ended.
-fn word(line: &[u8], mut at: usize) -> Option<(Vec<u8>, usize)> {
+/// Parses the token at offset `at`. Returns its bytes and its end offset.
+fn token(line: &[u8], mut at: usize) -> Option<(Vec<u8>, usize)> {
     let mut bytes = Vec::new();
     loop {
         match line.get(at) {
@@ -115,7 +114,6 @@ fn word(line: &[u8], mut at: usize) -> Option<(Vec<u8>, usize)> {
     }
 }
 
-/// The rest of a word after an opening `"`.
 fn double_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     loop {
         match *line.get(at)? {
@@ -139,7 +137,6 @@ fn double_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<
     }
 }
 
-/// The rest of a word after an opening `'`.
 fn single_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     loop {
         match *line.get(at)? {
@@ -154,14 +151,13 @@ fn single_quoted(line: &[u8], mut at: usize, mut bytes: Vec<u8>) -> Option<(Vec<
     }
 }
 
-/// A closing quote must be followed by a blank or the end of the line.
+/// Ends a quoted token. The closing quote must be followed by whitespace or the end of the line.
 fn closed(line: &[u8], end: usize, bytes: Vec<u8>) -> Option<(Vec<u8>, usize)> {
     line.get(end)
         .is_none_or(|byte| is_space(*byte))
         .then_some((bytes, end))
 }
 
-/// The byte of `\xHH` at `at`, if that is what stands there.
 fn hex_escape(line: &[u8], at: usize) -> Option<u8> {
     let digit = |offset: usize| char::from(*line.get(at + offset)?).to_digit(16);
     if line.get(at + 1) != Some(&b'x') {
@@ -181,7 +177,7 @@ fn unescape(escaped: u8) -> u8 {
     }
 }
 
-/// Appends `bytes` as a quoted word that [`split_words`] reads back unchanged.
+/// Appends `bytes` as a quoted argument that [`split_words`] parses back unchanged.
 pub fn quote(bytes: &[u8], out: &mut Vec<u8>) {
     const HEX: &[u8; 16] = b"0123456789abcdef";
     out.push(b'"');
@@ -207,29 +203,29 @@ pub fn quote(bytes: &[u8], out: &mut Vec<u8>) {
 mod tests {
     use super::*;
 
-    fn words(line: &str) -> Option<Vec<String>> {
+    fn tokens(line: &str) -> Option<Vec<String>> {
         let split = split_words(line.as_bytes())?;
         Some(
             split
                 .iter()
-                .map(|word| String::from_utf8_lossy(word).into_owned())
+                .map(|token| String::from_utf8_lossy(token).into_owned())
                 .collect(),
         )
     }
 
     #[test]
-    fn plain_words_are_separated_by_any_blanks() {
+    fn tokens_are_separated_by_any_whitespace() {
         assert_eq!(
-            words("a  b\tc"),
+            tokens("a  b\tc"),
             Some(vec!["a".into(), "b".into(), "c".into()])
         );
-        assert_eq!(words("   "), Some(vec![]));
+        assert_eq!(tokens("   "), Some(vec![]));
     }
 
     #[test]
-    fn quotes_keep_blanks_and_may_begin_inside_a_word() {
+    fn quotes_preserve_spaces_and_may_start_mid_token() {
         assert_eq!(
-            words(r#"requirepass "a b" x'c d'"#),
+            tokens(r#"requirepass "a b" x'c d'"#),
             Some(vec!["requirepass".into(), "a b".into(), "xc d".into()])
         );
     }
@@ -240,19 +236,19 @@ mod tests {
             split_words(br#""\xff\x00\n\q\"\\" '\'\n'"#),
             Some(vec![b"\xff\x00\nq\"\\".to_vec(), b"'\\n".to_vec()])
         );
-        // A broken hex escape is the letter x, not an error.
-        assert_eq!(words(r#""\xg1""#), Some(vec!["xg1".into()]));
+        // An invalid hex escape yields the letter x, not an error.
+        assert_eq!(tokens(r#""\xg1""#), Some(vec!["xg1".into()]));
     }
 
     #[test]
     fn row_36_unbalanced_quotes() {
         for line in ["\"abc", "'abc", "\"abc\"d", "'abc'd", "\"abc\\\"", "\"\\"] {
-            assert_eq!(words(line), None, "{line}");
+            assert_eq!(tokens(line), None, "{line}");
         }
     }
 
     #[test]
-    fn quoting_reads_back_unchanged() {
+    fn quoting_round_trips_all_bytes() {
         let all: Vec<u8> = (0..=255).collect();
         let mut line = Vec::new();
         quote(&all, &mut line);

@@ -1,58 +1,61 @@
-//! Reading redis.conf: line by line, included files in their place, stopping at the first wrong line.
+//! Loading of redis.conf: line by line, expanding includes in place, up to the first invalid line.
 //!
-//! Files are read by the [`Host`]; open files are kept on an explicit stack, so that an include cycle is an
-//! error and not an overflow. Beyond Redis: a trailing ` # comment` is accepted with a warning, lines are at
-//! most 1 MB long, and an include may not lead back to an open file.
+//! The [`Host`] reads the files. Open files are kept on an explicit stack, so an include cycle is
+//! an error rather than a stack overflow. Unlike Redis, the loader also accepts a trailing
+//! ` # comment` with a warning, and limits lines to 1 MiB.
 
 use shoal_slots::ClusterAuth;
 
-use crate::comment::Words;
+use crate::comment::ParsedLine;
 use crate::config::{Config, is_sensitive};
-use crate::error::{FatalError, NO_SENTINEL, cut, lossy};
+use crate::error::{FatalError, NO_SENTINEL, lossy, truncate};
 use crate::line::{split_words, trim};
-use crate::newer::{pass_over, translate};
+use crate::newer::{check_unsupported, translate};
 use crate::options::{self, Definition, Id};
 use crate::text::read_text;
 use crate::value::{Value, parse};
 
-/// The longest line.
+/// Maximum length of a configuration line, in bytes.
 pub const LINE_LEN_MAX: usize = 1 << 20;
-/// Files open at once, and files read in all: a few files can name each other exponentially often.
+/// Limits on the nesting depth and the total number of includes. The total needs its own limit,
+/// because a few files can include each other exponentially often.
 const INCLUDE_DEPTH_MAX: usize = 32;
 const INCLUDES_MAX: usize = 1000;
-/// Bounds of `hz`, applied after reading as Redis does.
+/// The range to which `hz` is clamped after parsing, as in Redis.
 pub(crate) const HZ_BOUNDS: (i128, i128) = (1, 500);
 
-/// Options of older versions: accepted with one value, and without effect.
-const FORGOTTEN: [&[u8]; 3] = [
+/// Options of older Redis versions, which are accepted with one value and ignored.
+const OBSOLETE: [&[u8]; 3] = [
     b"list-max-ziplist-entries",
     b"list-max-ziplist-value",
     b"lua-replicate-commands",
 ];
 
-/// What reading a configuration asks of the world.
+/// The file access and validation that the caller provides for loading a configuration.
 pub trait Host {
-    /// The content of an included file (of all matching files, if the path has wildcards).
+    /// Returns the contents of an included file, or of all matching files if the path has
+    /// wildcards.
     ///
     /// # Errors
-    /// What the system says when it cannot be read.
+    /// Returns the operating system's error message if a file cannot be read.
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String>;
 
-    /// Changes the working directory at once, since later paths are relative to it; answers its absolute path.
+    /// Changes the working directory and returns its absolute path. The change must be immediate,
+    /// because later paths are relative to it.
     ///
     /// # Errors
-    /// What the system says when it cannot be entered.
+    /// Returns the operating system's error message if the directory cannot be entered.
     fn change_dir(&mut self, path: &[u8]) -> Result<Vec<u8>, String>;
 
-    /// Whether a command of this name exists, for `rename-command`.
+    /// Returns whether the command exists. Used to validate `rename-command`.
     fn knows_command(&self, _name: &[u8]) -> bool {
         true
     }
 
-    /// Whether a `user` line is sound.
+    /// Validates the arguments of a `user` line.
     ///
     /// # Errors
-    /// The index of the word at fault, and what is wrong.
+    /// Returns the index of the invalid argument and the reason.
     fn check_user(&self, _words: &[Vec<u8>]) -> Result<(), (usize, String)> {
         Ok(())
     }
@@ -82,7 +85,6 @@ impl OpenFile {
     }
 }
 
-/// What one line asks for beyond changing the configuration.
 enum Step {
     Done,
     Include(Vec<u8>),
@@ -92,11 +94,10 @@ struct Loader<'a> {
     config: &'a mut Config,
     host: &'a mut dyn Host,
     warnings: Vec<String>,
-    /// The first `save` replaces the defaults, later ones add to it.
+    /// Whether a `save` line was loaded. The first replaces the defaults; later ones append.
     save_seen: bool,
 }
 
-/// See [`Config::load`].
 pub(crate) fn load(
     config: &mut Config,
     path: Option<&[u8]>,
@@ -160,34 +161,34 @@ impl Loader<'_> {
         if line.len() > LINE_LEN_MAX {
             return Err(format!("line is longer than {LINE_LEN_MAX} bytes"));
         }
-        let Words { words, comment } =
-            Words::of(line).ok_or("Unbalanced quotes in configuration line")?;
+        let ParsedLine { tokens, comment } =
+            ParsedLine::of(line).ok_or("Unbalanced quotes in configuration line")?;
         if comment.is_some() {
             self.warnings.push(format!(
                 "The comment at the end of the line '{}' was ignored; Redis itself does not accept it",
-                harmless(&words, line)
+                redacted(&tokens, line)
             ));
         }
-        let Some((name, values)) = words.split_first() else {
+        let Some((name, values)) = tokens.split_first() else {
             return Ok(Step::Done);
         };
         match options::find(name) {
             Some((spec, _)) => match translate(spec, values) {
-                Some((meant, warning)) => {
+                Some((translated, warning)) => {
                     self.warnings.push(warning);
-                    self.option(spec, &meant)
+                    self.option(spec, &translated)
                 }
                 None => self.option(spec, values),
             }
             .map(|()| Step::Done),
             None => {
                 let name = name.to_ascii_lowercase();
-                match pass_over(&name, values) {
-                    Some(said) => {
-                        self.warnings.extend(said?);
+                match check_unsupported(&name, values) {
+                    Some(warning) => {
+                        self.warnings.extend(warning?);
                         Ok(Step::Done)
                     }
-                    None => self.directive(&name, &words, values),
+                    None => self.directive(&name, &tokens, values),
                 }
             }
         }
@@ -203,15 +204,15 @@ impl Loader<'_> {
             }
             _ => None,
         };
-        let words: Vec<&[u8]> = spread
+        let tokens: Vec<&[u8]> = spread
             .as_deref()
             .unwrap_or(values)
             .iter()
             .map(Vec::as_slice)
             .collect();
         let fresh = spec.id != Id::SAVE || !self.save_seen;
-        let mut value = parse(spec, &words, Some(self.config.raw(spec.id)), fresh)?;
-        if let (Id::DIR, Some(path)) = (spec.id, words.first()) {
+        let mut value = parse(spec, &tokens, Some(self.config.raw(spec.id)), fresh)?;
+        if let (Id::DIR, Some(path)) = (spec.id, tokens.first()) {
             value = Value::Text(Some(self.host.change_dir(path)?));
         }
         self.save_seen |= spec.id == Id::SAVE;
@@ -219,18 +220,18 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Lines that are no options. `words` includes the name, `values` does not.
+    /// Applies a line that is not an option. `tokens` includes the name; `values` does not.
     fn directive(
         &mut self,
         name: &[u8],
-        words: &[Vec<u8>],
+        tokens: &[Vec<u8>],
         values: &[Vec<u8>],
     ) -> Result<Step, String> {
         match (name, values) {
-            (name, [_]) if FORGOTTEN.contains(&name) => {}
+            (name, [_]) if OBSOLETE.contains(&name) => {}
             (b"include", [path]) => return Ok(Step::Include(path.clone())),
             (b"rename-command", [from, to]) => self.rename_command(from, to)?,
-            (b"user", [user, ..]) => self.user(user, words)?,
+            (b"user", [user, ..]) => self.user(user, tokens)?,
             (b"loadmodule", [path, ..]) => {
                 return Err(format!(
                     "Shoal has no modules: remove this line, and do without {}. Can't load module: server aborting",
@@ -268,7 +269,7 @@ impl Loader<'_> {
         }
         if !to.is_empty()
             && !to.eq_ignore_ascii_case(from)
-            && self.host_has_other(to, renamed_away(to), renamed_to(to))
+            && self.is_command_name_taken(to, renamed_away(to), renamed_to(to))
         {
             return Err("Target command name already exists".into());
         }
@@ -279,13 +280,14 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Whether a command is already called so. Only a host that does not know every name can tell.
-    fn host_has_other(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
-        let discerning = !self.host.knows_command(b"no such command");
-        renamed_to || (discerning && self.host.knows_command(name) && !renamed_away)
+    /// Returns whether a command name is taken. A host that accepts every name, like the default
+    /// implementation, is not consulted.
+    fn is_command_name_taken(&self, name: &[u8], renamed_away: bool, renamed_to: bool) -> bool {
+        let host_checks_names = !self.host.knows_command(b"no such command");
+        renamed_to || (host_checks_names && self.host.knows_command(name) && !renamed_away)
     }
 
-    fn user(&mut self, name: &[u8], words: &[Vec<u8>]) -> Result<(), String> {
+    fn user(&mut self, name: &[u8], tokens: &[Vec<u8>]) -> Result<(), String> {
         let declared = |culprit: &[u8], why: &str| {
             Err(format!(
                 "Error in user declaration '{}': {why}",
@@ -302,15 +304,15 @@ impl Loader<'_> {
                 "Duplicate user found. A user can only be defined once in config files",
             );
         }
-        if let Err((index, why)) = self.host.check_user(words) {
-            return declared(words.get(index).map_or(name, Vec::as_slice), &why);
+        if let Err((index, why)) = self.host.check_user(tokens) {
+            return declared(tokens.get(index).map_or(name, Vec::as_slice), &why);
         }
-        let rules = words.iter().skip(1).cloned().collect();
+        let rules = tokens.iter().skip(1).cloned().collect();
         self.config.directives_mut().users.push(rules);
         Ok(())
     }
 
-    /// What only the whole can show.
+    /// Runs the checks and adjustments that need the complete configuration.
     fn finish(&mut self) -> Result<(), FatalError> {
         let cluster = self.config.cluster_enabled();
         if cluster && self.config.replicaof().is_some() {
@@ -318,15 +320,15 @@ impl Loader<'_> {
                 reason: "replicaof directive not allowed in cluster mode".into(),
             });
         }
-        let asks = self.config.cluster_auth() != ClusterAuth::Off;
-        if cluster && asks && self.config.read(options::CLUSTER_AUTH_SECRET).is_none() {
+        let needs_secret = self.config.cluster_auth() != ClusterAuth::Off;
+        if cluster && needs_secret && self.config.read(options::CLUSTER_AUTH_SECRET).is_none() {
             return Err(FatalError::Whole {
                 reason: "cluster-auth needs a cluster-auth-secret".into(),
             });
         }
         let databases = self.config.read(options::DATABASES);
         if cluster && databases > 1 {
-            // Redis says this even of the default, which the operator did not choose.
+            // Redis also warns about the default value, which the operator did not choose.
             if !self.config.has_default(Id::DATABASES) {
                 self.warnings.push(format!(
                     "WARNING: Changing databases number from {databases} to 1 since we are in cluster mode"
@@ -336,10 +338,10 @@ impl Loader<'_> {
         }
         let hz = i128::from(self.config.hz()).clamp(HZ_BOUNDS.0, HZ_BOUNDS.1);
         self.config.put(Id::HZ, Value::Number(hz));
-        let unbuilt = options::all()
+        let unimplemented = options::all()
             .iter()
             .filter(|spec| !spec.is_built() && !self.config.has_default(spec.id));
-        let warnings = unbuilt.map(|spec| {
+        let warnings = unimplemented.map(|spec| {
             format!(
                 "The option '{}' is kept but has no effect in this version",
                 spec.name
@@ -350,7 +352,7 @@ impl Loader<'_> {
     }
 }
 
-/// Why a file is not included, if it is not.
+/// Returns the error message if including `path` would form a cycle or exceed a limit.
 fn include_refusal(path: &[u8], open: &[OpenFile], includes: usize) -> Option<String> {
     if open.iter().any(|file| file.path == path) {
         let path = lossy(path);
@@ -366,17 +368,17 @@ fn include_refusal(path: &[u8], open: &[OpenFile], includes: usize) -> Option<St
     (includes > INCLUDES_MAX).then(|| format!("more than {INCLUDES_MAX} files are included"))
 }
 
-/// A line for an error: at most its beginning.
+/// Converts a line to text for an error message, truncated to `LINE_LEN_MAX` bytes.
 fn shown_line(line: &[u8]) -> String {
     lossy(line.get(..line.len().min(LINE_LEN_MAX)).unwrap_or_default())
 }
 
-/// A line for the log, which more people read than the file: without what is secret.
-fn harmless(words: &[Vec<u8>], line: &[u8]) -> String {
-    match words.first() {
+/// Formats a line without secrets for the log, which has more readers than the configuration.
+fn redacted(tokens: &[Vec<u8>], line: &[u8]) -> String {
+    match tokens.first() {
         Some(name) if is_sensitive(name) || name.eq_ignore_ascii_case(b"user") => {
             format!("{} ...", lossy(name))
         }
-        _ => cut(&shown_line(line)).into_owned(),
+        _ => truncate(&shown_line(line)).into_owned(),
     }
 }

@@ -1,14 +1,15 @@
-//! What Redis 8 and Valkey 9 write in a configuration file and Redis 7.2 does not know.
+//! Support for the options of Redis 8 and Valkey 9 that Redis 7.2 lacks.
 //!
-//! Their files start this node, too. Some names are new ones of old options. Most of the others steer something that is not here
-//! and that no user misses. What users rely on is refused, unless it is switched off.
+//! Their configuration files must also start this node. Some options are renamed older ones. Most
+//! others tune internals that Shoal does not have, and are ignored. An option that enables a
+//! missing feature on which users would rely is rejected, unless it is turned off.
 
 use std::borrow::Cow;
 
 use crate::error::lossy;
 use crate::options::{Definition, Id};
 
-/// New names of options. CONFIG knows them if they are spelled out.
+/// Newer names of existing options. CONFIG accepts them as exact names, but not in patterns.
 const RENAMED: &[(&str, Id)] = &[
     ("aof-rewrite-cpulist", Id::AOF_REWRITE_CPULIST),
     ("bgsave-cpulist", Id::BGSAVE_CPULIST),
@@ -23,7 +24,7 @@ const RENAMED: &[(&str, Id)] = &[
     ("server-cpulist", Id::SERVER_CPULIST),
 ];
 
-/// Values that an option got later, and what comes nearest.
+/// Values added by newer servers, each with the closest supported value.
 const VALUES: &[(Id, &str, &str)] = &[
     (Id::CLUSTER_SLOT_STATS_ENABLED, "cpu", "yes"),
     (Id::CLUSTER_SLOT_STATS_ENABLED, "mem", "yes"),
@@ -37,129 +38,128 @@ const VALUES: &[(Id, &str, &str)] = &[
     (Id::SHUTDOWN_ON_SIGTERM, "safe", "default"),
 ];
 
-/// What it means that an option is not here.
+/// The handling of an option that Shoal does not implement.
 #[derive(Clone, Copy)]
-enum Lack {
-    /// Nothing that a user notices.
-    Unseen,
-    /// The log has to say it, unless the option has one of these values.
-    Said(&'static [&'static str], &'static str),
-    /// Users rely on it, unless it has one of these values.
-    Missed(&'static [&'static str], &'static str),
+enum Handling {
+    /// The option is silently ignored, because it has no visible effect.
+    Ignore,
+    /// Logs a warning with this reason, unless the option has one of these values.
+    Warn(&'static [&'static str], &'static str),
+    /// Fails with this reason, unless the option has one of these values.
+    Reject(&'static [&'static str], &'static str),
 }
 
-use Lack::{Missed, Said, Unseen};
+use Handling::{Ignore, Reject, Warn};
 
-/// The options without a counterpart.
-const LACKING: &[(&str, Lack)] = &[
-    ("active-defrag-cycle-us", Unseen),
-    ("aof-load-corrupt-tail-max-size", Unseen),
-    ("array-slice-size", Unseen),
-    ("array-sparse-kmax", Unseen),
-    ("array-sparse-kmin", Unseen),
+const UNSUPPORTED: &[(&str, Handling)] = &[
+    ("active-defrag-cycle-us", Ignore),
+    ("aof-load-corrupt-tail-max-size", Ignore),
+    ("array-slice-size", Ignore),
+    ("array-sparse-kmax", Ignore),
+    ("array-sparse-kmin", Ignore),
     (
         "availability-zone",
-        Said(&[""], "clients are not told which nodes are near"),
+        Warn(&[""], "clients are not told which nodes are near"),
     ),
-    ("cluster-announce-client-ipv4", Missed(&[""], ONE_ADDRESS)),
-    ("cluster-announce-client-ipv6", Missed(&[""], ONE_ADDRESS)),
-    ("cluster-announce-client-port", Missed(&["0"], ONE_ADDRESS)),
+    ("cluster-announce-client-ipv4", Reject(&[""], ONE_ADDRESS)),
+    ("cluster-announce-client-ipv6", Reject(&[""], ONE_ADDRESS)),
+    ("cluster-announce-client-port", Reject(&["0"], ONE_ADDRESS)),
     (
         "cluster-announce-client-tls-port",
-        Missed(&["0"], ONE_ADDRESS),
+        Reject(&["0"], ONE_ADDRESS),
     ),
-    ("cluster-compatibility-sample-ratio", Unseen),
-    ("cluster-config-save-behavior", Unseen),
-    ("cluster-message-gossip-perc", Unseen),
-    ("cluster-slot-migration-handoff-max-lag-bytes", Unseen),
-    ("cluster-slot-migration-log-max-len", Unseen),
-    ("cluster-slot-migration-max-archived-tasks", Unseen),
-    ("cluster-slot-migration-sync-buffer-drain-timeout", Unseen),
-    ("cluster-slot-migration-write-pause-timeout", Unseen),
-    ("debug-context", Unseen),
-    ("dual-channel-replication-enabled", Unseen),
-    ("enable-debug-assert", Unseen),
-    ("events-per-io-thread", Unseen),
-    ("extended-redis-compatibility", Unseen),
+    ("cluster-compatibility-sample-ratio", Ignore),
+    ("cluster-config-save-behavior", Ignore),
+    ("cluster-message-gossip-perc", Ignore),
+    ("cluster-slot-migration-handoff-max-lag-bytes", Ignore),
+    ("cluster-slot-migration-log-max-len", Ignore),
+    ("cluster-slot-migration-max-archived-tasks", Ignore),
+    ("cluster-slot-migration-sync-buffer-drain-timeout", Ignore),
+    ("cluster-slot-migration-write-pause-timeout", Ignore),
+    ("debug-context", Ignore),
+    ("dual-channel-replication-enabled", Ignore),
+    ("enable-debug-assert", Ignore),
+    ("events-per-io-thread", Ignore),
+    ("extended-redis-compatibility", Ignore),
     (
         "hash-seed",
-        Said(&[""], "nodes do not SCAN their keys in the same order"),
+        Warn(&[""], "nodes do not SCAN their keys in the same order"),
     ),
     (
         "hide-user-data-from-log",
-        Said(
+        Warn(
             &["no"],
             "the log names keys that cannot be loaded, though no values",
         ),
     ),
     (
         "import-mode",
-        Missed(
+        Reject(
             &["no"],
             "keys would expire and be evicted while they are imported",
         ),
     ),
-    ("key-memory-histograms", Unseen),
-    ("lazyexpire-nested-arbitrary-keys", Unseen),
+    ("key-memory-histograms", Ignore),
+    ("lazyexpire-nested-arbitrary-keys", Ignore),
     (
         "log-format",
-        Said(&["legacy"], "the log has the form of Redis 7.2"),
+        Warn(&["legacy"], "the log has the form of Redis 7.2"),
     ),
     (
         "log-timestamp-format",
-        Said(&["legacy"], "the log has the form of Redis 7.2"),
+        Warn(&["legacy"], "the log has the form of Redis 7.2"),
     ),
-    ("lookahead", Unseen),
-    ("lua-enable-deprecated-api", Unseen),
-    ("lua-enable-insecure-api", Unseen),
-    ("max-new-connections-per-cycle", Unseen),
-    ("max-new-tls-connections-per-cycle", Unseen),
-    ("min-io-threads-avoid-copy-reply", Unseen),
-    ("min-string-size-avoid-copy-reply", Unseen),
-    ("min-string-size-avoid-copy-reply-threaded", Unseen),
-    ("mptcp", Unseen),
-    ("prefetch-batch-max-size", Unseen),
-    ("rdb-version-check", Unseen),
-    ("rdma-bind", Unseen),
-    ("rdma-completion-vector", Unseen),
-    ("rdma-port", Missed(&["0"], "there is no RDMA")),
-    ("rdma-rx-size", Unseen),
-    ("repl-mptcp", Unseen),
-    ("repl-rdb-channel", Unseen),
-    ("replica-full-sync-buffer-limit", Unseen),
-    ("slot-migration-max-failover-repl-bytes", Unseen),
+    ("lookahead", Ignore),
+    ("lua-enable-deprecated-api", Ignore),
+    ("lua-enable-insecure-api", Ignore),
+    ("max-new-connections-per-cycle", Ignore),
+    ("max-new-tls-connections-per-cycle", Ignore),
+    ("min-io-threads-avoid-copy-reply", Ignore),
+    ("min-string-size-avoid-copy-reply", Ignore),
+    ("min-string-size-avoid-copy-reply-threaded", Ignore),
+    ("mptcp", Ignore),
+    ("prefetch-batch-max-size", Ignore),
+    ("rdb-version-check", Ignore),
+    ("rdma-bind", Ignore),
+    ("rdma-completion-vector", Ignore),
+    ("rdma-port", Reject(&["0"], "there is no RDMA")),
+    ("rdma-rx-size", Ignore),
+    ("repl-mptcp", Ignore),
+    ("repl-rdb-channel", Ignore),
+    ("replica-full-sync-buffer-limit", Ignore),
+    ("slot-migration-max-failover-repl-bytes", Ignore),
     (
         "slowlog-entry-max-argc",
-        Said(&["32"], "slow log entries keep 32 arguments"),
+        Warn(&["32"], "slow log entries keep 32 arguments"),
     ),
     (
         "slowlog-entry-max-string-len",
-        Said(&["128"], "slow log entries keep 128 bytes of each argument"),
+        Warn(&["128"], "slow log entries keep 128 bytes of each argument"),
     ),
-    ("stream-idmp-duration", Unseen),
-    ("stream-idmp-maxsize", Unseen),
+    ("stream-idmp-duration", Ignore),
+    ("stream-idmp-maxsize", Ignore),
     (
         "tls-auth-clients-user",
-        Missed(&["off"], "certificates do not name users"),
+        Reject(&["off"], "certificates do not name users"),
     ),
     (
         "tls-auto-reload-interval",
-        Said(
+        Warn(
             &["0"],
             "after certificates have changed, set tls-cert-file once more (CONFIG SET)",
         ),
     ),
     (
         "unixsocketgroup",
-        Said(&[""], "the socket belongs to the group of this process"),
+        Warn(&[""], "the socket belongs to the group of this process"),
     ),
-    ("vset-force-single-threaded-execution", Unseen),
+    ("vset-force-single-threaded-execution", Ignore),
 ];
 
 const ONE_ADDRESS: &str =
     "clients are told the address that other nodes use: see cluster-announce-ip";
 
-/// The option that has this new name (any case).
+/// Finds an option by its name in newer servers, ignoring case.
 pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)> {
     let found = RENAMED
         .iter()
@@ -167,43 +167,50 @@ pub(crate) fn renamed(name: &[u8]) -> Option<(&'static Definition, &'static str)
     found.map(|(new, id)| (id.definition(), *new))
 }
 
-/// The words of an option with what is meant by newer ones, and what the log should say of it.
+/// Replaces newer values with their closest equivalents. Returns the new arguments and a warning to
+/// log, or `None` if nothing was replaced.
 pub(crate) fn translate(spec: &Definition, words: &[Vec<u8>]) -> Option<(Vec<Vec<u8>>, String)> {
-    let meaning = |word: &Vec<u8>| {
+    let replacement = |word: &Vec<u8>| {
         let known = VALUES
             .iter()
             .find(|(id, new, _)| *id == spec.id && new.as_bytes().eq_ignore_ascii_case(word));
         known.map(|(.., old)| old.as_bytes().to_vec())
     };
-    if !words.iter().any(|word| meaning(word).is_some()) {
+    if !words.iter().any(|word| replacement(word).is_some()) {
         return None;
     }
-    let mut meant: Vec<Vec<u8>> = words
+    let mut translated: Vec<Vec<u8>> = words
         .iter()
-        .map(|word| meaning(word).unwrap_or_else(|| word.clone()))
+        .map(|word| replacement(word).unwrap_or_else(|| word.clone()))
         .collect();
-    meant.dedup();
-    let [written, used] = [words, &meant].map(|words| lossy(&words.join(&b' ')));
+    translated.dedup();
+    let [written, used] = [words, &translated].map(|words| lossy(&words.join(&b' ')));
     let text = format!("'{} {written}' means '{used}' here", spec.name);
-    Some((meant, text))
+    Some((translated, text))
 }
 
-/// Whether newer servers have an option of this name (lower case) that has no counterpart here.
-pub(crate) fn is_lacking(name: &[u8]) -> bool {
-    lack_of(name).is_some()
+/// Returns whether the lowercase `name` is an option of newer servers that Shoal lacks.
+pub(crate) fn is_unsupported(name: &[u8]) -> bool {
+    handling_of(name).is_some()
 }
 
-fn lack_of(name: &[u8]) -> Option<Lack> {
-    let found = LACKING.iter().find(|(known, _)| known.as_bytes() == name);
-    found.map(|(_, lack)| *lack)
+fn handling_of(name: &[u8]) -> Option<Handling> {
+    let found = UNSUPPORTED
+        .iter()
+        .find(|(known, _)| known.as_bytes() == name);
+    found.map(|(_, handling)| *handling)
 }
 
-/// What to say of a line for such an option; `None` if it is none.
+/// Checks a line that sets an unsupported option, and returns the warning to log, if any. Returns
+/// `None` if `name` is not such an option.
 ///
 /// # Errors
-/// Why this node cannot do without it.
-pub(crate) fn pass_over(name: &[u8], values: &[Vec<u8>]) -> Option<Result<Option<String>, String>> {
-    let lack = lack_of(name)?;
+/// Fails if the line has no value or enables a feature on which users would rely.
+pub(crate) fn check_unsupported(
+    name: &[u8],
+    values: &[Vec<u8>],
+) -> Option<Result<Option<String>, String>> {
+    let handling = handling_of(name)?;
     if values.is_empty() {
         return Some(Err("wrong number of arguments".into()));
     }
@@ -219,11 +226,11 @@ pub(crate) fn pass_over(name: &[u8], values: &[Vec<u8>]) -> Option<Result<Option
         };
         format!("'{} {value}' has no effect here: {why}", lossy(name))
     };
-    Some(match lack {
-        Unseen => Ok(None),
-        Said(harmless, _) | Missed(harmless, _) if is_off(harmless) => Ok(None),
-        Said(_, why) => Ok(Some(text(why))),
-        Missed(_, why) => Err(text(why)),
+    Some(match handling {
+        Ignore => Ok(None),
+        Warn(harmless, _) | Reject(harmless, _) if is_off(harmless) => Ok(None),
+        Warn(_, why) => Ok(Some(text(why))),
+        Reject(_, why) => Err(text(why)),
     })
 }
 
@@ -233,10 +240,10 @@ mod tests {
     use crate::options;
 
     #[test]
-    fn names_stand_once_and_in_order() {
-        let lacking: Vec<&str> = LACKING.iter().map(|(name, _)| *name).collect();
-        assert!(lacking.is_sorted_by(|a, b| a < b));
-        for name in lacking {
+    fn newer_option_names_are_sorted_and_do_not_collide() {
+        let unsupported: Vec<&str> = UNSUPPORTED.iter().map(|(name, _)| *name).collect();
+        assert!(unsupported.is_sorted_by(|a, b| a < b));
+        for name in unsupported {
             assert!(options::find(name.as_bytes()).is_none(), "{name}");
         }
         for (name, id) in RENAMED {

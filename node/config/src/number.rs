@@ -1,13 +1,13 @@
-//! Numbers as redis.conf writes them: strict integers, octal, and memory with units.
+//! The number formats of redis.conf: strict integers, octal, and memory sizes with units.
 
-/// A strict decimal integer: no sign `+`, no leading zeros, no blanks, in the range of `i64`.
+/// Parses a strict decimal `i64`: no plus sign, leading zeros or whitespace.
 pub(crate) fn integer(text: &[u8]) -> Option<i64> {
     let number: i64 = core::str::from_utf8(text).ok()?.parse().ok()?;
     (number.to_string().as_bytes() == text).then_some(number)
 }
 
-/// A C-like integer of `strtoll`: leading blanks, a sign and leading zeros are fine, trailing text is not.
-/// The empty text is zero. Saturates.
+/// Parses an integer like `strtoll`, allowing leading whitespace, a sign and leading zeros, but no
+/// trailing text. An empty string is zero. Saturates on overflow.
 pub(crate) fn lenient(text: &[u8]) -> Option<i64> {
     let text = core::str::from_utf8(text).ok()?;
     if text.is_empty() {
@@ -25,13 +25,14 @@ pub(crate) fn lenient(text: &[u8]) -> Option<i64> {
     Some(if negative { -value } else { value })
 }
 
-/// An octal number such as `unixsocketperm 770`.
 pub(crate) fn octal(text: &[u8]) -> Option<i64> {
     i64::from_str_radix(core::str::from_utf8(text).ok()?, 8).ok()
 }
 
-/// Bytes with an optional unit: `1k` is 1000, `1kb` is 1024, likewise m, g; upper or lower case.
-/// The empty text is zero, as in Redis. Values beyond `u64` saturate.
+/// Parses a size in bytes with an optional, case-insensitive unit.
+///
+/// `1k` is 1000 and `1kb` is 1024; likewise for `m` and `g`. As in Redis, an empty string is zero.
+/// Saturates at `u64::MAX`.
 ///
 /// ```
 /// assert_eq!(shoal_config::memory(b"64mb"), Some(64 << 20));
@@ -61,7 +62,7 @@ pub fn memory(text: &[u8]) -> Option<u64> {
     Some(number.saturating_mul(factor))
 }
 
-/// Memory as CONFIG REWRITE writes it: the largest unit that divides it.
+/// Formats a size as CONFIG REWRITE does, in the largest unit that divides it evenly.
 pub(crate) fn show_memory(bytes: i128) -> String {
     for (unit, size) in [("gb", 1 << 30), ("mb", 1 << 20), ("kb", 1 << 10)] {
         if bytes != 0 && bytes % size == 0 {
@@ -76,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_units_are_those_of_redis() {
+    fn memory_units_match_redis() {
         let cases: &[(&[u8], Option<u64>)] = &[
             (b"1k", Some(1000)),
             (b"1KB", Some(1024)),

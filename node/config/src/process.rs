@@ -1,26 +1,26 @@
-//! Options about the process as the system sees it: where it runs, how dear it is, where its log goes as well.
+//! Options for the operating system process: CPU affinity, OOM score and syslog.
 
-/// How willingly the system ends this process when memory is short: the higher, the sooner.
+/// The OOM score adjustments. The kernel's OOM killer prefers processes with higher scores.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct OomScores {
-    /// Whether these are added to the score that the process was started with.
+    /// Whether the adjustments are added to the initial score of the process.
     pub relative: bool,
-    /// For a primary.
+    /// The adjustment while the node is a primary.
     pub primary: i32,
-    /// For a replica.
+    /// The adjustment while the node is a replica.
     pub replica: i32,
 }
 
-/// The system's log.
+/// The syslog settings.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Syslog {
-    /// The name in front of each line.
+    /// The program name that prefixes each message.
     pub ident: String,
-    /// The number of the facility, as RFC 3164 counts: 1 is `user`, 16 is `local0`.
+    /// The facility code from RFC 3164: 1 is `user`, 16 is `local0`.
     pub facility: u8,
 }
 
-/// The processors of a list such as `0,2,8-11` or `0-7:2` (every second one); `None` if it cannot be read.
+/// Parses a CPU list such as `0,2,8-11` or `0-7:2` (every second CPU). Returns `None` if invalid.
 ///
 /// ```
 /// assert_eq!(shoal_config::processors("0,4-8:2"), Some(vec![0, 4, 6, 8]));
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_of_processors() {
+    fn cpu_list_parses_ranges_and_steps() {
         for (list, expected) in [
             ("0", vec![0]),
             ("0,2,3", vec![0, 2, 3]),

@@ -1,8 +1,8 @@
-//! CONFIG REWRITE: the old file's text with the present values, comments and order kept.
+//! CONFIG REWRITE: updates a file with the current values, preserving its comments and order.
 //!
-//! A line of an option is replaced in its place; an option that is not in the file and not at its default is
-//! appended under a mark; lines of options that no longer need one become empty, and runs of empty lines
-//! become one. Lines that cannot be read are kept as comments.
+//! Existing option lines are replaced in place. Non-default options that the file lacks are
+//! appended after a marker comment. Lines that are no longer needed are blanked, and consecutive
+//! blank lines are collapsed. Unparsable lines are commented out.
 
 use crate::config::Config;
 use crate::kind::Kind;
@@ -10,13 +10,12 @@ use crate::line::{quote, split_words};
 use crate::number::show_memory;
 use crate::options::{self, Definition};
 use crate::rewrite_lines::State;
-use crate::text::{read_text, with_plain_lines};
+use crate::text::{normalize_lines, read_text};
 use crate::value::{BufferLimit, Value, show};
 
-/// See [`Config::rewrite`].
 pub(crate) fn rewrite(config: &Config, old: &[u8], users: Option<&[Vec<u8>]>) -> Vec<u8> {
-    // Undecodable text is kept as comments, split into the lines that the next read will find.
-    let old = read_text(old).unwrap_or_else(|_| with_plain_lines(old).into());
+    // Undecodable text is kept as comments, split into lines as the next load will split it.
+    let old = read_text(old).unwrap_or_else(|_| normalize_lines(old).into());
     let mut state = State::read(&old);
     for spec in options::all() {
         rewrite_option(config, spec, &mut state);
@@ -36,7 +35,7 @@ fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
     let changed = !config.has_default(spec.id);
     state.processed.insert(name.to_vec());
     match (spec.kind, value) {
-        // Unset texts, the default addresses and a primary's `replicaof` are told by having no line.
+        // Unset text, the default `bind` and a primary's `replicaof` are written as no line.
         (_, Value::Text(None) | Value::Primary(None)) => {}
         (Kind::Bind, _) if !changed => {}
         (Kind::ReplicaOf, _) if config.cluster_enabled() => {}
@@ -52,7 +51,7 @@ fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
         }
         (_, Value::List(words)) => state.line(name, plain(name, &list(words)), changed),
         (_, Value::Primary(Some((host, port)))) => {
-            let text = [word(host), port.to_string().into_bytes()].join(&b' ');
+            let text = [quote_if_needed(host), port.to_string().into_bytes()].join(&b' ');
             state.line(name, plain(name, &text), true);
         }
         _ => {
@@ -67,35 +66,35 @@ fn rewrite_option(config: &Config, spec: &Definition, state: &mut State) {
     }
 }
 
-/// The line of a user. Names and patterns have no blanks, but everything else, quotes too.
+/// Formats a `user` line. Names and patterns never contain spaces, but may need quoting.
 fn user_line(user: &[u8]) -> Vec<u8> {
     let mut line = b"user".to_vec();
-    for word in user.split(|byte| *byte == b' ') {
+    for token in user.split(|byte| *byte == b' ') {
         line.push(b' ');
-        match split_words(word) {
-            Some(words) if words == [word] => line.extend_from_slice(word),
-            _ => quote(word, &mut line),
+        match split_words(token) {
+            Some(words) if words == [token] => line.extend_from_slice(token),
+            _ => quote(token, &mut line),
         }
     }
     line
 }
 
-/// Words for a line, quoted where they would read back as something else. Redis does not, and a strange address
-/// makes a file that it cannot read.
+/// Joins arguments, quoting those that would otherwise parse differently. Redis does not quote
+/// them, so an unusual address makes its rewritten file unloadable.
 fn list(words: &[Vec<u8>]) -> Vec<u8> {
     match words {
-        [] => word(b""),
-        // A lone word is split once more when it is read.
-        [only] => word(&word(only)),
+        [] => quote_if_needed(b""),
+        // Quote twice, because the loader splits a single argument a second time.
+        [only] => quote_if_needed(&quote_if_needed(only)),
         words => words
             .iter()
-            .map(|bytes| word(bytes))
+            .map(|bytes| quote_if_needed(bytes))
             .collect::<Vec<_>>()
             .join(&b' '),
     }
 }
 
-fn word(bytes: &[u8]) -> Vec<u8> {
+fn quote_if_needed(bytes: &[u8]) -> Vec<u8> {
     let plain = |byte: &u8| byte.is_ascii_graphic() && !matches!(byte, b'"' | b'\'' | b'\\' | b'#');
     if !bytes.is_empty() && bytes.iter().all(plain) {
         return bytes.to_vec();
@@ -115,7 +114,7 @@ fn quoted(name: &[u8], text: &[u8]) -> Vec<u8> {
     line
 }
 
-/// Snapshot points are always written: without a line the defaults would come back.
+/// Writes the `save` lines unconditionally, because omitting them would restore the defaults.
 fn rewrite_save(name: &[u8], points: &[(u64, u64)], state: &mut State) {
     if points.is_empty() {
         state.line(name, plain(name, b"\"\""), true);
@@ -129,8 +128,8 @@ fn rewrite_save(name: &[u8], points: &[(u64, u64)], state: &mut State) {
     }
 }
 
-/// All classes or none: a line is taken by the first class that wants one, so that writing only some would
-/// shift them from one rewrite to the next.
+/// Writes the limits of all client classes or of none. Old lines are reused in order, so writing a
+/// subset would move classes to different lines on each rewrite.
 fn rewrite_limits(name: &[u8], limits: &[BufferLimit; 3], changed: bool, state: &mut State) {
     for (class, limit) in ["normal", "replica", "pubsub"].iter().zip(limits) {
         let (hard, soft) = (
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_default_is_appended_once_under_the_mark() {
+    fn non_default_options_are_appended_under_one_marker() {
         let new = rewritten("", &[("maxmemory", "3gb"), ("requirepass", "a \"b")]);
         let expected = TAIL.replace(
             "save 3600",
@@ -229,13 +228,13 @@ mod tests {
     }
 
     #[test]
-    fn an_alias_is_rewritten_under_its_name() {
+    fn alias_is_rewritten_to_canonical_name() {
         let new = rewritten("slave-priority 5", &[("replica-priority", "6")]);
         assert!(new.starts_with("replica-priority 6\n"), "{new}");
     }
 
     #[test]
-    fn row_36_a_trailing_comment_survives_a_rewrite() {
+    fn row_36_trailing_comment_survives_rewrite() {
         let new = rewritten("timeout 5 # don't hurry", &[("timeout", "6")]);
         assert!(new.starts_with("timeout 6 # don't hurry\n"), "{new}");
     }
@@ -289,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_reads_back_as_the_same_after_a_rewrite() {
+    fn every_option_round_trips_through_rewrite() {
         let values: [&[u8]; 30] = [
             b"",
             b" ",
@@ -341,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn users_read_back_as_they_are() {
+    fn user_lines_round_trip_through_rewrite() {
         let users: [&[u8]; 6] = [
             b"o'brien on #0123 ~it's*",
             b"\"quoted\" ~a\"b\" &back\\slash",
@@ -354,7 +353,7 @@ mod tests {
         let text = Config::new().rewrite(b"", Some(&users));
         let lines = text.split(|byte| *byte == b'\n');
         let lines = lines.filter_map(|line| {
-            split_words(line).filter(|words| words.first().is_some_and(|word| word == b"user"))
+            split_words(line).filter(|words| words.first().is_some_and(|token| token == b"user"))
         });
         let read: Vec<Vec<u8>> = lines.map(|words| words[1..].join(&b' ')).collect();
         assert_eq!(read, users);

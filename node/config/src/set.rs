@@ -1,4 +1,4 @@
-//! CONFIG SET: several options at once, all or none.
+//! CONFIG SET: atomic updates of one or more options.
 
 use crate::config::Config;
 use crate::error::{SetError, lossy};
@@ -7,19 +7,18 @@ use crate::load::HZ_BOUNDS;
 use crate::options::{self, Definition, Id};
 use crate::value::{Value, parse};
 
-/// The smallest backlog.
+/// Minimum `repl-backlog-size`, in bytes.
 const BACKLOG_MIN: i128 = 16 * 1024;
 
-/// Why `activedefrag yes` is refused.
 const NO_DEFRAG: &str = "Active defragmentation cannot be enabled: it requires a Redis server compiled with a modified \
                          Jemalloc like the one shipped by default with the Redis source distribution";
 
-/// What decides whether a client may set an option now.
+/// The conditions that determine which options a client may set.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct SetContext {
-    /// `enable-protected-configs` lets this client set protected options.
+    /// Whether `enable-protected-configs` lets this client set protected options.
     pub protected_allowed: bool,
-    /// A dataset is being loaded.
+    /// Whether the dataset is loading.
     pub loading: bool,
 }
 
@@ -35,7 +34,6 @@ pub struct Update {
     pub old: Value,
 }
 
-/// See [`Config::update`].
 pub(crate) fn set(
     config: &mut Config,
     pairs: &[(&[u8], &[u8])],
@@ -74,7 +72,7 @@ pub(crate) fn set(
 
 type Chosen<'a> = (&'static Definition, &'static str, &'a [u8]);
 
-/// Finds the options and checks that they may be set, before any value is looked at.
+/// Looks up the options and checks that they may be set, before any value is parsed.
 fn choose<'a>(
     pairs: &[(&[u8], &'a [u8])],
     context: SetContext,
@@ -88,8 +86,8 @@ fn choose<'a>(
     Ok(chosen)
 }
 
-/// Applies the rules that only CONFIG SET has: clamps some values and rejects `activedefrag yes`, as
-/// Redis does when built without it. A file may still enable it, which only logs a warning.
+/// Applies the rules specific to CONFIG SET: clamps some values, and rejects `activedefrag yes`
+/// like a Redis build without defragmentation. In a file, that setting only logs a warning.
 fn adjust(id: Id, old: &Value, new: Value) -> Result<Value, String> {
     match (id, &new) {
         (Id::ACTIVEDEFRAG, Value::Bool(true)) if new != *old => Err(NO_DEFRAG.to_owned()),
@@ -142,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn all_or_none() {
+    fn config_set_applies_all_options_or_none() {
         let mut config = Config::new();
         let error = set(&mut config, &[("maxclients", "5"), ("maxmemory", "x")]).unwrap_err();
         assert_eq!(
@@ -158,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_in_redis_words() {
+    fn config_set_errors_match_redis() {
         let failed = |name: &str, why: &str| {
             format!("ERR CONFIG SET failed (possibly related to argument '{name}') - {why}")
         };
@@ -196,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn loading_refuses_some() {
+    fn appendonly_cannot_be_set_while_loading() {
         let context = SetContext {
             loading: true,
             ..SetContext::default()
@@ -211,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn several_words_are_split_at_single_blanks() {
+    fn multi_argument_values_split_on_single_spaces() {
         let mut config = Config::new();
         set(&mut config, &[("save", "900 1 300 10")]).unwrap();
         assert_eq!(config.save_points(), [(900, 1), (300, 10)]);

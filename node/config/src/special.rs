@@ -1,18 +1,18 @@
-//! Options with a grammar of their own: save, bind, client-output-buffer-limit, replicaof and the like.
+//! Options with their own syntax, such as `save`, `bind` and `client-output-buffer-limit`.
 
 use shoal_slots::NamedPlace;
 
 use crate::number::{lenient, memory};
 use crate::value::{BufferLimit, Value};
 
-/// Redis listens on at most this many addresses.
+/// Maximum number of `bind` addresses, as in Redis.
 const BIND_MAX: usize = 16;
 
-/// Classes of keyspace events in the order that CONFIG GET writes them; `A` stands for `ALL_EVENTS`.
+/// The keyspace event classes, in the order of CONFIG GET. A class's index is its bit number.
 const EVENT_CLASSES: &[u8] = b"g$lshzxetdnKEm";
-/// `g$lshzxetd`: all classes but new keys and misses, which `A` never includes.
+/// The classes that `A` enables: `g$lshzxetd`. New-key and key-miss events are excluded.
 const ALL_EVENTS: u32 = (1 << 10) - 1;
-/// The bit of `n`, which is hidden behind `A` when shown, as in Redis.
+/// The bit of `n`. As in Redis, `n` is not displayed when `A` is set.
 const NEW_EVENTS: u32 = 1 << 10;
 
 /// Names of the client classes with output limits; `replica` is accepted for `slave`.
@@ -20,7 +20,7 @@ const CLASSES: [&str; 3] = ["normal", "slave", "pubsub"];
 
 type Parsed = Result<Value, String>;
 
-/// `bind 127.0.0.1 -::1`; one empty word means no address.
+/// Parses `bind 127.0.0.1 -::1`. A single empty argument means no addresses.
 pub(crate) fn bind(words: &[&[u8]]) -> Parsed {
     if words.len() > BIND_MAX {
         return Err("Too many bind addresses specified.".into());
@@ -33,7 +33,7 @@ pub(crate) fn bind(words: &[&[u8]]) -> Parsed {
     ))
 }
 
-/// `cluster-seeds db1 db2:7000`; one empty word means none.
+/// Parses `cluster-seeds db1 db2:7000`. A single empty argument means no seeds.
 pub(crate) fn seeds(words: &[&[u8]]) -> Parsed {
     let words = if matches!(words, [b""]) { &[] } else { words };
     let wrong = words.iter().find(|word| NamedPlace::parse(word).is_none());
@@ -48,7 +48,7 @@ pub(crate) fn seeds(words: &[&[u8]]) -> Parsed {
     }
 }
 
-/// `save 900 1 300 10`; added to `old` if a file gives several lines. `save ""` takes all away.
+/// Parses `save 900 1 300 10`, appending to the points in `old`. `save ""` clears all points.
 pub(crate) fn save(words: &[&[u8]], old: Option<&Value>) -> Parsed {
     if matches!(words, [b""]) {
         return Ok(Value::SavePoints(Vec::new()));
@@ -72,7 +72,7 @@ pub(crate) fn save(words: &[&[u8]], old: Option<&Value>) -> Parsed {
     Ok(Value::SavePoints(points))
 }
 
-/// `client-output-buffer-limit replica 256mb 64mb 60`: classes not named keep their limits.
+/// Parses `client-output-buffer-limit replica 256mb 64mb 60`. Other classes keep their limits.
 pub(crate) fn buffer_limits(words: &[&[u8]], old: Option<&Value>) -> Parsed {
     let mut limits = match old {
         Some(Value::BufferLimits(limits)) => *limits,
@@ -111,7 +111,6 @@ fn client_class(name: &[u8]) -> Option<usize> {
         .position(|class| class.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// `oom-score-adj-values 0 200 800`.
 pub(crate) fn oom_values(words: &[&[u8]]) -> Parsed {
     let [first, second, third] = words else {
         return Err("wrong number of arguments".into());
@@ -129,7 +128,6 @@ pub(crate) fn oom_values(words: &[&[u8]]) -> Parsed {
     ]))
 }
 
-/// `notify-keyspace-events KEA`.
 pub(crate) fn events(word: &[u8]) -> Parsed {
     let bit = |class: &u8| {
         EVENT_CLASSES
@@ -147,14 +145,13 @@ pub(crate) fn events(word: &[u8]) -> Parsed {
     Ok(Value::Events(bits))
 }
 
-/// The letters of classes of events, `A` spelt out.
+/// Returns the letters of the enabled event classes, with `A` expanded.
 pub(crate) fn event_letters(bits: u32) -> Vec<u8> {
     let letters = EVENT_CLASSES.iter().enumerate();
     let set = letters.filter(|(index, _)| bits & (1 << index) != 0);
     set.map(|(_, letter)| *letter).collect()
 }
 
-/// `replicaof host port`, `replicaof no one`.
 pub(crate) fn replica_of(words: &[&[u8]]) -> Parsed {
     let [host, port] = words else {
         return Err("wrong number of arguments".into());
@@ -168,7 +165,7 @@ pub(crate) fn replica_of(words: &[&[u8]]) -> Parsed {
     Ok(Value::Primary(Some((host.to_vec(), port))))
 }
 
-/// `latency-tracking-info-percentiles 50 99 99.9`; one empty word means none.
+/// Parses `latency-tracking-info-percentiles 50 99 99.9`. A single empty argument means none.
 pub(crate) fn percentiles(words: &[&[u8]]) -> Parsed {
     if matches!(words, [b""]) {
         return Ok(Value::Percentiles(Vec::new()));
@@ -188,7 +185,7 @@ pub(crate) fn percentiles(words: &[&[u8]]) -> Parsed {
     ))
 }
 
-/// Shows one of the values above.
+/// Formats a value parsed by this module, as CONFIG GET does.
 pub(crate) fn show(value: &Value) -> Vec<u8> {
     let text = match value {
         Value::List(words) => return words.join(&b' '),

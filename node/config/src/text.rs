@@ -1,25 +1,26 @@
-//! Text files as people save them. Editors put a byte-order mark in front, write UTF-16, or end lines in other ways; what such a
-//! file says is the same. Everything that reads text that people write takes it through here.
+//! Decoding of hand-edited text files. Editors may add a byte-order mark (BOM), save as UTF-16 or
+//! use other line endings. All readers of such files normalize them with [`read_text`].
 
 use std::borrow::Cow;
 
-/// The byte-order mark in UTF-8. Files that were put together have it at the start of a later line, too.
-const MARK: &[u8] = b"\xef\xbb\xbf";
+/// The UTF-8 BOM. In concatenated files, it can also appear at the start of a later line.
+const BOM: &[u8] = b"\xef\xbb\xbf";
 
-/// Why a file cannot be read as text.
+/// An error decoding a text file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TextError {
-    /// An encoding that nothing else reads either.
+    /// The file uses this unsupported encoding.
     #[error("it is encoded in {0}; save it as UTF-8")]
     Encoding(&'static str),
-    /// UTF-16 that ends in the middle of a character, or holds half of one.
+    /// The file is UTF-16, but is truncated or contains an unpaired surrogate.
     #[error("it is encoded in UTF-16 and damaged; save it again, as UTF-8")]
     Damaged,
 }
 
-/// The text of a file in UTF-8, without byte-order marks, each line ending with a line feed. Bytes that are not UTF-8 stay as they
-/// are: passwords and paths may hold any.
+/// Normalizes a text file to UTF-8 with LF line endings and no byte-order marks.
+///
+/// Invalid UTF-8 is preserved, because passwords and paths may contain arbitrary bytes.
 ///
 /// ```
 /// let saved_by_windows = b"\xff\xfep\0o\0r\0t\0 \x007\0\r\0\n\0";
@@ -28,7 +29,7 @@ pub enum TextError {
 /// ```
 ///
 /// # Errors
-/// If the file is in an encoding that is not read, which the error names.
+/// Fails if the file is UTF-32 or malformed UTF-16.
 pub fn read_text(bytes: &[u8]) -> Result<Cow<'_, [u8]>, TextError> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
@@ -36,14 +37,15 @@ pub fn read_text(bytes: &[u8]) -> Result<Cow<'_, [u8]>, TextError> {
         }
         [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes)?.into(),
         [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes)?.into(),
-        // Without a mark it shows by the zeros between plain letters, which no other text has.
+        // Without a BOM, UTF-16 is recognized by the zero bytes between ASCII characters.
         [1..=255, 0, 1..=255, 0, ..] => from_utf16(bytes, u16::from_le_bytes)?.into(),
         [0, 1..=255, 0, 1..=255, ..] => from_utf16(bytes, u16::from_be_bytes)?.into(),
         _ => Cow::Borrowed(bytes),
     };
-    Ok(match is_plain(&text) {
-        true => text,
-        false => with_plain_lines(&text).into(),
+    Ok(if is_normalized(&text) {
+        text
+    } else {
+        normalize_lines(&text).into()
     })
 }
 
@@ -57,23 +59,23 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Vec<u8>, TextErr
     }
 }
 
-fn is_plain(text: &[u8]) -> bool {
-    !text.contains(&b'\r') && !text.windows(MARK.len()).any(|bytes| bytes == MARK)
+fn is_normalized(text: &[u8]) -> bool {
+    !text.contains(&b'\r') && !text.windows(BOM.len()).any(|bytes| bytes == BOM)
 }
 
-/// Ends every line with a line feed, however it ended.
-pub(crate) fn with_plain_lines(text: &[u8]) -> Vec<u8> {
+/// Converts all line endings to LF, and removes a BOM from the start of each line.
+pub(crate) fn normalize_lines(text: &[u8]) -> Vec<u8> {
     let (mut plain, mut rest) = (Vec::with_capacity(text.len()), text);
     loop {
-        rest = rest.strip_prefix(MARK).unwrap_or(rest);
+        rest = rest.strip_prefix(BOM).unwrap_or(rest);
         let end = rest.iter().position(|byte| matches!(byte, b'\r' | b'\n'));
-        let Some((line, behind)) = end.and_then(|end| rest.split_at_checked(end)) else {
+        let Some((line, after)) = end.and_then(|end| rest.split_at_checked(end)) else {
             plain.extend_from_slice(rest);
             return plain;
         };
         plain.extend_from_slice(line);
         plain.push(b'\n');
-        let next = behind.strip_prefix(b"\r\n").or_else(|| behind.get(1..));
+        let next = after.strip_prefix(b"\r\n").or_else(|| after.get(1..));
         rest = next.unwrap_or_default();
     }
 }
@@ -87,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_the_same_however_it_was_saved() {
+    fn encodings_and_line_endings_are_normalized() {
         let text = "# жук 🪲\nport 7000\n\nrequirepass \"a b\"\n";
         let saved: [Vec<u8>; 9] = [
             text.into(),
@@ -115,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_named() {
+    fn decoding_errors_name_the_encoding() {
         let message = |bytes: &[u8]| read_text(bytes).unwrap_err().to_string();
         let utf32 = message(b"\xff\xfe\0\0p\0\0\0");
         assert_eq!(utf32, "it is encoded in UTF-32; save it as UTF-8");
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_of_no_encoding_stay() {
+    fn invalid_utf8_is_preserved() {
         for bytes in [&b""[..], b"\xff", b"requirepass p\xe4ss\n", b"a\0b"] {
             assert!(matches!(read_text(bytes), Ok(Cow::Borrowed(same)) if same == bytes));
         }

@@ -1,10 +1,10 @@
-//! The process title (`proc-title-template`): text with variables in braces, where `{{` stands for a brace.
+//! The process title (`proc-title-template`): text with `{variables}`, where `{{` escapes a brace.
 
 use crate::config::Config;
 use crate::options::{self, Id};
 
 /// Replaces each variable with its value. Returns `None` if a brace is not closed, or if `value_of`
-/// does not know a variable.
+/// returns `None` for a variable.
 fn expand(template: &[u8], value_of: impl Fn(&[u8]) -> Option<Vec<u8>>) -> Option<Vec<u8>> {
     let mut title = Vec::new();
     let mut rest = template;
@@ -38,7 +38,6 @@ pub(crate) fn is_title(template: &[u8]) -> bool {
     shortest.is_some_and(|title| title.iter().any(|byte| *byte != b' '))
 }
 
-/// See [`Config::proc_title`].
 pub(crate) fn title(config: &Config, program: &[u8], file: Option<&[u8]>) -> Option<Vec<u8>> {
     if !config.read(options::SET_PROC_TITLE) {
         return None;
@@ -75,7 +74,7 @@ mod tests {
     use crate::set::SetContext;
 
     #[test]
-    fn templates_know_their_variables_and_are_never_empty() {
+    fn template_rejects_unknown_variables_and_blank_titles() {
         for good in [
             "TEST {title} {listen-addr} {port} {tls-port} {unixsocket} {config-file}",
             "{title}{port}",
@@ -101,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_get_their_values() {
+    fn title_expands_variables() {
         let mut config = Config::new();
         let mut title = |template: &str, options: &[(&[u8], &[u8])]| {
             let template: (&[u8], &[u8]) = (b"proc-title-template", template.as_bytes());

@@ -1,4 +1,4 @@
-//! Values of options: read from words, shown as CONFIG GET shows them.
+//! Parsing and formatting of option values.
 
 use crate::check::check_text;
 use crate::error::lossy;
@@ -7,24 +7,24 @@ use crate::number::{integer, memory, octal};
 use crate::options::Definition;
 use crate::special;
 
-/// A value in force.
+/// The untyped value of an option.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Value {
     /// `yes` or `no`.
     Bool(bool),
-    /// A number: also bytes, octal and (negative) percents.
+    /// An integer, a size in bytes, a file mode or, stored as a negative number, a percentage.
     Number(i128),
-    /// The number of the chosen word, or the bits of several.
+    /// The number of the chosen keyword, or the ORed bits of several keywords.
     Enum(u32),
-    /// A text; `None` where the option can be unset.
+    /// A string, or `None` if the option is unset.
     Text(Option<Vec<u8>>),
-    /// Addresses.
+    /// A list of addresses.
     List(Vec<Vec<u8>>),
     /// Snapshot points: seconds and changes.
     SavePoints(Vec<(u64, u64)>),
     /// Limits of normal clients, replicas and subscribers.
     BufferLimits([BufferLimit; 3]),
-    /// Adjustments for a primary, a replica and a child process.
+    /// OOM score adjustments for a primary, a replica and a child process.
     OomValues([i32; 3]),
     /// Keyspace event classes, as bits in the order of `g$lshzxetdnKEm`.
     Events(u32),
@@ -35,7 +35,6 @@ pub enum Value {
 }
 
 impl Value {
-    /// Returns the number, or 0 for other variants.
     pub(crate) const fn number(&self) -> i128 {
         match self {
             Self::Number(number) => *number,
@@ -43,7 +42,6 @@ impl Value {
         }
     }
 
-    /// Returns the number of the keyword, or 0 for other variants.
     pub(crate) const fn keyword(&self) -> u32 {
         match self {
             Self::Enum(number) => *number,
@@ -51,7 +49,6 @@ impl Value {
         }
     }
 
-    /// Returns the text, unless it is unset or empty.
     pub(crate) fn bytes(&self) -> Option<&[u8]> {
         match self {
             Self::Text(Some(text)) if !text.is_empty() => Some(text),
@@ -65,19 +62,19 @@ impl Value {
     }
 }
 
-/// When a client whose output is not read is cut off.
+/// The output buffer limits beyond which a client is disconnected.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct BufferLimit {
-    /// At once beyond this many bytes (0: never).
+    /// The size in bytes that disconnects the client immediately. Zero means no limit.
     pub hard: u64,
-    /// Beyond this many bytes for `soft_seconds` (0: never).
+    /// The size in bytes that disconnects the client after `soft_seconds`. Zero means no limit.
     pub soft: u64,
-    /// See `soft`.
+    /// The number of seconds for which the client may exceed `soft`.
     pub soft_seconds: u64,
 }
 
-/// Reads the words of an option. `old` is the value they replace: some options merge into it.
-/// `fresh` is false while a file adds further `save` lines to the first one.
+/// Parses the arguments of an option. Some options merge them into the previous value `old`.
+/// `fresh` is false for each `save` line of a file after the first, which then appends to `old`.
 pub(crate) fn parse(
     spec: &Definition,
     words: &[&[u8]],
@@ -197,7 +194,7 @@ fn parse_enum(spec: &Definition, names: &[(&str, u32)], words: &[&[u8]]) -> Resu
     }
 }
 
-/// The name of an enumerated value; several, separated by blanks, if it is made of bits.
+/// Returns the keyword for `value`, or the space-separated keywords of its bits.
 pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
     if let Some((name, _)) = names.iter().find(|(_, number)| *number == value) {
         return (*name).into();
@@ -208,7 +205,7 @@ pub(crate) fn enum_name(names: &[(&'static str, u32)], value: u32) -> String {
     bits.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
 }
 
-/// A value as CONFIG GET shows it.
+/// Formats a value as CONFIG GET does.
 pub(crate) fn show(spec: &Definition, value: &Value) -> Vec<u8> {
     match (value, spec.kind) {
         (Value::Bool(yes), _) => if *yes { "yes" } else { "no" }.into(),

@@ -1,10 +1,9 @@
-//! Reading whole configurations: Redis' errors, precedence, includes, and the rows of hostile input.
+//! Tests of loading whole configurations: error messages, precedence, includes and hostile input.
 
 use std::collections::BTreeMap;
 
 use shoal_config::{Config, FatalError, Host, LINE_LEN_MAX, options};
 
-/// Files in memory.
 #[derive(Default)]
 struct Files {
     files: BTreeMap<Vec<u8>, Vec<u8>>,
@@ -59,7 +58,7 @@ fn refusal(text: &str) -> String {
 }
 
 #[test]
-fn the_fatal_text_is_that_of_redis() {
+fn fatal_error_format_matches_redis() {
     let error = load("# one\n\n  port 6379 6380  \n").unwrap_err();
     assert_eq!(
         error.to_string(),
@@ -74,7 +73,7 @@ fn the_fatal_text_is_that_of_redis() {
 }
 
 #[test]
-fn values_are_refused_in_redis_words() {
+fn invalid_value_errors_match_redis() {
     for (line, reason) in [
         ("appendonly maybe", "argument must be 'yes' or 'no'"),
         (
@@ -122,7 +121,7 @@ fn values_are_refused_in_redis_words() {
 }
 
 #[test]
-fn later_lines_win_and_saves_add_up() {
+fn later_lines_override_but_save_lines_accumulate() {
     let (config, _) = load("port 1\nPORT 2\nsave 900 1\nsave 300 10").unwrap();
     assert_eq!(config.port(), 2);
     assert_eq!(config.save_points(), [(900, 1), (300, 10)]);
@@ -133,7 +132,7 @@ fn later_lines_win_and_saves_add_up() {
 }
 
 #[test]
-fn a_cluster_has_one_database_unless_told_otherwise() {
+fn cluster_mode_has_one_database_unless_cluster_databases_is_set() {
     let (config, warnings) = load("cluster-enabled yes\ndatabases 9").unwrap();
     assert_eq!(config.databases(), 1);
     assert_eq!(
@@ -147,7 +146,7 @@ fn a_cluster_has_one_database_unless_told_otherwise() {
 }
 
 #[test]
-fn options_without_effect_are_kept_and_said_so() {
+fn unimplemented_options_are_stored_with_warning() {
     let (config, warnings) = load("io-threads-do-reads yes\nactivedefrag no").unwrap();
     assert!(config.read(options::IO_THREADS_DO_READS));
     assert_eq!(
@@ -157,7 +156,7 @@ fn options_without_effect_are_kept_and_said_so() {
 }
 
 #[test]
-fn includes_are_read_in_their_place() {
+fn includes_are_expanded_in_place() {
     let mut files = Files::with(&[
         ("a.conf", "port 2\ninclude b.conf"),
         ("b.conf", "timeout 3"),
@@ -178,7 +177,7 @@ fn includes_are_read_in_their_place() {
 }
 
 #[test]
-fn row_36_include_cycles_end() {
+fn row_36_include_cycles_are_rejected() {
     for files in [
         &[("a.conf", "include a.conf")][..],
         &[("a.conf", "include b.conf"), ("b.conf", "include a.conf")],
@@ -190,7 +189,7 @@ fn row_36_include_cycles_end() {
 }
 
 #[test]
-fn row_36_includes_that_multiply_are_bounded() {
+fn row_36_exponential_includes_are_bounded() {
     let names: Vec<String> = (0..30).map(|index| format!("{index}.conf")).collect();
     let texts: Vec<String> = (1..=30)
         .map(|next| format!("include {next}.conf\ninclude {next}.conf"))
@@ -213,7 +212,7 @@ fn row_36_unknown_directives() {
 }
 
 #[test]
-fn row_36_a_line_of_a_megabyte() {
+fn row_36_line_length_is_limited_to_one_mebibyte() {
     let fits = format!("requirepass {}", "a".repeat(LINE_LEN_MAX - 12));
     assert_eq!(
         load(&fits).unwrap().0.requirepass().map(|pass| pass.len()),
@@ -226,7 +225,7 @@ fn row_36_a_line_of_a_megabyte() {
 }
 
 #[test]
-fn the_reason_comes_before_a_line_of_many_screens() {
+fn error_for_long_line_puts_reason_first_and_truncates() {
     let long = format!("requirepass {}", "a".repeat(LINE_LEN_MAX));
     let text = load(&long).unwrap_err().to_string();
     let reason = text.find("line is longer than 1048576 bytes").unwrap();
@@ -238,7 +237,7 @@ fn the_reason_comes_before_a_line_of_many_screens() {
 }
 
 #[test]
-fn many_includes_are_no_cycle() {
+fn too_many_includes_report_limit_not_cycle() {
     let names: Vec<String> = (0..1001).map(|index| format!("{index}.conf")).collect();
     let files: Vec<(&str, &str)> = names.iter().map(|name| (name.as_str(), "")).collect();
     let text = names
@@ -255,7 +254,7 @@ fn many_includes_are_no_cycle() {
 }
 
 #[test]
-fn no_secret_gets_into_warnings() {
+fn warnings_do_not_contain_secrets() {
     for line in [
         "requirepass secret # mine",
         "user alice on >secret # hers",
@@ -289,7 +288,7 @@ fn empty_values_are_accepted() {
 }
 
 #[test]
-fn what_was_rewritten_reads_back() {
+fn rewritten_config_round_trips() {
     let text = "port 1\nbind 1.2.3.4 -::1\nrequirepass \"\\xff b\"\nsave 5 6\nunixsocketperm 700\nmaxmemory-clients 5%\n\
                 client-output-buffer-limit pubsub 1mb 2kb 3\nnotify-keyspace-events KEA\noom-score-adj yes\n\
                 shutdown-on-sigterm now force\nreplicaof h 5\nlatency-tracking-info-percentiles ''\nio-threads auto";
@@ -310,7 +309,7 @@ fn what_was_rewritten_reads_back() {
 }
 
 #[test]
-fn strange_words_survive_a_rewrite() {
+fn arguments_that_need_quoting_survive_rewrite() {
     for text in [
         "bind a \"\" b",
         "bind \"\\\"a b\\\"\"",
@@ -325,7 +324,7 @@ fn strange_words_survive_a_rewrite() {
 }
 
 #[test]
-fn a_file_means_the_same_however_it_was_saved() {
+fn load_is_independent_of_encoding_and_line_endings() {
     let text = "# ours\nport 7000\ninclude users.conf\nrequirepass \"\u{e4} b\"\n";
     let users = "user alice on\nmaxclients 5\n";
     let utf16 = |text: &str| {
@@ -363,7 +362,7 @@ fn a_file_means_the_same_however_it_was_saved() {
     );
 }
 
-/// The lines of the file that Valkey 9.1 ships with that Redis 7.2 does not know.
+/// The lines of Valkey 9.1's default configuration file that Redis 7.2 does not support.
 const VALKEY: &str = "hide-user-data-from-log yes
 rdb-version-check strict
 dual-channel-replication-enabled no
@@ -376,7 +375,7 @@ commandlog-large-reply-max-len 128
 ";
 
 #[test]
-fn files_of_newer_servers_are_read() {
+fn valkey_9_default_options_load() {
     let (config, warnings) = load(VALKEY).unwrap();
     let slow = config.get(&[
         b"slowlog-log-slower-than",
@@ -388,7 +387,7 @@ fn files_of_newer_servers_are_read() {
         matches!(&warnings[..], [one] if one.starts_with("'hide-user-data-from-log yes' has no effect")),
         "{warnings:?}"
     );
-    // They stay where they are, new names of old options apart.
+    // A rewrite keeps these lines, but gives renamed options their old names.
     let new = String::from_utf8(config.rewrite(VALKEY.as_bytes(), None)).unwrap();
     let kept = VALKEY
         .replace(
@@ -414,7 +413,7 @@ fn options_of_redis_8_8_and_hidden_options_of_valkey_load() {
 }
 
 #[test]
-fn new_names_are_those_of_old_options() {
+fn renamed_options_map_to_old_names() {
     let text = "primaryauth secret\nprimaryuser me\nbio-cpulist 0-1\n";
     let old = "masterauth secret\nmasteruser me\nbio_cpulist 0-1\n";
     assert_eq!(load(text).unwrap(), load(old).unwrap());
@@ -423,7 +422,7 @@ fn new_names_are_those_of_old_options() {
 }
 
 #[test]
-fn new_values_are_taken_for_the_nearest_old_ones() {
+fn newer_values_map_to_closest_supported_value() {
     for (new, old) in [
         (
             "maxmemory-policy allkeys-lrm",
@@ -446,13 +445,13 @@ fn new_values_are_taken_for_the_nearest_old_ones() {
         let (config, warnings) = load(new).unwrap();
         assert_eq!(config, load(old).unwrap().0, "{new}");
         let value = old.split_once(' ').unwrap().1;
-        let said = format!("'{new}' means '{value}' here");
-        assert_eq!(warnings, [said]);
+        let expected = format!("'{new}' means '{value}' here");
+        assert_eq!(warnings, [expected]);
     }
 }
 
 #[test]
-fn what_is_missing_is_said_or_refused() {
+fn unsupported_options_are_ignored_warned_or_rejected() {
     for quiet in [
         "mptcp yes",
         "availability-zone \"\"",
@@ -462,9 +461,9 @@ fn what_is_missing_is_said_or_refused() {
         assert_eq!(load(quiet).unwrap().1, [""; 0], "{quiet}");
     }
     let (_, warnings) = load("availability-zone eu-1").unwrap();
-    let said =
+    let expected =
         "'availability-zone eu-1' has no effect here: clients are not told which nodes are near";
-    assert_eq!(warnings, [said]);
+    assert_eq!(warnings, [expected]);
     for (line, why) in [
         ("import-mode yes", "expire and be evicted"),
         ("rdma-port 6380", "no RDMA"),

@@ -1,5 +1,5 @@
-//! The manual's page about configuration lists the options that Redis does not have, with their defaults, those that do nothing here,
-//! and no others.
+//! Checks that the manual lists exactly the Shoal-specific options, with their defaults, and the
+//! options that have no effect.
 
 #![allow(clippy::unwrap_used, reason = "a test may fail")]
 
@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use shoal_config::options;
 
 const PAGE: &str = include_str!("../../docs/configuration.md");
-/// The names that redis-server 7.2 has.
+/// The option names of redis-server 7.2.
 const REDIS: &str = include_str!("data/redis-7.2-options.txt");
 
-/// The rows of the table under a heading, as cells.
+/// Returns the cells of each table row under a heading of the manual.
 fn rows(heading: &str) -> impl Iterator<Item = Vec<&'static str>> {
     let (_, section) = PAGE.split_once(&format!("\n## {heading}\n")).unwrap();
     let section = section.split("\n## ").next().unwrap();
