@@ -38,7 +38,6 @@ pub struct Backlog {
     end: u64,
     /// Every chunk except the last is full. The first chunk begins at `start`.
     chunks: VecDeque<Vec<u8>>,
-    /// A trimmed chunk, kept for reuse.
     spare: Option<Vec<u8>>,
 }
 

@@ -10,8 +10,7 @@ use shoal_slots::NodeId;
 /// Minimum backlog size in bytes, as in Redis. Also the size of one backlog chunk.
 pub const BACKLOG_SIZE_MIN: u64 = 16 * 1024;
 
-/// Limits on a replica's unsent bytes (`client-output-buffer-limit replica`). Zero disables a
-/// limit.
+/// Limits on a replica's unsent bytes (`client-output-buffer-limit replica`). Zero means no limit.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct LagLimit {
     /// Lag in bytes above which the replica is disconnected immediately.

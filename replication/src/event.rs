@@ -193,8 +193,7 @@ pub enum DisconnectReason {
     Aborted(Bytes),
     /// The primary sent an invalid reply line.
     Line(LineError),
-    /// The stream is malformed. The history is discarded, because a partial resync would deliver
-    /// the same bytes again.
+    /// The stream is malformed. The history is discarded, so that those bytes are not resent.
     Stream(StreamError),
     /// The driver could not load the snapshot.
     LoadFailed,

@@ -64,8 +64,7 @@ pub struct SyncStats {
     pub lag_cuts: u64,
 }
 
-/// The state machine that serves the replication stream to replicas. See the crate documentation
-/// for the call sequences.
+/// The state machine that serves replicas. See the crate documentation for the call sequences.
 #[derive(Debug)]
 pub struct Primary {
     config: PrimaryConfig,
@@ -417,7 +416,6 @@ impl Primary {
         }
     }
 
-    /// Removes a connection and asks the driver to close it.
     fn close(&mut self, key: ReplicaKey, reason: CloseReason) {
         if self.peers.remove(&key).is_some() {
             self.leave_snapshot(key);

@@ -106,8 +106,7 @@ pub(crate) fn write_ack(out: &mut Vec<u8>, offset: ReplOffset, fsynced: Option<R
     }
 }
 
-/// Parses a space-separated filter list. Only `functions` is valid; an empty list excludes all
-/// data.
+/// Parses space-separated filters. Only `functions` is valid; an empty list excludes all data.
 fn filter(value: &[u8]) -> Result<SnapshotFilter, PsyncRefusal> {
     let mut filter = SnapshotFilter::Nothing;
     for token in value

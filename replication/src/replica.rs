@@ -121,8 +121,7 @@ pub struct Replica {
 
 impl Replica {
     /// Creates a replica and emits [`ReplicaEvent::Connect`]. `history` is the position to resume
-    /// from: a former primary's own, or that of a replica's previous link. `None` forces a full
-    /// resync.
+    /// from: a former primary's own, or that of the previous link. `None` forces a full resync.
     #[must_use]
     pub fn new(config: ReplicaConfig, history: Option<History>, now: Now) -> Self {
         let mut replica = Self {
@@ -245,8 +244,7 @@ impl Replica {
         self.down_since = Some(since);
     }
 
-    /// Sets the offset that is synced to the AOF, which is reported as `FACK` (Redis 7.2 and
-    /// later).
+    /// Sets the offset that is synced to the AOF, to report as `FACK` (Redis 7.2 and later).
     pub fn set_fsynced(&mut self, offset: Option<ReplOffset>) {
         self.fsynced = offset;
     }
@@ -536,9 +534,8 @@ impl Replica {
         }
     }
 
-    /// Returns the stream bytes processed since the last call, to forward to sub-replicas through
-    /// [`crate::Primary::feed_stream`]. Call this after applying commands and after each
-    /// `handle_*`.
+    /// Returns the stream bytes processed since the last call, to forward to sub-replicas with
+    /// [`crate::Primary::feed_stream`]. Call this after applying commands and after `handle_*`.
     #[must_use]
     pub fn poll_stream(&mut self) -> Option<Bytes> {
         self.stream.take_processed()
@@ -635,8 +632,7 @@ impl Replica {
         self.out.push_back(Bytes::from(bytes));
     }
 
-    /// Closes the link permanently, on promotion or a change of primary. [`Replica::history`]
-    /// remains available.
+    /// Closes the link permanently, as on promotion. [`Replica::history`] remains available.
     pub fn stop(&mut self) {
         if self.is_connected() {
             self.events
@@ -647,7 +643,6 @@ impl Replica {
         self.out.clear();
     }
 
-    /// Returns `true` if a connection is open or being opened.
     fn is_connected(&self) -> bool {
         !matches!(
             self.phase,

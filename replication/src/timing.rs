@@ -1,5 +1,4 @@
-//! All failover durations. Redis hard-codes these, but operators of fast networks need to tune
-//! them.
+//! All failover durations. Redis hard-codes these, but fast networks benefit from tuning them.
 
 use core::time::Duration;
 
@@ -16,8 +15,7 @@ pub struct Timing {
     /// Fixed part of the delay between FAIL and the vote request. Allows the FAIL message to reach
     /// the voters, and the replicas to exchange offsets.
     pub election_delay: Duration,
-    /// Exclusive upper bound of the random part of the delay, which separates equally ranked
-    /// replicas.
+    /// Exclusive upper bound of the random part of the delay, which separates tied replicas.
     pub election_jitter: Duration,
     /// Additional delay per rank, so that the replica with the most data goes first.
     pub rank_step: Duration,

@@ -86,8 +86,7 @@ pub enum VoteRefusal {
         /// The time since that vote.
         ago: Duration,
     },
-    /// A claimed slot has a newer owner. The candidate cannot win until it gets an UPDATE about
-    /// `owner`.
+    /// A claimed slot has a newer owner. The candidate cannot win without an UPDATE about `owner`.
     #[error("slot {slot} belongs to {owner} with the newer epoch {epoch}")]
     NewerOwner {
         /// The first such slot.
@@ -123,9 +122,7 @@ pub struct Voter {
     last_vote_epoch: Epoch,
     /// The time, epoch and candidate of the last vote in each shard, keyed by its primary.
     voted: BTreeMap<NodeId, (Instant, Epoch, NodeId)>,
-    /// Votes that are not on disk yet.
     unsaved: Vec<(NodeId, Epoch)>,
-    /// The last vote that was sent.
     sent: Option<(NodeId, Epoch)>,
     actions: VecDeque<VoterAction>,
 }
@@ -207,8 +204,7 @@ impl Voter {
         }
     }
 
-    /// Drops the votes that could not be persisted. Their epochs remain used, so no other replica
-    /// receives those votes.
+    /// Drops the votes that could not be persisted. No other replica gets a vote in those epochs.
     pub fn persist_failed(&mut self) {
         self.unsaved.clear();
     }

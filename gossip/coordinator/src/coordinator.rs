@@ -31,14 +31,12 @@ pub struct Coordinator {
     data: DataStatus,
     /// Time of the last liveness report from the data plane.
     data_alive_at: Instant,
-    /// Whether the dataset is being loaded at startup.
     loading: bool,
     /// The primary in the last [`Output::Replicate`], while this node is a replica.
     replicated: Option<Source>,
     /// Whether the cluster view has changed since the last replica migration check.
     view_changed: bool,
     outputs: VecDeque<Output>,
-    /// The time passed to the current call.
     pub(crate) now: Now,
 }
 

@@ -10,8 +10,7 @@ use shoal_replication::{
 use shoal_slots::{ClusterState, NodeId, ReplOffset};
 
 /// Builds the inputs of an election. `manual` is whether a manual failover may start. The caller
-/// fills in `failed_primaries`, which can have hundreds of entries and only matters to a scheduled
-/// candidate.
+/// fills in `failed_primaries`, which can be long and only matters to a scheduled candidate.
 pub(crate) fn election(
     gossip: &Gossip,
     link: PrimaryLink,

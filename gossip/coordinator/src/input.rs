@@ -103,8 +103,7 @@ pub enum Input<'a> {
         /// The subcommand, as the primary received it.
         action: SetSlot<'a>,
     },
-    /// A full resync replaced the dataset. The primary will resend its migrating and importing
-    /// slots.
+    /// A full resync replaced the dataset. The primary will resend its open slots.
     Copied,
     /// A client of this node published a message.
     Publish {
@@ -117,8 +116,7 @@ pub enum Input<'a> {
     },
 }
 
-/// An administrative command that changes cluster state, with its unvalidated arguments. Most are
-/// `CLUSTER` subcommands.
+/// An administrative command, such as a `CLUSTER` subcommand, with its unvalidated arguments.
 #[derive(Clone, Copy, Debug)]
 pub enum Order<'a> {
     /// `MEET host port [bus-port]`

@@ -65,8 +65,7 @@ pub enum Output {
     },
     /// Resume the paused writes.
     ResumeWrites,
-    /// Report [`Input::Data`](crate::Input::Data) as soon as the stream is applied up to this
-    /// offset.
+    /// Report [`Input::Data`](crate::Input::Data) as soon as this offset has been applied.
     AwaitOffset(ReplOffset),
     /// Deliver a Pub/Sub message to this node's subscribers.
     Deliver {

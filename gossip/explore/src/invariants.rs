@@ -93,7 +93,6 @@ pub(crate) fn one_primary(members: [&Summary; SIZE], unique_epochs: bool) -> Res
     Ok(())
 }
 
-/// Formats slots as space-separated ranges.
 pub(crate) fn ranges(slots: &SlotSet) -> String {
     let text = |range: core::ops::RangeInclusive<Slot>| {
         if range.start() == range.end() {

@@ -86,7 +86,6 @@ fn timing() -> Timing {
 }
 
 impl Member {
-    /// Starts a node from `conf`.
     pub(crate) fn new(who: Who, conf: &NodesConf) -> Self {
         let mut member = Self {
             who,
@@ -97,7 +96,6 @@ impl Member {
         member
     }
 
-    /// Applies an event and executes all resulting outputs.
     pub(crate) fn handle(&mut self, event: Event<'_>) -> Outcome {
         let mut outcome = Outcome::default();
         if let Event::Start { newest } = event {
@@ -217,7 +215,6 @@ impl Process {
         }
     }
 
-    /// Executes the coordinator's outputs until none remain.
     fn drain_outputs(&mut self, record: &mut Record, outcome: &mut Outcome) {
         while let Some(output) = self.node.poll_output() {
             match output {

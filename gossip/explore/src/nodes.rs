@@ -8,7 +8,6 @@ use shoal_gossip::wire::{IpText, NodeFlags};
 use shoal_gossip::{Config, Timing};
 use shoal_slots::{Epoch, NodeId, ShardId, Slot};
 
-/// Number of nodes in the cluster.
 pub(crate) const SIZE: usize = 5;
 
 const PORT: u16 = 7000;

@@ -15,9 +15,7 @@ use crate::nodes::Who;
 pub(crate) struct Outcome {
     /// The packets sent, other than heartbeats, with their recipients.
     pub(crate) sent: Vec<(Who, Bytes)>,
-    /// The first invariant violation, if any.
     pub(crate) violation: Option<String>,
-    /// Whether an operator command was rejected.
     pub(crate) refused: bool,
     /// Annotations for the counterexample trace.
     pub(crate) notes: Vec<String>,
@@ -47,7 +45,6 @@ fn is_heartbeat(packet: &[u8]) -> bool {
     matches!(packet.get(KIND), Some([0, 0..=2]))
 }
 
-/// Converts a PING into a PONG with the same contents.
 pub(crate) fn as_pong(ping: &[u8]) -> Bytes {
     let mut packet = ping.to_vec();
     if let Some(kind) = packet.get_mut(KIND) {
@@ -56,7 +53,6 @@ pub(crate) fn as_pong(ping: &[u8]) -> Bytes {
     packet.into()
 }
 
-/// A saved nodes.conf.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 struct Saved {
     text: Rc<str>,
@@ -130,8 +126,7 @@ impl Record {
         NodesConf::parse(&self.synced.text).unwrap_or_default()
     }
 
-    /// Checks that the packet's epochs and vote are already on disk, and that no vote is cast
-    /// twice.
+    /// Checks that the packet's epochs and vote are on disk, and that no vote is cast twice.
     pub(crate) fn check_packet(&mut self, to: Who, packet: &[u8], outcome: &mut Outcome) {
         let Ok(Packet { header, body }) = Packet::parse(packet, Dialect::Redis72) else {
             return outcome.violation("a packet cannot be read".into());

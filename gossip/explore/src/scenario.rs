@@ -3,8 +3,7 @@
 use crate::member::Order;
 use crate::nodes::Who;
 
-/// The operator commands and faults to explore. Within `limits`, the search tries every order of
-/// events.
+/// The operator commands and faults to explore in every order, within `limits`.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The name shown in the report.

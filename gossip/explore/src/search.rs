@@ -169,7 +169,6 @@ impl Search {
         true
     }
 
-    /// Reconstructs the trace from the initial state to a violation.
     fn fault(&mut self, last: usize, action: Action, what: String) -> Fault {
         let mut actions = vec![action];
         let mut index = last;

@@ -81,7 +81,6 @@ impl State {
         self.members = crate::convergence::converge(world, self.members);
     }
 
-    /// Returns all enabled actions.
     pub(crate) fn actions(&self, world: &World, scenario: &Scenario) -> Vec<Action> {
         let living = world.living(&self.members);
         let lives = |who: &Who| living.contains(who);
@@ -189,7 +188,6 @@ impl State {
         Ok(())
     }
 
-    /// Applies an event to one node.
     fn apply(&mut self, world: &mut World, who: Who, key: Key) -> Result<(), String> {
         let member = &mut self.members[who.index()];
         let step = world.step(*member, key);
@@ -224,7 +222,6 @@ impl State {
         self.apply(world, who, Key::Order(number))
     }
 
-    /// Drops the packets in flight to a crashed node.
     fn drop_packets_to(&mut self, world: &mut World, to: Who) {
         let in_flight = world.in_flight(self.in_flight).clone();
         let left = in_flight

@@ -226,13 +226,11 @@ impl World {
         id
     }
 
-    /// Returns the running replicas of `primary`.
     pub(crate) fn replicas_of(&self, members: &[MemberId; SIZE], primary: Who) -> Vec<Who> {
         let copies = |who: &Who| self.summary(members[who.index()]).primary == Some(primary);
         Who::all().filter(copies).collect()
     }
 
-    /// Returns the running nodes.
     pub(crate) fn living(&self, members: &[MemberId; SIZE]) -> Vec<Who> {
         let lives = |who: &Who| self.summary(members[who.index()]).alive;
         Who::all().filter(lives).collect()

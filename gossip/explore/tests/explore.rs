@@ -19,7 +19,6 @@ fn search(mut scenario: Scenario) -> Report {
     report
 }
 
-/// Asserts that an exhaustive search finds no violation.
 fn holds_everywhere(scenario: Scenario) {
     let report = scenario.search();
     eprint!("{report}");

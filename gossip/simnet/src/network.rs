@@ -93,13 +93,19 @@ enum Step<P> {
     /// The connection request reaches the listener.
     Dial,
     /// The response to the connection request reaches the dialer.
-    Answer { accepted: bool },
-    /// The next message of a stream reaches an end.
-    Next { to: End },
-    /// A message reaches an end.
-    Message { to: End, payload: P },
-    /// The close reaches an end.
-    Close { to: End },
+    Answer {
+        accepted: bool,
+    },
+    Next {
+        to: End,
+    },
+    Message {
+        to: End,
+        payload: P,
+    },
+    Close {
+        to: End,
+    },
 }
 
 impl<P> Step<P> {

@@ -8,7 +8,6 @@ use shoal_slots::NodeId;
 use crate::message::{Command, Commands, HotKey};
 use crate::question::CLIENT_NAME;
 
-/// Maximum number of rows in each list.
 const ROWS_MAX: usize = 30;
 /// Maximum displayed length of a command or key.
 const TEXT_MAX: usize = 160;
@@ -73,7 +72,6 @@ impl Costs {
         self.changed |= old.unwrap_or_default() != keys;
     }
 
-    /// Returns the lists if they changed since the last call.
     pub(crate) fn take_changed(&mut self, at: u64) -> Option<Commands> {
         core::mem::take(&mut self.changed).then(|| self.message(at))
     }
@@ -98,7 +96,6 @@ impl Costs {
         }
     }
 
-    /// Drops the entries of a node that left the cluster.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.commands.retain(|(owner, _), _| *owner != node);
         self.hot_keys.remove(&node);

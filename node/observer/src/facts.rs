@@ -48,7 +48,6 @@ pub(crate) struct NodeInfo {
 }
 
 impl NodeInfo {
-    /// Extracts the fields from a reply to `INFO`.
     pub(crate) fn read(info: &Info) -> Self {
         // Shoal and Valkey also report a `redis_version`.
         let server = ["shoal", "valkey", "redis"].into_iter().find_map(|name| {

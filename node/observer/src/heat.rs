@@ -34,7 +34,6 @@ struct SlotUsage {
 #[derive(Debug)]
 pub(crate) struct Heat {
     slots: Vec<SlotUsage>,
-    /// The next slot to query.
     next: u16,
     pub(crate) due: Instant,
     /// Nodes without `CLUSTER SLOT-STATS`, which only provide key counts.
@@ -131,7 +130,6 @@ impl Heat {
         self.changed = true;
     }
 
-    /// Records a `CLUSTER COUNTKEYSINSLOT` reply.
     pub(crate) fn record_count(&mut self, slot: u16, reply: &Frame) {
         let keys = reply.as_integer().and_then(|keys| u64::try_from(keys).ok());
         let slot = Slot::new(slot).map(|slot| usize::from(slot.get()));
@@ -142,7 +140,6 @@ impl Heat {
         }
     }
 
-    /// Returns the heat map if it changed since the last call.
     pub(crate) fn take_changed(&mut self, at: u64) -> Option<message::Heat> {
         self.known |= self.changed;
         let changed = core::mem::take(&mut self.changed);

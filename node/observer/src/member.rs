@@ -12,7 +12,6 @@ use crate::facts::NodeInfo;
 /// The state of a node that its line in CLUSTER NODES does not cover.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
-    /// The address at which the observer queries the node.
     pub(crate) address: String,
     pub(crate) contact: Contact,
     /// Whether `address` is a seed address, rather than one learned from CLUSTER NODES.
@@ -81,8 +80,7 @@ impl Member {
                 output: rate(facts.output, before.output),
             };
         }
-        // The node read its clock during the round trip, so treat an offset of up to half the round
-        // trip as zero.
+        // The node read its clock mid-request, so an offset within half the round trip is noise.
         let half = i64::try_from(micros(took) / 2).unwrap_or(i64::MAX);
         let ahead = |clock: u64| {
             let ahead = i128::from(clock) - i128::from(now.unix_micros);
@@ -96,7 +94,6 @@ impl Member {
         self.clock_ahead = facts.clock.and_then(ahead);
     }
 
-    /// Returns the server's name and version, if known.
     pub(crate) fn server(&self) -> Option<&str> {
         self.facts.as_ref()?.server.as_deref()
     }

@@ -25,9 +25,7 @@ use crate::timeline::Timeline;
 const FAST_POLL_DURATION: Duration = Duration::from_secs(30);
 /// Minimum time between voluntary changes of the reference node.
 const REFERENCE_TERM_MIN: Duration = Duration::from_secs(5);
-/// Delay for batching node changes into one message.
 const BATCH_DELAY: Duration = Duration::from_millis(200);
-/// Interval between health checks.
 const HEALTH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between updates of the heat map and the command lists.
 const STATS_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,8 +45,7 @@ pub struct Observer {
     schedules: BTreeMap<NodeId, Schedule>,
     /// The node whose CLUSTER NODES reply is reported as the state of the cluster.
     reference: Option<NodeId>,
-    /// Earliest time to pick a better reference node. Prevents flapping between nodes that suspect
-    /// each other.
+    /// Earliest time to switch reference nodes. Prevents flapping when nodes suspect each other.
     keep_reference_until: Instant,
     /// End of the fast polling period.
     fast_until: Instant,
@@ -222,8 +219,7 @@ impl Observer {
         }
     }
 
-    /// Returns `true` if every node has either answered all queries that the health checks need, or
-    /// is unreachable.
+    /// Returns `true` if every reachable node has answered the queries that health checks need.
     #[must_use]
     pub fn knows_all(&self) -> bool {
         let mut members = self.picture.members.values();
@@ -242,8 +238,7 @@ impl Observer {
         self.refusal.as_deref().filter(|_| refused)
     }
 
-    /// Finishes a request to a seed. The next seed is tried immediately, with a pause after each
-    /// pass.
+    /// Finishes a seed request. The next seed is tried immediately, with a pause after each pass.
     fn end_seed(&mut self, now: Now) {
         match self.reference {
             Some(_) => self.refusals = 0,
@@ -485,8 +480,7 @@ impl Observer {
         self.count_served(now);
     }
 
-    /// Returns a better reference node if the current one is in a minority partition or has left
-    /// the cluster.
+    /// Returns a replacement if the reference node is in a minority partition or left the cluster.
     fn better_reference(&self, nodes: &[NodeLine]) -> Option<NodeId> {
         let answers = |id: &NodeId| {
             let member = self.picture.members.get(id);
@@ -602,7 +596,7 @@ fn millis(now: Now) -> u64 {
     now.unix_micros / 1000
 }
 
-/// As it is written where clients connect to.
+/// Formats a node's client address, with brackets around an IPv6 address.
 fn address_of(line: &NodeLine) -> String {
     let (ip, port) = (line.ip.as_str(), line.port);
     if ip.contains(':') {

@@ -23,7 +23,6 @@ pub(crate) struct ClusterView {
 }
 
 impl ClusterView {
-    /// Returns a node's state as a message.
     pub(crate) fn node(&self, id: NodeId) -> Option<message::Node> {
         let (line, member) = (self.lines.get(&id)?, self.members.get(&id)?);
         let facts = member.facts.as_ref().filter(|_| !member.is_silent());
@@ -121,8 +120,7 @@ impl ClusterView {
         served
     }
 
-    /// Returns `true` if all slots are served, all nodes are healthy and all replicas are
-    /// connected.
+    /// Returns `true` if all slots are served and all nodes are healthy and replicating.
     pub(crate) fn is_well(&self) -> bool {
         let well = |id: &NodeId| {
             let member = self.members.get(id);
@@ -140,12 +138,10 @@ impl ClusterView {
             .map(|line| line.id)
     }
 
-    /// Returns the primaries that own slots.
     pub(crate) fn owners(&self) -> impl Iterator<Item = &NodeLine> {
         self.lines.values().filter(|line| !line.slots.is_empty())
     }
 
-    /// Returns a node's address for display.
     pub(crate) fn address(&self, id: NodeId) -> String {
         // A node flagged `noaddr` has port 0, and is named by its ID instead.
         let member = self

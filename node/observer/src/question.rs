@@ -72,8 +72,7 @@ pub(crate) const SETTINGS: [&str; 6] = [
 ];
 
 impl Topic {
-    /// Returns `true` if the query is cheap enough for its round trip to measure the node's
-    /// latency.
+    /// Returns `true` if the query is cheap enough to measure the node's latency with.
     pub(crate) const fn is_light(self) -> bool {
         matches!(
             self,
@@ -81,8 +80,7 @@ impl Topic {
         )
     }
 
-    /// Returns `true` if `server` supports the command. Unknown commands would raise its error
-    /// counters.
+    /// Returns `true` if `server` supports the command. Unknown ones would count as errors there.
     pub(crate) fn is_known_by(self, server: &str) -> bool {
         let is = |family: &str| server.starts_with(family);
         match self {

@@ -32,7 +32,6 @@ const NEVER: Instant = Instant::from_micros(u64::MAX);
 #[derive(Clone, Debug)]
 pub(crate) struct Schedule {
     due: [Instant; TOPICS.len()],
-    /// Whether a request is awaiting its replies.
     in_flight: bool,
     /// Earliest time of the next request, after the node failed to respond.
     not_before: Instant,
@@ -68,7 +67,6 @@ impl Schedule {
         self.phase = Duration::from_millis(u64::from(digit(a) * 16 + digit(b)) * 1000 / 256);
     }
 
-    /// Returns when the next request is due.
     pub(crate) fn next(&self) -> Instant {
         let due = if self.extra.is_empty() {
             self.due.into_iter().fold(NEVER, Instant::min)
@@ -147,7 +145,6 @@ impl Schedule {
     }
 }
 
-/// Returns the polling interval of a query.
 fn period(topic: Topic, is_reference: bool, fast: bool) -> Duration {
     Duration::from_millis(match topic {
         Topic::Nodes | Topic::State if is_reference && fast => 100,

@@ -13,7 +13,6 @@ use crate::{Answer, Info, Observer};
 
 /// A mock cluster and its observer.
 struct Servers {
-    /// Each node's INFO reply, keyed by address.
     infos: BTreeMap<String, String>,
     nodes: String,
     settings: BTreeMap<String, Vec<(&'static str, &'static str)>>,
@@ -64,7 +63,6 @@ impl Servers {
         address(line.unwrap())
     }
 
-    /// Sets one field in a node's INFO reply.
     fn change(&mut self, address: &str, name: &str, value: &str) {
         let info = self.infos.get_mut(address).unwrap();
         let old = info
@@ -117,7 +115,6 @@ impl Servers {
         }
     }
 
-    /// Runs the observer for `time`, answering all its requests.
     fn run(&mut self, time: Duration) {
         let end = self.now.instant + time;
         while self.now.instant <= end {
@@ -179,7 +176,6 @@ impl Servers {
         self.events().iter().map(|event| event.kind).collect()
     }
 
-    /// Returns the last reported state of a node.
     fn node(&self, address: &str) -> Node {
         let nodes = self.seen.iter().rev().find_map(|message| match message {
             Message::Nodes(nodes) => nodes.nodes.iter().find(|node| node.address == address),

@@ -68,8 +68,7 @@ impl Timeline {
     /// Records that `by` flags `node` PFAIL. Unlike other events, this one repeats per reporter.
     pub(crate) fn suspected(&mut self, at: u64, node: NodeId, by: NodeId) {
         let record = self.nodes.entry(node).or_default();
-        // Nodes are polled in turn, so accept a PFAIL report that arrives after the FAIL it
-        // preceded.
+        // Nodes are polled in turn, so accept an earlier PFAIL report that arrives after the FAIL.
         let late = record.status.failed && at >= record.since;
         if late || record.recovered.is_some_and(|recovered| at <= recovered) {
             return;
@@ -85,7 +84,6 @@ impl Timeline {
         }
     }
 
-    /// Records that a node was flagged FAIL.
     pub(crate) fn failed(&mut self, at: u64, node: NodeId) {
         let record = self.nodes.entry(node).or_default();
         if !record.status.failed && record.recovered.is_none_or(|recovered| at > recovered) {
@@ -211,7 +209,6 @@ impl Timeline {
         }
     }
 
-    /// Drops the state of a node that left the cluster.
     pub(crate) fn forget(&mut self, node: NodeId) {
         self.disregard(node);
         self.nodes.remove(&node);

@@ -144,8 +144,7 @@ impl ElectionFacts {
         }
     }
 
-    /// Returns the age of this node's data, if known, less the node timeout spent detecting the
-    /// failure.
+    /// Returns the age of this node's data, if known, less the node timeout for failure detection.
     #[must_use]
     pub fn data_age(&self, now: Now, timing: &Timing) -> Option<Duration> {
         let age = match self.link {
@@ -170,8 +169,7 @@ impl ElectionFacts {
         u32::try_from(self.rivals().filter(better).count()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the number of failed primaries with a smaller ID than `primary`. Their shards hold
-    /// elections first.
+    /// Returns the number of failed primaries with a smaller ID, whose shards hold elections first.
     #[must_use]
     pub fn shard_rank(&self, primary: NodeId) -> u32 {
         let before = self

@@ -98,7 +98,6 @@ pub(super) struct Peer {
     pub(super) payload_done: bool,
     /// Whether the payload length has been queued.
     pub(super) payload_announced: bool,
-    /// Whether the payload ends with an EOF marker.
     pub(super) payload_marked: bool,
     /// Reply lines and snapshot bytes to send before the stream.
     pub(super) queue: VecDeque<Bytes>,
@@ -110,7 +109,6 @@ pub(super) struct Peer {
     pub(super) fsynced: Option<ReplOffset>,
     /// Time of the last input from the replica or progress of the snapshot transfer.
     pub(super) heard: Instant,
-    /// Time at which the replica began waiting for a snapshot.
     pub(super) waiting_since: Instant,
     pub(super) soft_since: Option<Instant>,
 }

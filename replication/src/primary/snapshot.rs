@@ -46,8 +46,7 @@ pub struct SnapshotRequest {
 pub struct FullSync {
     /// The parameters of the snapshot.
     pub request: SnapshotRequest,
-    /// The exact stream position that the snapshot must capture (aux fields `repl-id` and
-    /// `repl-offset`).
+    /// The exact position that the snapshot must capture (aux fields `repl-id` and `repl-offset`).
     pub history: History,
     /// The number of replicas that receive the snapshot.
     pub receivers: usize,
@@ -174,8 +173,7 @@ impl Primary {
         }
     }
 
-    /// Returns how many more snapshot bytes fit in the slowest receiver's queue, or zero if no
-    /// snapshot is running.
+    /// Returns the free bytes in the slowest receiver's queue, or zero if no snapshot is running.
     #[must_use]
     pub fn snapshot_room(&self) -> usize {
         if self.snapshot.is_none() {

@@ -72,7 +72,6 @@ impl Stream {
         self.longest.len
     }
 
-    /// Allocates the backlog if there is none.
     pub(super) fn open(&mut self, backlog_size: u64) {
         if self.backlog.is_none() {
             self.backlog = Some(Backlog::new(backlog_size, self.frozen_offset));
@@ -120,13 +119,11 @@ impl Stream {
         (ours && self.covers(offset)).then_some(offset)
     }
 
-    /// Returns `true` if the backlog holds all bytes after `offset`.
     pub(super) fn covers(&self, offset: ReplOffset) -> bool {
         let backlog = self.backlog.as_ref();
         backlog.is_some_and(|backlog| backlog.covers(offset))
     }
 
-    /// Returns the contiguous bytes after `offset`.
     pub(super) fn read(&self, offset: ReplOffset) -> &[u8] {
         let backlog = self.backlog.as_ref();
         let found = backlog.and_then(|backlog| backlog.read(offset));

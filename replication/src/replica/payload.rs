@@ -32,8 +32,7 @@ impl Payload {
         matches!(self, Self::Marked { .. })
     }
 
-    /// Consumes the payload bytes in `input` and passes them to `emit`. Returns `true` at the end
-    /// of the payload.
+    /// Moves the payload bytes in `input` to `emit`. Returns `true` at the end of the payload.
     pub(super) fn take(&mut self, input: &mut BytesMut, mut emit: impl FnMut(Bytes)) -> bool {
         match self {
             Self::Counted(left) => {

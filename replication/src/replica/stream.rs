@@ -26,11 +26,9 @@ pub struct StreamCommand<'a> {
 /// The result of [`Stream::advance`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Advance {
-    /// A command to apply.
     Command,
     /// The primary sent `REPLCONF GETACK`.
     GetAck,
-    /// More bytes are needed.
     Nothing,
 }
 
@@ -146,7 +144,6 @@ impl Stream {
         self.starved = true;
     }
 
-    /// Drops all buffered bytes.
     pub(super) fn clear(&mut self) {
         self.processed = 0;
         self.interrupt();
@@ -204,14 +201,12 @@ impl Stream {
         })
     }
 
-    /// Moves past the current command.
     pub(super) fn applied(&mut self) {
         if let Some(len) = self.current.take() {
             self.pass(self.next + len);
         }
     }
 
-    /// Removes and returns the bytes processed since the last call.
     pub(super) fn take_processed(&mut self) -> Option<Bytes> {
         if self.processed == 0 {
             return None;

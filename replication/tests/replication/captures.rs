@@ -154,8 +154,7 @@ fn parts(bytes: &[u8]) -> Vec<&[u8]> {
     parts
 }
 
-/// Replays each server's capture of `case` into a `Replica` and checks the timing-independent
-/// output.
+/// Replays each capture of `case` into a `Replica` and checks the timing-independent output.
 fn check(case: &str, verify: impl Fn(&Outcome, &Replica)) {
     let mut seen = 0;
     for server in SERVERS {

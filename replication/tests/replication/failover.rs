@@ -12,7 +12,6 @@ use shoal_slots::{Epoch, Instant, NodeId, Now, ReplOffset};
 
 const NODE_TIMEOUT: Duration = Duration::from_millis(2000);
 
-/// The parameters of a run.
 #[derive(Clone, Copy)]
 struct Setting {
     timing: Timing,

@@ -1,6 +1,5 @@
-//! Row 30 of the list of bad inputs: a hostile primary. The replica never panics or allocates for
-//! bytes that have not arrived. It disconnects with a reason and does not request the same bytes
-//! again.
+//! Row 30 of the list of bad inputs: a hostile primary. The replica never panics or preallocates.
+//! It disconnects with a reason and does not request the same bytes again.
 
 use std::time::Duration;
 
@@ -22,7 +21,6 @@ fn history() -> History {
     }
 }
 
-/// Returns a replica that has just sent PSYNC.
 fn awaiting_psync() -> Replica {
     let mut replica = Replica::new(ReplicaConfig::new(7000), Some(history()), at(0));
     replica.handle_connected(at(0));

@@ -37,7 +37,6 @@ fn attach(
     primary.psync(now, key, PsyncRequest::new(history), Upstream::None)
 }
 
-/// Drains and returns the replica's pending output.
 fn output(primary: &mut Primary, now: Now, key: ReplicaKey) -> String {
     let mut all = Vec::new();
     loop {
@@ -69,7 +68,6 @@ fn with_online_replica() -> Primary {
     primary
 }
 
-/// Calls `handle_timeout` at each of these seconds.
 fn run(primary: &mut Primary, seconds: std::ops::RangeInclusive<u64>) {
     for second in seconds {
         primary.handle_timeout(at(second * 1000));

@@ -13,7 +13,6 @@ use shoal_slots::{Instant, NodeId};
 use crate::message::{Finding, Level};
 use crate::picture::ClusterView;
 
-/// Maximum number of nodes listed in one finding's text.
 const NAMES_MAX: usize = 5;
 
 type Findings = Vec<Finding>;
@@ -71,7 +70,6 @@ fn names(picture: &ClusterView, nodes: &[NodeId]) -> String {
     }
 }
 
-/// Returns the host part of a node's address.
 fn host(picture: &ClusterView, node: NodeId) -> String {
     let address = picture.address(node);
     let host = address.rsplit_once(':').map(|(host, _)| host.to_owned());

@@ -3,7 +3,6 @@
 use core::fmt::{Display, Write};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A Prometheus metric type.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Kind {
     Gauge,
@@ -90,7 +89,6 @@ impl Families {
         }
     }
 
-    /// Renders all families in the text format.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
         for (name, family) in &self.0 {

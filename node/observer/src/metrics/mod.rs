@@ -347,7 +347,6 @@ fn number(text: &str) -> Option<f64> {
     }
 }
 
-/// Parses a `CONFIG GET` reply into name-value pairs.
 fn pairs(reply: &Frame) -> Vec<(String, String)> {
     let text = |frame: &Frame| {
         frame

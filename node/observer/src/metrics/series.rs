@@ -2,8 +2,7 @@
 
 use super::families::Kind::{self, Counter, Gauge};
 
-/// Each field with its metric type and its name without `redis_`. Sorted by field for binary
-/// search.
+/// Each field with its metric type and its name without `redis_`. Sorted for binary search.
 #[rustfmt::skip]
 const SERIES: &[(&str, Kind, &str)] = &[
     ("acl_access_denied_auth", Counter, "acl_access_denied_auth_total"),
@@ -162,7 +161,6 @@ const SERIES: &[(&str, Kind, &str)] = &[
     ("watching_clients", Gauge, "watching_clients"),
 ];
 
-/// Returns the metric type and name for a field.
 pub(super) fn series(field: &str) -> Option<(Kind, &str)> {
     match SERIES.binary_search_by_key(&field, |(field, ..)| field) {
         Ok(at) => SERIES.get(at).map(|(_, kind, name)| (*kind, *name)),

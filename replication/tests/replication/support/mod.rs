@@ -22,11 +22,9 @@ pub struct Node {
     pub data: Vec<(u32, Vec<u8>)>,
     pub events: Vec<PrimaryEvent>,
     pub replica_events: Vec<ReplicaEvent>,
-    /// The snapshot being received.
     arriving: Vec<u8>,
     /// The snapshot being sent, and the number of bytes sent so far.
     sending: Option<(Vec<u8>, usize)>,
-    /// Number of steps that loading a snapshot takes.
     pub load_steps: u32,
     loading: Option<u32>,
 }
@@ -40,7 +38,6 @@ struct Link {
     /// Bytes from the replica that are in flight. `received` holds those delivered but not parsed.
     upward: Vec<u8>,
     received: Vec<u8>,
-    /// Replies of the primary's command loop.
     replies: Vec<u8>,
     downward: Vec<u8>,
 }
@@ -96,7 +93,6 @@ impl World {
         (self.rng.next_u64() % bound.max(1) as u64) as usize
     }
 
-    /// Executes `SET` on a primary.
     pub fn write(&mut self, node: usize, db: u32, key: &str, value: &str) {
         let mut command = Vec::new();
         write_command(&mut command, &[b"SET", key.as_bytes(), value.as_bytes()]);
@@ -359,7 +355,6 @@ impl World {
 }
 
 impl Node {
-    /// Forwards the processed stream to sub-replicas.
     fn drain_stream(&mut self, replica: &mut Replica) {
         while let Some(raw) = replica.poll_stream() {
             self.primary.feed_stream(&raw);
@@ -414,7 +409,6 @@ impl Node {
         }
     }
 
-    /// Parses and executes the commands received from a replica.
     fn serve_connection(&mut self, now: Now, link: &mut Link) {
         loop {
             match link
