@@ -7,8 +7,7 @@ use crate::dump;
 use crate::types::opcode;
 use crate::writer::{Writer, WriterConfig};
 
-/// An error from reading a function payload. `Display` prints the error message of FUNCTION
-/// RESTORE, without the error code.
+/// An invalid function payload. `Display` prints FUNCTION RESTORE's message, without an error code.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum DumpFunctionsError {
     /// The footer is missing, or has an unsupported version or a wrong checksum.

@@ -1,5 +1,4 @@
-//! Incremental DUMP of a large string. Compressing hundreds of megabytes in one call would block
-//! the server for about a second.
+//! Incremental DUMP of a large string, which could otherwise block the server for about a second.
 
 use alloc::vec;
 use alloc::vec::Vec;

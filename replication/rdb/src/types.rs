@@ -107,8 +107,7 @@ value_types! {
 }
 
 impl ValueType {
-    /// Returns the type that `id` denotes in a file with this header. After version 11, Redis and
-    /// Valkey assign IDs independently.
+    /// Returns the type of `id` for this header. Redis and Valkey IDs diverge after version 11.
     pub(crate) fn for_header(header: Header, id: u8) -> Option<Self> {
         let kind = Self::from_id(id)?;
         let known = match kind {
@@ -121,8 +120,7 @@ impl ValueType {
         known.then_some(kind)
     }
 
-    /// Returns whether the value starts with an eight-byte time, which is either a hint or the base
-    /// for the field expiry times.
+    /// Returns whether the value starts with an 8-byte time: a hint, or the base of field expiries.
     pub(crate) const fn begins_with_time(self) -> bool {
         matches!(self, Self::HashTimed | Self::HashTimedListpack)
     }

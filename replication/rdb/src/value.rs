@@ -82,8 +82,7 @@ impl Value {
         }
     }
 
-    /// Merges this part of a value with the next part. If their types differ, which a reader never
-    /// produces, returns `next`.
+    /// Merges two consecutive parts of a value. Returns `next` if their types do not match.
     #[must_use]
     pub fn joined(self, next: Self) -> Self {
         fn both<T>(mut a: Vec<T>, b: Vec<T>) -> Vec<T> {

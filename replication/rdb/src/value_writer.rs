@@ -22,8 +22,7 @@ pub struct ValueWriter<'a> {
     key: Option<(&'a Attributes, &'a [u8])>,
 }
 
-/// Writes the elements of a set, hash, sorted set or list. The caller must write exactly the
-/// declared number of elements.
+/// Writes the elements of a set, hash, sorted set or list, which must match the declared count.
 #[derive(Debug)]
 #[must_use]
 pub struct RowWriter<'a> {

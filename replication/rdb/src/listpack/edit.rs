@@ -109,8 +109,7 @@ impl Listpack {
         Ok(())
     }
 
-    /// Removes up to `count` elements starting at `position`, which must come from
-    /// [`ListpackIter::position`].
+    /// Removes up to `count` elements from a `position` returned by [`ListpackIter::position`].
     pub fn remove(&mut self, position: usize, count: usize) {
         let (mut end, mut removed) = (position, 0);
         while removed < count

@@ -173,8 +173,7 @@ pub(super) const fn back_length_size(size: usize) -> usize {
     }
 }
 
-/// Encodes a back length: seven bits per byte, most significant first, with the top bit set in all
-/// but the first byte.
+/// Encodes a back length in big-endian 7-bit groups. All bytes but the first have the top bit set.
 pub(super) fn back_length(size: usize) -> impl Iterator<Item = u8> {
     let bytes = back_length_size(size);
     (0..bytes).rev().map(move |index| {

@@ -1,4 +1,4 @@
-//! Damaged and hostile streams and payloads, named after the rows of the project's list of bad input.
+//! Tests of corrupt and malicious RDB files and payloads. Row numbers refer to `fuzz/bad-input.md`.
 
 use shoal_rdb::listpack::{Listpack, ListpackError, ListpackRef};
 use shoal_rdb::lzf::LzfError;
@@ -23,7 +23,7 @@ fn kind(stream: &[u8]) -> RdbErrorKind {
     items(stream).unwrap_err().kind
 }
 
-/// A stream of version 10 with this body and no end.
+/// Returns a version 10 file with this body and no EOF marker.
 fn with_body(body: &[u8]) -> Vec<u8> {
     [b"REDIS0010", body].concat()
 }
@@ -66,7 +66,7 @@ fn sample() -> Vec<u8> {
 }
 
 #[test]
-fn row_27_truncated_at_every_byte() {
+fn row_27_truncation_at_any_byte_is_unexpected_end() {
     let stream = sample();
     assert_eq!(items(&stream).unwrap().len(), 8);
     for len in 0..stream.len() {
@@ -83,12 +83,12 @@ fn row_27_truncated_at_every_byte() {
 }
 
 #[test]
-fn row_27_every_flipped_bit_is_noticed() {
+fn row_27_no_bit_flip_passes_checksum_verification() {
     let stream = sample();
     for bit in 0..stream.len() * 8 {
         let mut damaged = stream.clone();
         damaged[bit / 8] ^= 1 << (bit % 8);
-        // The version says less than it did, or the checksum disagrees, or the damage showed before.
+        // A flip causes a parse error or a checksum error, or selects a version without checksums.
         let fine =
             items(&damaged).is_ok_and(|items| items.last() == Some(&Item::Eof(Checksum::Verified)));
         assert!(!fine, "bit {bit}");
@@ -96,16 +96,16 @@ fn row_27_every_flipped_bit_is_noticed() {
 }
 
 #[test]
-fn row_27_payloads_with_every_byte_changed() {
+fn row_27_hash_payload_with_any_byte_changed_is_valid_or_rejected() {
     let list = listpack(&[&b"field"[..], b"1", b"2", b"-4097", b"x", &[b'z'; 70]]);
     let payload = dump::hash_listpack(&list, 11, false);
     let body = dump::open(&payload).unwrap().to_vec();
     let mut refused = 0;
-    for place in 0..body.len() {
+    for index in 0..body.len() {
         for change in 1..=255 {
             let mut damaged = body.clone();
-            damaged[place] ^= change;
-            // Right checksums, so that only the checks of the content stand between this and us.
+            damaged[index] ^= change;
+            // Recompute the checksum, so that only content validation can reject the payload.
             match dump::read(&dump::seal(damaged, 11), &Limits::default()) {
                 Ok(value) => assert!(value.hash_pairs().is_none_or(|pairs| !pairs.is_empty())),
                 Err(_) => refused += 1,
@@ -116,12 +116,12 @@ fn row_27_payloads_with_every_byte_changed() {
 }
 
 #[test]
-fn row_27_listpack_sizes_counts_and_back_lengths() {
+fn row_27_listpack_with_bad_size_count_or_back_length_is_rejected() {
     let good = listpack(&["ab", "7"]);
     assert_eq!(ListpackRef::parse(&good).unwrap().len(), 2);
-    let with = |place: usize, byte: u8| {
+    let with = |index: usize, byte: u8| {
         let mut bytes = good.clone();
-        bytes[place] = byte;
+        bytes[index] = byte;
         bytes
     };
     let end = good.len() - 1;
@@ -140,14 +140,14 @@ fn row_27_listpack_sizes_counts_and_back_lengths() {
     ] {
         assert_eq!(ListpackRef::parse(&bytes), Err(error), "{bytes:02x?}");
     }
-    // A count of 65535 says nothing.
+    // A count of 65535 means unknown, and is accepted.
     let mut uncounted = good.clone();
     uncounted[4..6].copy_from_slice(&[0xff, 0xff]);
     assert_eq!(ListpackRef::parse(&uncounted).unwrap().len(), 2);
 }
 
 #[test]
-fn row_27_ziplist_tail_and_previous_lengths() {
+fn row_27_ziplist_with_bad_tail_or_previous_length_is_rejected() {
     // Two entries, "f" and the integer 5.
     let good = [16, 0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 1, b'f', 3, 0xf6, 0xff];
     let read = |bytes: &[u8]| read_compact(13, bytes);
@@ -165,16 +165,16 @@ fn row_27_ziplist_tail_and_previous_lengths() {
         (14, 0xff, ZiplistError::BadEntry(13)),
         (15, 0, ZiplistError::NoEnd),
     ];
-    for (place, byte, error) in cases {
+    for (index, byte, error) in cases {
         let mut bytes = good;
-        bytes[place] = byte;
+        bytes[index] = byte;
         let expected = RdbErrorKind::Ziplist(error);
-        assert_eq!(read(&bytes), Err(expected), "byte {place} = {byte:#x}");
+        assert_eq!(read(&bytes), Err(expected), "byte {index} = {byte:#x}");
     }
 }
 
 #[test]
-fn row_27_zipmap_lengths() {
+fn row_27_zipmap_with_bad_length_is_rejected() {
     let good = b"\x01\x01f\x02\x01vw.\xff";
     let read = |bytes: &[u8]| read_compact(9, bytes);
     assert_eq!(read(good), Ok(Value::Hash(vec![("f".into(), "vw".into())])));
@@ -187,24 +187,24 @@ fn row_27_zipmap_lengths() {
         (8, 0, ZipmapError::BadEntry(8)),
         (1, 0xff, ZipmapError::WrongSize),
     ];
-    for (place, byte, error) in cases {
+    for (index, byte, error) in cases {
         let mut bytes = *good;
-        bytes[place] = byte;
+        bytes[index] = byte;
         let expected = RdbErrorKind::Zipmap(error);
-        assert_eq!(read(&bytes), Err(expected), "byte {place} = {byte:#x}");
+        assert_eq!(read(&bytes), Err(expected), "byte {index} = {byte:#x}");
     }
     assert!(read(&good[..8]).is_err());
 }
 
 #[test]
-fn row_28_duplicate_fields_in_every_compact_form() {
+fn row_28_duplicate_fields_are_rejected_in_every_encoding() {
     let listpack = |texts: &[&[u8]]| read(&dump::hash_listpack(&listpack(texts), 10, true));
     let duplicate = Err(RdbErrorKind::DuplicateField);
     assert!(listpack(&[b"a", b"1", b"b", b"1"]).is_ok());
     assert_eq!(listpack(&[b"a", b"1", b"a", b"2"]), duplicate);
     assert_eq!(listpack(&[b"7", b"1", b"7", b"2"]), duplicate);
     assert_eq!(listpack(&[b"a", b"1", b"b"]), Err(RdbErrorKind::OddHash));
-    // The same digits once as a string, once as an integer.
+    // The same field, encoded once as an integer and once as a string.
     let mixed = [16, 14, 14, 0, 0, 0, 4, 0, 7, 1, 1, 1, 0x81, b'7', 2, 1];
     let mut body = mixed.to_vec();
     body.extend_from_slice(&[1, 0xff]);
@@ -221,10 +221,10 @@ fn row_28_duplicate_fields_in_every_compact_form() {
 }
 
 #[test]
-fn row_32_length_encodings() {
+fn row_32_invalid_or_excessive_lengths_are_rejected() {
     let string = |head: &[u8]| with_body(&[&[0, 1, b'k'], head].concat());
     let limit = 512 << 20;
-    // Lengths within the limit wait for their bytes and reserve nothing.
+    // For a length within the limit, the reader waits for the data without allocating.
     for head in [
         &b"\x3f"[..],
         b"\x7f\xff",
@@ -256,7 +256,7 @@ fn row_32_length_encodings() {
             RdbErrorKind::BadStringEncoding(code)
         );
     }
-    // A string where a number must stand.
+    // A string encoding where a length is required.
     assert_eq!(
         kind(&with_body(b"\xfe\xc0\x01")),
         RdbErrorKind::BadLength(0xc0)
@@ -268,7 +268,7 @@ fn row_32_length_encodings() {
 }
 
 #[test]
-fn row_32_lzf_lies() {
+fn row_32_corrupt_lzf_strings_are_rejected() {
     let lzf = |tail: &[u8]| kind(&with_body(&[&b"\0\x01k\xc3"[..], tail].concat()));
     for (tail, error) in [
         (&b"\x02\x7f\xff\0a"[..], LzfError::WrongLength),
@@ -289,7 +289,7 @@ fn row_32_lzf_lies() {
 }
 
 #[test]
-fn row_32_checksum() {
+fn row_32_wrong_checksum_is_rejected_unless_zero_or_disabled() {
     let mut stream = sample();
     let last = stream.len() - 1;
     let right = stream[last - 7..].to_vec();
@@ -299,13 +299,13 @@ fn row_32_checksum() {
         matches!(error.kind, RdbErrorKind::WrongChecksum { computed, .. } if computed.to_le_bytes() == right[..])
     );
     assert_eq!(error.offset, last as u64 - 7);
-    // Zero is "not written".
+    // A checksum of zero means that none was written.
     stream[last - 7..].fill(0);
     assert_eq!(
         items(&stream).unwrap().last(),
         Some(&Item::Eof(Checksum::NotChecked))
     );
-    // And whoever does not want to know is not told.
+    // With verification disabled, a wrong checksum is ignored.
     stream[last] = 1;
     let mut reader = Reader::new(Limits {
         verify_checksum: false,
@@ -320,7 +320,7 @@ fn row_32_checksum() {
 }
 
 #[test]
-fn row_32_signature_and_version() {
+fn row_32_bad_signature_or_version_is_rejected() {
     for (head, error) in [
         (&b"REDIS0000"[..], RdbErrorKind::BadVersion(0)),
         (b"REDIS0018", RdbErrorKind::BadVersion(18)),
@@ -351,13 +351,13 @@ fn row_32_signature_and_version() {
 }
 
 #[test]
-fn row_32_unknown_opcode_aux_and_module() {
+fn row_32_unknown_opcodes_and_modules_are_rejected_but_not_aux_fields() {
     for code in (26..=0xf3).chain([0xf4]) {
         assert_eq!(kind(&with_body(&[code])), RdbErrorKind::UnknownOpcode(code));
     }
     assert_eq!(kind(&with_body(&[8])), RdbErrorKind::UnknownOpcode(8));
     assert_eq!(kind(&with_body(&[0xf6])), RdbErrorKind::OldFunction);
-    // Unknown AUX names are items like others; it is the reader's user who ignores them.
+    // The reader returns unknown AUX fields, and the caller ignores them.
     let aux = with_body(b"\xfa\x04what\x02is\xff\0\0\0\0\0\0\0\0");
     assert_eq!(
         items(&aux).unwrap()[0],
@@ -366,14 +366,14 @@ fn row_32_unknown_opcode_aux_and_module() {
             value: "is".into()
         }
     );
-    // The id of "ReJSON-RL" version 3, as an AUX of the module and as a value of it.
+    // The module ID of "ReJSON-RL" version 3, used in both module AUX data and a module value.
     let id = b"ReJSON-RL".iter().fold(0_u64, |id, &c| {
-        let place = match c {
+        let index = match c {
             b'A'..=b'Z' => c - b'A',
             b'a'..=b'z' => c - b'a' + 26,
             _ => 62,
         };
-        (id << 6) | u64::from(place)
+        (id << 6) | u64::from(index)
     });
     let id = ((id << 10) | 3).to_be_bytes();
     for body in [
@@ -389,7 +389,7 @@ fn row_32_unknown_opcode_aux_and_module() {
 }
 
 #[test]
-fn empty_hashes_are_left_out_of_files_and_refused_in_payloads() {
+fn empty_hashes_are_skipped_in_files_and_rejected_in_payloads() {
     let stream = with_body(
         b"\x04\x01a\x00\x10\x01b\x07\x07\0\0\0\0\0\xff\0\x01c\xc0\x05\xff\0\0\0\0\0\0\0\0",
     );
@@ -409,7 +409,7 @@ fn empty_hashes_are_left_out_of_files_and_refused_in_payloads() {
 }
 
 #[test]
-fn what_stands_behind_a_payload_or_a_stream() {
+fn trailing_bytes_are_rejected_in_payloads_and_returned_after_files() {
     let mut body = dump::open(&dump::string(b"v", 10, true)).unwrap().to_vec();
     body.push(0);
     let refused = Err(RdbErrorKind::TrailingBytes);
@@ -425,7 +425,7 @@ fn what_stands_behind_a_payload_or_a_stream() {
 }
 
 #[test]
-fn errors_are_final_and_texts_are_the_servers() {
+fn errors_are_permanent_and_use_redis_messages() {
     let mut reader = Reader::new(Limits::default());
     reader.feed(b"REDIS0018");
     let error = reader.next().unwrap_err();
@@ -447,8 +447,8 @@ fn errors_are_final_and_texts_are_the_servers() {
 }
 
 #[test]
-fn the_first_of_two_errors_is_told_whatever_the_pieces() {
-    // A hash whose first value refers to before its start, and whose second has no encoding.
+fn first_error_is_reported_for_any_chunk_size() {
+    // A hash with an invalid LZF back-reference, followed by an invalid string encoding.
     let stream = with_body(b"\x04\x01h\x02\x01f\xc3\x02\x03\x20\x00\xe0");
     let expected = items(&stream).unwrap_err();
     assert_eq!(expected.kind, RdbErrorKind::Lzf(LzfError::BadReference));

@@ -1,4 +1,4 @@
-//! Damaged and hostile lists, sets and sorted sets, named after the rows of the project's list of bad input.
+//! Tests of corrupt lists, sets and sorted sets. Row numbers refer to `fuzz/bad-input.md`.
 
 use std::sync::{Arc, Mutex};
 
@@ -9,7 +9,7 @@ use shoal_rdb::{
     Item, Limits, ListNode, RdbErrorKind, Reader, Value, Writer, WriterConfig, ZiplistError, dump,
 };
 
-/// One payload of every type and form that is written.
+/// Returns one payload for each collection encoding that the writer produces.
 fn samples() -> Vec<Vec<u8>> {
     let texts = ["a", "1", "b", "-4097", "c", "70000"];
     let write = |f: &dyn Fn(shoal_rdb::ValueWriter<'_>)| dump::write(11, false, f);
@@ -38,18 +38,18 @@ fn samples() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn row_27_every_byte_of_every_form_changed() {
+fn row_27_collection_with_any_byte_changed_round_trips_or_is_rejected() {
     for payload in samples() {
         let body = dump::open(&payload).unwrap();
         assert!(read_body(body).is_ok());
         let mut refused = 0;
-        for place in 0..body.len() {
+        for index in 0..body.len() {
             for change in 1..=255 {
                 let mut damaged = body.to_vec();
-                damaged[place] ^= change;
-                // Right checksums, so only the checks of the content stand between this and us.
+                damaged[index] ^= change;
+                // `read_body` adds a valid checksum, so only content validation can reject this.
                 match read_body(&damaged) {
-                    // What is accepted is sound: it can be written, and is read again as the same.
+                    // Any accepted value must round-trip.
                     Ok(value) => {
                         let again = dump::write(11, true, |writer| writer.value(&value));
                         assert_eq!(read(&again), Ok(value));
@@ -67,7 +67,7 @@ fn row_27_every_byte_of_every_form_changed() {
 }
 
 #[test]
-fn row_27_every_form_cut_short() {
+fn row_27_truncated_collections_are_rejected() {
     for payload in samples() {
         let body = dump::open(&payload).unwrap();
         for len in 1..body.len() {
@@ -78,7 +78,7 @@ fn row_27_every_form_cut_short() {
 }
 
 #[test]
-fn row_27_list_nodes() {
+fn row_27_invalid_list_nodes_are_rejected() {
     let node = |kind: u8, bytes: &[u8]| {
         let blob = blob(kind, bytes);
         read_body(&[&[18, 1], &blob[..]].concat())
@@ -90,7 +90,7 @@ fn row_27_list_nodes() {
     assert_eq!(node(1, b"x"), Ok(plain));
     let not = Err(RdbErrorKind::Listpack(ListpackError::WrongSize));
     assert_eq!(node(2, b"x"), not);
-    // Empty nodes are left out; then nothing is left.
+    // Empty nodes are dropped, which leaves an empty list.
     assert_eq!(
         node(2, &listpack::<&str>(&[])),
         Err(RdbErrorKind::EmptyAggregate)
@@ -103,7 +103,7 @@ fn row_27_list_nodes() {
 }
 
 #[test]
-fn row_27_ziplists_of_lists_and_sorted_sets() {
+fn row_27_corrupt_ziplists_are_rejected_for_every_type() {
     // Two entries, "f" and the integer 5.
     let good = [16, 0, 0, 0, 13, 0, 0, 0, 2, 0, 0, 1, b'f', 3, 0xf6, 0xff];
     let list = Value::List(vec![ListNode::Listpack(listpack(&["f", "5"]).into())]);
@@ -112,14 +112,14 @@ fn row_27_ziplists_of_lists_and_sorted_sets() {
     assert_eq!(read_body(&quicklist), Ok(list));
     let zset = Value::Zset(vec![("f".into(), 5.0)]);
     assert_eq!(read_body(&blob(12, &good)), Ok(zset));
-    for (place, byte, error) in [
+    for (index, byte, error) in [
         (4, 12, ZiplistError::BadTail),
         (8, 3, ZiplistError::WrongCount),
         (13, 4, ZiplistError::BadPreviousLength(13)),
         (14, 0xff, ZiplistError::BadEntry(13)),
     ] {
         let mut bytes = good;
-        bytes[place] = byte;
+        bytes[index] = byte;
         for kind in [10, 12, 13] {
             let refused = Err(RdbErrorKind::Ziplist(error));
             assert_eq!(read_body(&blob(kind, &bytes)), refused, "type {kind}");
@@ -128,7 +128,7 @@ fn row_27_ziplists_of_lists_and_sorted_sets() {
 }
 
 #[test]
-fn row_28_sorted_set_listpacks() {
+fn row_28_sorted_set_listpack_with_bad_score_order_or_duplicate_is_rejected() {
     let zset = |texts: &[&str]| read_body(&blob(17, &listpack(texts)));
     assert!(zset(&["b", "-inf", "a", "1", "b2", "1", "c", "1.5", "d", "inf"]).is_ok());
     for score in ["nan", "-nan", "NaN", "", "x", "1x", " 1", "1 "] {
@@ -143,7 +143,7 @@ fn row_28_sorted_set_listpacks() {
         &["a", "2", "b", "1"][..],
         &["b", "1", "a", "1"],
         &["a", "inf", "b", "1"],
-        // As text, 10 stands before 9.
+        // Members compare as text, so "10" sorts before "9".
         &["9", "1", "10", "1"],
     ] {
         assert_eq!(
@@ -163,7 +163,7 @@ fn row_28_sorted_set_listpacks() {
 }
 
 #[test]
-fn row_28_sorted_set_tables_and_old_forms() {
+fn row_28_other_sorted_set_encodings_reject_nan_and_duplicates() {
     let binary = |members: &[(&str, f64)]| {
         read(&dump::write(11, true, |value| {
             let mut zset = value.zset(members.len());
@@ -172,7 +172,7 @@ fn row_28_sorted_set_tables_and_old_forms() {
                 .for_each(|(m, s)| zset.scored(m.as_bytes(), *s));
         }))
     };
-    // In any order, but no member twice.
+    // Members may be in any order, but must be unique.
     assert!(binary(&[("a", 1.0), ("b", 2.0)]).is_ok());
     assert_eq!(
         binary(&[("a", 1.0), ("a", 2.0)]),
@@ -199,12 +199,12 @@ fn row_28_sorted_set_tables_and_old_forms() {
 }
 
 #[test]
-fn row_28_sets() {
+fn row_28_sets_with_duplicate_members_are_rejected() {
     let set = |texts: &[&str]| read_body(&blob(20, &listpack(texts)));
     assert!(set(&["b", "a", "1"]).is_ok());
     assert_eq!(set(&["a", "b", "a"]), Err(RdbErrorKind::DuplicateMember));
     assert_eq!(set(&["1", "2", "1"]), Err(RdbErrorKind::DuplicateMember));
-    // The same digits once as an integer, once as a string.
+    // The same member, encoded once as an integer and once as a string.
     let mixed = b"\x0c\0\0\0\x02\0\x07\x01\x81\x37\x02\xff";
     assert_eq!(
         read_body(&blob(20, mixed)),
@@ -222,7 +222,7 @@ fn row_28_sets() {
 }
 
 #[test]
-fn row_31_intsets() {
+fn row_31_malformed_intsets_are_rejected() {
     let read = |bytes: &[u8]| read_body(&blob(11, bytes));
     let good = intset(2, &[-5, 0, 7]);
     assert_eq!(
@@ -235,13 +235,13 @@ fn row_31_intsets() {
         bytes[0] = width;
         assert_eq!(read(&bytes), refused(IntsetError::BadWidth(width.into())));
     }
-    for (place, byte) in [(4, 2), (4, 4), (7, 0x80), (0, 4)] {
+    for (index, byte) in [(4, 2), (4, 4), (7, 0x80), (0, 4)] {
         let mut bytes = good.clone();
-        bytes[place] = byte;
+        bytes[index] = byte;
         assert_eq!(
             read(&bytes),
             refused(IntsetError::WrongSize),
-            "{place} {byte}"
+            "{index} {byte}"
         );
     }
     // Width times count wraps around in 32 bits.
@@ -258,8 +258,8 @@ fn row_31_intsets() {
 }
 
 #[test]
-fn row_31_counts_that_nothing_follows() {
-    // Rows that promise more than there will ever be reserve nothing and end where the bytes end.
+fn row_31_huge_count_without_elements_is_unexpected_end() {
+    // A huge element count must not cause allocation, and fails at the end of the input.
     for kind in [1, 2, 3, 4, 5, 14, 18, 15, 19, 21] {
         let body = [&[kind, 0x81], &u64::MAX.to_be_bytes()[..], b"\x05a"].concat();
         assert_eq!(
@@ -271,16 +271,17 @@ fn row_31_counts_that_nothing_follows() {
 }
 
 #[test]
-fn row_31_members_that_say_nothing_new() {
-    // A million times the same member: noticed long before the end.
+fn row_31_set_of_a_million_duplicates_is_rejected() {
+    // A million copies of one member, which the reader detects long before the end.
     let body = [&[2, 0x80, 0, 0x10, 0, 0][..], &vec![0; 1 << 20]].concat();
     assert_eq!(read_body(&body), Err(RdbErrorKind::DuplicateMember));
 }
 
-/// Reads a stream in pieces. Returns the largest part, in elements, and the most bytes that waited.
-fn read_in_pieces(stream: &[u8], piece: usize) -> (usize, usize, usize) {
+/// Reads a file in chunks of `piece` bytes. Returns the total number of elements, the number in the
+/// largest part, and the peak number of buffered bytes.
+fn read_in_chunks(stream: &[u8], piece: usize) -> (usize, usize, usize) {
     let mut reader = Reader::new(Limits::default());
-    let (mut elements, mut largest, mut waiting) = (0, 0, 0);
+    let (mut elements, mut largest, mut buffered) = (0, 0, 0);
     for piece in stream.chunks(piece) {
         reader.feed(piece);
         while let Some(item) = reader.next().unwrap() {
@@ -293,14 +294,14 @@ fn read_in_pieces(stream: &[u8], piece: usize) -> (usize, usize, usize) {
                 largest = largest.max(part);
             }
         }
-        waiting = waiting.max(reader.buffered());
+        buffered = buffered.max(reader.buffered());
     }
     reader.finish().unwrap();
-    (elements, largest, waiting)
+    (elements, largest, buffered)
 }
 
 #[test]
-fn row_33_large_values_pass_in_parts() {
+fn row_33_large_values_are_streamed_in_bounded_parts() {
     const LEN: usize = 200_000;
     let (chunks, chunk) = (Arc::new(Mutex::new(Vec::new())), 1 << 14);
     let sink = Arc::clone(&chunks);
@@ -315,13 +316,13 @@ fn row_33_large_values_pass_in_parts() {
     (0..100).for_each(|_| list.listpack(&node));
     let end = writer.finish();
     let chunks = chunks.lock().unwrap();
-    // No chunk is larger than asked for by more than an element, nor is what was left for the end.
+    // Neither a chunk nor the final output exceeds the chunk size by more than one element.
     assert!(chunks.iter().all(|bytes| bytes.len() < chunk + node.len()));
     assert!(end.len() < chunk + node.len() && chunks.len() > 150);
 
     let stream = [chunks.concat(), end].concat();
-    let (elements, largest, waiting) = read_in_pieces(&stream, 4096);
+    let (elements, largest, buffered) = read_in_chunks(&stream, 4096);
     assert_eq!(elements, LEN + 90_000);
     assert!(largest <= 65_536 / 7 + 900, "{largest} elements at once");
-    assert!(waiting < 4096 + node.len(), "{waiting} bytes waited");
+    assert!(buffered < 4096 + node.len(), "{buffered} bytes waited");
 }

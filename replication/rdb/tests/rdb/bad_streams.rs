@@ -1,4 +1,4 @@
-//! Damaged and hostile streams, named after the rows of the project's list of bad input.
+//! Tests of corrupt stream values. Row numbers refer to `fuzz/bad-input.md`.
 
 use crate::common::{listpack, read, read_body};
 use shoal_rdb::stream_node::{StreamNodeError, StreamNodeRef};
@@ -11,7 +11,7 @@ const fn id(ms: u64, seq: u64) -> StreamId {
     StreamId { ms, seq }
 }
 
-/// A node with the fields `f`, and the entries `10-0` (with its own fields) and `11-5`.
+/// A node with the master field `f`, and the entries `10-0` (with its own fields) and `11-5`.
 const NODE: [&str; 19] = [
     "2", "0", "1", "f", "0", "0", "0", "0", "2", "x", "1", "y", "2", "8", "2", "1", "5", "value",
     "4",
@@ -21,8 +21,8 @@ fn node(elements: &[&str]) -> Vec<u8> {
     listpack(elements)
 }
 
-/// A sound stream of two nodes and two groups.
-fn sound() -> Stream {
+/// Returns a valid stream with two nodes and two groups.
+fn valid_stream() -> Stream {
     let entry = |ms, count| PendingEntry {
         id: id(ms, 0),
         delivery_time_ms: 1_700_000_000_000,
@@ -69,9 +69,9 @@ fn write(stream: &Stream, version: u16) -> Vec<u8> {
     dump::write(version, false, |writer| writer.value(&value))
 }
 
-/// What reading says after a change.
-fn after(change: impl FnOnce(&mut Stream)) -> Result<Value, RdbErrorKind> {
-    let mut stream = sound();
+/// Applies `change` to a valid stream, then writes it and reads it back.
+fn read_after(change: impl FnOnce(&mut Stream)) -> Result<Value, RdbErrorKind> {
+    let mut stream = valid_stream();
     change(&mut stream);
     read(&write(&stream, 11))
 }
@@ -81,12 +81,12 @@ fn refused(error: StreamError) -> Result<Value, RdbErrorKind> {
 }
 
 #[test]
-fn sound_streams_come_back_in_both_forms() {
+fn valid_stream_round_trips_in_versions_10_and_11() {
     assert_eq!(
-        read(&write(&sound(), 11)),
-        Ok(Value::Stream(Box::new(sound())))
+        read(&write(&valid_stream(), 11)),
+        Ok(Value::Stream(Box::new(valid_stream())))
     );
-    let mut older = sound();
+    let mut older = valid_stream();
     for consumer in older
         .groups
         .iter_mut()
@@ -95,33 +95,33 @@ fn sound_streams_come_back_in_both_forms() {
         consumer.active_time_ms = Some(consumer.seen_time_ms);
     }
     assert_eq!(
-        read(&write(&sound(), 10)),
+        read(&write(&valid_stream(), 10)),
         Ok(Value::Stream(Box::new(older)))
     );
 }
 
 #[test]
-fn row_27_every_byte_of_a_stream_changed_or_missing() {
-    let payload = write(&sound(), 11);
+fn row_27_stream_with_any_byte_changed_round_trips_or_is_rejected() {
+    let payload = write(&valid_stream(), 11);
     let body = dump::open(&payload).unwrap();
-    for place in 0..body.len() {
+    for index in 0..body.len() {
         assert_eq!(
-            read_body(&body[..place.max(1)]),
+            read_body(&body[..index.max(1)]),
             Err(RdbErrorKind::UnexpectedEnd)
         );
         for change in 1..=255 {
             let mut damaged = body.to_vec();
-            damaged[place] ^= change;
+            damaged[index] ^= change;
             if let Ok(value) = read_body(&damaged) {
                 let again = dump::write(11, true, |writer| writer.value(&value));
-                assert_eq!(read(&again), Ok(value), "byte {place} ^ {change}");
+                assert_eq!(read(&again), Ok(value), "byte {index} ^ {change}");
             }
         }
     }
 }
 
 #[test]
-fn row_27_nodes_element_by_element() {
+fn row_27_node_with_invalid_element_is_rejected() {
     use StreamNodeError as E;
     let parse = |elements: &[&str]| StreamNodeRef::parse(id(10, 0), &node(elements)).map(drop);
     assert_eq!(parse(&NODE), Ok(()));
@@ -144,52 +144,55 @@ fn row_27_nodes_element_by_element() {
         (15, "-1", E::Unordered),
         (18, "5", E::WrongEntrySize),
     ];
-    for (place, text, error) in cases {
+    for (index, text, error) in cases {
         let mut elements = NODE;
-        elements[place] = text;
-        if (place, text) == (15, "0") {
+        elements[index] = text;
+        if (index, text) == (15, "0") {
             // The same millisecond with a greater sequence number is in order.
             assert_eq!(parse(&elements), Ok(()));
             continue;
         }
-        assert_eq!(parse(&elements), Err(error), "{text} at {place}");
+        assert_eq!(parse(&elements), Err(error), "{text} at {index}");
     }
-    // Cut anywhere, and with something behind the last entry.
+    // Truncation at any element and trailing elements are both errors.
     for len in 0..NODE.len() {
         assert!(parse(&NODE[..len]).is_err(), "{len}");
     }
     assert_eq!(parse(&[&NODE[..], &["0"]].concat()), Err(E::Truncated));
-    // The second entry at the place of the first.
+    // The second entry has the same ID as the first.
     let mut same = NODE;
     (same[15], same[16]) = ("0", "0");
     assert_eq!(parse(&same), Err(E::Unordered));
 }
 
 #[test]
-fn row_27_nodes_out_of_order_and_numbers_that_lie() {
-    assert!(after(|_| ()).is_ok());
+fn row_27_unordered_nodes_are_rejected_and_wrong_metadata_is_corrected() {
+    assert!(read_after(|_| ()).is_ok());
     let unordered = || refused(StreamError::NodesUnordered);
-    assert_eq!(after(|stream| stream.nodes.swap(0, 1)), unordered());
-    // The second node starts with the last entry of the first one.
-    assert_eq!(after(|stream| stream.nodes[1].0 = id(11, 5)), unordered());
-    // Numbers that only repeat what the nodes say.
-    let whole = Ok(Value::Stream(Box::new(sound())));
+    assert_eq!(read_after(|stream| stream.nodes.swap(0, 1)), unordered());
+    // The second node's ID equals the last entry of the first node.
+    assert_eq!(
+        read_after(|stream| stream.nodes[1].0 = id(11, 5)),
+        unordered()
+    );
+    // A wrong length or last ID is corrected from the nodes.
+    let whole = Ok(Value::Stream(Box::new(valid_stream())));
     for length in [0, 3, 5, u64::MAX] {
-        assert_eq!(after(|stream| stream.length = length), whole);
+        assert_eq!(read_after(|stream| stream.length = length), whole);
     }
-    assert_eq!(after(|stream| stream.last_id = id(21, 4)), whole);
-    let Ok(Value::Stream(empty)) = after(|stream| stream.nodes.clear()) else {
+    assert_eq!(read_after(|stream| stream.last_id = id(21, 4)), whole);
+    let Ok(Value::Stream(empty)) = read_after(|stream| stream.nodes.clear()) else {
         panic!("a stream whose entries were all deleted is one");
     };
     assert_eq!((empty.length, empty.last_id), (0, id(21, 5)));
-    // A node's id that has not sixteen bytes.
+    // A node ID that is not 16 bytes long.
     let body = b"\x15\x01\x0f0123456789abcde\x01x\0\0\0\0\0\0\0\0";
     assert_eq!(read_body(body), refused(StreamError::BadNodeId));
 }
 
 #[test]
-fn row_27_pending_lists() {
-    let group = |change: fn(&mut StreamGroup)| after(|stream| change(&mut stream.groups[0]));
+fn row_27_inconsistent_pending_lists_are_rejected() {
+    let group = |change: fn(&mut StreamGroup)| read_after(|stream| change(&mut stream.groups[0]));
     assert_eq!(
         group(|g| g.pending.swap(0, 1)),
         refused(StreamError::PendingUnordered)
@@ -216,47 +219,49 @@ fn row_27_pending_lists() {
     );
     let named = group(|g| g.consumers[1].name = "a".into());
     assert_eq!(named, refused(StreamError::DuplicateConsumer));
-    let named = after(|stream| stream.groups[1].name = "g".into());
+    let named = read_after(|stream| stream.groups[1].name = "g".into());
     assert_eq!(named, refused(StreamError::DuplicateGroup));
 }
 
 #[test]
-fn row_29_two_consumers_share_a_pending_entry() {
+fn row_29_pending_entry_shared_by_two_consumers_is_rejected() {
     let shared = refused(StreamError::PendingShared);
-    let second = after(|stream| stream.groups[0].consumers[1].pending = vec![id(10, 0), id(20, 0)]);
+    let second =
+        read_after(|stream| stream.groups[0].consumers[1].pending = vec![id(10, 0), id(20, 0)]);
     assert_eq!(second, shared);
-    let third = after(|stream| stream.groups[0].consumers[2].pending = vec![id(30, 0)]);
+    let third = read_after(|stream| stream.groups[0].consumers[2].pending = vec![id(30, 0)]);
     assert_eq!(third, shared);
-    let twice = after(|stream| stream.groups[0].consumers[0].pending = vec![id(10, 0), id(10, 0)]);
+    let twice =
+        read_after(|stream| stream.groups[0].consumers[0].pending = vec![id(10, 0), id(10, 0)]);
     assert_eq!(twice, shared);
 }
 
 #[test]
-fn row_31_counters_and_differences_at_their_edges() {
-    let read = |number| after(|stream| stream.groups[0].entries_read = Some(number));
+fn row_31_extreme_counters_and_id_differences_do_not_overflow() {
+    let read = |number| read_after(|stream| stream.groups[0].entries_read = Some(number));
     assert!(read(i64::MAX.cast_unsigned()).is_ok());
-    let unknown = after(|stream| stream.groups[0].entries_read = None);
+    let unknown = read_after(|stream| stream.groups[0].entries_read = None);
     assert!(unknown.is_ok());
     assert_eq!(read(1 << 63), unknown);
-    // Differences of ids wrap around, as they are written: 5-9 and 6-0 in a node that starts at 5-9.
+    // ID differences wrap around, as when written: 5-9 and 6-0 in a node with ID 5-9.
     let mut elements = NODE;
     (elements[15], elements[16]) = ("1", "-9");
     let bytes = node(&elements);
     let wrapped = StreamNodeRef::parse(id(5, 9), &bytes).unwrap();
     let ids: Vec<_> = wrapped.entries().map(|entry| entry.id).collect();
     assert_eq!(ids, [id(5, 9), id(6, 0)]);
-    // Beyond the greatest id there is none.
+    // An ID that wraps past the maximum is out of order.
     let bytes = node(&NODE);
     let wrapped = StreamNodeRef::parse(id(u64::MAX, 0), &bytes).map(drop);
     assert_eq!(wrapped, Err(StreamNodeError::Unordered));
 }
 
 #[test]
-fn nodes_without_live_entries_are_left_out() {
+fn nodes_without_live_entries_are_dropped() {
     let mut elements = NODE;
     (elements[0], elements[1], elements[5], elements[14]) = ("0", "2", "1", "3");
     let dead: Vec<u8> = node(&elements);
-    let value = after(|stream| {
+    let value = read_after(|stream| {
         stream.nodes[0].1 = dead.into();
         stream.length = 2;
     });
@@ -266,19 +271,19 @@ fn nodes_without_live_entries_are_left_out() {
     assert_eq!(stream.nodes.len(), 1);
 }
 
-/// What the first releases of Redis 5.0 left behind: XDEL did not count what it deleted.
+/// Early Redis 5.0 releases did not update the length on XDEL.
 #[test]
-fn a_stale_length_is_counted_anew_and_reported() {
+fn stale_stream_length_is_recounted_and_reported() {
     let file = b"REDIS0010\xfe\0\x13\x01s\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01\x1d\
         \x1d\0\0\0\x0a\0\x01\x01\0\x01\x01\x01\x81a\x02\0\x01\x02\x01\0\x01\0\x01\x81b\x02\x04\x01\xff\
         \x02\x01\x01\x01\x01\0\0\x01\0\xff\0\0\0\0\0\0\0\0";
     let mut reader = Reader::new(Limits::default());
     reader.feed(file);
     let items: Vec<Item> = core::iter::from_fn(|| reader.next().unwrap()).collect();
-    let [_, Item::Entry { value, .. }, remark, Item::Eof(_)] = &items[..] else {
+    let [_, Item::Entry { value, .. }, notice, Item::Eof(_)] = &items[..] else {
         panic!("{items:?}");
     };
     assert!(matches!(value, Value::Stream(stream) if stream.length == 1));
     let (key, said) = ("s".into(), 2);
-    assert_eq!(remark, &Item::Recounted { key, said });
+    assert_eq!(notice, &Item::Recounted { key, said });
 }

@@ -1,5 +1,5 @@
-//! Files and payloads of real servers decode to what the servers said they hold, are written as they were, and
-//! the pieces a stream arrives in never matter.
+//! Tests against files and payloads captured from real servers. They must decode to the content
+//! that the servers reported, with any chunk size, and must round-trip.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -16,7 +16,7 @@ fn data() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data")
 }
 
-/// All captured files with their expected content.
+/// Returns each captured file's name, bytes and expected content.
 fn files() -> Vec<(String, Vec<u8>, Json)> {
     let mut files = Vec::new();
     for directory in fs::read_dir(data()).unwrap() {
@@ -38,7 +38,7 @@ fn files() -> Vec<(String, Vec<u8>, Json)> {
     files
 }
 
-/// One character per byte.
+/// Decodes a JSON string that holds one character per byte.
 fn bytes(json: &Json) -> Vec<u8> {
     json.as_str()
         .unwrap()
@@ -66,7 +66,7 @@ fn read(file: &[u8], piece: usize) -> (Vec<Item>, Result<(), RdbError>) {
     (items, reader.finish())
 }
 
-/// The content as the captures describe it.
+/// A value in a form that can be compared with the captured JSON.
 #[derive(Debug, PartialEq)]
 enum Content {
     String(Vec<u8>),
@@ -100,7 +100,6 @@ fn content_of(value: &Value) -> Content {
 
 type Keys = BTreeMap<(u32, Vec<u8>), (Content, Option<i64>)>;
 
-/// What the captures say of a value.
 fn content(kind: &str, value: &Json) -> Content {
     let items = || value.as_array().unwrap().iter();
     match kind {
@@ -128,7 +127,7 @@ fn expected(json: &Json) -> Keys {
     keys
 }
 
-/// What XINFO STREAM FULL says, as far as it is in a file: rows of names and values as objects.
+/// Converts an XINFO STREAM FULL reply to JSON objects, omitting fields that are not stored in RDB.
 fn named(row: &Json) -> Json {
     const DERIVED: [&str; 5] = [
         "radix-tree-keys",
@@ -151,7 +150,7 @@ fn named(row: &Json) -> Json {
     Json::Object(object)
 }
 
-/// The same from a stream that was read. Versions before 7.2 do not tell the active time.
+/// Converts a decoded stream to the same JSON form as `named`.
 fn stream_json(stream: &Stream) -> Json {
     let text = |bytes: &[u8]| bytes.iter().map(|&b| char::from(b)).collect::<String>();
     let id = |id: StreamId| format!("{}-{}", id.ms, id.seq);
@@ -220,7 +219,7 @@ fn stream_json(stream: &Stream) -> Json {
     })
 }
 
-/// Leaves out what a server before 7.2 does not tell.
+/// Removes the consumers' active times, which servers before Redis 7.2 do not report.
 fn without_active_times(mut keys: Keys) -> Keys {
     for (content, _) in keys.values_mut() {
         let Content::Stream(stream) = content else {
@@ -258,7 +257,7 @@ fn decoded(items: &[Item]) -> Keys {
 }
 
 #[test]
-fn files_hold_what_their_servers_said() {
+fn captured_files_decode_to_reported_content() {
     for (name, file, json) in files() {
         let (items, result) = read(&file, usize::MAX);
         result.expect(&name);
@@ -280,7 +279,7 @@ fn files_hold_what_their_servers_said() {
 }
 
 #[test]
-fn files_written_again_hold_the_same() {
+fn captured_files_keep_content_when_rewritten() {
     for (name, file, _) in files() {
         let (items, _) = read(&file, usize::MAX);
         for version in [10, 11] {
@@ -311,7 +310,7 @@ fn files_written_again_hold_the_same() {
 }
 
 #[test]
-fn pieces_do_not_matter() {
+fn captured_files_parse_identically_with_any_chunk_size() {
     for (name, file, _) in files() {
         let whole = read(&file, usize::MAX);
         for piece in [1, 2, 3, 7, 64] {
@@ -361,7 +360,7 @@ fn attributes_and_aux_fields_are_read() {
 }
 
 #[test]
-fn payloads_are_read_and_written_alike() {
+fn captured_payloads_round_trip() {
     let (mut same, mut packed) = (0, 0);
     for server in ["redis-7.0.15", "redis-7.2.6", "valkey-8.0.1"] {
         let dumps = fs::read_to_string(data().join(server).join("dumps.json")).unwrap();
@@ -387,7 +386,7 @@ fn payloads_are_read_and_written_alike() {
             };
             let (found, _) = found.values().next().unwrap();
             assert!(contents.contains(&found), "{server} {file}: {value:?}");
-            // Compressed strings (they start with c3) have many right forms; everything else has one.
+            // A compressed string (marked by 0xc3) has many valid encodings; other values have one.
             let version = u16::from(payload[payload.len() - 10]);
             let compress = file != "string-uncompressed";
             let written = dump::write(version, compress, |writer| writer.value(&value));

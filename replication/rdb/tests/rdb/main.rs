@@ -1,4 +1,4 @@
-//! Snapshots and payloads, good ones and bad ones.
+//! Integration tests of RDB files and DUMP payloads, both valid and corrupt.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 

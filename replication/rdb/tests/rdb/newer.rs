@@ -1,5 +1,5 @@
-//! Files of servers that are younger than version 11 of the format: what they have in common with it is read whatever its
-//! number, and what nothing here can hold is refused by its name. `newer/` beside this folder was recorded from these servers.
+//! Tests of RDB versions after 11. Supported types must be read, and unsupported ones rejected with
+//! the name of their key. The files in `tests/newer` were captured from real servers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,12 +19,12 @@ fn capture(name: &str) -> (Vec<u8>, BTreeMap<String, Json>) {
     (file, serde_json::from_str(&json).unwrap())
 }
 
-/// One character per byte.
+/// Converts bytes to a string with one character per byte.
 fn text(bytes: &[u8]) -> String {
     bytes.iter().map(|&byte| char::from(byte)).collect()
 }
 
-/// What a value holds, as rows of texts: those of sets and the like sorted.
+/// Returns a value's content as rows of strings, sorted unless the value is a list.
 fn rows_of(value: &Value) -> Vec<Vec<String>> {
     let texts = |items: Vec<bytes::Bytes>| items.iter().map(|item| vec![text(item)]).collect();
     if let Some(elements) = value.list_elements() {
@@ -60,7 +60,7 @@ fn rows_of(value: &Value) -> Vec<Vec<String>> {
     rows
 }
 
-/// The same as the captures describe it.
+/// Converts a captured JSON value to the same form as `rows_of`.
 fn rows_in(json: &Json) -> Vec<Vec<String>> {
     let word = |json: &Json| match json {
         Json::String(text) => text.clone(),
@@ -97,7 +97,7 @@ fn rows_in(json: &Json) -> Vec<Vec<String>> {
     rows
 }
 
-/// The entries of a file, fed in pieces, and the error that ends it with the key that it concerns.
+/// Reads a file in chunks of `piece` bytes. Returns its entries, and any error with its key.
 fn read(file: &[u8], piece: usize) -> (BTreeMap<String, Value>, Option<(RdbErrorKind, String)>) {
     let (mut reader, mut entries) = (Reader::new(Limits::default()), BTreeMap::new());
     for piece in file.chunks(piece) {
@@ -121,7 +121,7 @@ fn read(file: &[u8], piece: usize) -> (BTreeMap<String, Value>, Option<(RdbError
 }
 
 #[test]
-fn plain_data_of_newer_servers_is_read() {
+fn common_types_from_newer_servers_are_read() {
     let files = SERVERS.map(|server| format!("{server}-plain"));
     for name in files
         .iter()
@@ -140,11 +140,11 @@ fn plain_data_of_newer_servers_is_read() {
     }
 }
 
-/// The times of the fields that have one.
+/// Returns the expiry time of each field that has one.
 fn times_of(value: &Value) -> BTreeMap<String, i64> {
     let fields = value.timed_fields().unwrap_or_default().into_iter();
     fields
-        .filter_map(|all| Some((text(&all.field), all.expire_at?)))
+        .filter_map(|entry| Some((text(&entry.field), entry.expire_at?)))
         .collect()
 }
 
@@ -156,7 +156,7 @@ fn times_in(json: &Json) -> BTreeMap<String, i64> {
 }
 
 #[test]
-fn fields_keep_their_times_to_live() {
+fn hash_field_ttls_are_read() {
     for server in SERVERS {
         let (file, expected) = capture(&format!("{server}-hash-field-expiry"));
         for piece in [1, usize::MAX] {
@@ -174,7 +174,7 @@ fn fields_keep_their_times_to_live() {
 }
 
 #[test]
-fn both_families_get_hashes_with_times_in_their_own_form() {
+fn field_ttls_are_written_in_redis_or_valkey_encoding() {
     let (file, _) = capture("valkey-9.1.2-hash-field-expiry");
     let (entries, _) = read(&file, usize::MAX);
     for value in entries.values().filter(|value| !times_of(value).is_empty()) {
@@ -192,7 +192,7 @@ fn both_families_get_hashes_with_times_in_their_own_form() {
 }
 
 #[test]
-fn times_of_fields_that_cannot_be_are_refused() {
+fn invalid_field_expiry_times_are_rejected() {
     let kind = |magic: &str, value: &[u8]| {
         let file = [magic.as_bytes(), b"\xfe\0", value].concat();
         read(&file, usize::MAX).1.map(|(kind, _)| kind)
@@ -212,7 +212,7 @@ fn times_of_fields_that_cannot_be_are_refused() {
 }
 
 #[test]
-fn types_of_later_versions_are_refused_by_the_name_of_their_key() {
+fn unsupported_type_error_names_its_key() {
     for (magic, kind) in [
         ("REDIS0014", 28),
         ("REDIS0012", 22),
@@ -229,7 +229,7 @@ fn types_of_later_versions_are_refused_by_the_name_of_their_key() {
 }
 
 #[test]
-fn a_header_tells_before_all_of_it_is_there() {
+fn partial_header_is_pending_unless_already_invalid() {
     for (start, family, version) in [
         ("REDIS0011", Family::Redis, 11),
         ("REDIS0017", Family::Redis, 17),
@@ -252,7 +252,7 @@ fn a_header_tells_before_all_of_it_is_there() {
     );
 }
 
-/// A stream of RDB from its version and what stands in it, without a checksum.
+/// Builds an RDB file from a header and body, with a zero checksum.
 fn file(magic: &str, parts: &[&[u8]]) -> Vec<u8> {
     [magic.as_bytes(), &parts.concat(), b"\xff", &[0; 8]].concat()
 }
@@ -267,7 +267,7 @@ fn listpack(elements: &[&[u8]]) -> Vec<u8> {
 }
 
 #[test]
-fn hashes_get_the_fields_that_they_have_in_common() {
+fn template_hashes_get_shared_field_names() {
     let in_a_row: &[u8] = b"\x20\x03row\x07\x01x\xc0\x05";
     let packed = [b"\x1e\x06packed", &listpack(&[b"7", b"x", b"5"])[..]].concat();
     let names = b"\xf2\x07\x02\x01a\x02bb\xfe\x00";
@@ -281,7 +281,7 @@ fn hashes_get_the_fields_that_they_have_in_common() {
         let (_, error) = read(&file("REDIS0015", &[in_a_row]), piece);
         assert_eq!(error.unwrap().0, RdbErrorKind::UnknownTemplate(7));
     }
-    // In a payload the names stand in front, and Redis leaves the checksum out.
+    // In a payload, the names precede the values, and Redis omits the checksum.
     let names = listpack(&[b"a", b"bb"]);
     let values = listpack(&[b"7", b"x", b"5"]);
     for body in [
@@ -295,7 +295,7 @@ fn hashes_get_the_fields_that_they_have_in_common() {
 }
 
 #[test]
-fn what_is_said_of_keys_is_passed_over() {
+fn newer_key_and_stream_metadata_is_tolerated() {
     let stream: &[u8] = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\0\0\0\x40\x64\x40\x64\0\0\0";
     let metadata: &[u8] = b"\xf3\x01abcd\x02\x05\x05\x02xy\x00";
     let string: &[u8] = b"\0\x01k\x01v";
@@ -305,13 +305,13 @@ fn what_is_said_of_keys_is_passed_over() {
         assert_eq!(error, None);
         assert!(entries.keys().eq(["k", "s"]));
     }
-    // What a consumer gave back (its id stands behind the consumers) is nobody's; here it gets one.
-    let mut given_back = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\x01".to_vec();
+    // An entry released with XNACK follows the consumers and has no owner, so the reader adds one.
+    let mut released = b"\x1b\x01s\0\0\0\0\0\0\0\0\0\x01\x01g\0\0\0\x01".to_vec();
     let id: &[u8] = b"\0\0\0\0\0\0\0\x05\0\0\0\0\0\0\0\x01";
     for part in [id, &[0; 8], b"\x01\0\x01", id, b"\0\0\0\0\0"] {
-        given_back.extend_from_slice(part);
+        released.extend_from_slice(part);
     }
-    let (entries, error) = read(&file("REDIS0014", &[&given_back]), 1);
+    let (entries, error) = read(&file("REDIS0014", &[&released]), 1);
     assert_eq!(error, None);
     let Some(Value::Stream(stream)) = entries.get("s") else {
         panic!("{entries:?}");
@@ -323,7 +323,7 @@ fn what_is_said_of_keys_is_passed_over() {
         (&consumer.name[..], consumer.pending.len()),
         (&b"XNACK"[..], 1)
     );
-    // Slots that were being moved to a Valkey.
+    // A Valkey slot import in progress.
     let import: &[u8] = b"\xf3\x04name\x02\x01\x02\x40\x64\x40\x65";
     let (entries, error) = read(&file("VALKEY080", &[import, string]), 1);
     assert_eq!(error, None);
@@ -331,7 +331,7 @@ fn what_is_said_of_keys_is_passed_over() {
 }
 
 #[test]
-fn what_cannot_be_held_is_left_out_when_asked_for() {
+fn unsupported_values_are_skipped_on_request() {
     let module = b"\x81\x48\x9e\0\0\0\0\0\0\x05\x02xy\x03abcd\x04abcdefgh\x01\x09\0";
     let values: [(&str, u8, &[u8]); 6] = [
         (

@@ -1,5 +1,4 @@
-//! A real redis-server loads what the writer writes and saves it again, restores our payloads, and dumps ones
-//! that we read.
+//! Tests that a real redis-server accepts this crate's files and payloads, and the reverse.
 
 use crate::common::entries;
 use crate::common::server::Server;
@@ -32,7 +31,7 @@ fn sample(config: WriterConfig) -> Vec<u8> {
             ..Attributes::default()
         };
         writer.string(&expiring, format!("string:{number}").as_bytes(), text);
-        // Longer than a listpack may be by default, so it stays a table.
+        // Exceeds the default listpack value limit, so the hash stays a hash table.
         let long = vec![b'l'; 100];
         writer.hash(
             &Attributes::default(),
@@ -51,7 +50,7 @@ fn sample(config: WriterConfig) -> Vec<u8> {
 }
 
 #[test]
-fn a_real_server_loads_and_saves_what_we_write() {
+fn redis_loads_and_resaves_written_file() {
     for (name, compress, checksum) in [
         ("full", true, true),
         ("plain", false, true),
@@ -62,13 +61,13 @@ fn a_real_server_loads_and_saves_what_we_write() {
             compress,
             checksum,
         });
-        let Some(server) = Server::over(name, &file) else {
+        let Some(server) = Server::start(name, &file) else {
             return;
         };
         assert_eq!(server.text(&["DBSIZE"]), entries(&file).len().to_string());
         assert_eq!(server.text(&["OBJECT", "ENCODING", "small:0"]), "listpack");
         assert_eq!(server.text(&["PEXPIRETIME", "string:3"]), "4102444800003");
-        // What it saves again holds the same; tables come back in another order of fields.
+        // The saved file must have the same content, though hash table fields may be reordered.
         let key = |item: &Item| match item {
             Item::Entry {
                 key,
@@ -98,13 +97,13 @@ fn a_real_server_loads_and_saves_what_we_write() {
 }
 
 #[test]
-fn a_real_server_restores_our_payloads_and_we_read_its_dumps() {
-    let Some(server) = Server::over("dump", &Writer::new(WriterConfig::default()).finish()) else {
+fn redis_restores_written_payloads() {
+    let Some(server) = Server::start("dump", &Writer::new(WriterConfig::default()).finish()) else {
         return;
     };
     for (number, text) in texts().iter().enumerate() {
         let key = format!("string:{number}");
-        // The command's last argument comes through the pipe, so the bytes arrive as they are.
+        // Pass the binary payload through stdin, so that it arrives unchanged.
         let payload = dump::string(text, 10, true);
         assert_eq!(
             server.cli(&["RESTORE", &key, "0"], &payload),

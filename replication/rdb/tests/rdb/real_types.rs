@@ -1,6 +1,5 @@
-//! Payloads of every type and encoding go both ways between us and a real server, which compares with
-//! DEBUG DIGEST-VALUE: its own ones after we read and wrote them, and those of other versions after we made them
-//! readable for it.
+//! Tests that every type and encoding round-trips through a real server, compared by DEBUG
+//! DIGEST-VALUE, and that the server accepts payloads converted from newer versions.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -9,7 +8,7 @@ use std::path::Path;
 use crate::common::server::Server;
 use shoal_rdb::{Limits, Writer, WriterConfig, dump};
 
-/// Commands that make keys of every encoding and size.
+/// Returns commands that create keys of every encoding and of various sizes.
 fn commands() -> String {
     let mut out = String::new();
     for (n, len) in [1, 2, 7, 100, 127, 128, 129, 600, 3000]
@@ -59,8 +58,7 @@ fn commands() -> String {
     out + "ZADD zset:edges -inf a +inf b 1.7976931348623157e308 c 5e-324 d -0 e 9007199254740993 f 1e17 g\n"
 }
 
-/// Commands that make streams.
-fn streams() -> String {
+fn stream_commands() -> String {
     let mut out = String::new();
     for (n, len) in [1, 2, 50, 350].into_iter().enumerate() {
         for i in 0..len {
@@ -99,11 +97,12 @@ fn streams() -> String {
 }
 
 #[test]
-fn payloads_of_a_real_server_come_back_to_it() {
-    let Some(server) = Server::over("types", &Writer::new(WriterConfig::default()).finish()) else {
+fn redis_payloads_keep_digest_when_rewritten() {
+    let Some(server) = Server::start("types", &Writer::new(WriterConfig::default()).finish())
+    else {
         return;
     };
-    let replies = server.cli(&[], (commands() + &streams()).as_bytes());
+    let replies = server.cli(&[], (commands() + &stream_commands()).as_bytes());
     let replies = String::from_utf8_lossy(&replies);
     let errors: Vec<_> = replies
         .lines()
@@ -147,11 +146,11 @@ fn payloads_of_a_real_server_come_back_to_it() {
 }
 
 #[test]
-fn files_of_a_real_server_come_back_to_it() {
-    let Some(server) = Server::over("file", &Writer::new(WriterConfig::default()).finish()) else {
+fn redis_file_keeps_digest_when_rewritten() {
+    let Some(server) = Server::start("file", &Writer::new(WriterConfig::default()).finish()) else {
         return;
     };
-    server.cli(&[], (commands() + &streams()).as_bytes());
+    server.cli(&[], (commands() + &stream_commands()).as_bytes());
     let digest = server.text(&["DEBUG", "DIGEST"]);
     let mut writer = Writer::new(WriterConfig::default());
     writer.select_db(0);
@@ -165,13 +164,14 @@ fn files_of_a_real_server_come_back_to_it() {
             writer.entry(&attributes, &key).value(&value);
         }
     }
-    let again = Server::over("again", &writer.finish()).unwrap();
+    let again = Server::start("again", &writer.finish()).unwrap();
     assert_eq!(again.text(&["DEBUG", "DIGEST"]), digest);
 }
 
 #[test]
-fn payloads_of_newer_versions_become_readable() {
-    let Some(server) = Server::over("newer", &Writer::new(WriterConfig::default()).finish()) else {
+fn newer_payloads_converted_to_version_10_restore_in_redis() {
+    let Some(server) = Server::start("newer", &Writer::new(WriterConfig::default()).finish())
+    else {
         return;
     };
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");

@@ -1,4 +1,4 @@
-//! Whatever is written is read again, in any pieces; listpacks do what a list of strings does.
+//! Property tests of round trips with any chunk size, and of listpacks against a `Vec` model.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ use shoal_rdb::{
     lzf,
 };
 
-/// Texts of every encoding: integers of all widths, short, long, repetitive.
+/// Generates strings for every encoding: integers of all widths, short, long and repetitive text.
 fn text() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         prop::collection::vec(any::<u8>(), 0..40),
@@ -46,7 +46,7 @@ enum Content {
     Other(Value),
 }
 
-/// Values of the other types, in the forms that every version has.
+/// Generates sets, sorted sets and lists, in encodings that every version supports.
 fn other() -> impl Strategy<Value = Value> {
     let bytes = |text: &Vec<u8>| Bytes::copy_from_slice(text);
     let members = || prop::collection::btree_set(text(), 1..8);
@@ -104,7 +104,7 @@ fn borrowed(pairs: &[(Vec<u8>, Vec<u8>)]) -> Vec<(&[u8], &[u8])> {
         .collect()
 }
 
-/// The value that reading gives.
+/// Returns the value that the reader should produce for `content`.
 fn value(content: &Content) -> Value {
     match content {
         Content::String(text) => Value::String(Bytes::copy_from_slice(text)),
@@ -132,7 +132,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn streams_come_back(
+    fn files_round_trip(
         keys in prop::collection::vec((attributes(), text(), content()), 0..12),
         compress: bool,
         version in 10..=11_u16,
@@ -143,7 +143,7 @@ proptest! {
         writer.select_db(0);
         for (attributes, key, content) in &keys {
             write(&mut writer, attributes, key, content);
-            // Taking what is there must not change the checksum.
+            // Draining the output must not change the checksum.
             writer.drain_into(&mut stream);
             let (key, value) = (Bytes::copy_from_slice(key), value(content));
             expected.push(Item::Entry { key, value, attributes: *attributes });
@@ -170,7 +170,7 @@ proptest! {
     }
 
     #[test]
-    fn payloads_come_back(content in content(), compress: bool, version in 10..=11_u16) {
+    fn payloads_round_trip(content in content(), compress: bool, version in 10..=11_u16) {
         let payload = match &content {
             Content::String(text) => dump::string(text, version, compress),
             Content::Hash(pairs) => dump::hash(borrowed(pairs), version, compress),
@@ -181,13 +181,13 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bodies_are_values_or_errors(kind in 0..24_u8, body in prop::collection::vec(any::<u8>(), 0..60)) {
+    fn arbitrary_payload_bodies_do_not_panic(kind in 0..24_u8, body in prop::collection::vec(any::<u8>(), 0..60)) {
         let payload = dump::seal([&[kind][..], &body].concat(), 11);
         let _ = dump::read(&payload, &Limits::default());
     }
 
     #[test]
-    fn compressed_text_expands_again(text in text(), more in text()) {
+    fn lzf_round_trips(text in text(), more in text()) {
         let text = [&text[..], &more, &text].concat();
         if let Some(packed) = lzf::compress(&text, text.len()) {
             prop_assert!(packed.len() < text.len());
@@ -196,21 +196,21 @@ proptest! {
     }
 
     #[test]
-    fn a_listpack_is_a_list(start in prop::collection::vec(text(), 0..12), edits in edits()) {
+    fn listpack_edits_match_vec_model(start in prop::collection::vec(text(), 0..12), edits in edits()) {
         let (mut list, mut model) = (listpack(&start), start);
         for edit in edits {
             apply(&edit, &mut list, &mut model);
             let checked = ListpackRef::parse(list.as_bytes()).unwrap();
             prop_assert_eq!((list.len(), checked.len()), (model.len(), model.len()));
             prop_assert!(list.iter().map(|element| element.to_vec()).eq(model.iter().cloned()));
-            // Edited or built at once: the bytes are the same.
+            // An edited listpack must be byte-identical to one built from scratch.
             let built = listpack(&model);
             prop_assert_eq!(built.as_bytes(), list.as_bytes());
         }
     }
 
     #[test]
-    fn checksums_do_not_care_about_pieces(bytes in prop::collection::vec(any::<u8>(), 0..300), at in 0..300_usize) {
+    fn checksum_is_independent_of_chunking(bytes in prop::collection::vec(any::<u8>(), 0..300), at in 0..300_usize) {
         let (head, tail) = bytes.split_at(at.min(bytes.len()));
         let mut crc = Crc64::new();
         crc.update(head);
@@ -243,27 +243,27 @@ fn apply(edit: &Edit, list: &mut Listpack, model: &mut Vec<Vec<u8>>) {
             model.push(text.clone());
         }
         Edit::Replace(index, text) if !model.is_empty() => {
-            let place = index.index(model.len());
-            list.replace(position(list, place), text).unwrap();
-            model[place].clone_from(text);
+            let element_index = index.index(model.len());
+            list.replace(position(list, element_index), text).unwrap();
+            model[element_index].clone_from(text);
         }
         Edit::Remove(index, count) if !model.is_empty() => {
-            let place = index.index(model.len());
-            list.remove(position(list, place), *count);
-            model.drain(place..(place + count).min(model.len()));
+            let element_index = index.index(model.len());
+            list.remove(position(list, element_index), *count);
+            model.drain(element_index..(element_index + count).min(model.len()));
         }
         _ => {}
     }
 }
 
-fn position(list: &Listpack, place: usize) -> usize {
+fn position(list: &Listpack, element_index: usize) -> usize {
     let mut elements = list.iter();
-    elements.by_ref().take(place).for_each(drop);
+    elements.by_ref().take(element_index).for_each(drop);
     elements.position()
 }
 
 #[test]
-fn a_listpack_of_more_elements_than_it_can_count() {
+fn listpack_len_is_correct_beyond_header_count_limit() {
     let mut list = listpack((0..65_534).map(|n| n.to_string()));
     assert_eq!(list.as_bytes()[4..6], [0xfe, 0xff]);
     list.push(b"x").unwrap();
@@ -281,7 +281,7 @@ fn a_listpack_of_more_elements_than_it_can_count() {
 }
 
 #[test]
-fn positions_that_are_none_change_nothing() {
+fn edits_at_invalid_positions_change_nothing() {
     let mut list = listpack(["a"]);
     let before = list.clone();
     for position in [

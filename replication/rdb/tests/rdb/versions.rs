@@ -1,4 +1,4 @@
-//! Whatever version is requested, the reader accepts the writer's output.
+//! Tests that the reader accepts the writer's output for every requested version.
 
 use shoal_rdb::{
     Attributes, Family, Header, Item, Limits, TimedField, Value, Writer, WriterConfig, dump,

@@ -1,4 +1,4 @@
-//! What the tests share: payloads to try on the reader, files read as a whole, a real server.
+//! Shared helpers for building payloads, reading whole files and running a real server.
 #![allow(dead_code)]
 
 pub(crate) mod server;
@@ -6,12 +6,12 @@ pub(crate) mod server;
 use shoal_rdb::listpack::Listpack;
 use shoal_rdb::{Item, Limits, RdbErrorKind, Reader, Value, dump};
 
-/// What reading says of a body behind a right footer.
+/// Adds a valid footer to `body` and decodes the resulting payload.
 pub(crate) fn read_body(body: &[u8]) -> Result<Value, RdbErrorKind> {
     read(&dump::seal(body.to_vec(), 11))
 }
 
-/// What reading says of a payload.
+/// Decodes a payload whose footer is known to be valid.
 pub(crate) fn read(payload: &[u8]) -> Result<Value, RdbErrorKind> {
     match dump::read(payload, &Limits::default()) {
         Ok(value) => Ok(value),
@@ -20,7 +20,7 @@ pub(crate) fn read(payload: &[u8]) -> Result<Value, RdbErrorKind> {
     }
 }
 
-/// A value of this type that is one string.
+/// Returns the body of a value of type `kind` that is stored as one string.
 pub(crate) fn blob(kind: u8, bytes: &[u8]) -> Vec<u8> {
     let mut body = vec![kind, 0x80];
     body.extend_from_slice(&u32::try_from(bytes.len()).unwrap().to_be_bytes());
@@ -28,7 +28,6 @@ pub(crate) fn blob(kind: u8, bytes: &[u8]) -> Vec<u8> {
     body
 }
 
-/// A listpack of these texts.
 pub(crate) fn listpack<T: AsRef<[u8]>>(texts: &[T]) -> Vec<u8> {
     let mut list = Listpack::new();
     for text in texts {
@@ -37,7 +36,6 @@ pub(crate) fn listpack<T: AsRef<[u8]>>(texts: &[T]) -> Vec<u8> {
     list.into_bytes()
 }
 
-/// An intset of this width.
 pub(crate) fn intset(width: u32, numbers: &[i64]) -> Vec<u8> {
     let mut bytes = width.to_le_bytes().to_vec();
     bytes.extend_from_slice(&u32::try_from(numbers.len()).unwrap().to_le_bytes());
@@ -47,7 +45,7 @@ pub(crate) fn intset(width: u32, numbers: &[i64]) -> Vec<u8> {
     bytes
 }
 
-/// The entries of a file, values in parts joined, sorted.
+/// Returns the sorted entries of a file, with the parts of large values joined.
 pub(crate) fn entries(file: &[u8]) -> Vec<Item> {
     let mut reader = Reader::new(Limits::default());
     reader.feed(file);
@@ -68,7 +66,7 @@ pub(crate) fn entries(file: &[u8]) -> Vec<Item> {
     entries
 }
 
-/// What a value holds, whatever its form. When consumers were active is left out: not all versions tell.
+/// Formats a value regardless of encoding, without the active times that some versions lack.
 pub(crate) fn content(value: &Value) -> String {
     let sorted = |mut texts: Vec<String>| {
         texts.sort();

@@ -1,5 +1,5 @@
-//! A real redis-server to compare with. Tests are skipped with a message where there is none, unless
-//! SHOAL_REQUIRE_REAL=1.
+//! A real redis-server for compatibility tests. If none is installed, tests are skipped with a
+//! message, or fail if `SHOAL_REQUIRE_REAL=1`.
 #![allow(clippy::print_stderr)]
 
 use std::io::Write as _;
@@ -7,15 +7,15 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::{env, fs};
 
-/// A server of our own, reached through a socket in its own directory, gone at the end.
+/// A server that listens on a Unix socket in a temporary directory. Both are removed on drop.
 pub(crate) struct Server {
     child: Child,
     dir: PathBuf,
 }
 
 impl Server {
-    /// Starts a server over this file; `None` if there is none on this machine.
-    pub(crate) fn over(name: &str, file: &[u8]) -> Option<Self> {
+    /// Starts a server that loads `file`. Returns `None` if redis-server is not installed.
+    pub(crate) fn start(name: &str, file: &[u8]) -> Option<Self> {
         let found = Command::new("redis-server")
             .arg("--version")
             .output()
@@ -63,15 +63,15 @@ impl Server {
         Some(server)
     }
 
-    /// What redis-cli prints for a command; `last` is its last argument, if not empty.
-    pub(crate) fn cli(&self, words: &[&str], last: &[u8]) -> Vec<u8> {
+    /// Runs redis-cli and returns its output. A nonempty `last` is passed as the last argument.
+    pub(crate) fn cli(&self, args: &[&str], last: &[u8]) -> Vec<u8> {
         let mut command = Command::new("redis-cli");
         command.arg("-s").arg(self.dir.join("socket"));
         if !last.is_empty() {
             command.arg("-x");
         }
         let command = command
-            .args(words)
+            .args(args)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
@@ -80,20 +80,19 @@ impl Server {
         child.wait_with_output().unwrap().stdout
     }
 
-    pub(crate) fn text(&self, words: &[&str]) -> String {
-        String::from_utf8(self.cli(words, b""))
+    pub(crate) fn text(&self, args: &[&str]) -> String {
+        String::from_utf8(self.cli(args, b""))
             .unwrap()
             .trim_end()
             .to_owned()
     }
 
-    /// The file that it saves.
+    /// Runs SAVE and returns the RDB file.
     pub(crate) fn saved(&self) -> Vec<u8> {
         assert_eq!(self.text(&["SAVE"]), "OK");
         fs::read(self.dir.join("dump.rdb")).unwrap()
     }
 
-    /// What DUMP says.
     pub(crate) fn dump(&self, key: &str) -> Vec<u8> {
         let mut payload = self.cli(&["DUMP", key], b"");
         assert_eq!(payload.pop(), Some(b'\n'), "redis-cli ends with a line end");
