@@ -37,8 +37,8 @@ pub enum RequestError {
     /// An inline request has an unclosed quote, or a closing quote not followed by whitespace.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// The request exceeds `query_buffer_max`. Redis closes the connection without a reply; see
-    /// [`RequestError::is_silent`].
+    /// The request exceeds `query_buffer_max`. As in Redis, this error [is
+    /// silent](Self::is_silent).
     #[error("Protocol error: query buffer limit exceeded")]
     QueryBufferTooLong,
 }

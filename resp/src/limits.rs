@@ -33,8 +33,7 @@ pub struct Limits {
     pub line_len_max: usize,
     /// Maximum nesting depth of aggregates in a reply.
     pub depth_max: usize,
-    /// Whether the client has yet to authenticate, which limits a request to 10 arguments of at
-    /// most 16384 bytes each.
+    /// Whether the client is unauthenticated, and so limited to 10 arguments of 16384 bytes each.
     pub unauthenticated: bool,
     /// Whether header lines and bulk strings must end in CRLF. Redis skips these two bytes
     /// unchecked, so a proxy and the server can disagree about where a request ends. Set this to

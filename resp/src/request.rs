@@ -281,8 +281,7 @@ impl RequestParser {
         self.arguments_slow(input, None)
     }
 
-    /// Parses arguments from `position` on the slow path. `open` is the length of an argument whose
-    /// header is already parsed.
+    /// The slow path for arguments. `open` is the length of one whose header is already parsed.
     #[cold]
     fn arguments_slow(
         &mut self,

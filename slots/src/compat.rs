@@ -3,14 +3,14 @@
 use crate::{Rule, Rules};
 
 impl Rules {
-    /// All rules.
+    /// Returns [`Rules::ALL`], ignoring the argument.
     #[deprecated = "rules cannot be switched off any more"]
     #[must_use]
     pub const fn without(_: Rule) -> Self {
         Self::ALL
     }
 
-    /// All rules.
+    /// Returns `self`, ignoring the argument.
     #[deprecated = "rules cannot be switched off any more"]
     #[must_use]
     pub const fn nor(self, _: Rule) -> Self {

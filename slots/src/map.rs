@@ -13,8 +13,7 @@ use crate::topology::Topology;
 struct MapShard {
     primary: Address,
     replicas: Vec<Address>,
-    /// Number of slots assigned to this shard. Entries without slots are reused, so that patches
-    /// cannot grow the map without bound.
+    /// Number of slots assigned. Entries without slots are reused, which bounds the map's size.
     slots: u16,
 }
 
@@ -43,8 +42,7 @@ pub struct SlotMap {
 pub enum Patch {
     /// The map already had this address. The request was routed with an older map.
     Unchanged,
-    /// The address was a replica in the slot's shard, which implies a failover. All slots of the
-    /// shard now map to the address.
+    /// A failover: the address was a replica in the slot's shard. All its slots are updated.
     Promoted,
     /// The slot moved to another known primary, as during resharding.
     SlotMoved,

@@ -81,8 +81,7 @@ impl ViewNode {
         }
     }
 
-    /// Returns the TLS port if `tls` is set, or else the plaintext port. Falls back to the other
-    /// port if the node has only that one.
+    /// Returns the TLS or plaintext port, as `tls` selects, or the other one if that port is unset.
     #[must_use]
     pub const fn client_port(&self, tls: bool) -> u16 {
         let (wanted, other) = if tls {

@@ -94,7 +94,7 @@ impl Rules {
     /// All rules.
     pub const ALL: Self = Self {};
 
-    /// Always true.
+    /// Returns `true`, because every rule is always enabled.
     #[must_use]
     pub const fn hold(self, _: Rule) -> bool {
         true

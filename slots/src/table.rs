@@ -75,8 +75,7 @@ impl SlotTable {
         }
     }
 
-    /// Replaces all migrating and importing states. For thousands of slots, this is much faster
-    /// than setting each state separately.
+    /// Replaces all migrating and importing states. Much faster than thousands of single updates.
     pub fn set_marks(
         &mut self,
         migrating: impl IntoIterator<Item = (Slot, NodeIndex)>,

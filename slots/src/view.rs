@@ -28,8 +28,7 @@ pub enum ClusterState {
 pub struct RouteOptions {
     /// Whether to serve reads while the cluster is down (`cluster-allow-reads-when-down`).
     pub allow_reads_when_down: bool,
-    /// Whether to serve sharded Pub/Sub while the cluster is down
-    /// (`cluster-allow-pubsubshard-when-down`).
+    /// Whether to serve sharded Pub/Sub while down (`cluster-allow-pubsubshard-when-down`).
     pub allow_pubsubshard_when_down: bool,
     /// `cluster-require-full-coverage`, for display only. The cluster state already reflects it.
     pub require_full_coverage: bool,
@@ -92,8 +91,7 @@ impl ClusterView {
         self.plain.contains(slot)
     }
 
-    /// Like [`Self::serves_plainly`], but for reads by a READONLY client, so the slots of this
-    /// node's primary also qualify.
+    /// Like [`Self::serves_plainly`] for READONLY reads, so this node's primary's slots also count.
     #[inline]
     #[must_use]
     pub const fn serves_reads_plainly(&self, slot: Slot) -> bool {

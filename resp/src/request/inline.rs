@@ -37,8 +37,8 @@ pub(in crate::request) fn split_plain(line: &[u8], ranges: &mut Vec<ArgRange>) {
     }
 }
 
-/// Splits `line` at whitespace and appends the arguments to `text`, with quotes and escapes
-/// resolved. The ranges refer to `text`.
+/// Appends the unquoted, unescaped arguments of `line` to `text`, and their ranges in it to
+/// `ranges`.
 pub(in crate::request) fn split_quoted(
     line: &[u8],
     text: &mut Vec<u8>,
