@@ -1,5 +1,5 @@
-//! The commands, one directory per family. Every handler is a function of [`Ctx`]; the table in
-//! `command` points to them.
+//! Command handlers, in one directory per command group. Each handler takes a [`Ctx`] and is
+//! referenced by the table in `command`.
 
 pub(crate) mod bits;
 pub(crate) mod generic;
@@ -23,7 +23,7 @@ use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
-/// What a handler that may refuse returns.
+/// The result of a handler. The caller writes an `Err` as the error reply.
 pub(crate) type Outcome = Result<(), Refusal>;
 
 /// Writes an element of a collection as a bulk string.
@@ -35,17 +35,16 @@ pub(crate) fn bulk_item(reply: &mut ReplyWriter<'_>, item: Element<'_>) {
     }
 }
 
-/// What an argument that must be an integer says.
 pub(crate) fn int_of(arg: &[u8]) -> Result<i64, Refusal> {
     parse_int(arg).ok_or(Refusal::NotInteger)
 }
 
-/// Whether an argument is this word, which is given in capitals.
+/// Returns whether `arg` equals the keyword `word`, ignoring ASCII case.
 pub(crate) fn is_word(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
 }
 
-/// The text of a string entry.
+/// Returns the bytes of a string entry, using `digits` to format an integer-encoded value.
 pub(crate) fn text_of<'e>(
     entry: &'e Entry,
     digits: &'e mut itoa::Buffer,
@@ -53,7 +52,7 @@ pub(crate) fn text_of<'e>(
     entry.string(digits).ok_or(Refusal::WrongType)
 }
 
-/// How long a string entry is.
+/// Returns the length of a string entry in bytes.
 pub(crate) fn len_of(entry: &Entry) -> Result<usize, Refusal> {
     match entry.view() {
         View::Bytes(bytes) => Ok(bytes.len()),

@@ -1,4 +1,4 @@
-//! What SCAN and its relatives have in common: cursor and options.
+//! Cursors and options shared by SCAN, HSCAN, SSCAN and ZSCAN.
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::{Args, ReplyWriter};
@@ -11,18 +11,19 @@ use crate::table::{END, Table, mirrored};
 use crate::value::Kind;
 use shoal_commands::Glob;
 
-/// How many elements a scan looks at unless told otherwise.
+/// Default for the COUNT option.
 const COUNT: usize = 10;
 
-/// A cursor as the client sent it back.
+/// A scan cursor as exchanged with the client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cursor(pub(crate) u64);
 
 impl Cursor {
-    /// What a client gets when there is no more, and what it begins with.
+    /// The cursor that starts a scan, and that is returned when the scan is complete.
     pub(crate) const END: Self = Self(0);
 
-    /// Reads a cursor as C's `strtoul` does, without its spaces. A cursor we never gave out means the end.
+    /// Parses a cursor like C's `strtoul`, but rejects leading whitespace. The range is not
+    /// checked: an out-of-range cursor ends the scan.
     pub(crate) fn parse(arg: &[u8]) -> Result<Self, Refusal> {
         let (negative, digits) = match arg {
             [b'-', digits @ ..] => (true, digits),
@@ -45,7 +46,7 @@ impl Cursor {
     }
 }
 
-/// What is scanned.
+/// The kind of collection that a command scans.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Scanned {
     Keys,
@@ -54,11 +55,11 @@ pub(crate) enum Scanned {
     SortedSet,
 }
 
-/// MATCH, COUNT, TYPE, NOVALUES and NOSCORES.
+/// The MATCH, COUNT, TYPE, NOVALUES and NOSCORES options.
 #[derive(Clone, Debug)]
 pub(crate) struct ScanOptions<'a> {
     pub(crate) count: usize,
-    /// Only fields or members, without what belongs to them.
+    /// Whether to omit hash values (NOVALUES) or scores (NOSCORES).
     pub(crate) names_only: bool,
     pattern: Option<Glob<'a>>,
     kind: Option<&'a [u8]>,
@@ -110,27 +111,27 @@ impl<'a> ScanOptions<'a> {
         Ok(options)
     }
 
-    /// How many values a reply has for each element that has two.
+    /// Returns the number of reply elements per hash field or sorted set member.
     pub(crate) const fn parts(&self) -> usize {
         if self.names_only { 1 } else { 2 }
     }
 
-    /// Whether a key or field matches the pattern.
+    /// Returns whether a key, field or member passes the MATCH filter.
     pub(crate) fn wants(&self, text: &[u8]) -> bool {
         self.pattern
             .as_ref()
             .is_none_or(|pattern| pattern.matches(text))
     }
 
-    /// Whether a type is the wanted one. An unknown type matches nothing.
+    /// Returns whether `kind` passes the TYPE filter. An unknown type name matches nothing.
     pub(crate) fn wants_kind(&self, kind: Kind) -> bool {
         self.kind
             .is_none_or(|wanted| wanted.eq_ignore_ascii_case(kind.name().as_bytes()))
     }
 }
 
-/// Visits entries of a table from a cursor on, about as many as were asked for, and returns the cursor to go
-/// on with.
+/// Calls `visit` for roughly COUNT entries of `table`, starting at `cursor`. Returns the next
+/// cursor.
 pub(crate) fn scan_table<'t>(
     table: &'t Table,
     cursor: Cursor,
@@ -156,7 +157,7 @@ pub(crate) fn scan_table<'t>(
     }
 }
 
-/// The reply to HSCAN and SSCAN.
+/// Writes an HSCAN or SSCAN reply.
 pub(crate) fn reply_page(reply: &mut ReplyWriter<'_>, next: Cursor, found: &[Element<'_>]) {
     reply.array(2);
     reply.bulk(itoa::Buffer::new().format(next.0).as_bytes());

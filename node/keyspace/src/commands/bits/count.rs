@@ -16,7 +16,7 @@ pub(crate) fn bitcount(ctx: &mut Ctx<'_>) {
 fn try_bitcount(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, args) = (ctx.access(), ctx.args);
     let Some(entry) = ctx.keyspace.read(access, ctx.arg(1), ctx.effects) else {
-        // Not even the arguments are looked at.
+        // A missing key counts as 0, even if the range arguments are invalid.
         ctx.reply.integer(0);
         return Ok(());
     };

@@ -1,4 +1,4 @@
-//! BITFIELD and BITFIELD_RO: numbers of 1 to 64 bits anywhere in a string.
+//! BITFIELD and BITFIELD_RO: integers of 1 to 64 bits at any bit offset of a string.
 
 use super::bit_offset;
 use super::field_ops::{Change, Field, Overflow};
@@ -11,15 +11,16 @@ use crate::keyspace::Place;
 use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;
 
-/// One subcommand.
+/// A GET, SET or INCRBY subcommand.
 struct Step {
     field: Field,
-    /// `None` reads.
+    /// `None` for GET.
     change: Option<Change>,
     overflow: Overflow,
 }
 
-/// BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset by ...]
+/// BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value |
+/// INCRBY type offset by ...]
 pub(crate) fn bitfield(ctx: &mut Ctx<'_>) {
     let outcome = parse(ctx).and_then(|steps| match end_of_writes(&steps) {
         Some(end) => write(ctx, &steps, end),
@@ -76,7 +77,7 @@ fn parse(ctx: &Ctx<'_>) -> Result<Vec<Step>, Refusal> {
     Ok(steps)
 }
 
-/// How long the string has to be for everything that is written; `None` if nothing is.
+/// Returns the string length in bytes that all writes need, or `None` if every step is a GET.
 fn end_of_writes(steps: &[Step]) -> Option<usize> {
     let writes = steps.iter().filter(|step| step.change.is_some());
     writes.map(|step| step.field.end_byte()).max()
@@ -99,12 +100,15 @@ fn read(ctx: &mut Ctx<'_>, steps: &[Step]) -> Outcome {
 fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let (place, grown) = make_room(ctx, key, place, end)?;
+    let (place, grown) = ensure_len(ctx, key, place, end)?;
     ctx.reply.array(steps.len());
     let reply = &mut ctx.reply;
     let changed = ctx.keyspace.edit(place, |entry| {
-        let ran = steps.iter().map(|step| run(entry, step, reply));
-        ran.filter(|ran| *ran == Ran::Changed || (grown && *ran == Ran::Wrote))
+        let results = steps.iter().map(|step| run(entry, step, reply));
+        results
+            .filter(|result| {
+                *result == StepResult::Changed || (grown && *result == StepResult::Unchanged)
+            })
             .count()
     });
     ctx.keyspace.use_entry(place, access.now);
@@ -112,14 +116,14 @@ fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
     if changed > 0 {
         ctx.notify(EventClass::STRING, "setbit", key);
     }
-    // A string that only grew is repeated too, or replicas would have another one.
+    // Propagate even if the string only grew, so that replicas have the same length.
     ctx.effects.changed(changed.max(grown.into()) as u64);
     Ok(())
 }
 
-/// Makes the string at a place so long at least, and the key if there is none. Returns where it is, and whether it
-/// had to.
-fn make_room(
+/// Creates the key or zero-pads its string so that it has at least `end` bytes. Returns the key's
+/// location, and whether the string was created or extended.
+fn ensure_len(
     ctx: &mut Ctx<'_>,
     key: &[u8],
     place: Place,
@@ -136,29 +140,28 @@ fn make_room(
     Ok((place, end > len))
 }
 
-/// What a step did.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Ran {
+enum StepResult {
     Read,
-    /// It wrote what was there.
-    Wrote,
-    /// It wrote something else.
+    /// The step wrote the value that the field already had.
+    Unchanged,
+    /// The step wrote a different value.
     Changed,
 }
 
-/// Executes a step on a string that is long enough.
-fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> Ran {
+/// Executes a step and writes its reply. The string must already be long enough.
+fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> StepResult {
     let field = step.field;
     let mut digits = itoa::Buffer::new();
     let text = entry.string(&mut digits).unwrap_or_default();
     let old = field.read(text);
     let Some(change) = step.change else {
         reply.integer(old);
-        return Ran::Read;
+        return StepResult::Read;
     };
     let Some(new) = field.changed(old, change, step.overflow) else {
         reply.null();
-        return Ran::Read;
+        return StepResult::Read;
     };
     reply.integer(if matches!(change, Change::Set(_)) {
         old
@@ -168,5 +171,9 @@ fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> Ran {
     let (at, bytes) = field.written(text, new);
     let len = text.len();
     entry.edit_string(len, at, bytes.as_slice());
-    if old == new { Ran::Wrote } else { Ran::Changed }
+    if old == new {
+        StepResult::Unchanged
+    } else {
+        StepResult::Changed
+    }
 }

@@ -1,25 +1,25 @@
-//! Reading, writing and adding to numbers of 1 to 64 bits that lie anywhere in a string, highest bit first.
+//! Reading, writing and incrementing BITFIELD integers, which are stored most significant bit
+//! first.
 
 use crate::commands::is_word;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// The most bytes that a field touches: 64 bits that begin inside a byte.
-const TOUCHED_MAX: usize = 9;
+/// Maximum number of bytes that a field spans: 64 bits that are not byte-aligned.
+const FIELD_BYTES_MAX: usize = 9;
 
-/// What happens if a number does not fit its field.
+/// The OVERFLOW policy for a result that does not fit in its field.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Overflow {
-    /// The upper bits are lost.
+    /// Discard the high bits.
     Wrap,
-    /// The nearest number that fits is taken.
+    /// Clamp to the field's minimum or maximum.
     Saturate,
-    /// Nothing is written.
+    /// Leave the field unchanged.
     Fail,
 }
 
 impl Overflow {
-    /// WRAP, SAT or FAIL.
     pub(super) fn parse(word: &[u8]) -> Result<Self, Refusal> {
         let known = [
             ("WRAP", Self::Wrap),
@@ -33,37 +33,36 @@ impl Overflow {
     }
 }
 
-/// How a field is changed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Change {
     Set(i64),
     Add(i64),
 }
 
-/// A number in a string.
+/// The type and offset of an integer within a string.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Field {
     signed: bool,
-    /// 1 to 64 bits, 63 if not signed.
+    /// Width in bits: 1 to 64 if signed, 1 to 63 if unsigned.
     pub(super) width: u32,
-    /// The number of its first bit.
+    /// Offset of the first bit.
     pub(super) at: u64,
 }
 
-/// The bytes that a field touches.
-pub(super) struct Touched {
+/// The bytes of the string that a field overlaps.
+pub(super) struct FieldBytes {
     bytes: [u8; 16],
     len: usize,
 }
 
-impl Touched {
+impl FieldBytes {
     pub(super) fn as_slice(&self) -> &[u8] {
         &self.bytes[..self.len]
     }
 }
 
 impl Field {
-    /// A field at the beginning, of a type such as `i16` or `u8`.
+    /// Parses a type such as `i16` or `u8` into a field at offset 0.
     pub(super) fn of_type(text: &[u8]) -> Result<Self, Refusal> {
         let (signed, width_max, width) = match text {
             [b'i', width @ ..] => (true, 64, parse_int(width)),
@@ -81,7 +80,7 @@ impl Field {
         })
     }
 
-    /// The length of a string that just holds it.
+    /// Returns the minimum length in bytes of a string that contains the field.
     pub(super) const fn end_byte(&self) -> usize {
         (self.at + self.width as u64).div_ceil(8) as usize
     }
@@ -90,32 +89,32 @@ impl Field {
         (self.at / 8) as usize
     }
 
-    /// The largest number of so many bits, which is also what cuts off all others.
+    /// Returns a mask of the low `width` bits.
     const fn mask(&self) -> u64 {
         u64::MAX >> (u64::BITS - self.width)
     }
 
-    /// How far its last bit is from the end of the bytes from `first_byte` on.
+    /// Returns the number of bits to the right of the field in [`Self::window`].
     const fn shift(&self) -> u32 {
         u128::BITS - (self.at % 8) as u32 - self.width
     }
 
-    /// The bytes that it touches, in front of a number; zeros go on behind the string.
-    fn around(&self, text: &[u8]) -> u128 {
+    /// Returns the string from `first_byte` on as a left-aligned big-endian integer. Bytes past the
+    /// end of the string are zero.
+    fn window(&self, text: &[u8]) -> u128 {
         let text = text.get(self.first_byte()..).unwrap_or_default();
         let mut bytes = [0; 16];
-        for (byte, found) in bytes.iter_mut().zip(text.iter().take(TOUCHED_MAX)) {
+        for (byte, found) in bytes.iter_mut().zip(text.iter().take(FIELD_BYTES_MAX)) {
             *byte = *found;
         }
         u128::from_be_bytes(bytes)
     }
 
-    /// Its value.
     pub(super) fn read(&self, text: &[u8]) -> i64 {
-        self.interpret((self.around(text) >> self.shift()) as u64)
+        self.interpret((self.window(text) >> self.shift()) as u64)
     }
 
-    /// The number that the lowest bits mean in a field of this type.
+    /// Truncates `bits` to the field's width, and sign-extends the result if the field is signed.
     const fn interpret(&self, bits: u64) -> i64 {
         let unused = u64::BITS - self.width;
         if self.signed {
@@ -125,30 +124,30 @@ impl Field {
         }
     }
 
-    /// Where to write which bytes, so that it has a value that fits.
-    pub(super) fn written(&self, text: &[u8], value: i64) -> (usize, Touched) {
+    /// Returns the byte offset and the bytes to write there to set the field to `value`.
+    pub(super) fn written(&self, text: &[u8], value: i64) -> (usize, FieldBytes) {
         let bits = u128::from(value as u64 & self.mask()) << self.shift();
-        let others = self.around(text) & !(u128::from(self.mask()) << self.shift());
-        let touched = Touched {
+        let others = self.window(text) & !(u128::from(self.mask()) << self.shift());
+        let touched = FieldBytes {
             bytes: (others | bits).to_be_bytes(),
             len: self.end_byte() - self.first_byte(),
         };
         (self.first_byte(), touched)
     }
 
-    /// Its value after a change; `None` if that must not be written.
+    /// Returns the value after `change`, or `None` if it overflows under `OVERFLOW FAIL`.
     pub(super) fn changed(&self, old: i64, change: Change, overflow: Overflow) -> Option<i64> {
         let (value, by) = match change {
             Change::Set(value) => (value, 0),
             Change::Add(by) => (old, by),
         };
-        let beyond = if self.signed {
-            self.beyond_signed(value, by)
+        let exceeded = if self.signed {
+            self.exceeded_signed_bound(value, by)
         } else {
-            self.beyond_unsigned(value, by)
+            self.exceeded_unsigned_bound(value, by)
         };
         let sum = value.wrapping_add(by);
-        match (beyond, overflow) {
+        match (exceeded, overflow) {
             (None, _) => Some(sum),
             (Some(_), Overflow::Wrap) => Some(self.interpret(sum as u64)),
             (Some(limit), Overflow::Saturate) => Some(limit),
@@ -156,9 +155,9 @@ impl Field {
         }
     }
 
-    /// The limit that a sum exceeds. The differences wrap as the reference server's do: setting a number far below
-    /// the least one of a narrow field meets the upper limit.
-    const fn beyond_signed(&self, value: i64, by: i64) -> Option<i64> {
+    /// Returns the bound that `value + by` exceeds, if any. The subtractions wrap as in Redis, so
+    /// setting a narrow field to a value far below its minimum yields the maximum.
+    const fn exceeded_signed_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = (self.mask() >> 1) as i64;
         let min = -max - 1;
         let (up, down) = (max.wrapping_sub(value), min.wrapping_sub(value));
@@ -172,9 +171,9 @@ impl Field {
         }
     }
 
-    const fn beyond_unsigned(&self, value: i64, by: i64) -> Option<i64> {
+    const fn exceeded_unsigned_bound(&self, value: i64, by: i64) -> Option<i64> {
         let max = self.mask() as i64;
-        // A negative number that is set is a very large one.
+        // A negative SET value is treated as a very large unsigned one.
         if value < 0 || value > max || (by > 0 && by > max - value) {
             Some(max)
         } else if by < 0 && by < -value {
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_named_types_exist() {
+    fn of_type_accepts_only_i1_to_i64_and_u1_to_u63() {
         for name in ["i1", "i64", "u1", "u63"] {
             assert!(Field::of_type(name.as_bytes()).is_ok(), "{name}");
         }
@@ -223,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn overflow_is_as_asked_for() {
+    fn overflow_wraps_saturates_or_fails_by_policy() {
         use Change::{Add, Set};
         use Overflow::{Fail, Saturate, Wrap};
         for (name, old, change, wrap, saturate) in [
@@ -266,7 +265,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn fields_keep_their_values_and_their_neighbours(
+        fn field_write_round_trips_and_preserves_other_bits(
             text in vec(any::<u8>(), 20),
             (at, width, signed) in (0u64..90, 1u32..64, any::<bool>()),
             value in any::<i64>(),

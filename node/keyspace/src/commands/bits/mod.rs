@@ -1,4 +1,4 @@
-//! Commands on strings as rows of bits. Bit 0 is the highest bit of the first byte.
+//! Bitmap commands. Bit 0 is the most significant bit of a string's first byte.
 
 mod count;
 mod field;
@@ -19,7 +19,7 @@ use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// The number of a bit, from an argument. With a width, `#3` is the fourth field of that width.
+/// Parses a bit offset. If `width` is given, `#N` means `N * width`.
 fn bit_offset(ctx: &Ctx<'_>, text: &[u8], width: Option<u32>) -> Result<u64, Refusal> {
     let offset = match (text, width) {
         ([b'#', number @ ..], Some(width)) => {

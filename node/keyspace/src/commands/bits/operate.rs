@@ -12,13 +12,13 @@ enum Operation {
     Or,
     Xor,
     Not,
-    /// In the first source, and in no other.
+    /// Bits set in the first source and in no other.
     Diff,
-    /// In another source, and not in the first.
+    /// Bits set in any other source but not in the first.
     Diff1,
-    /// In the first source and in another.
+    /// Bits set in the first source and in at least one other.
     AndOr,
-    /// In one source alone.
+    /// Bits set in exactly one source.
     One,
 }
 
@@ -83,17 +83,17 @@ impl Operation {
         matches!(self, Self::And | Self::Or | Self::Xor | Self::Not)
     }
 
-    /// Whether the first source is set against all others.
-    const fn parts_first(self) -> bool {
+    /// Returns whether the operation combines the first source with the union of the others.
+    const fn separates_first_source(self) -> bool {
         matches!(self, Self::Diff | Self::Diff1 | Self::AndOr)
     }
 }
 
-/// The sources, combined one after the other. A key that does not exist is an empty string.
+/// Applies `operation` to all source keys. A missing key counts as an empty string.
 fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Refusal> {
     let access = ctx.access();
     let mut result: Option<Vec<u8>> = None;
-    // The other sources together; for ONE, what is in several.
+    // The union of all sources but the first; for ONE, the bits set in more than one source.
     let mut others = Vec::new();
     for key in ctx.args.iter().skip(3) {
         let mut digits = itoa::Buffer::new();
@@ -102,7 +102,9 @@ fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Refus
             None => b"",
         };
         match &mut result {
-            Some(_) if operation.parts_first() => combine(Operation::Or, &mut others, source),
+            Some(_) if operation.separates_first_source() => {
+                combine(Operation::Or, &mut others, source)
+            }
             Some(result) => {
                 if operation == Operation::One {
                     let mut again = result.clone();
@@ -128,12 +130,13 @@ fn combine_all(ctx: &mut Ctx<'_>, operation: Operation) -> Result<Vec<u8>, Refus
     Ok(result)
 }
 
-/// The shorter one goes on in zeros. These loops are compiled to the widest registers there are.
+/// Applies `operation` to `result` in place, zero-padding the shorter operand. The loops are
+/// written so that the compiler vectorizes them.
 fn combine(operation: Operation, result: &mut Vec<u8>, source: &[u8]) {
     let common = result.len().min(source.len());
-    let (ours, rest) = result.split_at_mut(common);
-    let (theirs, more) = source.split_at(common);
-    let pairs = ours.iter_mut().zip(theirs);
+    let (target, rest) = result.split_at_mut(common);
+    let (operand, more) = source.split_at(common);
+    let pairs = target.iter_mut().zip(operand);
     match operation {
         Operation::And => {
             pairs.for_each(|(a, b)| *a &= b);
@@ -152,7 +155,7 @@ fn combine(operation: Operation, result: &mut Vec<u8>, source: &[u8]) {
             pairs.for_each(|(a, b)| *a ^= b);
             result.extend_from_slice(more);
         }
-        // They are made of the others.
+        // `combine_all` implements these separately.
         Operation::Not | Operation::Diff1 | Operation::AndOr => {}
     }
 }
@@ -166,7 +169,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn as_byte_by_byte(a in vec(any::<u8>(), 0..50), b in vec(any::<u8>(), 0..50)) {
+        fn combine_matches_bytewise_model(a in vec(any::<u8>(), 0..50), b in vec(any::<u8>(), 0..50)) {
             let at = |bytes: &[u8], i: usize| bytes.get(i).copied().unwrap_or(0);
             for (operation, byte) in [
                 (Operation::And, (|a, b| a & b) as fn(u8, u8) -> u8),

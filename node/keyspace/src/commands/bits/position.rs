@@ -21,7 +21,7 @@ fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(Refusal::Text("ERR The bit argument must be 1 or 0.")),
     };
     let Some(entry) = ctx.keyspace.read(access, ctx.arg(1), ctx.effects) else {
-        // As if there were zeros without end.
+        // A missing key behaves like an infinite run of zero bits.
         ctx.reply.integer(if set { -1 } else { 0 });
         return Ok(());
     };
@@ -29,9 +29,9 @@ fn try_bitpos(ctx: &mut Ctx<'_>) -> Outcome {
     let text = text_of(entry, &mut digits)?;
     let at = range(args, text.len())?.and_then(|(first, last)| {
         let found = find(text, set, first, last);
-        // Without an end, zeros go on behind the string.
-        let behind = (!set && args.len() < 5).then_some(last + 1);
-        found.or(behind)
+        // Without an `end` argument, the string counts as padded with zero bits.
+        let past_end = (!set && args.len() < 5).then_some(last + 1);
+        found.or(past_end)
     });
     ctx.reply.integer(at.map_or(-1, |at| at as i64));
     Ok(())

@@ -1,9 +1,8 @@
-//! The ranges of BITCOUNT and BITPOS.
+//! Range arguments of BITCOUNT and BITPOS.
 
 use crate::commands::is_word;
 use crate::refusal::Refusal;
 
-/// What a range counts.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Unit {
     Byte,
@@ -11,7 +10,6 @@ pub(super) enum Unit {
 }
 
 impl Unit {
-    /// BYTE or BIT.
     pub(super) fn parse(word: &[u8]) -> Result<Self, Refusal> {
         if is_word(word, "BIT") {
             Ok(Self::Bit)
@@ -23,7 +21,8 @@ impl Unit {
     }
 }
 
-/// The first and the last bit of a range in so many bytes; `None` if it is empty. Negative ends count from the end.
+/// Returns the first and last bit offsets of a range in a string of `bytes` bytes, or `None` if the
+/// range is empty. Negative indices count from the end.
 pub(super) fn resolve(start: i64, end: i64, unit: Unit, bytes: usize) -> Option<(u64, u64)> {
     let len = match unit {
         Unit::Byte => bytes as i64,
@@ -46,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ends_count_from_either_side() {
+    fn resolve_handles_negative_and_out_of_range_indices() {
         for (start, end, unit, expected) in [
             (0, -1, Unit::Byte, Some((0, 31))),
             (1, 2, Unit::Byte, Some((8, 23))),

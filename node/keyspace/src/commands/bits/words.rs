@@ -1,6 +1,6 @@
-//! Counting and finding bits, eight bytes at a time.
+//! Bit counting and searching, one 64-bit word at a time.
 
-/// How many bits from `first` to `last`, both included, are set. Bits beyond the end are not.
+/// Counts the set bits in `first..=last`, ignoring offsets past the end of `bytes`.
 pub(super) fn count_ones(bytes: &[u8], first: u64, last: u64) -> u64 {
     let (from, to) = (first as usize / 8, last as usize / 8);
     let bytes = bytes.get(from..).unwrap_or_default();
@@ -9,12 +9,12 @@ pub(super) fn count_ones(bytes: &[u8], first: u64, last: u64) -> u64 {
         return 0;
     };
     let before = head & !(0xff >> (first % 8));
-    let behind = if bytes.len() > to - from {
+    let after = if bytes.len() > to - from {
         tail & (0x7f >> (last % 8))
     } else {
         0
     };
-    popcount(bytes) - u64::from(before.count_ones() + behind.count_ones())
+    popcount(bytes) - u64::from(before.count_ones() + after.count_ones())
 }
 
 fn popcount(bytes: &[u8]) -> u64 {
@@ -24,11 +24,12 @@ fn popcount(bytes: &[u8]) -> u64 {
     words.map(|word| u64::from(word.count_ones())).sum::<u64>() + rest.sum::<u64>()
 }
 
-/// The first bit from `first` to `last`, both included, that is set, or that is clear. There are none beyond the end.
+/// Returns the offset of the first bit in `first..=last` that equals `set`, ignoring offsets past
+/// the end of `bytes`.
 pub(super) fn find(bytes: &[u8], set: bool, first: u64, last: u64) -> Option<u64> {
     let from = first as usize / 8;
     let (&head, rest) = bytes.get(from..)?.split_first()?;
-    // What is looked for is always a one.
+    // Invert the bytes when searching for a 0, so that the search is always for a 1.
     let flip = if set { 0 } else { u8::MAX };
     let head = (head ^ flip) & (0xff >> (first % 8));
     let at = if head != 0 {
@@ -67,7 +68,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn as_bit_by_bit(
+        fn count_and_find_match_bitwise_model(
             bytes in vec(prop_oneof![Just(0u8), Just(0xff), any::<u8>()], 1..40),
             ends in any::<(u16, u16)>(),
             set in any::<bool>(),
@@ -83,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_beyond_the_end() {
+    fn count_and_find_ignore_bits_past_end() {
         assert_eq!(count_ones(b"\xff", 0, 100), 8);
         assert_eq!(count_ones(b"\xff", 8, 100), 0);
         assert_eq!(count_ones(b"", 0, 0), 0);

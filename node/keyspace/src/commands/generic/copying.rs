@@ -1,4 +1,4 @@
-//! Keys that get another name or another database.
+//! RENAME, RENAMENX, COPY and MOVE.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -28,7 +28,7 @@ fn try_rename(ctx: &mut Ctx<'_>) -> Outcome {
         let target = ctx.keyspace.find_for_write(access, to, ctx.effects);
         ctx.keyspace.delete(target);
         relocate(ctx, access, from, access, to);
-        tell_of_rename(ctx, from, to);
+        notify_rename(ctx, from, to);
     }
     Ok(())
 }
@@ -49,19 +49,19 @@ fn try_renamenx(ctx: &mut Ctx<'_>) -> Outcome {
             .exists();
     if free {
         relocate(ctx, access, from, access, to);
-        tell_of_rename(ctx, from, to);
+        notify_rename(ctx, from, to);
     }
     ctx.reply.integer(free.into());
     Ok(())
 }
 
-fn tell_of_rename(ctx: &mut Ctx<'_>, from: &[u8], to: &[u8]) {
+fn notify_rename(ctx: &mut Ctx<'_>, from: &[u8], to: &[u8]) {
     ctx.effects.changed(1);
     ctx.notify(EventClass::GENERIC, "rename_from", from);
     ctx.notify(EventClass::GENERIC, "rename_to", to);
 }
 
-/// Moves an entry to a key that is free.
+/// Moves an entry to the key `to`, which must not exist.
 fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Access, to: &[u8]) {
     let source = ctx.keyspace.locate(from_access, from);
     if let Some(entry) = ctx.keyspace.remove(source) {
@@ -124,7 +124,7 @@ fn copy_options(ctx: &Ctx<'_>) -> Result<(usize, bool), Refusal> {
     Ok((db, replace))
 }
 
-/// An argument that is the number of a database.
+/// Parses argument `index` as the index of an existing database.
 fn database_arg(ctx: &Ctx<'_>, index: usize) -> Result<usize, Refusal> {
     let number = i32::try_from(ctx.int_arg(index)?);
     let number = number.map_err(|_| Refusal::NotBetween(i32::MIN.into(), i32::MAX.into()))?;
@@ -145,11 +145,11 @@ fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(Refusal::Text("ERR MOVE is not allowed in cluster mode"));
     }
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let there = Access {
+    let to_access = Access {
         db: database_arg(ctx, 2)?,
         ..access
     };
-    if there.db == access.db {
+    if to_access.db == access.db {
         return Err(Refusal::SameObject);
     }
     let free = ctx
@@ -158,14 +158,14 @@ fn try_move(ctx: &mut Ctx<'_>) -> Outcome {
         .exists()
         && !ctx
             .keyspace
-            .find_for_write(there, key, ctx.effects)
+            .find_for_write(to_access, key, ctx.effects)
             .exists();
     if free {
-        relocate(ctx, access, key, there, key);
+        relocate(ctx, access, key, to_access, key);
         ctx.effects.changed(1);
         ctx.notify(EventClass::GENERIC, "move_from", key);
         ctx.effects
-            .event(EventClass::GENERIC, "move_to", there.db, key);
+            .event(EventClass::GENERIC, "move_to", to_access.db, key);
     }
     ctx.reply.integer(free.into());
     Ok(())

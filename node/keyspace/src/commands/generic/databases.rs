@@ -1,4 +1,4 @@
-//! Whole databases.
+//! Commands on whole databases.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -20,7 +20,8 @@ pub(crate) fn flushall(ctx: &mut Ctx<'_>) {
     flush(ctx, None);
 }
 
-/// Memory is always freed in the background, so ASYNC and SYNC are the same to us.
+/// Flushes `db`, or all databases if it is `None`. Memory is always freed in the background, so
+/// ASYNC and SYNC are equivalent.
 fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
     let valid = match ctx.args.len() {
         1 => true,
@@ -30,7 +31,7 @@ fn flush(ctx: &mut Ctx<'_>, db: Option<usize>) {
     if !valid {
         return ctx.refuse(&Refusal::Syntax);
     }
-    // It is propagated even if there was nothing to remove.
+    // Count at least one change, so that the flush is propagated even if no key was removed.
     let removed = ctx.keyspace.flush(db) as u64;
     ctx.effects.changed(removed.max(1));
     ctx.effects.flushed_all = db.is_none();

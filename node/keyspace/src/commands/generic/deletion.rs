@@ -1,4 +1,4 @@
-//! Whether keys exist, what they are, and their deletion.
+//! DEL, UNLINK, EXISTS, TOUCH and TYPE.
 
 use crate::ctx::Ctx;
 use crate::events::EventClass;
@@ -8,7 +8,7 @@ pub(crate) fn del(ctx: &mut Ctx<'_>) {
     delete_all(ctx);
 }
 
-/// UNLINK key [key ...]: as DEL, which frees large values in the background too.
+/// UNLINK key [key ...]. Identical to DEL, which also frees large values in the background.
 pub(crate) fn unlink(ctx: &mut Ctx<'_>) {
     delete_all(ctx);
 }

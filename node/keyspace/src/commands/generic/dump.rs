@@ -1,4 +1,4 @@
-//! DUMP and RESTORE: values as RDB writes them.
+//! DUMP and RESTORE, which serialize values in the RDB format.
 
 use crate::commands::hashes::propagate_hash;
 use crate::commands::{Outcome, is_word};
@@ -29,7 +29,8 @@ pub(crate) fn dump(ctx: &mut Ctx<'_>) {
     }
 }
 
-/// RESTORE (and RESTORE-ASKING) key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]
+/// RESTORE (and RESTORE-ASKING) key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds]
+/// [FREQ frequency]
 pub(crate) fn restore(ctx: &mut Ctx<'_>) {
     let outcome = try_restore(ctx);
     ctx.conclude(outcome);
@@ -74,7 +75,7 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx)?;
     let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
     if place.exists() && !options.replace {
-        if !came_before(ctx, place)? {
+        if !is_migrate_retry(ctx, place)? {
             return Err(Refusal::Text("BUSYKEY Target key name already exists."));
         }
         ctx.reply.ok();
@@ -85,7 +86,7 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(Refusal::Text("ERR Invalid TTL value, must be >= 0"));
     }
     let when = expiry(ctx, ttl, options);
-    // The payload is looked at before anything is deleted for it.
+    // Decode the payload first, so that an invalid one does not delete the existing key.
     let entry = entry(ctx, when)?;
     let replaced = ctx.keyspace.delete(place);
     if when.is_some_and(|when| is_past(when, ctx)) {
@@ -110,9 +111,11 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Whether a MIGRATE repeats itself: its answer was lost, and the other side still has the key. Without this its slot could not be
-/// closed before an operator has looked at both values.
-fn came_before(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
+/// Returns whether this is a RESTORE-ASKING of the value that the key already holds.
+///
+/// MIGRATE resends a key when the reply was lost and the source still has its copy. Replying
+/// BUSYKEY would keep the slot open until an operator has compared the two values.
+fn is_migrate_retry(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
     if !is_word(ctx.arg(0), "RESTORE-ASKING") {
         return Ok(false);
     }
@@ -125,7 +128,7 @@ fn came_before(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
     }))
 }
 
-/// When the key will expire, if it will.
+/// Returns the expiry time in Unix milliseconds, or `None` if `ttl` is 0.
 fn expiry(ctx: &Ctx<'_>, ttl: i64, options: Options) -> Option<i64> {
     let form = if options.absolute {
         TimeForm::UNIX_MILLIS
@@ -135,7 +138,7 @@ fn expiry(ctx: &Ctx<'_>, ttl: i64, options: Options) -> Option<i64> {
     (ttl != 0).then(|| form.resolve(ttl, ctx.now).unwrap_or(i64::MAX))
 }
 
-/// The entry that the payload makes.
+/// Decodes the payload argument into an entry that expires at `when`.
 fn entry(ctx: &mut Ctx<'_>, when: Option<i64>) -> Result<Entry, Refusal> {
     let (key, payload) = (ctx.arg(1), ctx.arg(3));
     ctx.keyspace.unpack(key, payload, when).map_err(|error| {

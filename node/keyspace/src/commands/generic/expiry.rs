@@ -1,4 +1,4 @@
-//! When keys expire.
+//! Commands that set, remove and read the TTL of a key.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -30,7 +30,7 @@ pub(crate) fn pexpireat(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Under which conditions an expiry is set.
+/// The NX, XX, GT and LT options of the EXPIRE and HEXPIRE commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Conditions {
     without: bool,
@@ -51,7 +51,7 @@ impl Conditions {
             ];
             let flag = flags.into_iter().find(|(name, _)| is_word(word, name));
             let Some((_, flag)) = flag else {
-                // The reference server prints a C string, which ends at a zero byte.
+                // Redis prints the option as a C string, so truncate it at the first NUL byte.
                 let shown = word.split(|&byte| byte == 0).next().unwrap_or_default();
                 return Err(Refusal::Quoting(
                     [b"ERR Unsupported option ", shown].concat(),
@@ -71,7 +71,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// A key without expiry counts as one that lives forever.
+    /// Returns whether `new` may replace the `current` expiry time. No TTL counts as infinite.
     pub(crate) fn allow(self, current: Option<i64>, new: i64) -> bool {
         !(self.without && current.is_some()
             || self.with && current.is_none()
@@ -157,7 +157,7 @@ pub(crate) fn pexpiretime(ctx: &mut Ctx<'_>) {
     reply_time(ctx, |when, _| when);
 }
 
-/// Replies -2 if there is no key, -1 if it lives forever.
+/// Replies with `form(expiry, now)`, with -2 for a missing key, or with -1 for a key without a TTL.
 fn reply_time(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let reply = match ctx.keyspace.peek(access, key, ctx.effects) {

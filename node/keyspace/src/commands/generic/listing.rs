@@ -1,4 +1,4 @@
-//! Which keys there are.
+//! KEYS, SCAN and RANDOMKEY.
 
 use crate::commands::Outcome;
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
@@ -18,7 +18,7 @@ pub(crate) fn keys(ctx: &mut Ctx<'_>) {
         db.table(table)
     }) {
         for entry in entries.iter() {
-            // Expired keys are left out; the cycle will find them.
+            // Skip expired keys; the active expiry cycle deletes them later.
             let visible = ctx.from_primary || !is_expired(entry, ctx.now);
             if visible && pattern.matches(entry.key()) {
                 count += 1;
@@ -36,7 +36,7 @@ pub(crate) fn scan(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// The cursor of SCAN is the number of a slot and a mirrored prefix of the hash.
+/// Runs SCAN. The cursor holds a slot number followed by a bit-reversed prefix of the key hash.
 fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(1))?.0;
     let options = ScanOptions::parse(ctx.args.slice(2..), Scanned::Keys)?;
@@ -87,7 +87,7 @@ fn try_scan(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// RANDOMKEY
 pub(crate) fn randomkey(ctx: &mut Ctx<'_>) {
-    // If this many are all expired, a replica (which cannot delete them) gives up and answers with the last.
+    // A replica cannot delete expired keys, so stop after this many and return the last one.
     const TRIES: usize = 100;
     let access = ctx.access();
     let mut chosen = None;

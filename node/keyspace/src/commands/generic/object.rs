@@ -1,4 +1,4 @@
-//! OBJECT: how values are stored.
+//! OBJECT, which reports the encoding and access statistics of a key.
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -47,8 +47,8 @@ pub(crate) fn object_encoding(ctx: &mut Ctx<'_>) {
 
 /// OBJECT REFCOUNT key
 pub(crate) fn object_refcount(ctx: &mut Ctx<'_>) {
-    // The reference server shares the objects of small numbers, unless each key has to note its own use; clients can
-    // see it by this count.
+    // Redis shares the objects of small integers, unless the eviction policy needs per-key LRU or
+    // LFU data. It reports this reference count for a shared object.
     const SHARED: i64 = 2_147_483_647;
     let options = &ctx.keyspace.options;
     let shares = !(options.memory_is_limited && options.policy.needs_clocks());

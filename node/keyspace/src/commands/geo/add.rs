@@ -1,12 +1,12 @@
 //! GEOADD.
 
 use super::point_arg;
-use crate::commands::zsets::{Adding, add_pairs};
+use crate::commands::zsets::{ZaddOptions, add_pairs};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::refusal::Refusal;
 
-/// How many arguments a member has: longitude, latitude, name.
+/// Number of arguments per member: longitude, latitude and name.
 const WIDTH: usize = 3;
 
 /// GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...]
@@ -16,9 +16,9 @@ pub(crate) fn geoadd(ctx: &mut Ctx<'_>) {
 }
 
 fn try_geoadd(ctx: &mut Ctx<'_>) -> Outcome {
-    let (adding, first) = options(ctx);
+    let (flags, first) = options(ctx);
     let count = ctx.args.len() - first;
-    if count == 0 || !count.is_multiple_of(WIDTH) || (adding.new_only && adding.old_only) {
+    if count == 0 || !count.is_multiple_of(WIDTH) || (flags.new_only && flags.old_only) {
         return Err(Refusal::Syntax);
     }
     let scores = (first..ctx.args.len()).step_by(WIDTH);
@@ -28,28 +28,28 @@ fn try_geoadd(ctx: &mut Ctx<'_>) -> Outcome {
     if ctx.effects.enabled {
         propagate(ctx, first, &scores, member_at);
     }
-    add_pairs(ctx, adding, &scores, member_at)
+    add_pairs(ctx, flags, &scores, member_at)
 }
 
-/// The options, and where the members begin.
-fn options(ctx: &Ctx<'_>) -> (Adding, usize) {
-    let (mut adding, mut at) = (Adding::default(), 2);
+/// Parses NX, XX and CH. Also returns the index of the first argument after the options.
+fn options(ctx: &Ctx<'_>) -> (ZaddOptions, usize) {
+    let (mut flags, mut at) = (ZaddOptions::default(), 2);
     loop {
         let word = ctx.arg(at);
         if is_word(word, "NX") {
-            adding.new_only = true;
+            flags.new_only = true;
         } else if is_word(word, "XX") {
-            adding.old_only = true;
+            flags.old_only = true;
         } else if is_word(word, "CH") {
-            adding.count_changes = true;
+            flags.count_changes = true;
         } else {
-            return (adding, at);
+            return (flags, at);
         }
         at += 1;
     }
 }
 
-/// Others are told the scores.
+/// Propagates the command as a ZADD with the computed scores.
 fn propagate(ctx: &mut Ctx<'_>, first: usize, scores: &[f64], member_at: impl Fn(usize) -> usize) {
     let score = |score: &f64| itoa::Buffer::new().format(*score as u64).to_owned();
     let texts: Vec<String> = scores.iter().map(score).collect();

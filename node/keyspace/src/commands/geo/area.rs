@@ -1,13 +1,15 @@
-//! Which cells of the map a search has to look at: the one around its centre and those of its eight neighbours that
-//! the area reaches into. Chosen as the reference server chooses them, which decides about the order of replies.
+//! Selection of the geohash cells that a search scans: the center's cell, and those of its eight
+//! neighbors that the search area overlaps.
+//!
+//! The selection matches Redis, because it determines the order of unsorted replies.
 
 use super::distance::{EARTH_RADIUS, Shape, degrees, radians};
 use super::geohash::{Area, Cell, Point, STEPS_MAX, Span};
 
-/// Half the length of the equator, in metres, on the map.
+/// Half the length of the equator in the Mercator projection, in meters.
 const MERCATOR_MAX: f64 = 20_037_726.37;
 
-/// The centre's cell and its neighbours, as (columns east, rows north), in the order in which they are searched.
+/// Offsets of the center's cell and its neighbors, as (columns east, rows north), in search order.
 const ORDER: [(i8, i8); 9] = [
     (0, 0),
     (0, 1),
@@ -20,14 +22,14 @@ const ORDER: [(i8, i8); 9] = [
     (-1, -1),
 ];
 
-/// The cells that together cover the area, in the order in which they are searched.
-pub(super) fn cells(centre: Point, shape: Shape) -> Vec<Cell> {
-    let bounds = bounds(centre, shape);
-    let mut steps = steps_for(shape, centre.latitude);
-    let mut cell = centre.cell(steps);
-    if steps > 1 && reaches_beyond_neighbours(cell, bounds) {
+/// Returns the cells that cover the search area, in search order.
+pub(super) fn cells(center: Point, shape: Shape) -> Vec<Cell> {
+    let bounds = bounds(center, shape);
+    let mut steps = steps_for(shape, center.latitude);
+    let mut cell = center.cell(steps);
+    if steps > 1 && extends_past_neighbors(cell, bounds) {
         steps -= 1;
-        cell = centre.cell(steps);
+        cell = center.cell(steps);
     }
     let own = cell.area();
     let needed = |&(east, north): &(i8, i8)| {
@@ -36,7 +38,7 @@ pub(super) fn cells(centre: Point, shape: Shape) -> Vec<Cell> {
             1 => !above,
             _ => true,
         };
-        // With cells as large as this nothing is left out.
+        // Below 2 steps the cells are so large that every neighbor is searched.
         steps < 2
             || (reaches(
                 east,
@@ -50,8 +52,8 @@ pub(super) fn cells(centre: Point, shape: Shape) -> Vec<Cell> {
     };
     let mut cells: Vec<Cell> = Vec::with_capacity(ORDER.len());
     for (east, north) in ORDER.into_iter().filter(needed) {
-        // On a map of few cells neighbours can be the same one.
-        let next = cell.neighbour(east, north);
+        // On a coarse grid, different offsets can wrap around to the same cell.
+        let next = cell.neighbor(east, north);
         if cells.len() < 2 || cells.last() != Some(&next) {
             cells.push(next);
         }
@@ -59,18 +61,18 @@ pub(super) fn cells(centre: Point, shape: Shape) -> Vec<Cell> {
     cells
 }
 
-/// The coordinates between which the area lies.
-fn bounds(centre: Point, shape: Shape) -> Area {
+/// Returns the bounding box of the search area.
+fn bounds(center: Point, shape: Shape) -> Area {
     let (width, height) = match shape {
         Shape::Circle { radius } => (radius, radius),
         Shape::Box { width, height } => (width / 2.0, height / 2.0),
     };
     let latitude_reach = degrees(height / EARTH_RADIUS);
-    // Towards the pole the same width takes more degrees.
-    let edge = if centre.latitude < 0.0 {
-        centre.latitude - latitude_reach
+    // Use the edge nearer the pole, where the same width spans more degrees of longitude.
+    let edge = if center.latitude < 0.0 {
+        center.latitude - latitude_reach
     } else {
-        centre.latitude + latitude_reach
+        center.latitude + latitude_reach
     };
     let longitude_reach = degrees(width / EARTH_RADIUS / radians(edge).cos());
     let around = |middle: f64, reach: f64| Span {
@@ -78,12 +80,13 @@ fn bounds(centre: Point, shape: Shape) -> Area {
         max: middle + reach,
     };
     Area {
-        longitudes: around(centre.longitude, longitude_reach),
-        latitudes: around(centre.latitude, latitude_reach),
+        longitudes: around(center.longitude, longitude_reach),
+        latitudes: around(center.latitude, latitude_reach),
     }
 }
 
-/// How often to halve the map so that the area mostly fits a cell and its neighbours.
+/// Estimates the precision, in bits per coordinate, at which a cell and its neighbors cover
+/// `shape`.
 fn steps_for(shape: Shape, latitude: f64) -> u32 {
     let mut reach = match shape {
         Shape::Circle { radius } => radius,
@@ -99,14 +102,14 @@ fn steps_for(shape: Shape, latitude: f64) -> u32 {
         reach *= 2.0;
         steps += 1;
     }
-    // Cells are narrower towards the poles.
+    // Cells are narrower near the poles, so use a coarser grid there.
     let nearer = u32::from(latitude.abs() > 66.0) + u32::from(latitude.abs() > 80.0);
     steps.saturating_sub(2 + nearer).clamp(1, STEPS_MAX)
 }
 
-/// Whether the area goes on behind a neighbour of the cell.
-fn reaches_beyond_neighbours(cell: Cell, bounds: Area) -> bool {
-    let area = |east, north| cell.neighbour(east, north).area();
+/// Returns whether `bounds` extends past the 3x3 block of cells around `cell`.
+fn extends_past_neighbors(cell: Cell, bounds: Area) -> bool {
+    let area = |east, north| cell.neighbor(east, north).area();
     area(0, 1).latitudes.max < bounds.latitudes.max
         || area(0, -1).latitudes.min > bounds.latitudes.min
         || area(1, 0).longitudes.max < bounds.longitudes.max
@@ -121,21 +124,21 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_cells_cover_a_small_circle(
+        fn cells_cover_every_point_of_small_circle(
             longitude in -170.0..170.0,
             latitude in -80.0..80.0,
             radius in 0.1..200_000.0,
             (x, y) in (-1.0..1.0, -1.0..1.0),
         ) {
-            let centre = Point::new(longitude, latitude).unwrap();
+            let center = Point::new(longitude, latitude).unwrap();
             let shape = Shape::Circle { radius };
             let reach = degrees(radius / EARTH_RADIUS);
             let Some(point) = Point::new(longitude + x * reach, latitude + y * reach) else {
                 return Ok(());
             };
-            if shape.distance(centre, point).is_some() {
+            if shape.distance(center, point).is_some() {
                 let score = point.score();
-                let found = cells(centre, shape).iter().any(|cell| {
+                let found = cells(center, shape).iter().any(|cell| {
                     let (first, end) = cell.scores();
                     (first..end).contains(&score)
                 });
@@ -145,9 +148,9 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_map_is_nine_cells_or_fewer() {
-        let centre = Point::new(0.0, 0.0).unwrap();
-        let all = cells(centre, Shape::Circle { radius: 3e7 });
+    fn whole_map_search_uses_at_most_nine_cells() {
+        let center = Point::new(0.0, 0.0).unwrap();
+        let all = cells(center, Shape::Circle { radius: 3e7 });
         assert!(
             all.len() <= 9 && all.iter().all(|cell| cell.steps == 1),
             "{all:?}"

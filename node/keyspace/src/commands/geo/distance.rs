@@ -1,10 +1,10 @@
-//! Distances on the globe, by the haversine formula.
+//! Great-circle distances, computed with the haversine formula.
 
 use core::f64::consts::PI;
 
 use super::geohash::Point;
 
-/// The earth's radius, in metres, as the reference server has it.
+/// The Earth's radius in meters, as defined by Redis.
 pub(super) const EARTH_RADIUS: f64 = 6_372_797.560_856;
 const RADIANS_PER_DEGREE: f64 = PI / 180.0;
 
@@ -16,12 +16,12 @@ pub(super) fn degrees(radians: f64) -> f64 {
     radians / RADIANS_PER_DEGREE
 }
 
-/// The distance between two latitudes on one meridian, in metres.
+/// Returns the distance in meters between two latitudes on one meridian.
 fn along_meridian(from: f64, to: f64) -> f64 {
     EARTH_RADIUS * (radians(to) - radians(from)).abs()
 }
 
-/// The distance between two positions, in metres.
+/// Returns the distance in meters between two points.
 pub(super) fn between(from: Point, to: Point) -> f64 {
     let v = ((radians(to.longitude) - radians(from.longitude)) / 2.0).sin();
     if v == 0.0 {
@@ -33,7 +33,7 @@ pub(super) fn between(from: Point, to: Point) -> f64 {
     2.0 * EARTH_RADIUS * a.sqrt().asin()
 }
 
-/// What is searched, its measures in metres.
+/// The shape of a search area, with dimensions in meters.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Shape {
     Circle { radius: f64 },
@@ -41,20 +41,22 @@ pub(super) enum Shape {
 }
 
 impl Shape {
-    /// How far a position is from the centre, if it lies inside.
-    pub(super) fn distance(self, centre: Point, point: Point) -> Option<f64> {
+    /// Returns the distance in meters from `center` to `point`, or `None` if `point` is outside the
+    /// shape.
+    pub(super) fn distance(self, center: Point, point: Point) -> Option<f64> {
         match self {
-            Self::Circle { radius } => Some(between(centre, point)).filter(|&far| far <= radius),
+            Self::Circle { radius } => Some(between(center, point)).filter(|&far| far <= radius),
             Self::Box { width, height } => {
-                if along_meridian(point.latitude, centre.latitude) > height / 2.0 {
+                if along_meridian(point.latitude, center.latitude) > height / 2.0 {
                     return None;
                 }
-                // Along the position's own parallel: the sides of the box are bent.
+                // Measure the width at the point's own latitude, because the box's sides are
+                // curved.
                 let same_row = Point {
-                    longitude: centre.longitude,
+                    longitude: center.longitude,
                     latitude: point.latitude,
                 };
-                (between(point, same_row) <= width / 2.0).then(|| between(centre, point))
+                (between(point, same_row) <= width / 2.0).then(|| between(center, point))
             }
         }
     }
@@ -65,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distances_are_those_of_the_reference_server() {
+    fn distances_match_redis() {
         let palermo = Point::of_score(3_479_099_956_230_698.0);
         let catania = Point::of_score(3_479_447_370_796_909.0);
         assert_eq!(
@@ -81,15 +83,15 @@ mod tests {
     }
 
     #[test]
-    fn a_box_is_bounded_on_each_side() {
-        let centre = Point::new(10.0, 50.0).unwrap();
+    fn box_excludes_points_beyond_width_or_height() {
+        let center = Point::new(10.0, 50.0).unwrap();
         let shape = Shape::Box {
             width: 20_000.0,
             height: 2000.0,
         };
         let inside = |longitude, latitude| {
             shape
-                .distance(centre, Point::new(longitude, latitude).unwrap())
+                .distance(center, Point::new(longitude, latitude).unwrap())
                 .is_some()
         };
         assert!(inside(10.1, 50.0) && inside(10.0, 50.005));

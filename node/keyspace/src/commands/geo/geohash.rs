@@ -1,34 +1,33 @@
-//! Geohashes: a position as one number, whose bits tell by turns in which half of the rest of the world it lies.
-//! Near positions mostly have near numbers.
+//! Geohashes, which encode a position as one integer.
 //!
-//! Every step of the arithmetic is done as the reference server does it, in the same order, so that all bits agree.
+//! Successive bits alternately halve the longitude and latitude ranges, so nearby positions usually
+//! have similar geohashes. The floating-point operations are done in the same order as in Redis, so
+//! that the results are bit-identical.
 
-/// The longitudes there are.
 const LONGITUDES: Span = Span {
     min: -180.0,
     max: 180.0,
 };
-/// The latitudes that a map in Mercator's projection shows as a square.
+/// The latitude range that makes the Mercator projection square. Scores use this range.
 const LATITUDES: Span = Span {
     min: -85.051_128_78,
     max: 85.051_128_78,
 };
-/// The latitudes of standard geohashes.
+/// The latitude range of standard geohashes, as returned by GEOHASH.
 const ALL_LATITUDES: Span = Span {
     min: -90.0,
     max: 90.0,
 };
-/// Halvings of each coordinate in a score: 52 bits are exact in a double.
+/// Bits per coordinate in a score. The resulting 52 bits fit exactly in an `f64`.
 pub(super) const STEPS_MAX: u32 = 26;
-/// The digits of standard geohashes.
+/// The base-32 alphabet of standard geohashes.
 const ALPHABET: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
 
-/// Every second bit, from the lowest on: those of the latitude.
+/// Mask of the even bits of a geohash, which hold the latitude.
 const LATITUDE_BITS: u64 = 0x5555_5555_5555_5555;
-/// The bits of the longitude.
 const LONGITUDE_BITS: u64 = !LATITUDE_BITS;
 
-/// From here to there.
+/// An inclusive range of degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Span {
     pub(super) min: f64,
@@ -40,13 +39,13 @@ impl Span {
         self.min <= value && value <= self.max
     }
 
-    /// How far into the span a value lies, in units of which it has 2^steps.
+    /// Divides the span into 2^`steps` equal parts, and returns the index of the one with `value`.
     fn units(self, value: f64, steps: u32) -> u32 {
         let offset = (value - self.min) / (self.max - self.min);
         (offset * (1u64 << steps) as f64) as u64 as u32
     }
 
-    /// The part of the span that begins so many units into it.
+    /// Divides the span into 2^`steps` equal parts, and returns the one at index `units`.
     fn part(self, units: u32, steps: u32) -> Self {
         let scale = self.max - self.min;
         let edge = |units: f64| self.min + (units / (1u64 << steps) as f64) * scale;
@@ -56,14 +55,14 @@ impl Span {
         }
     }
 
-    /// The middle, inside of `all`.
+    /// Returns the midpoint, clamped to `all`.
     fn middle(self, all: Self) -> f64 {
         let middle = (self.min + self.max) / 2.0;
         middle.min(all.max).max(all.min)
     }
 }
 
-/// A position on the map.
+/// A position in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Point {
     pub(super) longitude: f64,
@@ -71,7 +70,7 @@ pub(super) struct Point {
 }
 
 impl Point {
-    /// A position, if it is on the map.
+    /// Returns `None` if a coordinate is outside the range that a score can encode.
     pub(super) const fn new(longitude: f64, latitude: f64) -> Option<Self> {
         if LONGITUDES.contains(longitude) && LATITUDES.contains(latitude) {
             Some(Self {
@@ -83,7 +82,7 @@ impl Point {
         }
     }
 
-    /// The position that a score stands for: the middle of its cell.
+    /// Decodes a sorted set score to the center of its cell.
     pub(super) fn of_score(score: f64) -> Self {
         let cell = Cell {
             bits: bits_of(score),
@@ -96,7 +95,7 @@ impl Point {
         }
     }
 
-    /// The cell in which it lies.
+    /// Returns the cell that contains this point, at `steps` bits per coordinate.
     pub(super) fn cell(self, steps: u32) -> Cell {
         let latitude = LATITUDES.units(self.latitude, steps);
         let longitude = LONGITUDES.units(self.longitude, steps);
@@ -106,17 +105,17 @@ impl Point {
         }
     }
 
-    /// Its geohash as a whole number: the score.
+    /// Returns the 52-bit geohash that is stored as the sorted set score.
     pub(super) fn score(self) -> f64 {
         self.cell(STEPS_MAX).first_score()
     }
 
-    /// The standard geohash, which divides the globe from pole to pole.
+    /// Returns the standard 11-character geohash, whose latitudes range from -90 to 90 degrees.
     pub(super) fn standard_geohash(self) -> [u8; 11] {
         let latitude = ALL_LATITUDES.units(self.latitude, STEPS_MAX);
         let longitude = LONGITUDES.units(self.longitude, STEPS_MAX);
         let bits = interleave(latitude, longitude);
-        // Eleven digits have 55 bits; the last digit is always zero.
+        // Eleven digits need 55 bits but only 52 exist, so the last digit is always zero.
         let digit = |at: usize| {
             let shift = 52 - 5 * (at + 1).min(10);
             let index = if at == 10 { 0 } else { bits >> shift & 0x1f };
@@ -126,15 +125,15 @@ impl Point {
     }
 }
 
-/// A part of the map: all positions whose geohashes begin alike.
+/// A rectangle of the map: all positions whose geohashes share the prefix `bits`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Cell {
     pub(super) bits: u64,
-    /// How often each coordinate was halved.
+    /// Number of bits per coordinate.
     pub(super) steps: u32,
 }
 
-/// What a cell covers.
+/// A rectangle in degrees.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Area {
     pub(super) longitudes: Span,
@@ -142,16 +141,15 @@ pub(super) struct Area {
 }
 
 impl Cell {
-    /// What it covers.
     pub(super) fn area(self) -> Area {
-        let (latitude, longitude) = separate(self.bits);
+        let (latitude, longitude) = deinterleave(self.bits);
         Area {
             longitudes: LONGITUDES.part(longitude, self.steps),
             latitudes: LATITUDES.part(latitude, self.steps),
         }
     }
 
-    /// The score of its first position, as a number of 52 bits.
+    /// Returns the lowest 52-bit score in the cell.
     fn first(self) -> u64 {
         self.bits << (52 - self.steps * 2)
     }
@@ -160,7 +158,7 @@ impl Cell {
         self.first() as f64
     }
 
-    /// The scores of its positions, the last one excluded.
+    /// Returns the half-open range of the scores in the cell.
     pub(super) fn scores(self) -> (f64, f64) {
         let next = Self {
             bits: self.bits.wrapping_add(1),
@@ -169,11 +167,11 @@ impl Cell {
         (self.first_score(), next.first_score())
     }
 
-    /// The cell so many columns to the east and rows to the north, -1 to 1 each, around the edges of the map.
-    pub(super) fn neighbour(self, east: i8, north: i8) -> Self {
+    /// Returns the adjacent cell at an offset of -1, 0 or 1 per axis, wrapping at the map's edges.
+    pub(super) fn neighbor(self, east: i8, north: i8) -> Self {
         let unused = 64 - self.steps * 2;
         let moved = |own: u64, other: u64, by: i8| {
-            // The bits of the other coordinate are set so that a carry runs through them.
+            // Set the other coordinate's bits, so that a carry passes through them.
             let ones = other >> unused;
             let bits = self.bits & own;
             let sum = match by {
@@ -191,7 +189,8 @@ impl Cell {
     }
 }
 
-/// A score as bits. What is no geohash (any client may add any score) becomes what x86-64 makes of it.
+/// Converts a score to an integer. ZADD can store scores that are not geohashes, so out-of-range
+/// values reproduce the result of Redis' C cast on x86-64.
 fn bits_of(score: f64) -> u64 {
     const HALF: f64 = 9_223_372_036_854_775_808.0;
     if score < HALF {
@@ -203,17 +202,17 @@ fn bits_of(score: f64) -> u64 {
     }
 }
 
-/// Puts the bits of the latitude in the even places and those of the longitude in the odd ones.
+/// Interleaves the latitude into the even bits and the longitude into the odd bits.
 fn interleave(latitude: u32, longitude: u32) -> u64 {
     spread(latitude) | spread(longitude) << 1
 }
 
-/// Latitude and longitude out of a geohash.
-fn separate(bits: u64) -> (u32, u32) {
+/// Splits a geohash into latitude and longitude; the inverse of `interleave`.
+fn deinterleave(bits: u64) -> (u32, u32) {
     (gather(bits), gather(bits >> 1))
 }
 
-/// The widths of the groups of bits that are kept together, and the places where they are.
+/// The shift and mask for each round of `spread` and `gather`.
 const GROUPS: [(u32, u64); 5] = [
     (16, 0x0000_ffff_0000_ffff),
     (8, 0x00ff_00ff_00ff_00ff),
@@ -222,16 +221,16 @@ const GROUPS: [(u32, u64); 5] = [
     (1, LATITUDE_BITS),
 ];
 
-/// Puts 32 bits in the even places.
+/// Moves the 32 bits of `value` to the even bit positions.
 fn spread(value: u32) -> u64 {
-    let apart = |bits: u64, (width, places): &(u32, u64)| (bits | bits << width) & places;
+    let apart = |bits: u64, (width, mask): &(u32, u64)| (bits | bits << width) & mask;
     GROUPS.iter().fold(u64::from(value), apart)
 }
 
-/// Takes the bits in the even places.
+/// Extracts the even bits; the inverse of `spread`.
 fn gather(bits: u64) -> u32 {
-    let together = |bits: u64, (width, places): &(u32, u64)| {
-        let bits = bits & places;
+    let together = |bits: u64, (width, mask): &(u32, u64)| {
+        let bits = bits & mask;
         bits | bits >> width
     };
     GROUPS.iter().rev().fold(bits, together) as u32
@@ -243,9 +242,9 @@ mod tests {
 
     use super::*;
 
-    /// As redis-server 7.0.15 answers: GEOADD, ZSCORE, GEOHASH.
+    /// The expected values are from GEOADD, ZSCORE and GEOHASH on Redis 7.0.15.
     #[test]
-    fn known_positions_have_known_geohashes() {
+    fn scores_and_geohashes_match_redis() {
         for (longitude, latitude, score, standard) in [
             (
                 13.361_389,
@@ -280,12 +279,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn bits_come_back_from_their_places(latitude: u32, longitude: u32) {
-            prop_assert_eq!(separate(interleave(latitude, longitude)), (latitude, longitude));
+        fn interleave_round_trips(latitude: u32, longitude: u32) {
+            prop_assert_eq!(deinterleave(interleave(latitude, longitude)), (latitude, longitude));
         }
 
         #[test]
-        fn a_cell_covers_its_position(point in point(), steps in 1u32..=26) {
+        fn cell_contains_its_point_and_score(point in point(), steps in 1u32..=26) {
             let cell = point.cell(steps);
             let area = cell.area();
             prop_assert!(area.longitudes.contains(point.longitude));
@@ -295,11 +294,11 @@ mod tests {
         }
 
         #[test]
-        fn neighbours_share_an_edge(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
+        fn neighbor_is_adjacent_and_reversible(point in point(), steps in 2u32..=26, east in -1i8..=1, north in -1i8..=1) {
             let cell = point.cell(steps);
-            let other = cell.neighbour(east, north);
-            prop_assert_eq!(other.neighbour(-east, -north), cell);
-            let ((row, column), (other_row, other_column)) = (separate(cell.bits), separate(other.bits));
+            let other = cell.neighbor(east, north);
+            prop_assert_eq!(other.neighbor(-east, -north), cell);
+            let ((row, column), (other_row, other_column)) = (deinterleave(cell.bits), deinterleave(other.bits));
             let mask = (1u32 << steps) - 1;
             prop_assert_eq!(other_row, row.wrapping_add_signed(north.into()) & mask);
             prop_assert_eq!(other_column, column.wrapping_add_signed(east.into()) & mask);

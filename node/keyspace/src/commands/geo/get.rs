@@ -1,4 +1,4 @@
-//! Positions of members by name.
+//! GEODIST, GEOHASH and GEOPOS.
 
 use shoal_resp::ReplyWriter;
 

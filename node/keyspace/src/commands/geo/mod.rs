@@ -1,4 +1,4 @@
-//! Commands on positions, which are sorted sets with geohashes for scores.
+//! Geospatial commands. A geospatial index is a sorted set whose scores are geohashes.
 
 mod add;
 mod area;
@@ -22,7 +22,7 @@ use crate::double;
 use crate::refusal::Refusal;
 use geohash::Point;
 
-/// Two arguments that say where something is: longitude and latitude.
+/// Parses the longitude at argument index `at` and the latitude that follows it.
 fn point_arg(ctx: &Ctx<'_>, at: usize) -> Result<Point, Refusal> {
     let coordinate = |at| double::parse(ctx.arg(at)).ok_or(Refusal::NotFloat);
     let (longitude, latitude) = (coordinate(at)?, coordinate(at + 1)?);
@@ -32,19 +32,19 @@ fn point_arg(ctx: &Ctx<'_>, at: usize) -> Result<Point, Refusal> {
     })
 }
 
-/// How many metres a unit has.
+/// Parses a distance unit and returns its length in meters.
 fn unit_arg(ctx: &Ctx<'_>, at: usize) -> Result<f64, Refusal> {
     const UNITS: [(&str, f64); 4] = [("m", 1.0), ("km", 1000.0), ("ft", 0.3048), ("mi", 1609.34)];
     let word = ctx.arg(at);
     let found = UNITS
         .iter()
         .find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
-    found.map(|(_, metres)| *metres).ok_or(Refusal::Text(
+    found.map(|(_, meters)| *meters).ok_or(Refusal::Text(
         "ERR unsupported unit provided. please use M, KM, FT, MI",
     ))
 }
 
-/// Writes a position: a double without exponent for each coordinate.
+/// Writes the longitude and latitude as doubles without an exponent.
 fn reply_point(reply: &mut ReplyWriter<'_>, point: Point) {
     reply.array(2);
     for coordinate in [point.longitude, point.latitude] {

@@ -1,4 +1,4 @@
-//! What a search is asked for: GEOSEARCH, GEORADIUS and their relatives take the same options in different places.
+//! Options of the GEOSEARCH and GEORADIUS commands, which differ mainly in argument layout.
 
 use super::distance::Shape;
 use super::geohash::Point;
@@ -7,21 +7,21 @@ use crate::ctx::Ctx;
 use crate::keyspace::Place;
 use crate::refusal::Refusal;
 
-/// Where a command has its arguments.
+/// The argument layout of a search command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Form {
     /// GEORADIUS: key, longitude, latitude, radius, unit.
     Around { may_store: bool },
     /// GEORADIUSBYMEMBER: key, member, radius, unit.
     AroundMember { may_store: bool },
-    /// GEOSEARCH: key, all else as options.
+    /// GEOSEARCH: key, then only options.
     Search,
-    /// GEOSEARCHSTORE: destination, key, all else as options.
+    /// GEOSEARCHSTORE: destination, key, then only options.
     SearchStore,
 }
 
 impl Form {
-    /// Where the key is.
+    /// Returns the argument index of the source key.
     pub(super) const fn key_at(self) -> usize {
         match self {
             Self::SearchStore => 2,
@@ -29,7 +29,7 @@ impl Form {
         }
     }
 
-    /// Where the options begin.
+    /// Returns the argument index of the first option.
     const fn options_at(self) -> usize {
         match self {
             Self::Around { .. } => 6,
@@ -51,7 +51,6 @@ impl Form {
     }
 }
 
-/// In which order members are wanted.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Order {
     Any,
@@ -59,32 +58,30 @@ pub(super) enum Order {
     FarthestFirst,
 }
 
-/// Where the result goes.
+/// The destination key of a search that stores its result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Target<'a> {
     pub(super) key: &'a [u8],
-    /// The scores are the distances, not the positions.
+    /// Whether to store distances instead of geohashes as the scores (STOREDIST).
     pub(super) distances: bool,
 }
 
-/// An area around a centre.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sought {
-    /// Missing only if the key is.
-    pub(super) centre: Option<Point>,
+pub(super) struct SearchArea {
+    /// After a successful parse, `None` only if the source key does not exist.
+    pub(super) center: Option<Point>,
     pub(super) shape: Option<Shape>,
-    /// How many metres the unit of distances has.
+    /// Length in meters of the unit in which distances are returned.
     pub(super) unit: f64,
 }
 
-/// A search.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Options<'a> {
-    pub(super) sought: Sought,
+    pub(super) search_area: SearchArea,
     pub(super) order: Order,
-    /// How many members at most; zero: all.
+    /// Maximum number of results (COUNT), or 0 for no limit.
     pub(super) count: usize,
-    /// Whether any so many members will do, not only the nearest.
+    /// Whether to stop at the first `count` matches instead of finding the nearest (ANY).
     pub(super) any: bool,
     pub(super) with_distance: bool,
     pub(super) with_hash: bool,
@@ -95,7 +92,8 @@ pub(super) struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Reads the arguments. The key was looked up before, as a wrong type comes before a wrong argument.
+    /// Parses the arguments. The caller looks up the key first, because WRONGTYPE takes precedence
+    /// over argument errors.
     pub(super) fn parse(ctx: &Ctx<'a>, form: Form, place: Place) -> Result<Self, Refusal> {
         let reader = Reader {
             ctx,
@@ -104,7 +102,7 @@ impl<'a> Options<'a> {
             at: form.options_at(),
         };
         let mut options = Self {
-            sought: reader.sought()?,
+            search_area: reader.search_area()?,
             order: Order::Any,
             count: 0,
             any: false,
@@ -136,7 +134,7 @@ impl<'a> Options<'a> {
             let text = "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ";
             return Err(quoting(text, ctx.arg(0)));
         }
-        if form.is_search() && self.sought.shape.is_none() {
+        if form.is_search() && self.search_area.shape.is_none() {
             let text = "ERR exactly one of BYRADIUS and BYBOX can be specified for ";
             return Err(quoting(text, ctx.arg(0)));
         }

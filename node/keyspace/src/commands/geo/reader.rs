@@ -1,8 +1,8 @@
-//! Reading the options of a search.
+//! Argument parser for the geospatial search commands.
 
 use super::distance::Shape;
 use super::geohash::Point;
-use super::options::{Form, Options, Order, Sought, Target};
+use super::options::{Form, Options, Order, SearchArea, Target};
 use super::{point_arg, unit_arg};
 use crate::commands::zsets::zset_at;
 use crate::commands::{int_of, is_word};
@@ -12,12 +12,11 @@ use crate::encodings::zset::ZsetRef;
 use crate::keyspace::Place;
 use crate::refusal::Refusal;
 
-/// Reads the arguments one after the other.
 pub(super) struct Reader<'c, 'a> {
     pub(super) ctx: &'c Ctx<'a>,
     pub(super) form: Form,
     pub(super) place: Place,
-    /// The next argument.
+    /// Index of the next argument.
     pub(super) at: usize,
 }
 
@@ -26,17 +25,17 @@ impl<'a> Reader<'_, 'a> {
         zset_at(self.ctx.keyspace, self.place)
     }
 
-    /// The area, as far as it stands in front of the options.
-    pub(super) fn sought(&self) -> Result<Sought, Refusal> {
-        let nothing = Sought {
-            centre: None,
+    /// Parses the center and radius that GEORADIUS and GEORADIUSBYMEMBER take before their options.
+    pub(super) fn search_area(&self) -> Result<SearchArea, Refusal> {
+        let nothing = SearchArea {
+            center: None,
             shape: None,
             unit: 1.0,
         };
-        let around = |centre, at| {
+        let around = |center, at| {
             let (shape, unit) = self.circle(at)?;
-            Ok(Sought {
-                centre: Some(centre),
+            Ok(SearchArea {
+                center: Some(center),
                 shape: Some(shape),
                 unit,
             })
@@ -44,9 +43,9 @@ impl<'a> Reader<'_, 'a> {
         match self.form {
             Form::Search | Form::SearchStore => Ok(nothing),
             Form::Around { .. } => around(point_arg(self.ctx, 2)?, 4),
-            // Without a key nothing is looked at but the options.
+            // If the key does not exist, the radius and unit are not validated.
             Form::AroundMember { .. } => match self.member(2)? {
-                Some(centre) => around(centre, 3),
+                Some(center) => around(center, 3),
                 None => Ok(nothing),
             },
         }
@@ -59,7 +58,7 @@ impl<'a> Reader<'_, 'a> {
         })
     }
 
-    /// The position of a member; `None` if there is no key.
+    /// Returns the position of the member at argument `at`, or `None` if the key does not exist.
     fn member(&self, at: usize) -> Result<Option<Point>, Refusal> {
         let Some(zset) = self.zset() else {
             return Ok(None);
@@ -74,7 +73,7 @@ impl<'a> Reader<'_, 'a> {
         double::parse(self.ctx.arg(at)).ok_or(Refusal::Text(refusal))
     }
 
-    /// Radius and unit.
+    /// Parses `radius unit`. Returns the shape and the unit's length in meters.
     fn circle(&self, at: usize) -> Result<(Shape, f64), Refusal> {
         let radius = self.number(at, "ERR need numeric radius")?;
         if radius < 0.0 {
@@ -85,7 +84,7 @@ impl<'a> Reader<'_, 'a> {
         Ok((Shape::Circle { radius }, unit))
     }
 
-    /// Width, height and unit.
+    /// Parses `width height unit`. Returns the shape and the unit's length in meters.
     fn rectangle(&self, at: usize) -> Result<(Shape, f64), Refusal> {
         let width = self.number(at, "ERR need numeric width")?;
         let height = self.number(at + 1, "ERR need numeric height")?;
@@ -115,7 +114,7 @@ impl<'a> Reader<'_, 'a> {
         Ok(())
     }
 
-    /// Whether so many arguments follow.
+    /// Returns whether at least `count` arguments remain.
     fn has(&self, count: usize) -> bool {
         self.at + count <= self.ctx.args.len()
     }
@@ -162,7 +161,8 @@ impl<'a> Reader<'_, 'a> {
         }
         let stores = (distances || is_word(word, "STORE")) && self.form.may_store() && self.has(1);
         if stores {
-            // With two destinations a reader of the request could take the other one for the key that is written.
+            // Reject a second destination: key extraction could otherwise report a different key
+            // from the one that is written.
             if options.target.is_some() {
                 return Err(Refusal::Syntax);
             }
@@ -175,26 +175,26 @@ impl<'a> Reader<'_, 'a> {
         Ok(stores)
     }
 
-    /// The centre or the shape of a search.
+    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX. Returns whether `word` was accepted.
     fn area(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, Refusal> {
-        let sought = &mut options.sought;
-        let is_box = matches!(sought.shape, Some(Shape::Box { .. }));
-        let is_circle = matches!(sought.shape, Some(Shape::Circle { .. }));
+        let search_area = &mut options.search_area;
+        let is_box = matches!(search_area.shape, Some(Shape::Box { .. }));
+        let is_circle = matches!(search_area.shape, Some(Shape::Circle { .. }));
         if is_word(word, "FROMMEMBER") && self.has(1) && !options.from_point {
-            sought.centre = self.member(self.at)?;
+            search_area.center = self.member(self.at)?;
             options.from_member = true;
             self.at += 1;
         } else if is_word(word, "FROMLONLAT") && self.has(2) && !options.from_member {
-            sought.centre = Some(point_arg(self.ctx, self.at)?);
+            search_area.center = Some(point_arg(self.ctx, self.at)?);
             options.from_point = true;
             self.at += 2;
         } else if is_word(word, "BYRADIUS") && self.has(2) && !is_box {
             let (shape, unit) = self.circle(self.at)?;
-            (sought.shape, sought.unit) = (Some(shape), unit);
+            (search_area.shape, search_area.unit) = (Some(shape), unit);
             self.at += 2;
         } else if is_word(word, "BYBOX") && self.has(3) && !is_circle {
             let (shape, unit) = self.rectangle(self.at)?;
-            (sought.shape, sought.unit) = (Some(shape), unit);
+            (search_area.shape, search_area.unit) = (Some(shape), unit);
             self.at += 3;
         } else {
             return Ok(false);

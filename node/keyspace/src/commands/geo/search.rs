@@ -1,4 +1,4 @@
-//! Searching for members in an area.
+//! The GEOSEARCH and GEORADIUS commands.
 
 use core::ops::Bound;
 
@@ -47,13 +47,13 @@ pub(crate) fn geosearchstore(ctx: &mut Ctx<'_>) {
     search(ctx, Form::SearchStore);
 }
 
-/// A member in the area.
+/// A member inside the search area.
 #[derive(Clone, Copy, Debug)]
 struct Found<'z> {
     member: Element<'z>,
     score: f64,
     point: Point,
-    /// In metres.
+    /// Distance from the center, in meters.
     distance: f64,
 }
 
@@ -81,16 +81,17 @@ fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
     Ok(())
 }
 
-/// The wanted members in the wanted order.
+/// Returns the members inside the search area, sorted and truncated according to `options`.
 fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
-    let (Some(centre), Some(shape)) = (options.sought.centre, options.sought.shape) else {
+    let (Some(center), Some(shape)) = (options.search_area.center, options.search_area.shape)
+    else {
         return Vec::new();
     };
-    let enough = match options.count {
+    let limit = match options.count {
         count if options.any => count,
         _ => usize::MAX,
     };
-    let mut found = collect(zset, centre, shape, enough);
+    let mut found = collect(zset, center, shape, limit);
     match options.order {
         Order::Any => {}
         Order::NearestFirst => found.sort_by(|a, b| a.distance.total_cmp(&b.distance)),
@@ -102,10 +103,10 @@ fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
     found
 }
 
-/// The members in the area, until there are enough.
-fn collect(zset: ZsetRef<'_>, centre: Point, shape: Shape, enough: usize) -> Vec<Found<'_>> {
+/// Returns up to `limit` members inside the search area, in cell order.
+fn collect(zset: ZsetRef<'_>, center: Point, shape: Shape, limit: usize) -> Vec<Found<'_>> {
     let mut found = Vec::new();
-    for cell in area::cells(centre, shape) {
+    for cell in area::cells(center, shape) {
         let (first, end) = cell.scores();
         let range = ScoreRange {
             min: Bound::Included(first),
@@ -114,14 +115,14 @@ fn collect(zset: ZsetRef<'_>, centre: Point, shape: Shape, enough: usize) -> Vec
         let ranks = zset.ranks(&Range::Scores(range));
         for (member, score) in zset.walk(ranks, false) {
             let point = Point::of_score(score);
-            if let Some(distance) = shape.distance(centre, point) {
+            if let Some(distance) = shape.distance(center, point) {
                 found.push(Found {
                     member,
                     score,
                     point,
                     distance,
                 });
-                if found.len() >= enough {
+                if found.len() >= limit {
                     return found;
                 }
             }
@@ -140,7 +141,9 @@ fn reply(reply: &mut ReplyWriter<'_>, found: &[Found<'_>], options: &Options<'_>
         }
         bulk_item(reply, found.member);
         if options.with_distance {
-            reply.bulk(&double::four_places(found.distance / options.sought.unit));
+            reply.bulk(&double::four_places(
+                found.distance / options.search_area.unit,
+            ));
         }
         if options.with_hash {
             reply.integer(found.score as i64);
@@ -160,7 +163,7 @@ fn to_store(
     let (mut result, mut digits) = (Zset::default(), itoa::Buffer::new());
     for found in found {
         let score = if target.distances {
-            found.distance / options.sought.unit
+            found.distance / options.search_area.unit
         } else {
             found.score
         };

@@ -1,9 +1,9 @@
-//! Commands that do two things at once to fields: read and remove, read or write and say when they are over.
+//! HGETEX, HGETDEL and HSETEX, which combine reading or writing fields with expiry or deletion.
 
 use shoal_resp::Args;
 
-use super::expiry::{fields_expire, fields_expired, fields_over, persist_fields};
-use super::fields::{fields_alone, fields_and_options};
+use super::expiry::{fields_deleted_by_expiry, fields_expired, fields_ttl_set, persist_fields};
+use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_fields;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -12,7 +12,8 @@ use crate::events::EventClass;
 use crate::keyspace::Place;
 use crate::times::{SetOptions, Target, is_past};
 
-/// HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST] FIELDS numfields field [field ...]
+/// HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]
+/// FIELDS numfields field [field ...]
 pub(crate) fn hgetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hgetex(ctx);
     ctx.conclude(outcome);
@@ -25,13 +26,13 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let place = ctx.place_of::<Hash>(key)?;
     let when = options.when_for_fields(ctx.now, "hgetex")?;
-    let over = when.is_some_and(|when| is_past(when, ctx));
+    let in_past = when.is_some_and(|when| is_past(when, ctx));
     let mut found: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {
-        let again = found.contains(&name);
-        // One that is named twice is gone the second time, if that is what the time means.
-        let field = field_at(ctx, place, name).filter(|_| !(over && again));
+        let repeated = found.contains(&name);
+        // An expiry time in the past deletes the field, so a repeated name returns null.
+        let field = field_at(ctx, place, name).filter(|_| !(in_past && repeated));
         let wanted = match (field, when, options.persist) {
             (Some(_), Some(_), _) => true,
             (Some(field), None, true) => field.expire_at.is_some(),
@@ -42,18 +43,18 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
             Some(value) => ctx.reply.bulk(&value),
             None => ctx.reply.null(),
         }
-        if wanted && !again {
+        if wanted && !repeated {
             found.push(name);
         }
     }
     match when {
         _ if found.is_empty() => {}
         None => persist_fields(ctx, key, place, &found),
-        Some(_) if over => {
+        Some(_) if in_past => {
             let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
                 hash.remove_all(found.iter().copied(), tools)
             });
-            fields_over(ctx, key, &found, updated.emptied);
+            fields_deleted_by_expiry(ctx, key, &found, updated.emptied);
         }
         Some(when) => {
             ctx.update(key, place, |hash: &mut Hash, tools| {
@@ -61,13 +62,13 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
                     .iter()
                     .for_each(|name| hash.set_expiry(name, Some(when), tools));
             });
-            fields_expire(ctx, key, &found, when);
+            fields_ttl_set(ctx, key, &found, when);
         }
     }
     Ok(())
 }
 
-/// A field as clients find it.
+/// Returns a field, or `None` if it is missing or expired.
 fn field_at<'c>(ctx: &'c Ctx<'_>, place: Place, name: &[u8]) -> Option<Field<'c>> {
     let now = ctx.access().now_for_fields();
     let hash = ctx.view_at::<Hash>(place)?;
@@ -82,13 +83,13 @@ pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) {
 }
 
 fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
-    let fields = fields_alone(ctx.args.slice(2..))?;
+    let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
     let place = ctx.place_of::<Hash>(key)?;
     let mut removed: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {
-        // One that is named twice is gone the second time.
+        // A repeated name returns null, because its first occurrence deletes the field.
         let field = field_at(ctx, place, name).filter(|_| !removed.contains(&name));
         let value = field.map(|field| field.value.to_vec());
         match value {
@@ -115,8 +116,9 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// HSETEX key [NX | XX] [FNX | FXX] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL] FIELDS numfields field value
-/// [field value ...]
+/// HSETEX key [NX | XX] [FNX | FXX]
+/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
+/// FIELDS numfields field value [field value ...]
 pub(crate) fn hsetex(ctx: &mut Ctx<'_>) {
     let outcome = try_hsetex(ctx);
     ctx.conclude(outcome);
@@ -133,12 +135,12 @@ fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     }
     let when = options.when_for_fields(ctx.now, "hsetex")?;
-    let mut there = fields
+    let mut exists = fields
         .iter()
         .step_by(2)
         .map(|name| field_at(ctx, place, name).is_some());
-    let refused = options.only_new_fields && there.any(|there| there)
-        || options.only_existing_fields && !there.all(|there| there);
+    let refused = options.only_new_fields && exists.any(|exists| exists)
+        || options.only_existing_fields && !exists.all(|exists| exists);
     if refused {
         ctx.reply.integer(0);
         return Ok(());
@@ -151,7 +153,7 @@ fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// What is set is over at once: fields that were there are gone.
+/// Handles HSETEX with an expiry time in the past, which deletes the named fields that exist.
 fn set_and_remove(ctx: &mut Ctx<'_>, place: Place, fields: Args<'_>) {
     let key = ctx.arg(1);
     if !place.exists() {
@@ -175,8 +177,8 @@ fn set_and_remove(ctx: &mut Ctx<'_>, place: Place, fields: Args<'_>) {
     let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
         hash.remove_all(removed.iter().copied(), tools)
     });
-    fields_over(ctx, key, &removed, updated.emptied);
-    // All that were set count, those that were not there before, too.
+    fields_deleted_by_expiry(ctx, key, &removed, updated.emptied);
+    // Fields that did not exist before also count as expired.
     ctx.keyspace.stats.expired_fields += (fields.len() / 2 - removed.len()) as u64;
 }
 

@@ -1,8 +1,8 @@
-//! When fields of hashes are over.
+//! Commands that set, remove and read the TTLs of hash fields.
 
 use shoal_slots::UnixMillis;
 
-use super::fields::{fields_alone, fields_and_options};
+use super::fields::{fields_and_options, parse_fields};
 use super::propagate::propagate_expiry;
 use crate::commands::Outcome;
 use crate::commands::generic::Conditions;
@@ -14,10 +14,10 @@ use crate::keyspace::Place;
 use crate::refusal::Refusal;
 use crate::times::{TimeForm, is_past};
 
-/// What is replied for a field that is not there.
+/// Reply code for a field that does not exist.
 const MISSING: i64 = -2;
-/// What is replied for a field without a time to live.
-const LASTING: i64 = -1;
+/// Reply code for a field without a TTL.
+const NO_TTL: i64 = -1;
 
 /// HEXPIRE key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]
 pub(crate) fn hexpire(ctx: &mut Ctx<'_>) {
@@ -54,13 +54,13 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     let when = when.ok_or(Refusal::ExpireTime(command))?;
     let key = ctx.arg(1);
     let place = ctx.place_of::<Hash>(key)?;
-    let (now, over) = (ctx.access().now_for_fields(), is_past(when, ctx));
+    let (now, in_past) = (ctx.access().now_for_fields(), is_past(when, ctx));
     let code = |hash: HashRef<'_>, name: &[u8], hasher: &KeyHasher| {
         let field = hash.find(name, hasher).filter(|field| field.is_alive(now));
         match field {
             None => MISSING,
             Some(field) if !conditions.allow(field.expire_at, when) => 0,
-            Some(_) if over => 2,
+            Some(_) if in_past => 2,
             Some(_) => 1,
         }
     };
@@ -70,7 +70,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     if codes.iter().any(|code| *code > 0) {
         let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
             for (code_of, name) in codes.iter_mut().zip(fields.iter()) {
-                // The same field may have been there before.
+                // Recompute the code, because an earlier argument may have named the same field.
                 *code_of = code(hash.as_ref(), name, tools.hasher);
                 match *code_of {
                     1 => hash.set_expiry(name, Some(when), tools),
@@ -81,9 +81,10 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
         });
         let changed = fields.iter().zip(&codes).filter(|(_, code)| **code > 0);
         let changed: Vec<&[u8]> = changed.map(|(name, _)| name).collect();
-        match over {
-            true => fields_over(ctx, key, &changed, updated.emptied),
-            false => fields_expire(ctx, key, &changed, when),
+        if in_past {
+            fields_deleted_by_expiry(ctx, key, &changed, updated.emptied);
+        } else {
+            fields_ttl_set(ctx, key, &changed, when);
         }
     }
     reply_codes(ctx, &codes);
@@ -97,7 +98,7 @@ pub(crate) fn hpersist(ctx: &mut Ctx<'_>) {
 }
 
 fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
-    let fields = fields_alone(ctx.args.slice(2..))?;
+    let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
     let place = ctx.place_of::<Hash>(key)?;
     let now = ctx.access().now_for_fields();
@@ -110,12 +111,8 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
         .zip(fields.iter())
         .filter(|(code, _)| **code >= 0)
     {
-        // A field that is named twice has no time the second time.
-        *code = if persisted.contains(&name) {
-            LASTING
-        } else {
-            1
-        };
+        // A repeated name has already lost its TTL to the first occurrence.
+        *code = if persisted.contains(&name) { NO_TTL } else { 1 };
         if *code == 1 {
             persisted.push(name);
         }
@@ -153,8 +150,9 @@ fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
 }
 
 fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
-    // These say less about wrong arguments than those that write.
-    let fields = fields_alone(ctx.args.slice(2..)).map_err(|error| match error {
+    // The read commands report every malformed FIELDS clause, except for a non-integer count, as a
+    // plain syntax error.
+    let fields = parse_fields(ctx.args.slice(2..)).map_err(|error| match error {
         Refusal::NotInteger => error,
         _ => Refusal::Syntax,
     })?;
@@ -174,11 +172,11 @@ fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
     Ok(())
 }
 
-/// When a field is over, or why that cannot be said.
+/// Returns a field's expiry time in Unix milliseconds, or `MISSING` or `NO_TTL`.
 fn expiry(hash: Option<HashRef<'_>>, name: &[u8], hasher: &KeyHasher, now: UnixMillis) -> i64 {
     let field = hash.and_then(|hash| hash.find(name, hasher));
     let field = field.filter(|field| field.is_alive(now));
-    field.map_or(MISSING, |field| field.expire_at.unwrap_or(LASTING))
+    field.map_or(MISSING, |field| field.expire_at.unwrap_or(NO_TTL))
 }
 
 fn reply_codes(ctx: &mut Ctx<'_>, codes: &[i64]) {
@@ -186,7 +184,7 @@ fn reply_codes(ctx: &mut Ctx<'_>, codes: &[i64]) {
     codes.iter().for_each(|code| ctx.reply.integer(*code));
 }
 
-/// Fields were found to be over, and something else is in their place.
+/// Updates the statistics and emits `hexpired` for `count` expired fields.
 pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
     if count > 0 {
         ctx.keyspace.stats.expired_fields += count;
@@ -194,8 +192,13 @@ pub(super) fn fields_expired(ctx: &mut Ctx<'_>, key: &[u8], count: u64) {
     }
 }
 
-/// These fields were removed, because the time that they were given is past.
-pub(super) fn fields_over(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], emptied: bool) {
+/// Propagates and emits events for fields that were deleted by an expiry time in the past.
+pub(super) fn fields_deleted_by_expiry(
+    ctx: &mut Ctx<'_>,
+    key: &[u8],
+    names: &[&[u8]],
+    emptied: bool,
+) {
     ctx.effects.changed(names.len() as u64);
     ctx.effects.instead(&[&[b"HDEL", key], names].concat());
     fields_expired(ctx, key, names.len() as u64);
@@ -204,14 +207,14 @@ pub(super) fn fields_over(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], emptie
     }
 }
 
-/// These fields have got a time to live.
-pub(super) fn fields_expire(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
+/// Propagates and emits the event for fields whose expiry time was set to `when`.
+pub(super) fn fields_ttl_set(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], when: i64) {
     ctx.effects.changed(names.len() as u64);
     propagate_expiry(ctx.effects, key, names, when);
     ctx.notify(EventClass::HASH, "hexpire", key);
 }
 
-/// Takes the times to live from fields that have one.
+/// Removes the TTLs of the named fields, each of which must have one.
 pub(super) fn persist_fields(ctx: &mut Ctx<'_>, key: &[u8], place: Place, names: &[&[u8]]) {
     if names.is_empty() {
         return;

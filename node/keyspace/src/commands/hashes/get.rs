@@ -1,4 +1,4 @@
-//! Reading hashes.
+//! Commands that read hashes.
 
 use super::hash_of;
 use crate::commands::{Outcome, bulk_item};
@@ -30,7 +30,7 @@ pub(crate) fn hstrlen(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Looks one field up and replies.
+/// Passes the value of the field named by argument 2, if it exists, to `reply`.
 #[inline]
 fn with_field(
     ctx: &mut Ctx<'_>,

@@ -26,7 +26,6 @@ use crate::encodings::hash::{Hash, HashRef};
 use crate::entry::Entry;
 use crate::refusal::Refusal;
 
-/// The hash of an entry.
 fn hash_of(entry: &Entry) -> Result<HashRef<'_>, Refusal> {
     Hash::view(entry).ok_or(Refusal::WrongType)
 }

@@ -1,4 +1,4 @@
-//! Fields as numbers.
+//! HINCRBY and HINCRBYFLOAT.
 
 use super::expiry::fields_expired;
 use super::propagate::propagate_fields;
@@ -28,7 +28,7 @@ fn try_hincrby(ctx: &mut Ctx<'_>) -> Outcome {
     let mut digits = itoa::Buffer::new();
     let text = digits.format(new).as_bytes();
     if old.store(ctx, text) {
-        // Replicas still have the old one, and would add to it.
+        // Replicas still hold the expired value and would increment it, so propagate the result.
         ctx.effects
             .instead(&[b"HSET", ctx.arg(1), ctx.arg(2), text]);
     }
@@ -62,13 +62,13 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// The field that is to be changed.
+/// The state of a field before it is incremented.
 struct Number {
-    /// Where its hash is.
+    /// Location of the hash in the keyspace.
     place: Place,
-    /// What it holds, if clients find it.
+    /// The value, or `None` if the field is missing or expired.
     text: Option<Vec<u8>>,
-    /// When it is over, if ever.
+    /// Expiry time in Unix milliseconds.
     expire_at: Option<i64>,
 }
 
@@ -87,7 +87,7 @@ impl Number {
         })
     }
 
-    /// Gives it another value. Returns whether there was one that was over.
+    /// Sets the field to `text`, keeping its TTL. Returns whether an expired field was replaced.
     fn store(&self, ctx: &mut Ctx<'_>, text: &[u8]) -> bool {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
         let updated = ctx.update(key, self.place, |hash: &mut Hash, tools| {

@@ -68,7 +68,7 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// How many fields, and whether with their values.
+/// Parses `count [WITHVALUES]`.
 fn count_args(ctx: &Ctx<'_>) -> Result<(i64, bool), Refusal> {
     let count = ctx.choice_arg(2)?;
     let with_values = match ctx.args.len() {
@@ -82,7 +82,7 @@ fn count_args(ctx: &Ctx<'_>) -> Result<(i64, bool), Refusal> {
     Ok((count, with_values))
 }
 
-/// With values, RESP3 has pairs and RESP2 a flat list.
+/// Writes the array header. WITHVALUES replies are nested pairs in RESP3 and flat in RESP2.
 fn begin(reply: &mut ReplyWriter<'_>, pairs: usize, with_values: bool) {
     let flat = with_values && reply.version() == Version::Resp2;
     reply.array(if flat { pairs.saturating_mul(2) } else { pairs });

@@ -28,7 +28,7 @@ fn try_hscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Fields and values from a cursor on, and where to go on. A small hash is returned as a whole.
+/// Returns the next cursor and one page of fields and values. A listpack is returned in full.
 fn page<'h>(
     hash: HashRef<'h>,
     now: UnixMillis,

@@ -1,4 +1,4 @@
-//! Writing hashes.
+//! Commands that set and delete hash fields.
 
 use super::expiry::fields_expired;
 use crate::commands::Outcome;
@@ -26,31 +26,32 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
     }
     let key = ctx.arg(1);
     let place = ctx.place_of::<Hash>(key)?;
-    let (created, over, set) = if let Some(new) = set_inside(ctx, place) {
+    let (created, expired, set) = if let Some(new) = set_in_place(ctx, place) {
         (i64::from(new), 0, 1)
     } else {
         let mut args = ctx.args.iter().skip(2);
         let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
             hash.expect(args.len() / 2, tools);
-            let (mut created, mut over, mut set) = (0, 0, 0);
+            let (mut created, mut expired, mut set) = (0, 0, 0);
             while let (Some(field), Some(value)) = (args.next(), args.next()) {
                 let before = hash.put(field, value, Lifetime::Forever, tools);
                 created += i64::from(before.is_new());
-                over += u64::from(before == Before::Over);
+                expired += u64::from(before == Before::Over);
                 set += 1;
             }
-            (created, over, set)
+            (created, expired, set)
         });
         updated.result
     };
     ctx.effects.changed(set);
-    fields_expired(ctx, key, over);
+    fields_expired(ctx, key, expired);
     ctx.notify(EventClass::HASH, "hset", key);
     Ok(created)
 }
 
-/// Sets a single field of a small hash where it lies. Returns whether it is new; `None` if that cannot be done there.
-fn set_inside(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
+/// Sets a single field of a listpack hash in place. Returns whether the field is new, or `None` if
+/// this fast path does not apply.
+fn set_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
     let (field, value) = (ctx.arg(2), ctx.arg(3));
     let options = ctx.keyspace.options();
     let longest = options.hash_max_listpack_value;
@@ -64,7 +65,7 @@ fn set_inside(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
     let old = pack.find_pair(field).map(|pair| pair.value_at);
     let more = if old.is_some() { 0 } else { 2 };
     if pack.has_more_than(elements_max.saturating_sub(more)) {
-        // It is about to become a table.
+        // The hash must be converted to a hash table.
         return None;
     }
     let done = ctx.keyspace.edit_inside(place, |entry| match old {
@@ -93,7 +94,7 @@ fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
         });
         ctx.effects.changed(1);
         if updated.result {
-            // Replicas still have the old one, and would keep it.
+            // Replicas still hold the expired field, so HSETNX would not replace it there.
             ctx.effects.instead(&[b"HSET", key, field, value]);
             fields_expired(ctx, key, 1);
         }

@@ -29,7 +29,8 @@ fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
         }
         Ok(())
     });
-    // Elements before one that met corrupt registers were added, on replicas as well.
+    // Count the changes before checking for corruption, so that the elements added before the error
+    // also reach the replicas.
     ctx.effects.changed(raised);
     added.map_err(Refusal::from)?;
     if raised > 0 {

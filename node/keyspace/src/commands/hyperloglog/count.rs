@@ -1,4 +1,4 @@
-//! PFCOUNT, which reads, and yet writes: it keeps what it computed beside the registers.
+//! PFCOUNT. Although it is a read command, it caches the cardinality in the HyperLogLog's header.
 
 use super::{hll_of, make_raw};
 use crate::commands::Outcome;
@@ -42,7 +42,7 @@ fn count_one(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.keyspace.edit(place, |entry| {
             entry.edit_string(len, AT_CARDINALITY, &cardinality.to_le_bytes());
         });
-        // The bytes of the value changed, so replicas have to count too.
+        // Caching changed the string's bytes, so propagate PFCOUNT to keep replicas identical.
         ctx.effects.changed(1);
     }
     ctx.reply.integer(cardinality as i64);

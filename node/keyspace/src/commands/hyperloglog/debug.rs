@@ -1,4 +1,4 @@
-//! PFDEBUG: what a HyperLogLog looks like inside.
+//! PFDEBUG, which exposes the internal representation of a HyperLogLog.
 
 use core::fmt::Write as _;
 
@@ -46,7 +46,7 @@ fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
     }
 }
 
-/// All registers. They are read from the dense form, which the value then stays in.
+/// Replies with all registers. Converts the value permanently to the dense encoding.
 fn getreg(ctx: &mut Ctx<'_>, place: Place) -> Outcome {
     make_dense(ctx, place)?;
     let mut registers = Registers::new();
@@ -66,7 +66,7 @@ fn todense(ctx: &mut Ctx<'_>, place: Place) -> Outcome {
     Ok(())
 }
 
-/// Returns whether it was sparse.
+/// Converts the value to the dense encoding. Returns whether it was sparse.
 fn make_dense(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
     let was_sparse = change(ctx, b"", place, |hll| {
         let was_sparse = hll.encoding() == Encoding::Sparse;
@@ -76,13 +76,13 @@ fn make_dense(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
     Ok(was_sparse)
 }
 
-/// The runs in words: `z` and `Z` for zeros in one and two bytes, `v` for a value and how often it stands there.
+/// Formats the sparse opcodes as `z:len` (ZERO), `Z:len` (XZERO) and `v:value,len` (VAL).
 fn decoded(ctx: &Ctx<'_>, place: Place) -> Result<String, Refusal> {
     let entry = ctx.keyspace.entry(place);
     let runs = entry.and_then(|entry| hll_of(entry).ok()?.runs());
     let mut text = String::new();
     for run in runs.ok_or(Refusal::Text("ERR HLL encoding is not sparse"))? {
-        // Writing to a string does not fail.
+        // Writing to a `String` cannot fail.
         let _ = match (run.value, run.bytes) {
             (0, 1) => write!(text, "z:{} ", run.len),
             (0, _) => write!(text, "Z:{} ", run.len),

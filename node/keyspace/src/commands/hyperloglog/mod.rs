@@ -1,4 +1,4 @@
-//! Commands on HyperLogLogs, which are strings of a certain form.
+//! HyperLogLog commands. A HyperLogLog is stored as a string in Redis' `HYLL` format.
 
 mod add;
 mod count;
@@ -25,7 +25,6 @@ impl From<Corrupt> for Refusal {
     }
 }
 
-/// The HyperLogLog in an entry.
 fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
     let hll = match entry.view() {
         View::Bytes(text) => Hll::new(text),
@@ -38,8 +37,10 @@ fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
     ))
 }
 
-/// Changes the HyperLogLog at a place, which is where `key` is or would be and holds nothing else; makes an empty one
-/// first if there is none. The value counts as used.
+/// Applies `change` to the HyperLogLog at `place`, and records an access to the key.
+///
+/// Creates an empty HyperLogLog under `key` first if none exists. The caller must have checked the
+/// type of an existing value.
 fn change<R>(
     ctx: &mut Ctx<'_>,
     key: &[u8],
@@ -62,13 +63,14 @@ fn change<R>(
     result
 }
 
-/// Makes the string at a place `raw`, as the reference server does before it looks inside.
+/// Converts the string at `place` to the `raw` encoding, as Redis does before it accesses the
+/// registers.
 fn make_raw(ctx: &mut Ctx<'_>, place: Place) {
     ctx.keyspace
         .edit(place, |entry| entry.edit_string(0, 0, b""));
 }
 
-/// Changes the bytes of a string, as a vector.
+/// Applies `change` to the bytes of a string entry.
 fn edit_text<R>(entry: &mut Entry, change: impl FnOnce(&mut Vec<u8>) -> R) -> R {
     if let Some(Value::String(text)) = entry.boxed_mut() {
         return text.edit(change);

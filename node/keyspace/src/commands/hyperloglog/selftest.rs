@@ -1,6 +1,8 @@
-//! PFSELFTEST: that registers keep what is put into them, that both forms agree, and that estimates are near the
-//! truth. It stops at 100,000 elements, where the reference server goes on to ten million: a command must not take
-//! seconds, and the rest is for our own tests.
+//! PFSELFTEST, which checks that registers keep their values, that the sparse and dense encodings
+//! agree, and that estimates are accurate.
+//!
+//! The test adds 100,000 elements instead of Redis' ten million, so that the command does not run
+//! for seconds. The crate's tests cover larger cardinalities.
 
 use rand_core::Rng;
 
@@ -10,19 +12,19 @@ use crate::hyperloglog::{Corrupt, Encoding, Hll, HllMut, REGISTERS, Registers};
 use crate::refusal::Refusal;
 
 const ELEMENTS: u64 = 100_000;
-/// Six times the standard error, in millionths: 1.04 / sqrt(2^14) * 6.
+/// Maximum relative error in parts per million: six times the standard error of 1.04 / sqrt(2^14).
 const ERROR_MAX: u64 = 48_750;
 
 /// PFSELFTEST
 pub(crate) fn pfselftest(ctx: &mut Ctx<'_>) {
-    let outcome = registers_keep_values(ctx).and_then(|()| estimates_are_near(ctx));
+    let outcome = check_registers(ctx).and_then(|()| check_estimates(ctx));
     if outcome.is_ok() {
         ctx.reply.ok();
     }
     ctx.conclude(outcome);
 }
 
-fn registers_keep_values(ctx: &mut Ctx<'_>) -> Outcome {
+fn check_registers(ctx: &mut Ctx<'_>) -> Outcome {
     let mut text = HllMut::empty_text();
     let mut hll = HllMut::new(&mut text, 0).ok_or(Corrupt)?;
     let mut expected = vec![0; REGISTERS];
@@ -41,7 +43,7 @@ fn registers_keep_values(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn estimates_are_near(ctx: &mut Ctx<'_>) -> Outcome {
+fn check_estimates(ctx: &mut Ctx<'_>) -> Outcome {
     let seed = ctx.keyspace.rng.next_u64();
     let sparse_max = ctx.keyspace.options.hll_sparse_max_bytes;
     let (mut text, mut dense) = (HllMut::empty_text(), HllMut::empty_text());

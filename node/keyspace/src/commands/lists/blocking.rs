@@ -1,7 +1,6 @@
-//! The commands that wait for a list. What they do once there is one is told to replicas as the command that does it
-//! without waiting.
+//! Blocking list commands. Each is propagated as its non-blocking equivalent.
 
-use super::pop::{PopWish, pop_reply};
+use super::pop::{PopRequest, pop_reply};
 use super::transfer::{Ends, Moved};
 use crate::blocking::{Awaited, BlockOn, NullReply};
 use crate::commands::Outcome;
@@ -46,10 +45,10 @@ pub(crate) fn blmpop(ctx: &mut Ctx<'_>) {
 }
 
 fn try_blmpop(ctx: &mut Ctx<'_>) -> Outcome {
-    let wish = PopWish::parse(ctx, 2)?;
+    let request = PopRequest::parse(ctx, 2)?;
     let timeout = ctx.timeout_arg(1)?;
-    if !wish.pop_first(ctx)? {
-        ctx.block(BlockOn::new(Awaited::List, wish.keys(ctx), timeout));
+    if !request.pop_first(ctx)? {
+        ctx.block(BlockOn::new(Awaited::List, request.keys(ctx), timeout));
     }
     Ok(())
 }

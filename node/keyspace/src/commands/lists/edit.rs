@@ -1,4 +1,4 @@
-//! Changing elements inside a list.
+//! LSET, LINSERT and LREM.
 
 use core::ops::ControlFlow;
 
@@ -25,7 +25,7 @@ fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
     let index = ctx.int_arg(2)?;
     let set = ctx.update::<List, _>(key, place, |list, tools| {
         let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
-        // As with Redis, room is made before it is known whether there is such an element.
+        // As in Redis, the encoding may be converted even if the index is out of range.
         list.make_room(text.len(), 1, &limits);
         let index = absolute(index, len).filter(|&index| index < len);
         if let Some(index) = index {
@@ -78,7 +78,7 @@ fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// The index of the first element with a text.
+/// Returns the index of the first element equal to `text`.
 fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
     let (wanted, mut index, mut found) = (Wanted::new(text), 0, None);
     list.visit(0, Direction::Forth, |element| {

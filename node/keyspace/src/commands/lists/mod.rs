@@ -26,12 +26,11 @@ use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// The list of an entry.
 fn list_of(entry: &Entry) -> Result<ListRef<'_>, Refusal> {
     List::view(entry).ok_or(Refusal::WrongType)
 }
 
-/// LEFT or RIGHT.
+/// Parses LEFT or RIGHT.
 fn end_arg(ctx: &Ctx<'_>, index: usize) -> Result<End, Refusal> {
     match ctx.arg(index) {
         word if is_word(word, "LEFT") => Ok(End::Left),
@@ -40,20 +39,21 @@ fn end_arg(ctx: &Ctx<'_>, index: usize) -> Result<End, Refusal> {
     }
 }
 
-/// The indices between two ends that are given as clients do: inclusive, negative from the end, perhaps beyond.
+/// Converts inclusive `start` and `end` indices to a range clamped to a list of `len` elements.
+/// Negative indices count from the tail.
 fn span(start: i64, end: i64, len: usize) -> Range<usize> {
     let len_signed = i64::try_from(len).unwrap_or(i64::MAX);
     let absolute = |index: i64| if index < 0 { len_signed + index } else { index };
     let start = absolute(start).max(0);
-    let behind = absolute(end).saturating_add(1).min(len_signed);
-    if start < behind {
-        start as usize..behind as usize
+    let stop = absolute(end).saturating_add(1).min(len_signed);
+    if start < stop {
+        start as usize..stop as usize
     } else {
         0..0
     }
 }
 
-/// The index that a client means; `None` if it lies before the first element.
+/// Resolves an index that may count from the tail. Returns `None` if it precedes the first element.
 fn absolute(index: i64, len: usize) -> Option<usize> {
     match usize::try_from(index) {
         Ok(index) => Some(index),
@@ -62,7 +62,7 @@ fn absolute(index: i64, len: usize) -> Option<usize> {
 }
 
 impl End {
-    /// The command that pops from here, as replicas are told it.
+    /// Returns the command that is propagated for a pop from this end.
     const fn pop_command(self) -> &'static [u8] {
         match self {
             Self::Left => b"LPOP",
@@ -85,12 +85,11 @@ impl End {
     }
 }
 
-/// Notes that elements were popped, and perhaps the key with the last of them.
 fn note_popped(ctx: &mut Ctx<'_>, key: &[u8], end: End, count: usize, emptied: bool) {
     note_removed(ctx, key, end.pop_event(), count, emptied);
 }
 
-/// Notes that elements were removed, and perhaps the key with the last of them.
+/// Emits `event`, followed by `del` if the list became empty, and counts the changes.
 fn note_removed(ctx: &mut Ctx<'_>, key: &[u8], event: &'static str, count: usize, emptied: bool) {
     ctx.notify(EventClass::LIST, event, key);
     if emptied {
@@ -104,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spans_are_cut_to_the_list() {
+    fn span_is_clamped_to_list_bounds() {
         for (start, end, expected) in [
             (0, -1, 0..5),
             (1, 3, 1..4),
@@ -122,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn indices_count_from_either_end() {
+    fn negative_index_counts_from_tail() {
         for (index, expected) in [
             (0, Some(0)),
             (7, Some(7)),

@@ -1,4 +1,4 @@
-//! Taking elements off the ends.
+//! LPOP, RPOP and LMPOP.
 
 use super::note_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
@@ -63,24 +63,24 @@ pub(crate) fn lmpop(ctx: &mut Ctx<'_>) {
 }
 
 fn try_lmpop(ctx: &mut Ctx<'_>) -> Outcome {
-    let wish = PopWish::parse(ctx, 1)?;
-    if !wish.pop_first(ctx)? {
+    let request = PopRequest::parse(ctx, 1)?;
+    if !request.pop_first(ctx)? {
         ctx.reply.null_array();
     }
     Ok(())
 }
 
-/// What LMPOP and BLMPOP ask for.
+/// The parsed arguments of LMPOP or BLMPOP.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct PopWish {
+pub(super) struct PopRequest {
     first_key: usize,
-    behind_keys: usize,
+    keys_end: usize,
     end: End,
     count: usize,
 }
 
-impl PopWish {
-    /// Reads the arguments from the number of keys on.
+impl PopRequest {
+    /// Parses the arguments, starting with `numkeys` at index `number_at`.
     pub(super) fn parse(ctx: &Ctx<'_>, number_at: usize) -> Result<Self, Refusal> {
         let positive = |at| {
             let number = parse_int(ctx.arg(at)).and_then(|number| usize::try_from(number).ok());
@@ -89,26 +89,26 @@ impl PopWish {
         let keys =
             positive(number_at).ok_or(Refusal::Text("ERR numkeys should be greater than 0"))?;
         let first_key = number_at + 1;
-        let behind_keys = first_key.checked_add(keys).ok_or(Refusal::Syntax)?;
-        let mut wish = Self {
+        let keys_end = first_key.checked_add(keys).ok_or(Refusal::Syntax)?;
+        let mut request = Self {
             first_key,
-            behind_keys,
-            end: super::end_arg(ctx, behind_keys)?,
+            keys_end,
+            end: super::end_arg(ctx, keys_end)?,
             count: 1,
         };
-        match ctx.args.len() - behind_keys {
+        match ctx.args.len() - keys_end {
             1 => {}
-            3 if is_word(ctx.arg(behind_keys + 1), "COUNT") => {
-                wish.count = positive(behind_keys + 2).ok_or(COUNT_NOT_POSITIVE)?;
+            3 if is_word(ctx.arg(keys_end + 1), "COUNT") => {
+                request.count = positive(keys_end + 2).ok_or(COUNT_NOT_POSITIVE)?;
             }
-            _ => return Err(wish.fault_of_options(ctx)),
+            _ => return Err(request.options_error(ctx)),
         }
-        Ok(wish)
+        Ok(request)
     }
 
-    /// The first thing that is wrong behind the direction, where something else than COUNT and a number is.
-    fn fault_of_options(&self, ctx: &Ctx<'_>) -> Refusal {
-        let (word, number) = (self.behind_keys + 1, self.behind_keys + 2);
+    /// Returns the error for arguments after LEFT or RIGHT that are not exactly `COUNT count`.
+    fn options_error(&self, ctx: &Ctx<'_>) -> Refusal {
+        let (word, number) = (self.keys_end + 1, self.keys_end + 2);
         let counted = is_word(ctx.arg(word), "COUNT") && ctx.args.len() > number;
         if counted && parse_int(ctx.arg(number)).is_none_or(|count| count < 1) {
             COUNT_NOT_POSITIVE
@@ -117,15 +117,15 @@ impl PopWish {
         }
     }
 
-    /// The keys that may be popped from.
     pub(super) fn keys<'a>(
         &self,
         ctx: &Ctx<'a>,
     ) -> impl Iterator<Item = &'a [u8]> + Clone + use<'a> {
-        ctx.args.slice(self.first_key..self.behind_keys).iter()
+        ctx.args.slice(self.first_key..self.keys_end).iter()
     }
 
-    /// Pops from the first list that exists and replies with its key and elements. False if there is none.
+    /// Pops from the first list that exists, and replies with its key and the elements. Returns
+    /// `false` without replying if none exists.
     pub(super) fn pop_first(&self, ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
         for key in self.keys(ctx) {
             let place = ctx.place_of::<List>(key)?;
@@ -144,7 +144,7 @@ impl PopWish {
     }
 }
 
-/// Pops one element of the list at a place and replies with it.
+/// Pops one element from the list at `place` and replies with it.
 #[inline]
 pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End) {
     let (access, reply) = (ctx.access(), &mut ctx.reply);
@@ -159,7 +159,8 @@ pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End) {
     note_popped(ctx, key, end, 1, popped.emptied);
 }
 
-/// Pops up to `count` elements of the list at a place and replies with all of them. Returns how many these were.
+/// Pops up to `count` elements from the list at `place` and replies with them. Returns their
+/// number.
 fn pop_range_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End, count: usize) -> usize {
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx

@@ -1,4 +1,4 @@
-//! LPOS: where elements are.
+//! LPOS.
 
 use core::ops::ControlFlow;
 
@@ -36,15 +36,14 @@ fn try_lpos(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// What LPOS is asked for.
 #[derive(Clone, Copy, Debug)]
 struct Options {
     direction: Direction,
-    /// How many matches to leave out.
+    /// Number of matches to skip, derived from RANK.
     skip: u64,
-    /// How many to report; zero: all. `None`: the first one, and not as an array.
+    /// Maximum number of matches, or 0 for all. With `None`, the reply is one index, not an array.
     count: Option<u64>,
-    /// How many elements to look at; zero: all.
+    /// Maximum number of elements to compare (MAXLEN), or 0 for all.
     len_max: u64,
 }
 
@@ -62,11 +61,12 @@ impl Options {
             if is_word(word, "RANK") {
                 options.set_rank(value)?;
             } else if is_word(word, "COUNT") {
-                let count = natural(value).ok_or(Refusal::Text("ERR COUNT can't be negative"))?;
+                let count =
+                    non_negative(value).ok_or(Refusal::Text("ERR COUNT can't be negative"))?;
                 options.count = Some(count);
             } else if is_word(word, "MAXLEN") {
                 options.len_max =
-                    natural(value).ok_or(Refusal::Text("ERR MAXLEN can't be negative"))?;
+                    non_negative(value).ok_or(Refusal::Text("ERR MAXLEN can't be negative"))?;
             } else {
                 return Err(Refusal::Syntax);
             }
@@ -94,7 +94,7 @@ impl Options {
         Ok(())
     }
 
-    /// The indices of the wanted matches, in the order of the search.
+    /// Returns the indices of the selected matches, in search order.
     fn search(&self, list: ListRef<'_>, text: &[u8]) -> Vec<usize> {
         let (wanted, len) = (Wanted::new(text), list.len());
         let (mut seen, mut skip, mut found) = (0, self.skip, Vec::new());
@@ -127,6 +127,6 @@ impl Options {
     }
 }
 
-fn natural(text: &[u8]) -> Option<u64> {
+fn non_negative(text: &[u8]) -> Option<u64> {
     parse_int(text).and_then(|number| u64::try_from(number).ok())
 }

@@ -1,4 +1,4 @@
-//! Adding elements at the ends.
+//! LPUSH, RPUSH, LPUSHX and RPUSHX.
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -29,7 +29,7 @@ pub(crate) fn rpushx(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// What to do if there is no list.
+/// The action to take if the key does not exist.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Missing {
     Create,

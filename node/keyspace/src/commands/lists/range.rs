@@ -1,4 +1,4 @@
-//! Reading lists, and cutting them.
+//! LLEN, LINDEX, LRANGE and LTRIM.
 
 use super::{absolute, list_of, note_removed, span};
 use crate::commands::{Outcome, bulk_item};
@@ -80,7 +80,7 @@ fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
         });
         note_removed(ctx, key, "ltrim", cut.result, cut.emptied);
         if !ctx.keyspace.signals.is_idle() {
-            // For those who watch it, the reference server takes a list for touched that had nothing to lose, too.
+            // As in Redis, signal the key as modified (for WATCH) even if no element was removed.
             ctx.keyspace.signals.touched(place.hash, place.db, key);
         }
     }

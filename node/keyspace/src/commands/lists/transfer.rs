@@ -1,4 +1,4 @@
-//! Moving an element from one list to another.
+//! LMOVE and RPOPLPUSH.
 
 use super::{end_arg, note_popped};
 use crate::ctx::Ctx;
@@ -27,16 +27,15 @@ fn conclude(ctx: &mut Ctx<'_>, outcome: Result<Moved, Refusal>) {
     }
 }
 
-/// What became of a transfer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Moved {
-    /// There is no source, and no reply yet.
+    /// The source does not exist, and no reply has been written.
     Nothing,
-    /// An element, which is the reply.
+    /// An element was moved and written as the reply.
     Element,
 }
 
-/// From where, and to where.
+/// The end of the source to pop from, and the end of the destination to push to.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ends {
     pub(super) from: End,
@@ -56,14 +55,14 @@ impl Ends {
         })
     }
 
-    /// Moves an element of the list at the first key to the second one, and replies with it.
+    /// Moves an element from the source list to the destination list, and replies with it.
     pub(super) fn transfer(self, ctx: &mut Ctx<'_>) -> Result<Moved, Refusal> {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
         if !ctx.place_of::<List>(source)?.exists() {
             return Ok(Moved::Nothing);
         }
         let to = ctx.place_of::<List>(destination)?;
-        // The destination was removed if its time was over, and then the source may have moved.
+        // Deleting an expired destination may have moved the source entry, so locate it again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let text = ctx
             .view_at::<List>(from)
@@ -73,7 +72,7 @@ impl Ends {
         if source == destination {
             self.rotate(ctx, source, from, &text);
         } else {
-            self.carry(ctx, to, &text);
+            self.move_between_lists(ctx, to, &text);
         }
         ctx.reply.bulk(&text);
         Ok(Moved::Element)
@@ -87,13 +86,13 @@ impl Ends {
         note_popped(ctx, key, self.from, 1, false);
     }
 
-    fn carry(self, ctx: &mut Ctx<'_>, to: Place, text: &[u8]) {
+    fn move_between_lists(self, ctx: &mut Ctx<'_>, to: Place, text: &[u8]) {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
         ctx.update::<List, _>(destination, to, |list, tools| {
             list.push(self.to, text, &Limits::of(tools.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), destination);
-        // The destination may be new, so the source may have moved.
+        // Creating the destination may have moved the source entry, so locate it again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let popped = ctx.update::<List, _>(source, from, |list, tools| {
             list.drop_outermost(self.from, &Limits::of(tools.options));

@@ -1,4 +1,4 @@
-//! MEMORY USAGE. The rest of MEMORY is about the process, and so up to the node.
+//! MEMORY USAGE. The other MEMORY subcommands concern the process, so the node implements them.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -10,7 +10,7 @@ pub(crate) fn memory_usage(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// The books know what every value takes, so there is nothing to sample, whatever count is given.
+/// Runs MEMORY USAGE. SAMPLES is validated but ignored, because the size of every value is tracked.
 fn try_usage(ctx: &mut Ctx<'_>) -> Outcome {
     let mut at = 3;
     while at < ctx.args.len() {
@@ -22,7 +22,7 @@ fn try_usage(ctx: &mut Ctx<'_>) -> Outcome {
         }
         at += 2;
     }
-    // Keys that are past their time still take memory.
+    // Expired keys are reported too, because they use memory until they are deleted.
     match ctx.keyspace.memory_of(ctx.access(), ctx.arg(2)) {
         Some(bytes) => ctx.reply.integer(i64::try_from(bytes).unwrap_or(i64::MAX)),
         None => ctx.reply.null(),

@@ -1,4 +1,4 @@
-//! Adding, removing and moving members.
+//! SADD, SREM and SMOVE.
 
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
@@ -18,7 +18,7 @@ pub(crate) fn sadd(ctx: &mut Ctx<'_>) {
 fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let place = ctx.place_of::<Set>(key)?;
-    let added = match add_inside(ctx, place) {
+    let added = match add_in_place(ctx, place) {
         Some(new) => usize::from(new),
         None => add_all(ctx, key, place),
     };
@@ -30,8 +30,9 @@ fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Adds a single member to a small set where it lies. Returns whether it is new; `None` if that cannot be done there.
-fn add_inside(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
+/// Adds a single member to a listpack set in place. Returns whether the member is new, or `None` if
+/// this fast path does not apply.
+fn add_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
     let member = ctx.arg(2);
     let SetRef::Pack(pack) = ctx.view_at::<Set>(place)? else {
         return None;
@@ -48,7 +49,7 @@ fn add_inside(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
     (fits && ctx.keyspace.edit_inside(place, append)).then_some(true)
 }
 
-/// Adds all members. Returns how many are new.
+/// Adds all members from the arguments. Returns the number that were new.
 fn add_all(ctx: &mut Ctx<'_>, key: &[u8], place: Place) -> usize {
     let members = ctx.args.slice(2..);
     let first = Element::Str(ctx.arg(2));
@@ -103,7 +104,7 @@ pub(crate) fn smove(ctx: &mut Ctx<'_>) {
 fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
     let (from, to, member) = (ctx.arg(1), ctx.arg(2), Element::Str(ctx.arg(3)));
     let access = ctx.access();
-    // A missing source is found before a destination of another type is.
+    // A missing source replies 0 even if the destination has the wrong type.
     if !ctx
         .keyspace
         .find_for_write(access, from, ctx.effects)
@@ -134,12 +135,12 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
     Ok(true)
 }
 
-/// Adds the member to the destination of SMOVE, which may have it already.
+/// Adds `member` to the destination of SMOVE, unless it is already present.
 fn add_moved(ctx: &mut Ctx<'_>, to: &[u8], member: Element<'_>) {
     let place = ctx.keyspace.locate(ctx.access(), to);
-    let there = ctx.view_at::<Set>(place);
-    if there.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)) {
-        // An update would tell those who watch the destination of a change.
+    let target = ctx.view_at::<Set>(place);
+    if target.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)) {
+        // Skip `update`, which would signal the unchanged destination as modified for WATCH.
         return;
     }
     ctx.update(to, place, |set: &mut Set, tools| {

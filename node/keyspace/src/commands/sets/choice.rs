@@ -1,4 +1,4 @@
-//! Members chosen at random.
+//! SPOP and SRANDMEMBER.
 
 use core::ops::ControlFlow;
 
@@ -11,8 +11,8 @@ use crate::keyspace::Place;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
-/// How many members go into one SREM when it stands for a SPOP.
-const PROPAGATED_AT_ONCE: usize = 1024;
+/// Maximum number of members per SREM when SPOP is propagated.
+const MEMBERS_PER_SREM: usize = 1024;
 
 /// SPOP key [count]
 pub(crate) fn spop(ctx: &mut Ctx<'_>) {
@@ -77,19 +77,19 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Takes out fewer members than there are.
+/// Pops `count` members, which must be fewer than the set holds.
 fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let place = ctx.keyspace.locate(access, key);
     let mut rng = ctx.keyspace.rng.clone();
-    let mut gone = Vec::new();
+    let mut removed = Vec::new();
     let popped = ctx
         .keyspace
         .update(access, key, place, |set: &mut Set, tools| {
             set.pop_some(count, &mut rng, tools, |member| {
                 bulk_item(&mut ctx.reply, member);
                 if ctx.effects.enabled {
-                    gone.push(member.to_vec());
+                    removed.push(member.to_vec());
                 }
             })
         });
@@ -99,7 +99,7 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
             .graveyard
             .bury_value(Value::Set(Set::Table(table)));
     }
-    for members in gone.chunks(PROPAGATED_AT_ONCE) {
+    for members in removed.chunks(MEMBERS_PER_SREM) {
         let members = members.iter().map(Vec::as_slice);
         let command: Vec<&[u8]> = [&b"SREM"[..], key].into_iter().chain(members).collect();
         ctx.effects.instead(&command);

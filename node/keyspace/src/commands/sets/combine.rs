@@ -55,7 +55,7 @@ fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, Refusal> {
     Ok(count)
 }
 
-/// The keys of SINTERCARD, and when to stop counting: never, if that is zero.
+/// Parses the arguments of SINTERCARD into the keys and the LIMIT, which is 0 for no limit.
 fn card_args<'a>(ctx: &Ctx<'a>) -> Result<(Args<'a>, i64), Refusal> {
     let positive = parse_int(ctx.arg(1)).filter(|&count| count > 0);
     let count = positive.ok_or(Refusal::Text("ERR numkeys should be greater than 0"))?;
@@ -89,7 +89,7 @@ pub(crate) fn sdiff(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Makes a set out of several, of which some may not exist.
+/// A set operation. `None` inputs are missing keys.
 pub(super) type Combine = fn(&[Option<SetRef<'_>>], Tools<'_>) -> Set;
 
 fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
@@ -102,7 +102,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
     Ok(())
 }
 
-/// The set that the sets at these keys make.
+/// Applies `combine` to the sets at `keys`.
 pub(super) fn combined(
     ctx: &mut Ctx<'_>,
     keys: Args<'_>,
@@ -113,7 +113,7 @@ pub(super) fn combined(
     Ok(combine(&sets, ctx.keyspace.tools()))
 }
 
-/// Where the sets are that a command reads.
+/// Looks up `keys` for reading, and checks that each existing key holds a set.
 pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>, Refusal> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
     let mut places = Vec::with_capacity(keys.len());
@@ -125,7 +125,7 @@ pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>,
         places.push(place);
     }
     if ctx.keyspace.stats.expired != expired {
-        // A key that was past its time was deleted, and others may have moved.
+        // Deleting an expired key may have moved other entries, so locate all keys again.
         places = keys
             .iter()
             .map(|key| ctx.keyspace.locate(access, key))
@@ -134,7 +134,7 @@ pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>,
     Ok(places)
 }
 
-/// The sets at these places, as far as they exist.
+/// Returns the set at each location, or `None` for a missing key.
 pub(super) fn sets_at<'k>(
     keyspace: &'k Keyspace,
     places: &[Place],

@@ -1,4 +1,4 @@
-//! Reading a single set.
+//! Commands that read a single set.
 
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
@@ -7,7 +7,7 @@ use crate::encodings::set::{Set, SetRef};
 use crate::refusal::Refusal;
 use shoal_rdb::listpack::Element;
 
-/// The set at the key of a command that reads it. What else it needs of the context stays free.
+/// Returns the set at the command's key, or `None` if the key does not exist.
 fn read<'c>(ctx: &'c mut Ctx<'_>) -> Result<Option<SetRef<'c>>, Refusal> {
     let key = ctx.arg(1);
     ctx.read_as::<Set>(key)
@@ -41,19 +41,19 @@ fn try_smembers(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// SISMEMBER key member
 pub(crate) fn sismember(ctx: &mut Ctx<'_>) {
-    let outcome = look_up(ctx, |_| {});
+    let outcome = reply_membership(ctx, |_| {});
     ctx.conclude(outcome);
 }
 
 /// SMISMEMBER key member [member ...]
 pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
-    let outcome = look_up(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)));
+    let outcome = reply_membership(ctx, |ctx| ctx.reply.array(ctx.args.len().saturating_sub(2)));
     ctx.conclude(outcome);
 }
 
-/// Says of every member in the arguments whether it is one.
+/// Replies 1 or 0 for each member argument. `begin` writes the reply header after the type check.
 #[inline]
-fn look_up(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outcome {
+fn reply_membership(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let place = ctx.keyspace.read_place(access, key, ctx.effects);
     if let Some(entry) = ctx.keyspace.entry(place) {

@@ -28,7 +28,7 @@ fn try_sscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Members from a cursor on, and where to go on. A small set is returned as a whole.
+/// Returns the next cursor and one page of members. An intset or listpack is returned in full.
 fn page<'s>(
     set: SetRef<'s>,
     cursor: Cursor,

@@ -1,4 +1,4 @@
-//! Intersections, unions and differences that are stored.
+//! SINTERSTORE, SUNIONSTORE and SDIFFSTORE.
 
 use super::combine::{Combine, combined, find_sets, sets_at};
 use crate::commands::Outcome;
@@ -40,7 +40,7 @@ fn store_combined(ctx: &mut Ctx<'_>, combine: Combine, event: &'static str) -> O
     Ok(())
 }
 
-/// Puts a set at the destination, or removes what is there if the set is empty.
+/// Stores `set` at the destination key, or deletes that key if `set` is empty.
 fn store(ctx: &mut Ctx<'_>, set: Set, event: &'static str) {
     let (destination, len) = (ctx.arg(1), set.len());
     let existed = ctx.store(destination, set);

@@ -1,5 +1,5 @@
-//! What is to be sorted: a copy, since the keys that are looked at meanwhile may turn out to be expired, and then
-//! the keyspace changes.
+//! The input of SORT. The elements are copied, because a BY or GET lookup can delete an expired key
+//! and thereby modify the keyspace.
 
 use shoal_rdb::listpack::Element;
 
@@ -11,7 +11,7 @@ use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::refusal::Refusal;
 
-/// Texts one behind the other.
+/// A sequence of byte strings stored in one buffer.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Texts {
     bytes: Vec<u8>,
@@ -40,18 +40,18 @@ impl Texts {
     }
 }
 
-/// The elements of the key to be sorted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Elements {
     pub(super) texts: Texts,
-    /// These are only those that LIMIT leaves.
-    pub(super) is_cut: bool,
+    /// Whether LIMIT has already been applied to `texts`.
+    pub(super) is_limited: bool,
 }
 
-/// Copies the elements. Those of lists and sorted sets that are not to be sorted come in their own order, up or down.
+/// Copies the elements of the source key. If sorting is disabled, a list or sorted set keeps its
+/// own order, reversed for DESC.
 pub(super) fn collect(ctx: &mut Ctx<'_>, request: &mut Request<'_>) -> Result<Elements, Refusal> {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let must_be_same = request.store.is_some() || ctx.is_scripted();
+    let deterministic = request.store.is_some() || ctx.is_scripted();
     let mut elements = Elements::default();
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
         return Ok(elements);
@@ -61,7 +61,7 @@ pub(super) fn collect(ctx: &mut Ctx<'_>, request: &mut Request<'_>) -> Result<El
     } else if let Some(zset) = Zset::view(entry) {
         elements.take_zset(zset, request);
     } else if let Some(set) = Set::view(entry) {
-        elements.take_set(set, request, must_be_same);
+        elements.take_set(set, request, deterministic);
     } else {
         return Err(Refusal::WrongType);
     }
@@ -83,7 +83,7 @@ impl Elements {
                 (last, range.len(), Direction::Back)
             }
         };
-        self.is_cut = request.unsorted;
+        self.is_limited = request.unsorted;
         list.visit_range(from, count, direction, |element| {
             self.texts.push_element(element);
         });
@@ -91,7 +91,7 @@ impl Elements {
 
     fn take_zset(&mut self, zset: ZsetRef<'_>, request: &Request<'_>) {
         let len = zset.len();
-        let (ranks, down) = match (request.unsorted, request.descending) {
+        let (ranks, reverse) = match (request.unsorted, request.descending) {
             (false, _) => (0..len, false),
             (true, false) => (request.range(len), false),
             (true, true) => {
@@ -99,16 +99,16 @@ impl Elements {
                 (len - range.end..len - range.start, true)
             }
         };
-        self.is_cut = request.unsorted;
-        for (member, _) in zset.walk(ranks, down) {
+        self.is_limited = request.unsorted;
+        for (member, _) in zset.walk(ranks, reverse) {
             self.texts.push_element(member);
         }
     }
 
-    /// The order of a set is no order: what is stored is sorted all the same, so that replicas store the same, and
-    /// so is what scripts get.
-    fn take_set(&mut self, set: SetRef<'_>, request: &mut Request<'_>, must_be_same: bool) {
-        if request.unsorted && must_be_same {
+    /// Copies the members of a set. Sets are unordered, so `deterministic` forces an ALPHA sort if
+    /// sorting is disabled. This gives replicas the same STORE result, and scripts a stable one.
+    fn take_set(&mut self, set: SetRef<'_>, request: &mut Request<'_>, deterministic: bool) {
+        if request.unsorted && deterministic {
             request.unsorted = false;
             request.alpha = true;
             request.by = None;

@@ -1,4 +1,4 @@
-//! Patterns that lead from an element to the value of another key.
+//! The BY and GET patterns of SORT, which map an element to a value in another key.
 
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection;
@@ -18,7 +18,7 @@ pub(super) enum Pattern<'a> {
         suffix: &'a [u8],
         field: &'a [u8],
     },
-    /// No key: there is no place for the element.
+    /// A pattern without `*`, which never yields a value.
     Nothing,
 }
 
@@ -40,7 +40,8 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// What an element leads to.
+    /// Returns the value for `element`, or `None` if the key or field is missing or has the wrong
+    /// type.
     pub(super) fn value(&self, ctx: &mut Ctx<'_>, element: &[u8]) -> Option<Vec<u8>> {
         let (prefix, suffix) = match *self {
             Self::Element => return Some(element.to_vec()),
@@ -66,10 +67,12 @@ impl<'a> Pattern<'a> {
     }
 }
 
-/// What stands before and behind the first occurrence of a mark.
-fn split_at<'a>(text: &'a [u8], mark: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
-    let at = text.windows(mark.len()).position(|found| found == mark)?;
-    Some((text.get(..at)?, text.get(at + mark.len()..)?))
+/// Splits `text` around the first occurrence of `separator`.
+fn split_at<'a>(text: &'a [u8], separator: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let at = text
+        .windows(separator.len())
+        .position(|found| found == separator)?;
+    Some((text.get(..at)?, text.get(at + separator.len()..)?))
 }
 
 #[cfg(test)]
@@ -77,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn patterns_are_taken_apart() {
+    fn pattern_splits_into_prefix_suffix_and_field() {
         let parts = |pattern: &'static str| match Pattern::new(pattern.as_bytes()) {
             Pattern::Element => vec!["#"],
             Pattern::Nothing => vec![],

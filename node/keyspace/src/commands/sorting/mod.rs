@@ -1,4 +1,4 @@
-//! SORT: the elements of a list, set or sorted set in order, with values from other keys if wanted.
+//! SORT and SORT_RO.
 
 mod elements;
 mod lookup;
@@ -16,7 +16,8 @@ use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
 
-/// SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA] [STORE destination]
+/// SORT key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC|DESC] [ALPHA]
+/// [STORE destination]
 pub(crate) fn sort(ctx: &mut Ctx<'_>) {
     let outcome = Request::parse(ctx, true).and_then(|request| run(ctx, request));
     ctx.conclude(outcome);
@@ -31,9 +32,10 @@ pub(crate) fn sort_ro(ctx: &mut Ctx<'_>) {
 fn run(ctx: &mut Ctx<'_>, mut request: Request<'_>) -> Outcome {
     let elements = elements::collect(ctx, &mut request)?;
     let order = order::of(ctx, &request, &elements)?;
-    let chosen = match elements.is_cut {
-        true => 0..order.len(),
-        false => request.range(order.len()),
+    let chosen = if elements.is_limited {
+        0..order.len()
+    } else {
+        request.range(order.len())
     };
     let order = order.get(chosen).unwrap_or_default();
     match request.store {
@@ -83,7 +85,7 @@ fn store(ctx: &mut Ctx<'_>, key: &[u8], request: &Request<'_>, texts: &Texts, or
 }
 
 impl Request<'_> {
-    /// What LIMIT leaves of so many elements.
+    /// Returns the indices that LIMIT selects from `len` elements.
     fn range(&self, len: usize) -> Range<usize> {
         let (offset, count) = self.limit;
         let start = usize::try_from(offset.max(0)).map_or(len, |start| start.min(len));

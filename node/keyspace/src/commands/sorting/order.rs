@@ -1,4 +1,4 @@
-//! The order of the elements.
+//! Comparison and ordering of elements for SORT.
 
 use core::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -13,17 +13,17 @@ use crate::refusal::Refusal;
 /// Weights longer than this many bytes are stored once for equal elements.
 const SHARED_WEIGHT_LEN: usize = 256;
 
-/// What elements are compared by.
+/// The sort keys of the elements.
 enum Weights {
-    /// Numbers, and the elements themselves where these are the same.
+    /// Numeric weights. Ties are broken by comparing the elements as bytes.
     Numbers(Vec<f64>),
-    /// The elements.
+    /// The elements themselves, compared as bytes (ALPHA).
     Texts,
-    /// Other texts. An element without one comes first.
-    Others(Vec<Option<Rc<[u8]>>>),
+    /// The values of the BY pattern, compared as bytes. A missing value sorts first.
+    ByValues(Vec<Option<Rc<[u8]>>>),
 }
 
-/// The indices of the elements in the order that is asked for.
+/// Returns the indices of the elements in sorted order.
 pub(super) fn of(
     ctx: &mut Ctx<'_>,
     request: &Request<'_>,
@@ -51,7 +51,8 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
     match (request.by, request.alpha) {
         (None, true) => Ok(Weights::Texts),
         (Some(by), true) => {
-            // A list can repeat an element, so copies of its weight could exceed any limit.
+            // Share long weights: a list can repeat an element, and one copy of the weight per
+            // occurrence could exhaust memory.
             let mut shared = BTreeMap::new();
             let weight = |text| {
                 let value = by.value(ctx, text)?;
@@ -62,7 +63,7 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
                     shared.entry(text).or_insert_with(|| Rc::from(value)),
                 ))
             };
-            Ok(Weights::Others(all.map(weight).collect()))
+            Ok(Weights::ByValues(all.map(weight).collect()))
         }
         (None, false) => all
             .map(number)
@@ -93,7 +94,7 @@ impl Weights {
                     .then_with(|| texts.get(a).cmp(texts.get(b)))
             }
             Self::Texts => texts.get(a).cmp(texts.get(b)),
-            Self::Others(others) => others.get(a).cmp(&others.get(b)),
+            Self::ByValues(values) => values.get(a).cmp(&values.get(b)),
         }
     }
 }

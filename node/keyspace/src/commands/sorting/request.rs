@@ -8,19 +8,18 @@ use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// What SORT is asked for.
 #[derive(Clone, Debug)]
 pub(super) struct Request<'a> {
-    /// Sort by the values that this leads to, instead of the elements.
+    /// The BY pattern, whose values are compared instead of the elements.
     pub(super) by: Option<Pattern<'a>>,
-    /// Leave the elements in the order they are in.
+    /// Whether sorting is disabled by a BY pattern without `*`.
     pub(super) unsorted: bool,
     pub(super) descending: bool,
-    /// Compare texts, not numbers.
+    /// Whether to compare bytes instead of numbers.
     pub(super) alpha: bool,
-    /// How many to leave out, and how many to take after that; negative: all.
+    /// The offset and count of LIMIT. A negative count means no limit.
     pub(super) limit: (i64, i64),
-    /// What to reply with for each element.
+    /// The GET patterns, each of which yields one result per element.
     pub(super) gets: Vec<Pattern<'a>>,
     pub(super) store: Option<&'a [u8]>,
 }
@@ -62,11 +61,11 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// A pattern that is the same for all elements means not to sort at all, whatever other patterns there are.
+    /// Sets the BY pattern. One without `*` disables sorting, regardless of other BY options.
     fn set_by(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), Refusal> {
         if !pattern.contains(&b'*') {
             self.unsorted = true;
-        } else if leads_elsewhere(pattern, ctx) {
+        } else if may_cross_slots(pattern, ctx) {
             return Err(Refusal::Text(
                 "ERR BY option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
             ));
@@ -80,7 +79,7 @@ impl<'a> Request<'a> {
     }
 
     fn add_get(&mut self, pattern: &'a [u8], ctx: &Ctx<'_>) -> Result<(), Refusal> {
-        if pattern != b"#" && leads_elsewhere(pattern, ctx) {
+        if pattern != b"#" && may_cross_slots(pattern, ctx) {
             return Err(Refusal::Text(
                 "ERR GET option of SORT denied in Cluster mode when keys formed by the pattern may be in different slots.",
             ));
@@ -94,7 +93,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Whether a pattern may lead to another slot than that of the key which is sorted.
-fn leads_elsewhere(pattern: &[u8], ctx: &Ctx<'_>) -> bool {
+/// Returns whether `pattern` may name a key in a different slot from the sorted key.
+fn may_cross_slots(pattern: &[u8], ctx: &Ctx<'_>) -> bool {
     ctx.keyspace.is_cluster() && Slot::of_pattern(pattern) != Some(Slot::of_key(ctx.arg(1)))
 }

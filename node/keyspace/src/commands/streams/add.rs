@@ -9,7 +9,8 @@ use crate::events::EventClass;
 use crate::keyspace::Place;
 use crate::refusal::Refusal;
 
-/// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]
+/// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED]
+/// [MAXLEN | MINID [= | ~] threshold [LIMIT count]] * | id field value [field value ...]
 pub(crate) fn xadd(ctx: &mut Ctx<'_>) {
     let outcome = try_xadd(ctx);
     ctx.conclude(outcome);
@@ -28,7 +29,7 @@ fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
     }
     let key = ctx.arg(1);
     let place = ctx.place_of::<Stream>(key)?;
-    if options.no_make && !place.exists() {
+    if options.no_mkstream && !place.exists() {
         ctx.reply.null();
         return Ok(());
     }
@@ -36,21 +37,21 @@ fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
     append(ctx, place, id, &options)
 }
 
-/// The id of the new entry.
-fn next_id(ctx: &Ctx<'_>, place: Place, wish: Option<Parsed>) -> Result<StreamId, Refusal> {
+/// Returns the ID of the new entry. `requested` is `None` for `*`.
+fn next_id(ctx: &Ctx<'_>, place: Place, requested: Option<Parsed>) -> Result<StreamId, Refusal> {
     let stream = ctx.view_at::<Stream>(place);
     let last = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
     let after_last = id::next(last).ok_or(Refusal::Text(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
     ))?;
-    let wanted = match wish {
+    let wanted = match requested {
         None => StreamId {
             ms: ctx.now.0.cast_unsigned(),
             seq: 0,
         }
         .max(after_last),
         Some(Parsed { ms, seq: Seq::Next }) if ms == last.ms && after_last.ms == ms => after_last,
-        // A millisecond whose numbers are used up takes no more.
+        // `ms-*` with an exhausted sequence yields `ms-0` here, which is rejected below.
         Some(Parsed { ms, seq }) => match seq {
             Seq::Given(seq) => StreamId { ms, seq },
             Seq::Missing | Seq::Next => StreamId { ms, seq: 0 },
@@ -97,11 +98,14 @@ fn append(ctx: &mut Ctx<'_>, place: Place, id: StreamId, options: &AddOrTrim) ->
     if trimmed.as_ref().is_some_and(|trimmed| trimmed.deleted > 0) {
         ctx.notify(EventClass::STREAM, "xtrim", key);
     }
-    if let Some(gone) = trimmed.as_ref().and_then(|trimmed| trimmed.gone.as_ref()) {
+    if let Some(deletions) = trimmed
+        .as_ref()
+        .and_then(|trimmed| trimmed.deletions.as_ref())
+    {
         let added = args.slice(options.end + 1..);
         let command = [b"XADD", key, text.as_bytes()].into_iter().chain(added);
         ctx.effects.instead(&command.collect::<Vec<_>>());
-        gone.tell(ctx, key);
+        deletions.propagate(ctx, key);
         ctx.signal(key);
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Ids in arguments.
+//! Parsing of stream ID arguments.
 
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, StreamId, until_nul};
@@ -7,7 +7,7 @@ use crate::refusal::Refusal;
 pub(super) const BAD_ID: Refusal =
     Refusal::Text("ERR Invalid stream ID specified as stream command argument");
 
-/// An id; one without its second half has zero there.
+/// Parses an ID, rejecting `-` and `+`. A missing sequence number defaults to 0.
 pub(super) fn strict_id(text: &[u8]) -> Result<StreamId, Refusal> {
     strict_or(text, 0)
 }
@@ -18,7 +18,7 @@ fn strict_or(text: &[u8], missing_seq: u64) -> Result<StreamId, Refusal> {
         .ok_or(BAD_ID)
 }
 
-/// An id, or one of the signs for the lowest and the highest.
+/// Parses an ID, `-` (the minimum) or `+` (the maximum).
 pub(super) fn any_id(text: &[u8], missing_seq: u64) -> Result<StreamId, Refusal> {
     match until_nul(text) {
         b"-" => Ok(id::MIN),
@@ -27,7 +27,7 @@ pub(super) fn any_id(text: &[u8], missing_seq: u64) -> Result<StreamId, Refusal>
     }
 }
 
-/// Where a range starts: `-`, an id, or an id that is not part of it.
+/// Parses the start of a range into an inclusive bound. A `(` prefix excludes the given ID.
 pub(super) fn start_of_range(text: &[u8]) -> Result<StreamId, Refusal> {
     match text {
         [b'(', excluded @ ..] if !excluded.is_empty() => id::next(strict_or(excluded, 0)?)
@@ -36,7 +36,7 @@ pub(super) fn start_of_range(text: &[u8]) -> Result<StreamId, Refusal> {
     }
 }
 
-/// Where a range ends: `+`, an id, or an id that is not part of it.
+/// Parses the end of a range into an inclusive bound. A `(` prefix excludes the given ID.
 pub(super) fn end_of_range(text: &[u8]) -> Result<StreamId, Refusal> {
     match text {
         [b'(', excluded @ ..] if !excluded.is_empty() => {
@@ -47,7 +47,7 @@ pub(super) fn end_of_range(text: &[u8]) -> Result<StreamId, Refusal> {
     }
 }
 
-/// All arguments from `first` on as ids.
+/// Parses all arguments from index `first` on as IDs.
 pub(super) fn ids_from(ctx: &Ctx<'_>, first: usize) -> Result<Vec<StreamId>, Refusal> {
     ctx.args.iter().skip(first).map(strict_id).collect()
 }

@@ -1,10 +1,10 @@
 //! XAUTOCLAIM.
 
 use super::args::start_of_range;
-use super::claim::{Fate, forget, tell_fate, write_claimed};
-use super::propagate::{Told, propagate_by_hand, tell_consumer};
+use super::claim::{PelChange, propagate_change, remove_deleted, write_claimed};
+use super::propagate::{GroupName, propagate_consumer, suppress_verbatim_propagation};
 use super::reply::write_id;
-use super::{check_group, meet_consumer};
+use super::{check_group, touch_consumer};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText};
@@ -18,7 +18,7 @@ pub(crate) fn xautoclaim(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Which pending entries are claimed, and how many.
+/// The parsed arguments of XAUTOCLAIM.
 #[derive(Debug)]
 struct Search {
     min_idle: i64,
@@ -27,22 +27,22 @@ struct Search {
     just_id: bool,
 }
 
-/// What was found.
+/// The result of one scan of the pending entries list (PEL).
 #[derive(Debug, Default)]
 struct Found {
-    fates: Vec<(StreamId, Fate)>,
-    /// Where the next search may begin.
+    changes: Vec<(StreamId, PelChange)>,
+    /// The cursor for the next call, or 0-0 if the scan is complete.
     next: StreamId,
     last_id: StreamId,
 }
 
 fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    // The key is looked up first, which counts as a read even if an argument is wrong.
+    // Look up the key before parsing, so that the read is counted even if an argument is invalid.
     let place = ctx.keyspace.read_place(ctx.access(), key, ctx.effects);
     let search = Search::parse(ctx)?;
     check_group(ctx, place, key, name)?;
-    let Some(owner) = meet_consumer(ctx, key, place, name, consumer) else {
+    let Some(owner) = touch_consumer(ctx, key, place, name, consumer) else {
         return Ok(());
     };
     let now = ctx.now.0;
@@ -53,29 +53,30 @@ fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
         })
     });
     let found = changed.unwrap_or_default();
-    answer(ctx, &found, search.just_id);
-    propagate_by_hand(ctx);
-    let told = Told { key, group: name };
-    if owner.new && found.fates.iter().all(|(_, fate)| !fate.is_claim()) {
-        tell_consumer(ctx, told, consumer);
+    write_reply(ctx, &found, search.just_id);
+    suppress_verbatim_propagation(ctx);
+    let target = GroupName { key, group: name };
+    if owner.new && found.changes.iter().all(|(_, change)| !change.is_claim()) {
+        propagate_consumer(ctx, target, consumer);
     }
-    for (id, fate) in &found.fates {
-        tell_fate(
+    for (id, change) in &found.changes {
+        propagate_change(
             ctx,
-            told,
+            target,
             consumer,
             IdText::new(*id).as_bytes(),
-            fate,
+            change,
             found.last_id,
         );
     }
     Ok(())
 }
 
-fn answer(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {
+fn write_reply(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {
     let ids = |claimed: bool| -> Vec<StreamId> {
-        let fates = found.fates.iter();
-        let chosen = fates.filter(|(_, fate)| matches!(fate, Fate::Claimed(_)) == claimed);
+        let changes = found.changes.iter();
+        let chosen =
+            changes.filter(|(_, change)| matches!(change, PelChange::Claimed(_)) == claimed);
         chosen.map(|(id, _)| *id).collect()
     };
     let (claimed, deleted) = (ids(true), ids(false));
@@ -89,7 +90,7 @@ fn answer(ctx: &mut Ctx<'_>, found: &Found, just_id: bool) {
 
 impl Search {
     fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
-        /// More are refused, as the reference server would have no memory for them.
+        /// Redis rejects larger counts, whose allocation size would overflow.
         const COUNT_MAX: i64 = i64::MAX / 16;
         let min_idle = parse_int(ctx.arg(4)).ok_or(Refusal::Text(
             "ERR Invalid min-idle-time argument for XAUTOCLAIM",
@@ -118,7 +119,7 @@ impl Search {
         Ok(search)
     }
 
-    /// Looks at no more than ten times as many entries as are wanted: the rest is for the next call.
+    /// Claims up to COUNT entries, examining at most ten times that many to bound the work.
     fn run(&self, group: &mut Group, entries: Entries<'_>, owner: ConsumerKey, now: i64) -> Found {
         let mut found = Found {
             last_id: group.last_id,
@@ -127,20 +128,20 @@ impl Search {
         let mut from = Some(self.start);
         for _ in 0..self.count.saturating_mul(10) {
             let next = from.and_then(|from| group.pending_from(from).next());
-            let Some((id, pending)) = next.filter(|_| (found.fates.len() as i64) < self.count)
+            let Some((id, pending)) = next.filter(|_| (found.changes.len() as i64) < self.count)
             else {
                 break;
             };
             from = id::next(id);
-            let fate = self.one(id, pending, group, entries, owner, now);
-            found.fates.extend(fate.map(|fate| (id, fate)));
+            let change = self.claim_one(id, pending, group, entries, owner, now);
+            found.changes.extend(change.map(|change| (id, change)));
         }
         let next = from.and_then(|from| group.pending_from(from).next());
         found.next = next.map_or(id::MIN, |(id, _)| id);
         found
     }
 
-    fn one(
+    fn claim_one(
         &self,
         id: StreamId,
         pending: Pending,
@@ -148,9 +149,9 @@ impl Search {
         entries: Entries<'_>,
         owner: ConsumerKey,
         now: i64,
-    ) -> Option<Fate> {
+    ) -> Option<PelChange> {
         if entries.get(id).is_none() {
-            return forget(group, id, pending);
+            return remove_deleted(group, id, pending);
         }
         if self.min_idle > 0 && now.wrapping_sub(pending.time) < self.min_idle {
             return None;
@@ -162,6 +163,6 @@ impl Search {
         };
         group.assign(id, pending);
         group.consumer_mut(owner)?.active = Some(now);
-        Some(Fate::Claimed(pending))
+        Some(PelChange::Claimed(pending))
     }
 }

@@ -1,9 +1,12 @@
 //! XCLAIM.
 
 use super::args::strict_id;
-use super::propagate::{Told, propagate_by_hand, tell_claim, tell_consumer, tell_position};
+use super::propagate::{
+    GroupName, propagate_claim, propagate_consumer, propagate_position,
+    suppress_verbatim_propagation,
+};
 use super::reply::{write_entry, write_id};
-use super::{group_place, meet_consumer};
+use super::{group_place, touch_consumer};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
@@ -18,12 +21,12 @@ pub(crate) fn xclaim(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// What is claimed, and how.
+/// The parsed arguments of XCLAIM.
 #[derive(Debug)]
 struct Claim {
     ids: Vec<StreamId>,
     min_idle: i64,
-    /// The time of delivery.
+    /// The delivery time to record, in Unix milliseconds.
     time: i64,
     count: Option<u64>,
     force: bool,
@@ -31,17 +34,18 @@ struct Claim {
     last_id: StreamId,
 }
 
-/// What became of one pending entry.
+/// A change to one entry of the pending entries list (PEL).
 #[derive(Clone, Debug)]
-pub(super) enum Fate {
-    /// It belongs to the consumer now.
+pub(super) enum PelChange {
+    /// The entry was assigned to the claiming consumer.
     Claimed(Pending),
-    /// Its entry was deleted: it is pending for no consumer any more. Until now it was for this one.
-    Gone(Pending, std::sync::Arc<[u8]>),
+    /// The stream entry no longer exists, so it was removed from the PEL. Includes the name of the
+    /// previous owner.
+    Deleted(Pending, std::sync::Arc<[u8]>),
 }
 
-impl Fate {
-    /// Whether it will be told, and its consumer with it.
+impl PelChange {
+    /// Returns whether the entry was claimed. Propagating a claim also creates its consumer.
     pub(super) const fn is_claim(&self) -> bool {
         matches!(self, Self::Claimed(_))
     }
@@ -51,7 +55,7 @@ fn try_xclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     let place = group_place(ctx, key, name)?;
     let claim = Claim::parse(ctx)?;
-    let Some(owner) = meet_consumer(ctx, key, place, name, consumer) else {
+    let Some(owner) = touch_consumer(ctx, key, place, name, consumer) else {
         return Ok(());
     };
     let now = ctx.now.0;
@@ -60,37 +64,37 @@ fn try_xclaim(ctx: &mut Ctx<'_>) -> Outcome {
         stream.edit_group(name, |group, entries, _| {
             let moved = claim.last_id > group.last_id;
             group.last_id = group.last_id.max(claim.last_id);
-            let fates: Vec<_> = claim
+            let changes: Vec<_> = claim
                 .ids
                 .iter()
-                .map(|id| claim.one(*id, group, entries, owner.key, now))
+                .map(|id| claim.claim_one(*id, group, entries, owner.key, now))
                 .collect();
-            (moved, fates)
+            (moved, changes)
         })
     });
-    let (moved, fates) = changed.unwrap_or_default();
-    answer(ctx, &claim, &fates);
-    propagate(ctx, &fates, moved, owner.new);
+    let (moved, changes) = changed.unwrap_or_default();
+    write_reply(ctx, &claim, &changes);
+    propagate(ctx, &changes, moved, owner.new);
     Ok(())
 }
 
-fn answer(ctx: &mut Ctx<'_>, claim: &Claim, fates: &[Option<Fate>]) {
+fn write_reply(ctx: &mut Ctx<'_>, claim: &Claim, changes: &[Option<PelChange>]) {
     let claimed = claim
         .ids
         .iter()
-        .zip(fates)
-        .filter(|(_, fate)| matches!(fate, Some(Fate::Claimed(_))));
+        .zip(changes)
+        .filter(|(_, change)| matches!(change, Some(PelChange::Claimed(_))));
     ctx.reply.array(claimed.clone().count());
     let ids: Vec<StreamId> = claimed.map(|(id, _)| *id).collect();
     write_claimed(ctx, ctx.arg(1), &ids, claim.just_id);
 }
 
-fn propagate(ctx: &mut Ctx<'_>, fates: &[Option<Fate>], moved: bool, new_consumer: bool) {
+fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_consumer: bool) {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    let told = Told { key, group: name };
-    propagate_by_hand(ctx);
-    if new_consumer && !fates.iter().flatten().any(Fate::is_claim) {
-        tell_consumer(ctx, told, consumer);
+    let target = GroupName { key, group: name };
+    suppress_verbatim_propagation(ctx);
+    if new_consumer && !changes.iter().flatten().any(PelChange::is_claim) {
+        propagate_consumer(ctx, target, consumer);
     }
     let place = ctx.keyspace.locate(ctx.access(), key);
     let stream = ctx.view_at::<Stream>(place);
@@ -101,19 +105,19 @@ fn propagate(ctx: &mut Ctx<'_>, fates: &[Option<Fate>], moved: bool, new_consume
         return;
     };
     let ids = ctx.args.iter().skip(5);
-    for (id, fate) in ids.zip(fates) {
-        if let Some(fate) = fate {
-            tell_fate(ctx, told, consumer, id, fate, last_id);
+    for (id, change) in ids.zip(changes) {
+        if let Some(change) = change {
+            propagate_change(ctx, target, consumer, id, change, last_id);
         }
     }
-    // Otherwise it was part of what was said.
-    if moved && fates.iter().all(Option::is_none) {
-        tell_position(ctx, told, last_id, read);
+    // A propagated XCLAIM carries LASTID, so SETID is only needed if there was none.
+    if moved && changes.iter().all(Option::is_none) {
+        propagate_position(ctx, target, last_id, read);
         ctx.effects.changed(1);
     }
 }
 
-/// Writes what was claimed: ids alone, or whole entries.
+/// Writes the claimed entries, or only their IDs if `just_id` is set.
 pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], just_id: bool) {
     if just_id {
         return ids.iter().for_each(|id| write_id(&mut ctx.reply, *id));
@@ -130,42 +134,51 @@ pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], jus
     }
 }
 
-/// Counts a change of a pending entry, and says what it was.
-pub(super) fn tell_fate(
+/// Counts a change to the PEL and propagates it as an XCLAIM.
+pub(super) fn propagate_change(
     ctx: &mut Ctx<'_>,
-    told: Told<'_>,
+    target: GroupName<'_>,
     consumer: &[u8],
     id: &[u8],
-    fate: &Fate,
+    change: &PelChange,
     last_id: StreamId,
 ) {
     ctx.effects.changed(1);
-    match fate {
-        Fate::Claimed(pending) => tell_claim(ctx, told, consumer, id, *pending, last_id),
-        Fate::Gone(pending, owner) => tell_claim(ctx, told, owner, id, *pending, last_id),
+    match change {
+        PelChange::Claimed(pending) => {
+            propagate_claim(ctx, target, consumer, id, *pending, last_id)
+        }
+        PelChange::Deleted(pending, owner) => {
+            propagate_claim(ctx, target, owner, id, *pending, last_id)
+        }
     }
 }
 
-/// Forgets a pending entry whose entry is gone.
-pub(super) fn forget(group: &mut Group, id: StreamId, pending: Pending) -> Option<Fate> {
+/// Removes a deleted stream entry from the PEL.
+pub(super) fn remove_deleted(
+    group: &mut Group,
+    id: StreamId,
+    pending: Pending,
+) -> Option<PelChange> {
     let owner = group.consumer(pending.owner)?.name.clone();
     group.release(id);
-    Some(Fate::Gone(pending, owner))
+    Some(PelChange::Deleted(pending, owner))
 }
 
 impl Claim {
-    /// Claims one entry, if it is there, pending, and old enough.
-    fn one(
+    /// Claims `id` if the entry exists and either has been idle long enough or, with FORCE, is not
+    /// yet pending.
+    fn claim_one(
         &self,
         id: StreamId,
         group: &mut Group,
         entries: Entries<'_>,
         owner: ConsumerKey,
         now: i64,
-    ) -> Option<Fate> {
+    ) -> Option<PelChange> {
         let pending = group.pending(id);
         if entries.get(id).is_none() {
-            return forget(group, id, pending?);
+            return remove_deleted(group, id, pending?);
         }
         let idle = |pending: Pending| now.wrapping_sub(pending.time);
         if pending.is_some_and(|pending| self.min_idle > 0 && idle(pending) < self.min_idle) {
@@ -184,14 +197,14 @@ impl Claim {
         };
         group.assign(id, pending);
         group.consumer_mut(owner)?.active = Some(now);
-        Some(Fate::Claimed(pending))
+        Some(PelChange::Claimed(pending))
     }
 
     fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
         let min_idle = parse_int(ctx.arg(4)).ok_or(Refusal::Text(
             "ERR Invalid min-idle-time argument for XCLAIM",
         ))?;
-        // What is no id begins the options.
+        // The options start at the first argument that is not a valid ID.
         let ids = ctx
             .args
             .iter()
@@ -211,13 +224,13 @@ impl Claim {
             at += claim.parse_option(ctx, at)?;
         }
         if !(0..=ctx.now.0).contains(&claim.time) {
-            // Clients count with their own clocks: no reason to refuse them.
+            // The client's clock may be skewed, so use the current time instead of failing.
             claim.time = ctx.now.0;
         }
         Ok(claim)
     }
 
-    /// Reads the option at `at` and returns how many words it takes.
+    /// Parses the option at index `at`. Returns the number of arguments consumed.
     fn parse_option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, Refusal> {
         let (option, value) = (ctx.arg(at), ctx.args.get(at + 1));
         let number = |text: &[u8], error| parse_int(text).ok_or(Refusal::Text(error));

@@ -19,7 +19,7 @@ fn try_xdel(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.integer(0);
         return Ok(());
     }
-    // All or nothing: no entry goes if one of the ids is none.
+    // Parse all IDs first, so that an invalid ID deletes nothing.
     let ids = ids_from(ctx, 2)?;
     let updated = ctx.update::<Stream, _>(key, place, |stream, _| {
         ids.into_iter().filter(|id| stream.delete(*id)).count()

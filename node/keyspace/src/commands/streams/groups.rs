@@ -1,7 +1,7 @@
 //! XGROUP.
 
 use super::args::{any_id, strict_id};
-use super::{no_group_of_key, unknown_form};
+use super::{no_group_of_key, subcommand_syntax_error};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
@@ -51,9 +51,9 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(NO_KEY);
     }
     if ctx.args.len() > 8 {
-        return Err(unknown_form(ctx));
+        return Err(subcommand_syntax_error(ctx));
     }
-    let id = wanted_id(ctx, place, strict_id)?;
+    let id = id_arg(ctx, place, strict_id)?;
     let group = Group::new(id, options.entries_read);
     let added = if place.exists() {
         ctx.keyspace
@@ -84,9 +84,9 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let place = existing_group(ctx)?;
     if ctx.args.len() > 7 {
-        return Err(unknown_form(ctx));
+        return Err(subcommand_syntax_error(ctx));
     }
-    let id = wanted_id(ctx, place, |text| any_id(text, 0))?;
+    let id = id_arg(ctx, place, |text| any_id(text, 0))?;
     ctx.keyspace.tend(place, |stream: &mut Stream| {
         stream.edit_group(name, |group, _, _| {
             group.last_id = id;
@@ -122,7 +122,7 @@ fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
     ctx.reply.integer(1);
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xgroup-destroy", key);
-    // Who is blocked on this group has to learn that it is gone.
+    // Wake the clients blocked on this group, so that they receive an error.
     ctx.signal(key);
     Ok(())
 }
@@ -172,7 +172,7 @@ fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Where the stream is whose group the command names; both must exist.
+/// Returns the location of the stream. Fails unless both the key and the group exist.
 fn existing_group(ctx: &mut Ctx<'_>) -> Result<Place, Refusal> {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let place = ctx.place_of::<Stream>(key)?;
@@ -183,8 +183,8 @@ fn existing_group(ctx: &mut Ctx<'_>) -> Result<Place, Refusal> {
     }
 }
 
-/// The id behind the group's name, `$` being the last one.
-fn wanted_id(
+/// Parses the ID argument with `parse`, resolving `$` to the stream's last ID.
+fn id_arg(
     ctx: &Ctx<'_>,
     place: Place,
     parse: fn(&[u8]) -> Result<StreamId, Refusal>,
@@ -197,7 +197,7 @@ fn wanted_id(
     Ok(stream.map_or(id::MIN, |stream| stream.numbers().last_id))
 }
 
-/// The options behind the id.
+/// The options of XGROUP CREATE and XGROUP SETID.
 #[derive(Debug, Default)]
 struct Options {
     make_stream: bool,
@@ -221,7 +221,7 @@ impl Options {
                 };
                 at += 2;
             } else {
-                return Err(unknown_form(ctx));
+                return Err(subcommand_syntax_error(ctx));
             }
         }
         Ok(options)

@@ -45,32 +45,32 @@ pub(crate) fn xinfo_consumers(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// A subcommand that is asked about a stream.
-type About<'a> = fn(&Question<'a>, &Stream, &mut ReplyWriter<'_>) -> Outcome;
+/// A function that writes the reply of one XINFO subcommand.
+type Subcommand<'a> = fn(&Request<'a>, &Stream, &mut ReplyWriter<'_>) -> Outcome;
 
-/// What the subcommands need to know of the command.
-struct Question<'a> {
+/// The arguments of an XINFO subcommand, and the current time.
+struct Request<'a> {
     key: &'a [u8],
     group: &'a [u8],
     now: i64,
-    /// The options of XINFO STREAM: how much of everything, if all is asked for.
+    /// The parsed options of XINFO STREAM: the COUNT if FULL was given, otherwise `None`.
     full: Result<Option<usize>, Refusal>,
 }
 
-fn with_stream<'a>(ctx: &mut Ctx<'a>, about: About<'a>) -> Outcome {
-    let question = Question {
+fn with_stream<'a>(ctx: &mut Ctx<'a>, subcommand: Subcommand<'a>) -> Outcome {
+    let request = Request {
         key: ctx.arg(2),
         group: ctx.arg(3),
         now: ctx.now.0,
         full: super::info_full::parse(ctx),
     };
-    let place = stream_place(ctx, question.key)?;
+    let place = stream_place(ctx, request.key)?;
     let stream = ctx.keyspace.entry(place).and_then(stream_in);
-    about(&question, stream.ok_or(Refusal::NoSuchKey)?, &mut ctx.reply)
+    subcommand(&request, stream.ok_or(Refusal::NoSuchKey)?, &mut ctx.reply)
 }
 
-fn stream(question: &Question<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
-    if let Some(count) = question.full.clone()? {
+fn stream(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
+    if let Some(count) = request.full.clone()? {
         super::info_full::write(reply, stream, count);
         return Ok(());
     }
@@ -93,7 +93,7 @@ fn entry_or_null(reply: &mut ReplyWriter<'_>, entry: Option<Entry<'_>>) {
     }
 }
 
-/// The seven lines that both forms of XINFO STREAM begin with.
+/// Writes the seven fields that start the reply of XINFO STREAM, with or without FULL.
 pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     let nodes = stream.node_count() as i64;
     let numbers = stream.numbers();
@@ -101,7 +101,8 @@ pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     reply.integer(numbers.length.cast_signed());
     reply.bulk(b"radix-tree-keys");
     reply.integer(nodes);
-    // There is no radix tree; one would have a root, and at least one node more for each key.
+    // Streams are not stored in a radix tree. Report the minimum for one: a root and a node per
+    // key.
     reply.bulk(b"radix-tree-nodes");
     reply.integer(nodes + 1);
     reply.bulk(b"last-generated-id");
@@ -114,7 +115,7 @@ pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     write_id(reply, numbers.first_id);
 }
 
-fn groups(_: &Question<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn groups(_: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
     let groups = stream.groups();
     reply.array(groups.len());
     for (name, group) in groups {
@@ -130,7 +131,7 @@ fn groups(_: &Question<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Out
     Ok(())
 }
 
-/// How far a group is, in three lines.
+/// Writes a group's `last-delivered-id`, `entries-read` and `lag` fields.
 pub(super) fn write_position(reply: &mut ReplyWriter<'_>, group: &Group, numbers: &Numbers) {
     reply.bulk(b"last-delivered-id");
     write_id(reply, group.last_id);
@@ -140,13 +141,13 @@ pub(super) fn write_position(reply: &mut ReplyWriter<'_>, group: &Group, numbers
     integer_or_null(reply, numbers.lag(group));
 }
 
-fn consumers(question: &Question<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
+fn consumers(request: &Request<'_>, stream: &Stream, reply: &mut ReplyWriter<'_>) -> Outcome {
     let group = stream
-        .group(question.group)
-        .ok_or_else(|| no_group_of_key(question.key, question.group))?;
+        .group(request.group)
+        .ok_or_else(|| no_group_of_key(request.key, request.group))?;
     reply.array(group.consumer_len());
     for consumer in group.consumers() {
-        write_consumer(reply, consumer, question.now);
+        write_consumer(reply, consumer, request.now);
     }
     Ok(())
 }

@@ -4,17 +4,17 @@ use shoal_resp::ReplyWriter;
 
 use super::info::{write_numbers, write_position};
 use super::reply::{write_entries, write_id};
-use super::unknown_form;
+use super::subcommand_syntax_error;
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Consumer, Group, Pending, Stream};
 use crate::refusal::Refusal;
 
-/// How many of everything, if the client does not say.
+/// Default limit on the length of each list of entries in the reply.
 const COUNT: usize = 10;
 
-/// The options behind the key: `None` if there are none.
+/// Parses `[FULL [COUNT count]]`. Returns the count, or `None` without FULL.
 pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
     let given = ctx.args.len();
     if given == 3 {
@@ -24,7 +24,7 @@ pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
         && is_word(ctx.arg(3), "FULL")
         && (given == 4 || is_word(ctx.arg(4), "COUNT"));
     if !known {
-        return Err(unknown_form(ctx));
+        return Err(subcommand_syntax_error(ctx));
     }
     if given == 4 {
         return Ok(Some(COUNT));
@@ -58,7 +58,7 @@ pub(super) fn write(reply: &mut ReplyWriter<'_>, stream: &Stream, count: usize) 
     }
 }
 
-/// What is pending for any consumer.
+/// Writes the size of the group's pending entries list, and up to `count` of its entries.
 fn write_pending(reply: &mut ReplyWriter<'_>, group: &Group, count: usize) {
     reply.bulk(b"pel-count");
     reply.integer(group.pending_len() as i64);

@@ -46,8 +46,8 @@ use crate::events::EventClass;
 use crate::keyspace::Place;
 use crate::refusal::Refusal;
 
-/// Where a stream is, for commands that the reference server counts as reading its key though they may
-/// change it.
+/// Looks up a stream and checks its type. The lookup counts as a read, as in Redis, even for
+/// commands that then modify the stream.
 fn stream_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal> {
     let access = ctx.access();
     let place = ctx.keyspace.read_place(access, key, ctx.effects);
@@ -57,26 +57,26 @@ fn stream_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal> {
     }
 }
 
-/// As `stream_place`, with the group that must be there.
+/// Like `stream_place`, but fails with NOGROUP unless the stream and `group` exist.
 fn group_place(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Place, Refusal> {
     let place = stream_place(ctx, key)?;
     check_group(ctx, place, key, group)?;
     Ok(place)
 }
 
-/// Refuses if there is no stream with this group at a place.
+/// Fails unless `place` holds a stream that has `group`.
 fn check_group(ctx: &Ctx<'_>, place: Place, key: &[u8], group: &[u8]) -> Outcome {
     let entry = ctx.keyspace.entry(place);
     let stream = entry.map(|entry| stream_in(entry).ok_or(Refusal::WrongType));
-    let group_there = stream.transpose()?.and_then(|stream| stream.group(group));
-    match group_there {
+    let found = stream.transpose()?.and_then(|stream| stream.group(group));
+    match found {
         Some(_) => Ok(()),
         None => Err(no_group(key, group, "")),
     }
 }
 
-/// The error that a container has a subcommand of this name, but not with such arguments.
-fn unknown_form(ctx: &Ctx<'_>) -> Refusal {
+/// Returns the error for a known subcommand with invalid arguments.
+fn subcommand_syntax_error(ctx: &Ctx<'_>) -> Refusal {
     let shown = until_nul(ctx.arg(1));
     let container = ctx.arg(0).to_ascii_uppercase();
     let text = [
@@ -89,50 +89,49 @@ fn unknown_form(ctx: &Ctx<'_>) -> Refusal {
     Refusal::Quoting(text.concat())
 }
 
-/// The consumer of this name, who is made if there is none, and seen now.
-fn meet_consumer(
+/// Finds or creates a consumer and updates its seen time. Returns `None` if the group is missing.
+fn touch_consumer(
     ctx: &mut Ctx<'_>,
     key: &[u8],
     place: Place,
     group: &[u8],
     name: &[u8],
-) -> Option<Met> {
+) -> Option<TouchedConsumer> {
     let now = ctx.now.0;
-    let met = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(group, |group, _, _| meet(group, name, now))
+    let consumer = ctx.keyspace.tend(place, |stream: &mut Stream| {
+        stream.edit_group(group, |group, _, _| find_or_add_consumer(group, name, now))
     });
-    let met = met.flatten()?;
-    if met.new {
+    let consumer = consumer.flatten()?;
+    if consumer.new {
         ctx.effects.changed(1);
         ctx.notify(EventClass::STREAM, "xgroup-createconsumer", key);
     }
-    Some(met)
+    Some(consumer)
 }
 
-/// The stream of an entry.
 fn stream_in(entry: &Entry) -> Option<&Stream> {
     Stream::view(entry)
 }
 
-/// A consumer who wants something.
+/// A consumer that was found or created for the current command.
 #[derive(Clone, Copy, Debug)]
-struct Met {
+struct TouchedConsumer {
     key: ConsumerKey,
-    /// The consumer was not known.
+    /// Whether the consumer was created.
     new: bool,
 }
 
-fn meet(group: &mut Group, name: &[u8], now: i64) -> Option<Met> {
+fn find_or_add_consumer(group: &mut Group, name: &[u8], now: i64) -> Option<TouchedConsumer> {
     let known = group.find_consumer(name);
     let key = known.or_else(|| group.add_consumer(name, now))?;
     group.consumer_mut(key)?.seen = now;
-    Some(Met {
+    Some(TouchedConsumer {
         key,
         new: known.is_none(),
     })
 }
 
-/// The error that there is no such key or group, with what else the command says about it.
+/// Returns the NOGROUP error for a missing key or group, with `context` appended.
 fn no_group(key: &[u8], group: &[u8], context: &str) -> Refusal {
     let text = [
         b"NOGROUP No such key '",
@@ -145,7 +144,7 @@ fn no_group(key: &[u8], group: &[u8], context: &str) -> Refusal {
     Refusal::Quoting(text.concat())
 }
 
-/// The error that a stream has no such group.
+/// Returns the NOGROUP error for an existing stream that lacks `group`.
 fn no_group_of_key(key: &[u8], group: &[u8]) -> Refusal {
     let text = [
         b"NOGROUP No such consumer group '",

@@ -16,7 +16,7 @@ pub(crate) fn xpending(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// Which pending entries are listed.
+/// The parsed arguments of the extended form of XPENDING.
 #[derive(Debug)]
 struct Filter<'a> {
     min_idle: i64,
@@ -63,7 +63,7 @@ fn parse<'a>(ctx: &Ctx<'a>) -> Result<Filter<'a>, Refusal> {
     })
 }
 
-/// How many are pending, the first and the last of them, and for whom they are.
+/// Writes the number of pending entries, their lowest and highest IDs, and the count per consumer.
 fn summary(reply: &mut ReplyWriter<'_>, group: &Group) {
     reply.array(4);
     reply.integer(group.pending_len() as i64);

@@ -1,28 +1,29 @@
-//! What replicas and the AOF are sent of deliveries: what became of an entry, never how it was chosen.
+//! Propagation of consumer group changes. Replicas and the AOF receive the resulting state instead
+//! of the original command, so that they do not repeat the selection of entries.
 
 use crate::ctx::Ctx;
 use crate::effects::Propagation;
 use crate::encodings::stream::id::IdText;
 use crate::encodings::stream::{Pending, StreamId};
 
-/// The group whose deliveries are told.
+/// The stream key and group name used in propagated commands.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Told<'a> {
+pub(super) struct GroupName<'a> {
     pub(super) key: &'a [u8],
     pub(super) group: &'a [u8],
 }
 
-/// What is propagated follows by itself: not the command, and possibly nothing.
-pub(super) fn propagate_by_hand(ctx: &mut Ctx<'_>) {
+/// Disables verbatim propagation of the command. The caller propagates any effects explicitly.
+pub(super) fn suppress_verbatim_propagation(ctx: &mut Ctx<'_>) {
     if ctx.effects.propagation == Propagation::Verbatim {
         ctx.effects.propagation = Propagation::Nothing;
     }
 }
 
-/// The state of a pending entry. `id` is as the client wrote it.
-pub(super) fn tell_claim(
+/// Propagates the state of a pending entry as an XCLAIM. `id` is passed through unchanged.
+pub(super) fn propagate_claim(
     ctx: &mut Ctx<'_>,
-    told: Told<'_>,
+    target: GroupName<'_>,
     consumer: &[u8],
     id: &[u8],
     pending: Pending,
@@ -31,8 +32,8 @@ pub(super) fn tell_claim(
     let (mut time, mut count) = (itoa::Buffer::new(), itoa::Buffer::new());
     ctx.effects.instead(&[
         b"XCLAIM",
-        told.key,
-        told.group,
+        target.key,
+        target.group,
         consumer,
         b"0",
         id,
@@ -47,10 +48,10 @@ pub(super) fn tell_claim(
     ]);
 }
 
-/// How far a group is.
-pub(super) fn tell_position(
+/// Propagates a group's last delivered ID and `entries-read` counter as an XGROUP SETID.
+pub(super) fn propagate_position(
     ctx: &mut Ctx<'_>,
-    told: Told<'_>,
+    target: GroupName<'_>,
     last_id: StreamId,
     entries_read: Option<u64>,
 ) {
@@ -58,16 +59,20 @@ pub(super) fn tell_position(
     ctx.effects.instead(&[
         b"XGROUP",
         b"SETID",
-        told.key,
-        told.group,
+        target.key,
+        target.group,
         IdText::new(last_id).as_bytes(),
         b"ENTRIESREAD",
         itoa::Buffer::new().format(read).as_bytes(),
     ]);
 }
 
-/// That there is a consumer.
-pub(super) fn tell_consumer(ctx: &mut Ctx<'_>, told: Told<'_>, consumer: &[u8]) {
-    ctx.effects
-        .instead(&[b"XGROUP", b"CREATECONSUMER", told.key, told.group, consumer]);
+pub(super) fn propagate_consumer(ctx: &mut Ctx<'_>, target: GroupName<'_>, consumer: &[u8]) {
+    ctx.effects.instead(&[
+        b"XGROUP",
+        b"CREATECONSUMER",
+        target.key,
+        target.group,
+        consumer,
+    ]);
 }

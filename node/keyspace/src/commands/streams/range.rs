@@ -61,7 +61,7 @@ fn list(ctx: &mut Ctx<'_>, backwards: bool) -> Outcome {
     Ok(())
 }
 
-/// How many entries at most: `None` means all. The last word counts.
+/// Parses the COUNT option; `None` if it is absent. If it is repeated, the last one applies.
 fn count_option(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
     let (mut count, mut at) = (None, 4);
     while at < ctx.args.len() {

@@ -1,11 +1,11 @@
-//! XREAD, and what XREADGROUP has in common with it: the arguments, the form of the reply, and waiting.
+//! XREAD, and the argument parsing, reply format and blocking that XREADGROUP shares with it.
 
 use core::time::Duration;
 
 use shoal_resp::Version;
 
 use super::args::strict_id;
-use super::propagate::propagate_by_hand;
+use super::propagate::suppress_verbatim_propagation;
 use super::read_group::ReadGroup;
 use super::reply::write_entries;
 use super::{no_group, stream_in, stream_place};
@@ -22,19 +22,20 @@ pub(crate) fn xread(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]
+/// XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key
+/// [key ...] id [id ...]
 pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
-    propagate_by_hand(ctx);
+    suppress_verbatim_propagation(ctx);
     let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
     ctx.conclude(outcome);
 }
 
-/// What stands before the keys, and where these are.
+/// The parsed options of XREAD or XREADGROUP, and the position of the keys among the arguments.
 #[derive(Debug)]
 pub(super) struct Options<'a> {
-    /// How many entries of each stream.
+    /// Maximum number of entries per stream.
     pub(super) count: usize,
-    /// If it is to wait, for how long.
+    /// The BLOCK option, if given. `Some(None)` blocks without a timeout.
     block: Option<Option<Duration>>,
     /// The group and the consumer, for XREADGROUP.
     pub(super) group: Option<(&'a [u8], &'a [u8])>,
@@ -43,17 +44,17 @@ pub(super) struct Options<'a> {
     streams: usize,
 }
 
-/// From where on a stream is read.
+/// The position from which a stream is read.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum From {
-    /// What comes after this entry; for a group, of what was delivered to the consumer before.
+    /// Entries after this ID. For XREADGROUP, only the consumer's pending entries.
     After(StreamId),
-    /// What the group has not delivered to any consumer.
+    /// Entries that the group has not delivered to any consumer (`>`).
     New,
 }
 
 fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
-    // Nothing is read if anything is wrong.
+    // Validate all streams and IDs first, so that an error delivers nothing.
     let starts = (0..options.streams)
         .map(|nth| options.start_of(ctx, nth))
         .collect::<Result<Vec<_>, _>>()?;
@@ -62,7 +63,7 @@ fn read<'a>(ctx: &mut Ctx<'a>, options: &Options<'a>) -> Outcome {
         served += usize::from(options.serve(ctx, nth, *start));
     }
     if served == 0 {
-        return options.nothing(ctx, &starts);
+        return options.block_or_reply_null(ctx, &starts);
     }
     match ctx.reply.version() {
         Version::Resp2 => ctx.reply.array_since(mark, served),
@@ -94,7 +95,7 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    /// Reads the option at `at` and returns how many words it takes.
+    /// Parses the option at index `at`. Returns the number of arguments consumed.
     fn parse_option(&mut self, ctx: &Ctx<'a>, at: usize, grouped: bool) -> Result<usize, Refusal> {
         let (option, more) = (ctx.arg(at), ctx.args.len() - at - 1);
         if more > 0 && is_word(option, "BLOCK") {
@@ -107,7 +108,7 @@ impl<'a> Options<'a> {
             return Ok(2);
         }
         if more > 0 && is_word(option, "COUNT") {
-            // Zero and less mean all.
+            // A count of zero or less means no limit.
             let count = usize::try_from(ctx.int_arg(at + 1)?).unwrap_or(0);
             self.count = if count == 0 { usize::MAX } else { count };
             return Ok(2);
@@ -142,7 +143,7 @@ impl<'a> Options<'a> {
         self.first_key + self.streams + nth
     }
 
-    /// From where on the nth stream is read.
+    /// Resolves the ID argument of the `nth` stream.
     fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<From, Refusal> {
         let (key, id) = (self.key(ctx, nth), ctx.arg(self.id_at(nth)));
         let place = stream_place(ctx, key)?;
@@ -166,7 +167,7 @@ impl<'a> Options<'a> {
                  consumer by specifying a proper ID, or use the > ID to get new messages. The + ID would just \
                  return an empty result set.",
             )),
-            // The last entry is all that follows the id before it.
+            // `+` selects the last entry, so read after the ID that precedes it.
             (b"+", None) => {
                 let last = stream.and_then(Stream::top_id).and_then(id::previous);
                 let end = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
@@ -178,14 +179,14 @@ impl<'a> Options<'a> {
                  option.",
             )),
             (id, group) => match strict_id(id)? {
-                // The reference server keeps `>` as the highest id.
+                // Redis represents `>` as the maximum ID, so the two are equivalent.
                 id::MAX if group.is_some() => Ok(From::New),
                 id => Ok(From::After(id)),
             },
         }
     }
 
-    /// Writes what there is of the nth stream. Returns whether there is anything.
+    /// Writes the reply for the `nth` stream. Returns whether anything was written.
     fn serve(&self, ctx: &mut Ctx<'a>, nth: usize, start: From) -> bool {
         let key = self.key(ctx, nth);
         match (self.group, start) {
@@ -221,8 +222,8 @@ impl<'a> Options<'a> {
         true
     }
 
-    /// There is nothing: waits or says so.
-    fn nothing(&self, ctx: &mut Ctx<'a>, starts: &[From]) -> Outcome {
+    /// Handles a read without results: blocks if BLOCK was given, and otherwise replies null.
+    fn block_or_reply_null(&self, ctx: &mut Ctx<'a>, starts: &[From]) -> Outcome {
         let Some(timeout) = self.block else {
             ctx.reply.null_array();
             return Ok(());
@@ -237,7 +238,8 @@ impl<'a> Options<'a> {
         Ok(())
     }
 
-    /// The arguments with the last ids of now in the place of `$`, if that is anywhere.
+    /// Returns the arguments with each `$` replaced by the stream's current last ID, for the retry
+    /// after blocking. Returns `None` if there is no `$`.
     fn resolved(&self, ctx: &Ctx<'a>, starts: &[From]) -> Option<Vec<Vec<u8>>> {
         let mut command: Option<Vec<Vec<u8>>> = None;
         for (nth, start) in starts.iter().enumerate() {
@@ -253,7 +255,7 @@ impl<'a> Options<'a> {
     }
 }
 
-/// The error that there are not as many ids as keys.
+/// Returns the error for different numbers of keys and IDs.
 const fn unbalanced(grouped: bool) -> Refusal {
     Refusal::Text(if grouped {
         "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' must be specified."

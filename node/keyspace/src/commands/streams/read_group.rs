@@ -1,15 +1,15 @@
-//! What XREADGROUP does with one stream: delivers new entries, or shows again what is pending.
+//! XREADGROUP on a single stream: delivery of new entries and redelivery of pending ones.
 
 use shoal_resp::Version;
 
-use super::propagate::{Told, tell_claim, tell_consumer, tell_position};
+use super::propagate::{GroupName, propagate_claim, propagate_consumer, propagate_position};
 use super::reply::{write_entry, write_id};
-use super::{Met, meet_consumer, read::From, stream_in};
+use super::{TouchedConsumer, read::From, stream_in, touch_consumer};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Pending, Stream, StreamId};
 
-/// One stream read for a consumer.
+/// A consumer's read from one stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ReadGroup<'a> {
     pub(super) key: &'a [u8],
@@ -20,40 +20,40 @@ pub(super) struct ReadGroup<'a> {
 }
 
 impl<'a> ReadGroup<'a> {
-    const fn told(&self) -> Told<'a> {
-        Told {
+    const fn target(&self) -> GroupName<'a> {
+        GroupName {
             key: self.key,
             group: self.group,
         }
     }
 
-    /// Writes what there is. Returns whether there is anything.
+    /// Writes the reply for this stream. Returns whether anything was written.
     pub(super) fn serve(&self, ctx: &mut Ctx<'_>, start: From) -> bool {
         let access = ctx.access();
         let place = ctx.keyspace.read_place(access, self.key, ctx.effects);
         let delivers = start == From::New && self.last_delivered(ctx).is_some();
         if start == From::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
-            // In that version a consumer that only waits is not created.
+            // Redis 7.0 does not create the consumer when there are no new entries.
             return false;
         }
-        let Some(met) = meet_consumer(ctx, self.key, place, self.group, self.consumer) else {
+        let Some(reader) = touch_consumer(ctx, self.key, place, self.group, self.consumer) else {
             return false;
         };
-        if met.new && (self.no_ack || !delivers) {
-            // No delivery will tell of him.
-            tell_consumer(ctx, self.told(), self.consumer);
+        if reader.new && (self.no_ack || !delivers) {
+            // No XCLAIM will be propagated that would create the consumer on replicas.
+            propagate_consumer(ctx, self.target(), self.consumer);
         }
         match start {
             From::After(after) => {
                 self.begin(ctx);
-                self.show_pending(ctx, met, after);
+                self.redeliver_pending(ctx, reader, after);
             }
             From::New => {
                 let Some(after) = self.last_delivered(ctx) else {
                     return false;
                 };
                 self.begin(ctx);
-                self.deliver(ctx, met, after);
+                self.deliver(ctx, reader, after);
             }
         }
         ctx.effects.changed(1);
@@ -67,7 +67,7 @@ impl<'a> ReadGroup<'a> {
         ctx.reply.bulk(self.key);
     }
 
-    /// The last entry that the group has, if there are others beyond.
+    /// Returns the group's last delivered ID, or `None` if the stream has no newer entries.
     fn last_delivered(&self, ctx: &Ctx<'_>) -> Option<StreamId> {
         let place = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.view_at::<Stream>(place)?;
@@ -75,8 +75,8 @@ impl<'a> ReadGroup<'a> {
         stream.has_beyond(last).then_some(last)
     }
 
-    /// Writes new entries, which are pending from now on.
-    fn deliver(&self, ctx: &mut Ctx<'_>, met: Met, after: StreamId) {
+    /// Writes the entries after `after` and, unless NOACK was given, marks them as pending.
+    fn deliver(&self, ctx: &mut Ctx<'_>, reader: TouchedConsumer, after: StreamId) {
         let place = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.keyspace.entry(place).and_then(stream_in);
         let (mark, mut ids) = (ctx.reply.mark(), Vec::new());
@@ -89,7 +89,7 @@ impl<'a> ReadGroup<'a> {
         }
         ctx.reply.array_since(mark, ids.len());
         let delivery = Pending {
-            owner: met.key,
+            owner: reader.key,
             time: ctx.now.0,
             count: 1,
         };
@@ -102,7 +102,7 @@ impl<'a> ReadGroup<'a> {
                         group.assign(*id, delivery);
                     }
                 }
-                if let Some(consumer) = group.consumer_mut(met.key).filter(|_| !no_ack) {
+                if let Some(consumer) = group.consumer_mut(reader.key).filter(|_| !no_ack) {
                     consumer.active = Some(delivery.time);
                 }
                 (group.last_id, group.entries_read)
@@ -114,31 +114,31 @@ impl<'a> ReadGroup<'a> {
         if !no_ack {
             for id in ids {
                 let text = id::IdText::new(id);
-                let (told, consumer) = (self.told(), self.consumer);
-                tell_claim(ctx, told, consumer, text.as_bytes(), delivery, id);
+                let (target, consumer) = (self.target(), self.consumer);
+                propagate_claim(ctx, target, consumer, text.as_bytes(), delivery, id);
             }
         }
         // XCLAIM carries the last delivered ID, but not `entries-read`.
-        tell_position(ctx, self.told(), last_id, entries_read);
+        propagate_position(ctx, self.target(), last_id, entries_read);
     }
 
-    /// Writes what is pending for the consumer, which counts as delivered again.
-    fn show_pending(&self, ctx: &mut Ctx<'_>, met: Met, after: StreamId) {
+    /// Writes the consumer's pending entries after `after`, and records their redelivery.
+    fn redeliver_pending(&self, ctx: &mut Ctx<'_>, reader: TouchedConsumer, after: StreamId) {
         let place = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.keyspace.entry(place).and_then(stream_in);
-        let (mark, mut count, mut again) = (ctx.reply.mark(), 0, Vec::new());
+        let (mark, mut count, mut redelivered) = (ctx.reply.mark(), 0, Vec::new());
         if let Some(stream) = stream
             && let Some(first) = id::next(after)
             && let Some(group) = stream.group(self.group)
-            && let Some(consumer) = group.consumer(met.key)
+            && let Some(consumer) = group.consumer(reader.key)
         {
             for id in consumer.pending_from(first).take(self.count) {
                 count += 1;
                 if let Some(entry) = stream.entries().get(id) {
                     write_entry(&mut ctx.reply, &entry);
-                    again.push(id);
+                    redelivered.push(id);
                 } else {
-                    // Deleted, but not acknowledged.
+                    // The entry was deleted from the stream but is still pending.
                     ctx.reply.array(2);
                     write_id(&mut ctx.reply, id);
                     ctx.reply.null_array();
@@ -149,7 +149,9 @@ impl<'a> ReadGroup<'a> {
         let now = ctx.now.0;
         ctx.keyspace.tend(place, |stream: &mut Stream| {
             stream.edit_group(self.group, |group, _, _| {
-                again.into_iter().for_each(|id| group.redeliver(id, now));
+                redelivered
+                    .into_iter()
+                    .for_each(|id| group.redeliver(id, now));
             })
         });
     }

@@ -1,5 +1,5 @@
-//! XDELEX and XACKDEL, and what they share with XADD and XTRIM: what becomes of pending entries when the entries that they refer to
-//! are deleted.
+//! XDELEX and XACKDEL, and the options that they share with XADD and XTRIM to control how deleting
+//! an entry affects the groups' pending entries lists (PELs).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,14 +12,14 @@ use crate::encodings::stream::{Keep, Stream, StreamId, Trim};
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
-/// KEEPREF, DELREF or ACKED.
+/// The KEEPREF, DELREF or ACKED option.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum References {
-    /// An entry goes, and stays pending.
+    /// Delete the entry but leave it in the PELs.
     Keep,
-    /// It goes, and is pending no more.
+    /// Delete the entry and remove it from all PELs.
     Delete,
-    /// It goes only if all groups have read and acknowledged it.
+    /// Delete the entry only if all groups have read and acknowledged it.
     Acknowledged,
 }
 
@@ -52,35 +52,36 @@ fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
     let key = ctx.arg(1);
     let place = ctx.place_of::<Stream>(key)?;
     let stream = ctx.view_at::<Stream>(place);
-    let there = stream.is_some_and(|stream| group.is_none_or(|name| stream.group(name).is_some()));
-    if !there {
+    let exists = stream.is_some_and(|stream| group.is_none_or(|name| stream.group(name).is_some()));
+    if !exists {
         ctx.reply.array(ids.len());
         ids.for_each(|_| ctx.reply.integer(-1));
         return Ok(());
     }
-    // Nothing goes if one of the ids is none.
+    // Parse all IDs first, so that an invalid ID deletes nothing.
     let ids = ids.map(|at| strict_id(ctx.arg(at)));
     let ids = ids.collect::<Result<Vec<_>, _>>()?;
     let updated = ctx.update::<Stream, _>(key, place, |stream, _| {
-        let mut gone = Gone::default();
+        let mut deletions = Deletions::default();
         let delete = |id: &StreamId| match group {
-            Some(group) if !gone.acknowledge(stream, group, *id) => -1,
-            Some(_) => gone.delete(stream, *id, references).max(1),
-            None => gone.delete(stream, *id, references),
+            Some(group) if !deletions.acknowledge(stream, group, *id) => -1,
+            Some(_) => deletions.delete(stream, *id, references).max(1),
+            None => deletions.delete(stream, *id, references),
         };
-        (ids.iter().map(delete).collect::<Vec<_>>(), gone)
+        (ids.iter().map(delete).collect::<Vec<_>>(), deletions)
     });
-    let (codes, gone) = updated.result;
+    let (codes, deletions) = updated.result;
     ctx.reply.array(codes.len());
     codes.into_iter().for_each(|code| ctx.reply.integer(code));
-    if !gone.entries.is_empty() {
+    if !deletions.entries.is_empty() {
         ctx.notify(EventClass::STREAM, "xdel", key);
     }
-    gone.tell(ctx, key);
+    deletions.propagate(ctx, key);
     Ok(())
 }
 
-/// What becomes of references, and where the ids are. Of several lists the last one counts.
+/// Parses the reference option and returns it with the argument indices of the IDs. If IDS is
+/// repeated, the last one applies.
 fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<usize>), Refusal> {
     let (mut references, mut ids) = (None, None);
     while at < ctx.args.len() {
@@ -112,19 +113,21 @@ fn parse(ctx: &Ctx<'_>, mut at: usize) -> Result<(References, core::ops::Range<u
     Ok((references.unwrap_or(References::Keep), ids))
 }
 
-/// What a command took from a stream, for replicas, which may not know it.
+/// The entries that a command deleted or acknowledged. They are propagated as basic commands,
+/// because replicas may not support the original one.
 #[derive(Debug, Default)]
-pub(super) struct Gone {
-    /// Entries that were deleted, but for those that a trim took off the beginning.
+pub(super) struct Deletions {
+    /// Deleted entries, excluding those covered by `trimmed_to`.
     entries: Vec<StreamId>,
-    /// How long the stream was when its beginning had been taken off.
+    /// The stream's length after its oldest entries were trimmed, if any were.
     trimmed_to: Option<u64>,
-    /// Entries that are not pending any more, by group.
+    /// Entries removed from the PEL, by group name.
     released: BTreeMap<Arc<[u8]>, Vec<StreamId>>,
 }
 
-impl Gone {
-    /// Deletes an entry: 1. -1: there is none; 2: it has to stay.
+impl Deletions {
+    /// Deletes an entry. Returns the reply code: 1 if deleted, -1 if missing, or 2 if kept by
+    /// ACKED.
     fn delete(&mut self, stream: &mut Stream, id: StreamId, references: References) -> i64 {
         match references {
             References::Acknowledged if stream.is_awaited(id) => return 2,
@@ -138,7 +141,7 @@ impl Gone {
         1
     }
 
-    /// Releases an entry in one group. Returns whether it was pending there.
+    /// Removes an entry from one group's PEL. Returns whether it was pending there.
     fn acknowledge(&mut self, stream: &mut Stream, group: &[u8], id: StreamId) -> bool {
         let released = stream.edit_group(group, |group, _, _| group.release(id));
         if released == Some(true) {
@@ -147,14 +150,14 @@ impl Gone {
         released == Some(true)
     }
 
-    /// Releases an entry in all groups.
+    /// Removes an entry from the PELs of all groups.
     fn release(&mut self, stream: &mut Stream, id: StreamId) {
         for group in stream.groups_awaiting(id) {
             self.acknowledge(stream, &group, id);
         }
     }
 
-    /// Trims a stream as the references to its entries allow. Returns how many entries went.
+    /// Trims a stream under the DELREF or ACKED option. Returns the number of entries deleted.
     pub(super) fn trim(&mut self, stream: &mut Stream, trim: Trim, references: References) -> u64 {
         let length = stream.numbers().length;
         let (most, end) = match trim.keep {
@@ -170,13 +173,13 @@ impl Gone {
             return 0;
         };
         let all = stream.entries().range(id::MIN, end).map(|entry| entry.id);
-        let may_go = |id: &StreamId| references == References::Delete || !stream.is_awaited(*id);
+        let deletable = |id: &StreamId| references == References::Delete || !stream.is_awaited(*id);
         let ids: Vec<StreamId> = all
-            .filter(may_go)
+            .filter(deletable)
             .take(usize::try_from(most).unwrap_or(usize::MAX))
             .collect();
         if references == References::Delete {
-            // They are the oldest ones.
+            // DELREF skips no entries, so `ids` is a prefix of the stream.
             let left = length - ids.len() as u64;
             stream.trim(Trim {
                 keep: Keep::Length(left),
@@ -192,9 +195,9 @@ impl Gone {
         ids.len() as u64
     }
 
-    /// Counts what changed, and says it in commands that every server knows.
-    pub(super) fn tell(&self, ctx: &mut Ctx<'_>, key: &[u8]) {
-        let tell = |ctx: &mut Ctx<'_>, command: &[&[u8]], ids: &[StreamId]| {
+    /// Counts the changes and propagates them as XTRIM, XACK and XDEL, which all servers support.
+    pub(super) fn propagate(&self, ctx: &mut Ctx<'_>, key: &[u8]) {
+        let propagate = |ctx: &mut Ctx<'_>, command: &[&[u8]], ids: &[StreamId]| {
             ctx.effects.changed(ids.len() as u64);
             let texts: Vec<IdText> = ids.iter().map(|id| IdText::new(*id)).collect();
             let ids = texts.iter().map(IdText::as_bytes);
@@ -208,10 +211,10 @@ impl Gone {
                 .instead(&[b"XTRIM", key, b"MAXLEN", b"=", length.as_bytes()]);
         }
         for (group, ids) in &self.released {
-            tell(ctx, &[b"XACK", key, group], ids);
+            propagate(ctx, &[b"XACK", key, group], ids);
         }
         if !self.entries.is_empty() {
-            tell(ctx, &[b"XDEL", key], &self.entries);
+            propagate(ctx, &[b"XDEL", key], &self.entries);
         }
     }
 }

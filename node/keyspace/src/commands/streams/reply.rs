@@ -1,4 +1,4 @@
-//! Entries and ids in replies.
+//! Serialization of stream entries and IDs in replies.
 
 use shoal_resp::ReplyWriter;
 
@@ -10,7 +10,7 @@ pub(super) fn write_id(reply: &mut ReplyWriter<'_>, id: StreamId) {
     reply.bulk(IdText::new(id).as_bytes());
 }
 
-/// An entry: its id, and its fields with their values in a row.
+/// Writes an entry as its ID and a flat array of fields and values.
 pub(super) fn write_entry(reply: &mut ReplyWriter<'_>, entry: &Entry<'_>) {
     reply.array(2);
     write_id(reply, entry.id);
@@ -22,7 +22,6 @@ pub(super) fn write_entry(reply: &mut ReplyWriter<'_>, entry: &Entry<'_>) {
     }
 }
 
-/// The entries in an array.
 pub(super) fn write_entries<'e>(
     reply: &mut ReplyWriter<'_>,
     entries: impl Iterator<Item = Entry<'e>>,
@@ -32,7 +31,6 @@ pub(super) fn write_entries<'e>(
     reply.array_since(mark, count);
 }
 
-/// An integer, or null if it is not known.
 pub(super) fn integer_or_null(reply: &mut ReplyWriter<'_>, number: Option<i64>) {
     match number {
         Some(number) => reply.integer(number),
@@ -40,7 +38,6 @@ pub(super) fn integer_or_null(reply: &mut ReplyWriter<'_>, number: Option<i64>) 
     }
 }
 
-/// The lines of a HELP.
 pub(super) fn write_help(reply: &mut ReplyWriter<'_>, lines: &[&str]) {
     reply.array(lines.len());
     lines.iter().for_each(|line| reply.simple(line));

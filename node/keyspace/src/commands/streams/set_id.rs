@@ -14,19 +14,18 @@ pub(crate) fn xsetid(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// What is to be set.
-struct Wanted {
+struct Request {
     last_id: StreamId,
     entries_added: Option<u64>,
     max_deleted_id: StreamId,
 }
 
 fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
-    let wanted = parse(ctx)?;
+    let request = parse(ctx)?;
     let key = ctx.arg(1);
     let place = ctx.place_of::<Stream>(key)?;
     let stream = ctx.view_at::<Stream>(place).ok_or(Refusal::NoSuchKey)?;
-    let numbers = wanted.applied_to(stream)?;
+    let numbers = request.applied_to(stream)?;
     ctx.keyspace
         .tend(place, |stream: &mut Stream| stream.set_numbers(numbers));
     ctx.reply.ok();
@@ -35,8 +34,8 @@ fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn parse(ctx: &Ctx<'_>) -> Result<Wanted, Refusal> {
-    let mut wanted = Wanted {
+fn parse(ctx: &Ctx<'_>) -> Result<Request, Refusal> {
+    let mut request = Request {
         last_id: strict_id(ctx.arg(2))?,
         entries_added: None,
         max_deleted_id: id::MIN,
@@ -47,10 +46,10 @@ fn parse(ctx: &Ctx<'_>) -> Result<Wanted, Refusal> {
         if more && is_word(option, "ENTRIESADDED") {
             let added = u64::try_from(ctx.int_arg(at + 1)?)
                 .map_err(|_| Refusal::Text("ERR entries_added must be positive"))?;
-            wanted.entries_added = Some(added);
+            request.entries_added = Some(added);
         } else if more && is_word(option, "MAXDELETEDID") {
-            wanted.max_deleted_id = strict_id(ctx.arg(at + 1))?;
-            if wanted.last_id < wanted.max_deleted_id {
+            request.max_deleted_id = strict_id(ctx.arg(at + 1))?;
+            if request.last_id < request.max_deleted_id {
                 return Err(Refusal::Text(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
                 ));
@@ -60,11 +59,12 @@ fn parse(ctx: &Ctx<'_>) -> Result<Wanted, Refusal> {
         }
         at += 2;
     }
-    Ok(wanted)
+    Ok(request)
 }
 
-impl Wanted {
-    /// The numbers that a stream has afterwards, if that is possible.
+impl Request {
+    /// Returns the stream's metadata with the requested values, or an error if they are
+    /// inconsistent with the stream.
     fn applied_to(&self, stream: &Stream) -> Result<Numbers, Refusal> {
         let mut numbers = *stream.numbers();
         if self.last_id < numbers.max_deleted_id {

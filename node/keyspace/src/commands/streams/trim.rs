@@ -1,7 +1,7 @@
 //! XTRIM, and the options that it shares with XADD.
 
 use super::args::{BAD_ID, strict_id};
-use super::references::{Gone, References};
+use super::references::{Deletions, References};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed};
@@ -29,8 +29,8 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
     let trimmed = updated.result.unwrap_or_default();
     if trimmed.deleted > 0 {
         ctx.notify(EventClass::STREAM, "xtrim", key);
-        if let Some(gone) = &trimmed.gone {
-            gone.tell(ctx, key);
+        if let Some(deletions) = &trimmed.deletions {
+            deletions.propagate(ctx, key);
         } else {
             options.propagate(ctx, None, &trimmed.left);
         }
@@ -44,32 +44,32 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
 #[derive(Debug, Default)]
 pub(super) struct AddOrTrim {
     pub(super) trim: Option<ParsedTrim>,
-    pub(super) no_make: bool,
-    /// What becomes of references to trimmed entries, if it is said.
+    pub(super) no_mkstream: bool,
+    /// The KEEPREF, DELREF or ACKED option, if given.
     pub(super) references: Option<References>,
     /// Index of the `KEEPREF`, `DELREF` or `ACKED` argument.
     references_at: Option<usize>,
-    /// The id that an entry is to have, if it is not `*`.
+    /// The ID argument of XADD, or `None` for `*`.
     pub(super) id: Option<Parsed>,
-    /// Where the options end: the position of the id.
+    /// Index of the first argument after the options, which for XADD is the ID.
     pub(super) end: usize,
 }
 
-/// A trim, and where its threshold stands.
+/// A trim request, and the argument index of its threshold.
 #[derive(Debug)]
 pub(super) struct ParsedTrim {
     trim: Trim,
     threshold_at: usize,
 }
 
-/// What a trim did.
 #[derive(Debug, Default)]
 pub(super) struct Trimmed {
     pub(super) deleted: u64,
-    /// The threshold that gives the same result whatever the nodes are; only for approximate trims.
+    /// For an approximate trim, the exact threshold that has the same result with any node layout.
+    /// Empty otherwise.
     pub(super) left: Vec<u8>,
-    /// What went, if references were looked at.
-    pub(super) gone: Option<Gone>,
+    /// The deletions to propagate, if DELREF or ACKED was given.
+    pub(super) deletions: Option<Deletions>,
 }
 
 impl AddOrTrim {
@@ -96,7 +96,7 @@ impl AddOrTrim {
                     .map_err(|_| Refusal::Text("ERR The LIMIT argument must be >= 0."))?;
                 limit = Some(wanted);
             } else if add && is_word(option, "NOMKSTREAM") {
-                parsed.no_make = true;
+                parsed.no_mkstream = true;
             } else if parsed.references.is_none()
                 && let Some(references) = References::parse(option)
             {
@@ -119,7 +119,7 @@ impl AddOrTrim {
     ///
     /// `generated_id` replaces the ID argument of XADD, and `threshold` makes an approximate trim
     /// exact. The reference option is dropped because only Redis 8.2 and newer accept it. A trim
-    /// whose result depends on that option must be propagated through [`Gone`] instead.
+    /// whose result depends on that option must be propagated through [`Deletions`] instead.
     pub(super) fn propagate(
         &self,
         ctx: &mut Ctx<'_>,
@@ -150,7 +150,7 @@ impl AddOrTrim {
         ctx.effects.instead(&command);
     }
 
-    /// Decides how many entries may be trimmed.
+    /// Validates the trim options and sets the maximum number of entries to delete.
     fn limit(&mut self, ctx: &Ctx<'_>, limit: Option<u64>, add: bool) -> Result<(), Refusal> {
         if self.trim.is_none() && limit.is_some_and(|limit| limit > 0) {
             return Err(Refusal::Text(
@@ -163,7 +163,7 @@ impl AddOrTrim {
             ));
         }
         if ctx.from_primary {
-            // The threshold was made exact, and everything up to it has to go.
+            // The primary sent an exact threshold, so no limit may apply.
             return Ok(());
         }
         let approximate = self.trim.as_ref().is_some_and(ParsedTrim::is_approximate);
@@ -179,7 +179,8 @@ impl AddOrTrim {
     }
 }
 
-/// How many entries are trimmed at once if the client does not say: those of a hundred nodes, within reason.
+/// Returns the default LIMIT of an approximate trim: 100 nodes' worth of entries, at most
+/// 1,000,000.
 fn default_limit(ctx: &Ctx<'_>) -> u64 {
     match ctx.keyspace.options.stream_node_max_entries {
         0 => 10_000,
@@ -188,7 +189,7 @@ fn default_limit(ctx: &Ctx<'_>) -> u64 {
 }
 
 impl ParsedTrim {
-    /// Reads `MAXLEN` or `MINID`, which is at `at`, with its operator and threshold.
+    /// Parses `MAXLEN` or `MINID` at index `at`, with its operator and threshold.
     fn parse(ctx: &Ctx<'_>, at: usize) -> Result<Self, Refusal> {
         let operator = ctx.arg(at + 1);
         let has_operator = at + 2 < ctx.args.len() && matches!(operator, b"~" | b"=");
@@ -214,11 +215,11 @@ impl ParsedTrim {
 
     pub(super) fn apply(&self, stream: &mut Stream, references: Option<References>) -> Trimmed {
         if let Some(references @ (References::Delete | References::Acknowledged)) = references {
-            let mut gone = Gone::default();
+            let mut deletions = Deletions::default();
             return Trimmed {
-                deleted: gone.trim(stream, self.trim, references),
+                deleted: deletions.trim(stream, self.trim, references),
                 left: Vec::new(),
-                gone: Some(gone),
+                deletions: Some(deletions),
             };
         }
         let deleted = stream.trim(self.trim);
@@ -230,7 +231,7 @@ impl ParsedTrim {
         Trimmed {
             deleted,
             left,
-            gone: None,
+            deletions: None,
         }
     }
 }

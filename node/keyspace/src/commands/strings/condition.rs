@@ -1,4 +1,4 @@
-//! Commands that look at a string before they change it: the conditions of SET and DELEX, DELIFEQ, and DIGEST.
+//! Conditions on a string's current value, for SET, DELEX and DELIFEQ, and the DIGEST command.
 
 use core::mem;
 
@@ -10,23 +10,23 @@ use crate::events::EventClass;
 use crate::keyspace::Place;
 use crate::refusal::Refusal;
 
-/// IFEQ, IFNE, IFDEQ or IFDNE with what follows it.
+/// An IFEQ, IFNE, IFDEQ or IFDNE option with its operand.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Condition<'a> {
-    wanted: Wanted<'a>,
-    /// Whether the string has to be the wanted one, or another.
+    operand: Operand<'a>,
+    /// Whether the value must equal the operand (IFEQ, IFDEQ) or differ from it.
     equal: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Wanted<'a> {
+enum Operand<'a> {
     Text(&'a [u8]),
-    /// As it was given: whether it is one is only asked where there is a string.
+    /// The unparsed hexadecimal digest, which is validated only if the key holds a string.
     Digest(&'a [u8]),
 }
 
 impl<'a> Condition<'a> {
-    /// Reads a condition from a word and the next one; `None` if the word begins none.
+    /// Parses a condition, taking its operand from `next`. Returns `None` if `word` is not one.
     pub(crate) fn parse(
         word: &[u8],
         next: &mut impl Iterator<Item = &'a [u8]>,
@@ -42,31 +42,31 @@ impl<'a> Condition<'a> {
             return Ok(None);
         };
         let value = next.next().ok_or(Refusal::Syntax)?;
-        let wanted = if by_digest {
-            Wanted::Digest(value)
+        let operand = if by_digest {
+            Operand::Digest(value)
         } else {
-            Wanted::Text(value)
+            Operand::Text(value)
         };
-        Ok(Some(Self { wanted, equal }))
+        Ok(Some(Self { operand, equal }))
     }
 
-    /// Whether both were given by the same word.
+    /// Returns whether both conditions use the same keyword.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
-        let same_kind = mem::discriminant(&self.wanted) == mem::discriminant(&other.wanted);
+        let same_kind = mem::discriminant(&self.operand) == mem::discriminant(&other.operand);
         same_kind && self.equal == other.equal
     }
 
-    /// Whether a string meets it. A missing one is another than any.
+    /// Evaluates the condition. A missing value differs from every operand.
     fn holds(&self, text: Option<&[u8]>) -> Result<bool, Refusal> {
-        let is_wanted = match (text, self.wanted) {
+        let matches = match (text, self.operand) {
             (None, _) => false,
-            (Some(text), Wanted::Text(wanted)) => text == wanted,
-            (Some(text), Wanted::Digest(wanted)) => xxh3_64(text) == parse_digest(wanted)?,
+            (Some(text), Operand::Text(operand)) => text == operand,
+            (Some(text), Operand::Digest(operand)) => xxh3_64(text) == parse_digest(operand)?,
         };
-        Ok(is_wanted == self.equal)
+        Ok(matches == self.equal)
     }
 
-    /// Whether the string at a place meets it.
+    /// Evaluates the condition on the string at `place`.
     pub(crate) fn holds_at(&self, ctx: &Ctx<'_>, place: Place) -> Result<bool, Refusal> {
         let mut digits = itoa::Buffer::new();
         let entry = ctx.keyspace.entry(place);
@@ -112,7 +112,7 @@ pub(crate) fn delifeq(ctx: &mut Ctx<'_>) {
 
 fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
     let condition = Condition {
-        wanted: Wanted::Text(ctx.arg(2)),
+        operand: Operand::Text(ctx.arg(2)),
         equal: true,
     };
     let place = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
@@ -134,7 +134,7 @@ fn try_delex(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(Refusal::Arity("delex")),
     };
     let place = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
-    // What the condition is only matters where there is a string.
+    // The condition is parsed only if the key exists and holds a string.
     let meets = if conditional && let Some(entry) = ctx.keyspace.entry(place) {
         let text = "ERR Key should be of string type if conditions are specified";
         text_of(entry, &mut itoa::Buffer::new()).map_err(|_| Refusal::Text(text))?;
@@ -154,7 +154,7 @@ fn delete_if(ctx: &mut Ctx<'_>, place: Place, meets: bool) {
     if deleted {
         ctx.notify(EventClass::GENERIC, "del", key);
         ctx.effects.changed(1);
-        // The condition was met; what is sent has to be known to older servers, too.
+        // Propagate a plain DEL, because older servers lack the conditional commands.
         ctx.effects.instead(&[b"DEL", key]);
     }
     ctx.reply.integer(deleted.into());

@@ -1,4 +1,4 @@
-//! Strings as numbers.
+//! INCR, DECR and their variants.
 
 use crate::commands::{Outcome, text_of};
 use crate::ctx::Ctx;

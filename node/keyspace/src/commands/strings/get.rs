@@ -1,4 +1,4 @@
-//! GET and its relatives.
+//! GET, GETDEL, GETEX and STRLEN.
 
 use crate::commands::{Outcome, len_of};
 use crate::ctx::Ctx;
@@ -9,7 +9,7 @@ use crate::times::{SetOptions, Target, is_past};
 use crate::value::Value;
 use shoal_resp::ReplyWriter;
 
-/// Writes a string value; false if it is none.
+/// Writes a string value as a bulk string, or returns WRONGTYPE for any other type.
 #[inline]
 pub(super) fn reply_with(reply: &mut ReplyWriter<'_>, entry: &Entry) -> Outcome {
     match entry.view() {

@@ -1,4 +1,4 @@
-//! INCREX: a counter with bounds and an expiry.
+//! INCREX, which increments a counter with optional bounds and a TTL.
 
 use shoal_resp::{ReplyWriter, Version};
 
@@ -21,14 +21,14 @@ pub(crate) fn increx(ctx: &mut Ctx<'_>) {
 }
 
 struct Request<'a> {
-    /// The increment, and whether it may have a fraction.
+    /// The increment, and whether it was given with BYFLOAT.
     by: (&'a [u8], bool),
     lower: Option<&'a [u8]>,
     upper: Option<&'a [u8]>,
     saturate: bool,
     only_new: bool,
     only_existing: bool,
-    /// The expiry is only set if there is none.
+    /// Whether to set the TTL only if the key has none (ENX).
     only_first_expiry: bool,
     expiry: SetOptions<'a>,
 }
@@ -164,10 +164,10 @@ impl<'a> Request<'a> {
     }
 }
 
-/// What is counted: integers, or numbers with a fraction.
+/// The numeric type of a counter: integer or floating point.
 trait Number: Copy {
     const ZERO: Self;
-    /// The bounds that there are in any case.
+    /// The default lower bound, or `None` if the type has none.
     const LOWEST: Option<Self>;
     const HIGHEST: Option<Self>;
     const EVENT: &'static str;

@@ -1,15 +1,14 @@
 //! LCS: the longest common subsequence of two strings.
 //!
-//! The lengths of the common subsequences of all prefixes are a table of which only two rows are kept. Which of the
-//! longest subsequences is found has to be the reference server's, so the way back through the table is kept too:
-//! one bit a cell, instead of a number.
+//! Only two rows of the dynamic programming table are kept. To select the same subsequence as Redis
+//! among equally long ones, the backtracking direction is also stored, as one bit per cell.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// The memory of one cell in the reference server, which decides what it refuses.
+/// Size in bytes of a table cell in Redis, used to reject the same oversized inputs.
 const CELL: u64 = 4;
 
 /// LCS key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]
@@ -37,7 +36,8 @@ fn try_lcs(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// The string at a key; empty if there is no key, `None` if there is something else.
+/// Returns the string at the key in argument `index`: empty for a missing key, `None` for another
+/// type.
 fn text_at(ctx: &mut Ctx<'_>, index: usize) -> Option<Vec<u8>> {
     let (access, key) = (ctx.access(), ctx.arg(index));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
@@ -60,7 +60,7 @@ fn check_size(ctx: &Ctx<'_>, a: &[u8], b: &[u8]) -> Outcome {
     Ok(())
 }
 
-/// What to reply with.
+/// The reply format: the subsequence, its length (LEN) or its ranges (IDX).
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Form {
     Text,
@@ -72,7 +72,7 @@ enum Form {
 struct Options {
     form: Form,
     with_len: bool,
-    /// Shorter ranges are left out.
+    /// Minimum length of a reported range (MINMATCHLEN).
     len_min: i64,
 }
 
@@ -113,20 +113,20 @@ impl Options {
     }
 }
 
-/// The table of prefixes, as far as it is needed afterwards.
+/// The parts of the dynamic programming table that backtracking needs.
 struct Paths {
     /// The length of the longest common subsequence.
     len: u32,
-    /// For each pair of prefixes whose last bytes differ: whether more is common without the last byte of the first
-    /// than without that of the second.
+    /// One bit per pair of prefixes whose last bytes differ. Set if dropping the last byte of the
+    /// first string leaves a longer common subsequence than dropping that of the second.
     up: Vec<u64>,
     width: usize,
 }
 
 impl Paths {
-    /// Computes the table, and keeps the way back if it is wanted.
-    fn search(a: &[u8], b: &[u8], way_back: bool) -> Self {
-        let cells = if way_back { a.len() * b.len() } else { 0 };
+    /// Computes the table, recording the backtracking bits only if `backtrack` is set.
+    fn search(a: &[u8], b: &[u8], backtrack: bool) -> Self {
+        let cells = if backtrack { a.len() * b.len() } else { 0 };
         let mut paths = Self {
             len: 0,
             up: vec![0; cells.div_ceil(64)],
@@ -134,7 +134,7 @@ impl Paths {
         };
         let mut above = vec![0_u32; b.len()];
         for (i, &byte) in a.iter().enumerate() {
-            // Left of this cell, and left of the one above it.
+            // The values of the left and upper-left neighbors of the current cell.
             let (mut left, mut corner) = (0, 0);
             for (j, (cell, &other)) in above.iter_mut().zip(b).enumerate() {
                 let up = *cell;
@@ -142,7 +142,7 @@ impl Paths {
                     left = corner + 1;
                 } else if up > left {
                     left = up;
-                    if way_back {
+                    if backtrack {
                         paths.mark_up(i, j);
                     }
                 }
@@ -168,7 +168,8 @@ impl Paths {
             .is_some_and(|word| word >> (cell % 64) & 1 == 1)
     }
 
-    /// Walks back from the ends of both strings and shows the places of all common bytes.
+    /// Calls `common` with the offsets in `a` and `b` of each byte of the subsequence, last to
+    /// first.
     fn walk(&self, a: &[u8], b: &[u8], mut common: impl FnMut(usize, usize)) {
         let (mut i, mut j) = (a.len(), b.len());
         while i > 0 && j > 0 {
@@ -191,7 +192,7 @@ fn common_text(a: &[u8], b: &[u8]) -> Vec<u8> {
     text
 }
 
-/// A stretch that both strings have.
+/// A common substring, given by its offsets in both strings and its length.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 struct Match {
     a: usize,
@@ -199,7 +200,7 @@ struct Match {
     len: usize,
 }
 
-/// The stretches that make up the longest common subsequence, the last one first.
+/// Returns the substrings that make up the longest common subsequence, last to first.
 fn matches(paths: &Paths, a: &[u8], b: &[u8]) -> Vec<Match> {
     let mut found: Vec<Match> = Vec::new();
     paths.walk(a, b, |i, j| match found.last_mut() {
@@ -243,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_known_example() {
+    fn lcs_matches_redis_documentation_example() {
         let (a, b) = (&b"ohmytext"[..], &b"mynewtext"[..]);
         assert_eq!(common_text(a, b), b"mytext");
         let paths = Paths::search(a, b, true);
@@ -253,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_has_nothing_in_common() {
+    fn lcs_with_empty_string_is_empty() {
         assert_eq!(common_text(b"", b"abc"), b"");
         assert_eq!(Paths::search(b"abc", b"", false).len, 0);
     }

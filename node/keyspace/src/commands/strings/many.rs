@@ -1,4 +1,4 @@
-//! Several strings at once.
+//! MGET, MSET, MSETNX and MSETEX.
 
 use super::get::reply_with;
 use super::store::store;
@@ -47,7 +47,8 @@ pub(crate) fn msetnx(ctx: &mut Ctx<'_>) {
     ctx.reply.integer(1);
 }
 
-/// MSETEX count key value [key value ...] [NX | XX] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
+/// MSETEX count key value [key value ...] [NX | XX]
+/// [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]
 pub(crate) fn msetex(ctx: &mut Ctx<'_>) {
     let outcome = try_msetex(ctx);
     ctx.conclude(outcome);
@@ -92,7 +93,7 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
         let value = pairs.get(at + 1).unwrap_or_default();
         let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
         store(ctx, place, key, value, when, options.keep_ttl);
-        // Not every server knows this command.
+        // Propagate one SET per key, because older servers lack MSETEX.
         ctx.effects
             .instead(&[&[b"SET", key, value], expiry].concat());
     }

@@ -1,4 +1,4 @@
-//! Parts of strings.
+//! APPEND, SETRANGE and GETRANGE.
 
 use super::store::{blank, payload_of};
 use crate::commands::{Outcome, len_of, text_of};
@@ -37,7 +37,7 @@ fn try_append(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Where a string ends after `len` bytes were put at `at`, if it may be that long.
+/// Returns `at + len`, or an error if that exceeds the maximum string length.
 fn checked_len(ctx: &Ctx<'_>, at: usize, len: usize) -> Result<usize, Refusal> {
     let end = at
         .checked_add(len)
@@ -101,7 +101,8 @@ fn try_getrange(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Where a range with Redis' negative offsets lies in a text of this length; `None` if it is empty.
+/// Converts inclusive offsets, which count from the end if negative, to a half-open range in a
+/// string of `len` bytes. Returns `None` if the range is empty.
 fn resolve_range(start: i64, end: i64, len: usize) -> Option<(usize, usize)> {
     let len = len as i64;
     if start < 0 && end < 0 && start > end {

@@ -1,4 +1,4 @@
-//! SET and its relatives.
+//! SET, SETNX, SETEX, PSETEX and GETSET.
 
 use super::get::reply_value;
 use super::store::store;
@@ -49,16 +49,16 @@ fn set_with_options(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Another time becomes one in milliseconds since 1970; GET is left out, as a replica answers no client, and so is a condition that
-/// was met, as older servers do not know it.
+/// Rewrites SET for replicas and the AOF. The expiry becomes PXAT. GET is dropped because its reply
+/// is unused, and conditions such as IFEQ are dropped because older servers lack them.
 fn propagate_set(ctx: &mut Ctx<'_>, options: &SetOptions<'_>, when: Option<i64>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     if let Some(when) = when {
-        // Version 7.0 spells it anew in any case.
-        let as_it_is = ctx.args.len() == 5
+        // Redis 7.0 rewrites the command even if it already has the form `SET key value PXAT time`.
+        let verbatim = ctx.args.len() == 5
             && crate::commands::is_word(ctx.arg(3), "PXAT")
             && !ctx.keyspace.options.encodings_of_7_0;
-        if !as_it_is {
+        if !verbatim {
             propagate_set_at(ctx, key, value, when);
         }
         return;

@@ -1,4 +1,4 @@
-//! Putting strings under keys, for all commands that make one.
+//! Storage of string values, shared by the commands that create them.
 
 use crate::ctx::Ctx;
 use crate::entry::{Entry, INLINE_MAX, Payload};
@@ -7,17 +7,18 @@ use crate::keyspace::{Keyspace, Place};
 use crate::numbers::parse_int;
 use crate::value::Value;
 
-/// The form in which the text of a string is stored.
+/// Chooses the encoding of a string: an integer if it parses as one, otherwise bytes.
 #[inline]
 pub(super) fn payload_of(text: &[u8]) -> Payload<'_> {
     match text.first() {
-        // Most texts are no numbers; their first byte says so.
+        // Check the first byte to avoid parsing strings that cannot be integers.
         Some(b'0'..=b'9' | b'-') => parse_int(text).map_or(Payload::Bytes(text), Payload::Int),
         _ => Payload::Bytes(text),
     }
 }
 
-/// Stores a value at a place, whatever was there, and says so. `keep_ttl` keeps an expiry that is there.
+/// Stores a string at `place`, replacing a value of any type, and emits the keyspace events. With
+/// `keep_ttl`, an existing key keeps its TTL.
 #[inline]
 pub(super) fn store(
     ctx: &mut Ctx<'_>,
@@ -39,7 +40,7 @@ pub(super) fn store(
     ctx.effects.changed(1);
 }
 
-/// Stores a string that was computed, whatever was there, without an expiry, and says so.
+/// Like [`store`], but takes an owned string, never integer-encodes it, and clears any TTL.
 pub(crate) fn store_computed(ctx: &mut Ctx<'_>, place: Place, key: &[u8], text: Vec<u8>) {
     let payload = if text.len() > INLINE_MAX {
         Payload::Boxed(Box::new(Value::String(text.into())))
@@ -85,9 +86,9 @@ fn overwrite(
     }
 }
 
-/// An entry with so many zero bytes.
+/// Returns a string entry of `len` zero bytes.
 pub(crate) fn blank(key: &[u8], len: usize) -> Entry {
-    // Zeros come from the allocator, which need not write them for a long string.
+    // A zeroed allocation lets the allocator skip writing the pages of a large string.
     let zeros = vec![0; len];
     let payload = if len > INLINE_MAX {
         Payload::Boxed(Box::new(Value::String(zeros.into())))

@@ -1,4 +1,4 @@
-//! Adding members and changing scores.
+//! ZADD and ZINCRBY.
 
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -20,25 +20,24 @@ pub(crate) fn zincrby(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// What ZADD may do.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Adding {
-    /// Only add members.
+pub(crate) struct ZaddOptions {
+    /// NX: only add new members.
     pub(crate) new_only: bool,
-    /// Only change members that are there.
+    /// XX: only update existing members.
     pub(crate) old_only: bool,
-    /// Only raise scores.
+    /// GT: only increase existing scores.
     greater: bool,
-    /// Only lower scores.
+    /// LT: only decrease existing scores.
     less: bool,
-    /// Reply with the number of changes.
+    /// CH: count updated members in the reply, as well as added ones.
     pub(crate) count_changes: bool,
-    /// Add to the score, and reply with it.
+    /// INCR: add to the score, and reply with the result.
     increment: bool,
 }
 
-impl Adding {
-    /// Takes an argument that is one of the options.
+impl ZaddOptions {
+    /// Sets the option named by `word`. Returns `false` if `word` is not an option.
     fn take(&mut self, word: &[u8]) -> bool {
         let option = match word.len() {
             2 if is_word(word, "NX") => &mut self.new_only,
@@ -75,73 +74,74 @@ impl Adding {
     }
 }
 
-/// What was done.
+/// The result of a ZADD, which may have failed partway.
 #[derive(Clone, Copy, Debug, Default)]
 struct Added {
     added: u64,
     updated: u64,
-    /// The score that INCR arrived at; `None` if an option forbade it.
+    /// The score that INCR replies with, or `None` if an option prevented the update.
     score: Option<f64>,
-    refused: Option<Refused>,
+    error: Option<AddError>,
 }
 
-/// Why it could not all be done.
+/// An error that stops ZADD from processing the remaining members.
 #[derive(Clone, Copy, Debug)]
-enum Refused {
+enum AddError {
     NotANumber,
     Full,
 }
 
-impl From<Full> for Refused {
+impl From<Full> for AddError {
     fn from(_: Full) -> Self {
         Self::Full
     }
 }
 
 fn parse_and_add(ctx: &mut Ctx<'_>, increment: bool) -> Outcome {
-    let mut adding = Adding {
+    let mut options = ZaddOptions {
         increment,
-        ..Adding::default()
+        ..ZaddOptions::default()
     };
     let mut first = 2;
-    while first < ctx.args.len() && adding.take(ctx.arg(first)) {
+    while first < ctx.args.len() && options.take(ctx.arg(first)) {
         first += 1;
     }
     let count = ctx.args.len() - first;
     if count == 0 || !count.is_multiple_of(2) {
         return Err(Refusal::Syntax);
     }
-    adding.check(count / 2)?;
+    options.check(count / 2)?;
     let member_at = |at| first + 1 + 2 * at;
     if count == 2 {
         let score = double::parse(ctx.arg(first)).ok_or(Refusal::NotFloat)?;
-        return add_pairs(ctx, adding, &[score], member_at);
+        return add_pairs(ctx, options, &[score], member_at);
     }
     let scores = (first..ctx.args.len()).step_by(2).map(|at| ctx.arg(at));
     let scores: Option<Vec<f64>> = scores.map(double::parse).collect();
-    add_pairs(ctx, adding, &scores.ok_or(Refusal::NotFloat)?, member_at)
+    add_pairs(ctx, options, &scores.ok_or(Refusal::NotFloat)?, member_at)
 }
 
-/// Gives members these scores; `member_at` says which arguments the members are.
+/// Adds or updates one member per score, and replies. `member_at` maps an index in `scores` to the
+/// argument index of its member.
 pub(crate) fn add_pairs(
     ctx: &mut Ctx<'_>,
-    adding: Adding,
+    options: ZaddOptions,
     scores: &[f64],
     member_at: impl Fn(usize) -> usize,
 ) -> Outcome {
     let key = ctx.arg(1);
     let place = ctx.place_of::<Zset>(key)?;
     let mut done = Added::default();
-    // Without a key there is nothing that XX could change.
-    if place.exists() || !adding.old_only {
+    // XX must not create the key.
+    if place.exists() || !options.old_only {
         let args = ctx.args;
         let member = |at| args.get(member_at(at)).unwrap_or_default();
         let updated = ctx.update(key, place, |zset: &mut Zset, tools| {
             zset.expect(scores.len(), member(0).len(), tools);
             let mut done = Added::default();
             for (at, &score) in scores.iter().enumerate() {
-                if let Err(refused) = done.add(zset, member(at), score, adding, tools) {
-                    done.refused = Some(refused);
+                if let Err(error) = done.add(zset, member(at), score, options, tools) {
+                    done.error = Some(error);
                     break;
                 }
             }
@@ -149,7 +149,7 @@ pub(crate) fn add_pairs(
         });
         done = updated.result;
     }
-    conclude(ctx, adding, done)
+    conclude(ctx, options, done)
 }
 
 impl Added {
@@ -158,22 +158,22 @@ impl Added {
         zset: &mut Zset,
         member: &[u8],
         score: f64,
-        adding: Adding,
+        options: ZaddOptions,
         tools: Tools<'_>,
-    ) -> Result<(), Refused> {
+    ) -> Result<(), AddError> {
         let mut score = score;
-        if !adding.is_plain() {
+        if !options.is_plain() {
             let old = zset.as_ref().score(member, tools.hasher);
-            if adding.new_only && old.is_some() {
+            if options.new_only && old.is_some() {
                 return Ok(());
             }
-            if let Some(old) = old.filter(|_| adding.increment) {
+            if let Some(old) = old.filter(|_| options.increment) {
                 score += old;
             }
             if score.is_nan() {
-                return Err(Refused::NotANumber);
+                return Err(AddError::NotANumber);
             }
-            if !allowed(adding, old, score) {
+            if !allowed(options, old, score) {
                 return Ok(());
             }
         }
@@ -186,31 +186,31 @@ impl Added {
     }
 }
 
-/// Whether the options let a score be set.
-fn allowed(adding: Adding, old: Option<f64>, score: f64) -> bool {
+/// Returns whether XX, GT and LT permit replacing the score `old` with `score`.
+fn allowed(options: ZaddOptions, old: Option<f64>, score: f64) -> bool {
     match old {
-        None => !adding.old_only,
-        Some(old) => !(adding.greater && score <= old || adding.less && score >= old),
+        None => !options.old_only,
+        Some(old) => !(options.greater && score <= old || options.less && score >= old),
     }
 }
 
-fn conclude(ctx: &mut Ctx<'_>, adding: Adding, done: Added) -> Outcome {
+fn conclude(ctx: &mut Ctx<'_>, options: ZaddOptions, done: Added) -> Outcome {
     let changes = done.added + done.updated;
     if changes > 0 {
-        let event = if adding.increment { "zincr" } else { "zadd" };
+        let event = if options.increment { "zincr" } else { "zadd" };
         ctx.notify(EventClass::ZSET, event, ctx.arg(1));
     }
     ctx.effects.changed(changes);
-    match done.refused {
-        Some(Refused::NotANumber) => {
+    match done.error {
+        Some(AddError::NotANumber) => {
             let text = "ERR resulting score is not a number (NaN)";
             return Err(Refusal::Text(text));
         }
-        Some(Refused::Full) => return Err(Full.into()),
+        Some(AddError::Full) => return Err(Full.into()),
         None => {}
     }
-    if !adding.increment {
-        let shown = if adding.count_changes {
+    if !options.increment {
+        let shown = if options.count_changes {
             changes
         } else {
             done.added

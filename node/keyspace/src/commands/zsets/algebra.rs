@@ -1,4 +1,4 @@
-//! The results of set operations.
+//! Union, intersection and difference of sorted sets.
 
 use shoal_rdb::listpack::Element;
 
@@ -24,10 +24,10 @@ impl Aggregate {
         found.map(|(_, aggregate)| aggregate)
     }
 
-    /// The sum of two opposite infinities counts as zero.
+    /// Combines two scores. The sum of opposite infinities is 0.
     fn apply(self, a: f64, b: f64) -> f64 {
         match self {
-            Self::Sum => number(a + b),
+            Self::Sum => nan_to_zero(a + b),
             Self::Min if b < a => b,
             Self::Max if b > a => b,
             Self::Min | Self::Max => a,
@@ -35,12 +35,11 @@ impl Aggregate {
     }
 }
 
-/// What is no number counts as zero.
-fn number(score: f64) -> f64 {
+fn nan_to_zero(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
-/// A set and what its scores are multiplied by.
+/// An input set, which is `None` for a missing key, and the factor applied to its scores.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Source<'a> {
     pub(super) input: Option<Input<'a>>,
@@ -69,7 +68,7 @@ pub(super) fn union(
     let (mut result, mut digits) = (ZsetTree::default(), itoa::Buffer::new());
     for source in sources {
         for (member, score) in source.iter() {
-            let (text, mut score) = (member.text(&mut digits), number(source.weight * score));
+            let (text, mut score) = (member.text(&mut digits), nan_to_zero(source.weight * score));
             if let Some(old) = result.score(text, tools.hasher) {
                 score = aggregate.apply(old, score);
             }
@@ -89,7 +88,7 @@ pub(super) fn intersection(
         return Ok(result);
     };
     for (member, score) in first.iter() {
-        let start = number(first.weight * score);
+        let start = nan_to_zero(first.weight * score);
         let combined = others.iter().try_fold(start, |sum, other| {
             let score = other.score(member, tools.hasher)?;
             Some(aggregate.apply(sum, score * other.weight))

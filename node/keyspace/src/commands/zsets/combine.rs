@@ -1,7 +1,7 @@
-//! Unions, intersections and differences.
+//! ZUNION, ZINTER, ZDIFF and ZINTERCARD, and the argument parsing of their STORE variants.
 
 use super::algebra::{Aggregate, Source, difference, intersection, union};
-use super::{Listing, inputs};
+use super::{Layout, inputs};
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
@@ -29,15 +29,15 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
     let form = Form {
         name,
         operation,
-        numbers_at: 1,
+        numkeys_at: 1,
         replies: true,
         counts: false,
     };
     let outcome = Request::parse(ctx, form).and_then(|request| {
         let result = request.combine(ctx)?;
         let result = Zset::Tree(Box::new(result));
-        let listing = Listing::new(request.with_scores, &ctx.reply);
-        listing.write(&mut ctx.reply, result.as_ref().iter());
+        let layout = Layout::new(request.with_scores, &ctx.reply);
+        layout.write(&mut ctx.reply, result.as_ref().iter());
         ctx.keyspace.graveyard.bury_value(Value::Zset(result));
         Ok(())
     });
@@ -49,7 +49,7 @@ pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
     let form = Form {
         name: "zintercard",
         operation: Operation::Intersection,
-        numbers_at: 1,
+        numkeys_at: 1,
         replies: false,
         counts: true,
     };
@@ -60,7 +60,6 @@ pub(crate) fn zintercard(ctx: &mut Ctx<'_>) {
     ctx.conclude(outcome);
 }
 
-/// What is made of several sets.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Operation {
     Union,
@@ -68,20 +67,20 @@ pub(super) enum Operation {
     Difference,
 }
 
-/// What a command has decided before it looks at its arguments.
+/// The fixed properties that distinguish the set operation commands from each other.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
     pub(super) name: &'static str,
     pub(super) operation: Operation,
-    /// Where the number of keys is.
-    pub(super) numbers_at: usize,
-    /// It replies with the members, perhaps WITHSCORES.
+    /// Argument index of `numkeys`.
+    pub(super) numkeys_at: usize,
+    /// Whether the command replies with the members, and therefore accepts WITHSCORES.
     pub(super) replies: bool,
-    /// It replies with their number, perhaps up to a LIMIT.
+    /// Whether the command replies with the cardinality, and therefore accepts LIMIT.
     pub(super) counts: bool,
 }
 
-/// What is to be combined, and how.
+/// The parsed arguments of a set operation.
 #[derive(Debug)]
 pub(super) struct Request {
     form: Form,
@@ -89,14 +88,15 @@ pub(super) struct Request {
     weights: Vec<f64>,
     aggregate: Aggregate,
     with_scores: bool,
-    /// Zero: none.
+    /// The LIMIT of ZINTERCARD, or 0 for no limit.
     limit: usize,
 }
 
 impl Request {
-    /// Reads the arguments. The keys are looked up on the way, as a wrong type comes before a wrong option.
+    /// Parses the arguments. Looks up the keys before parsing the options, because WRONGTYPE takes
+    /// precedence over option errors.
     pub(super) fn parse(ctx: &mut Ctx<'_>, form: Form) -> Result<Self, Refusal> {
-        let count = ctx.int_arg(form.numbers_at)?;
+        let count = ctx.int_arg(form.numkeys_at)?;
         let Some(count) = usize::try_from(count).ok().filter(|&count| count > 0) else {
             let text = format!(
                 "ERR at least 1 input key is needed for '{}' command",
@@ -104,7 +104,7 @@ impl Request {
             );
             return Err(Refusal::Quoting(text.into_bytes()));
         };
-        let first = form.numbers_at + 1;
+        let first = form.numkeys_at + 1;
         if count > ctx.args.len() - first {
             return Err(Refusal::Syntax);
         }
@@ -124,7 +124,7 @@ impl Request {
         Ok(request)
     }
 
-    /// Reads one option. Returns how many arguments it takes.
+    /// Parses the option at index `at`. Returns the number of arguments consumed.
     fn option(&mut self, ctx: &Ctx<'_>, at: usize) -> Result<usize, Refusal> {
         let (word, left) = (ctx.arg(at), ctx.args.len() - at);
         let weighs = self.form.operation != Operation::Difference && !self.form.counts;
@@ -150,7 +150,6 @@ impl Request {
         }
     }
 
-    /// The sets with their weights.
     fn sources<'c>(&self, ctx: &'c Ctx<'_>) -> Vec<Source<'c>> {
         let places = self.places.iter().zip(&self.weights);
         let sources = places.map(|(&place, &weight)| Source {
@@ -160,11 +159,11 @@ impl Request {
         sources.collect()
     }
 
-    /// Makes the result, as a tree even if it is small: packs know no minus zero.
+    /// Computes the result. Even a small one is a tree, because a listpack cannot store -0.
     pub(super) fn combine(&self, ctx: &Ctx<'_>) -> Result<ZsetTree, Refusal> {
         let (mut sources, tools) = (self.sources(ctx), ctx.keyspace.tools());
         if self.form.operation != Operation::Difference {
-            // As the reference server has it: it decides in which order scores are added up.
+            // Add the scores in the same order as Redis, since the order affects rounding.
             sources.sort_by_key(|source| source.len());
         }
         let result = match self.form.operation {
@@ -175,7 +174,7 @@ impl Request {
         Ok(result?)
     }
 
-    /// How many members the intersection has.
+    /// Returns the cardinality of the intersection, capped at the LIMIT.
     fn count(&self, ctx: &Ctx<'_>) -> usize {
         let (mut sources, hasher) = (self.sources(ctx), &ctx.keyspace.hasher);
         sources.sort_by_key(|source| source.len());

@@ -1,4 +1,4 @@
-//! Reading members by name, and counting.
+//! Commands that read scores, ranks and member counts.
 
 use super::{lex_range, read_place, score_range, zset_at};
 use crate::commands::{Outcome, is_word};

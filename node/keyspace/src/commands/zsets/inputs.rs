@@ -1,4 +1,4 @@
-//! What set operations work on: sorted sets, and plain sets whose members all have the score 1.
+//! Inputs of sorted set operations: sorted sets, and plain sets whose members all have score 1.
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::Args;
@@ -12,7 +12,6 @@ use crate::hashing::KeyHasher;
 use crate::keyspace::{Keyspace, Place};
 use crate::refusal::Refusal;
 
-/// One of the sets.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Input<'a> {
     Zset(ZsetRef<'a>),
@@ -32,7 +31,6 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The score of a member.
     pub(super) fn score(self, member: Element<'_>, hasher: &KeyHasher) -> Option<f64> {
         match self {
             Self::Zset(zset) => zset.score(member.text(&mut itoa::Buffer::new()), hasher),
@@ -40,7 +38,6 @@ impl<'a> Input<'a> {
         }
     }
 
-    /// The members with their scores.
     pub(super) fn iter(self) -> impl Iterator<Item = (Element<'a>, f64)> {
         let (zset, set) = match self {
             Self::Zset(zset) => (Some(zset.iter()), None),
@@ -51,7 +48,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Where the sets at some keys are.
+/// Looks up `keys` for reading, and checks that each existing key holds a set or sorted set.
 pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>, Refusal> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
     let mut places = Vec::with_capacity(keys.len());
@@ -63,14 +60,13 @@ pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>, Refu
         places.push(place);
     }
     if ctx.keyspace.stats.expired != expired {
-        // A key that was past its time was deleted, and others may have moved.
+        // Deleting an expired key may have moved other entries, so locate all keys again.
         let locate = |key| ctx.keyspace.locate(access, key);
         places = keys.iter().map(locate).collect();
     }
     Ok(places)
 }
 
-/// The set at a place.
 pub(super) fn at(keyspace: &Keyspace, place: Place) -> Option<Input<'_>> {
     keyspace.entry(place).and_then(Input::of)
 }

@@ -14,7 +14,7 @@ mod remove;
 mod scan;
 mod store;
 
-pub(crate) use add::{Adding, add_pairs, zadd, zincrby};
+pub(crate) use add::{ZaddOptions, add_pairs, zadd, zincrby};
 pub(crate) use combine::{zdiff, zinter, zintercard, zunion};
 pub(crate) use get::{zcard, zcount, zlexcount, zmscore, zrank, zrevrank, zscore};
 pub(crate) use pop::{zpopmax, zpopmin};
@@ -37,10 +37,9 @@ use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
 use crate::keyspace::{Keyspace, Place};
 use crate::refusal::Refusal;
 
-/// What a limit that is not a number is refused with.
-const NO_SCORE_LIMIT: Refusal = Refusal::Text("ERR min or max is not a float");
-/// What a limit that is none of `-`, `+`, `[text` and `(text` is refused with.
-const NO_LEX_LIMIT: Refusal = Refusal::Text("ERR min or max not valid string range item");
+const INVALID_SCORE_BOUND: Refusal = Refusal::Text("ERR min or max is not a float");
+/// The error for a lexicographic bound other than `-`, `+`, `[text` or `(text`.
+const INVALID_LEX_BOUND: Refusal = Refusal::Text("ERR min or max not valid string range item");
 
 impl From<Full> for Refusal {
     fn from(_: Full) -> Self {
@@ -48,7 +47,7 @@ impl From<Full> for Refusal {
     }
 }
 
-/// Where the sorted set of a reading command is. It need not exist.
+/// Looks up `key` for reading, and checks that it holds a sorted set if it exists.
 #[inline]
 pub(crate) fn read_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal> {
     let access = ctx.access();
@@ -59,33 +58,32 @@ pub(crate) fn read_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal
     }
 }
 
-/// The sorted set at a place.
 #[inline]
 pub(crate) fn zset_at(keyspace: &Keyspace, place: Place) -> Option<ZsetRef<'_>> {
     keyspace.entry(place).and_then(Zset::view)
 }
 
 fn score_range(min: &[u8], max: &[u8]) -> Result<ScoreRange, Refusal> {
-    ScoreRange::parse(min, max).ok_or(NO_SCORE_LIMIT)
+    ScoreRange::parse(min, max).ok_or(INVALID_SCORE_BOUND)
 }
 
 fn lex_range<'a>(min: &'a [u8], max: &'a [u8]) -> Result<LexRange<'a>, Refusal> {
-    LexRange::parse(min, max).ok_or(NO_LEX_LIMIT)
+    LexRange::parse(min, max).ok_or(INVALID_LEX_BOUND)
 }
 
-/// How members are listed in a reply.
+/// The layout of members and scores in a reply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Listing {
+enum Layout {
     /// Members only.
     Members,
-    /// Member, score, member, score …
+    /// Alternating members and scores in one array.
     Flat,
-    /// An array of two for each.
+    /// One `[member, score]` array per member.
     Pairs,
 }
 
-impl Listing {
-    /// With scores, RESP3 has pairs and RESP2 a flat list.
+impl Layout {
+    /// Selects the layout. WITHSCORES replies are nested pairs in RESP3 and flat in RESP2.
     fn new(with_scores: bool, reply: &ReplyWriter<'_>) -> Self {
         match (with_scores, reply.version()) {
             (false, _) => Self::Members,
@@ -94,7 +92,7 @@ impl Listing {
         }
     }
 
-    /// The header of a reply with so many members.
+    /// Writes the array header for `count` members.
     fn begin(self, reply: &mut ReplyWriter<'_>, count: usize) {
         reply.array(match self {
             Self::Flat => count.saturating_mul(2),
@@ -102,7 +100,7 @@ impl Listing {
         });
     }
 
-    /// One member.
+    /// Writes one member, and its score if the layout includes scores.
     #[inline]
     fn member(self, reply: &mut ReplyWriter<'_>, member: Element<'_>, score: f64) {
         if self == Self::Pairs {
@@ -114,7 +112,7 @@ impl Listing {
         }
     }
 
-    /// Header and members.
+    /// Writes the array header and all members.
     fn write<'m>(
         self,
         reply: &mut ReplyWriter<'_>,

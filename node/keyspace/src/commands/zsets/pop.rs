@@ -1,8 +1,8 @@
-//! Popping from one sorted set: ZPOPMIN and ZPOPMAX, and what the other forms share with them.
+//! ZPOPMIN and ZPOPMAX, and the pop logic shared with their multi-key and blocking variants.
 
 use shoal_resp::Version;
 
-use super::{Listing, zset_at};
+use super::{Layout, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
@@ -11,7 +11,6 @@ use crate::keyspace::Place;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// Which end is popped from.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum End {
     Min,
@@ -26,7 +25,7 @@ impl End {
         }
     }
 
-    /// The command that pops from this end.
+    /// Returns the command that is propagated for a pop from this end.
     pub(super) const fn command(self) -> &'static [u8] {
         match self {
             Self::Min => b"ZPOPMIN",
@@ -58,10 +57,10 @@ fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     };
     let key = ctx.arg(1);
     let place = ctx.place_of::<Zset>(key)?;
-    // Pairs are for those who ask for many, in RESP3.
-    let listing = match ctx.reply.version() {
-        Version::Resp3 if count.is_some() => Listing::Pairs,
-        _ => Listing::Flat,
+    // The reply is nested only in RESP3, and only if a count was given.
+    let layout = match ctx.reply.version() {
+        Version::Resp3 if count.is_some() => Layout::Pairs,
+        _ => Layout::Flat,
     };
     let count = count.unwrap_or(1);
     if !place.exists() || count == 0 {
@@ -69,24 +68,24 @@ fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
         return Ok(());
     }
     let popped = popped_count(ctx, place, count);
-    listing.begin(&mut ctx.reply, popped);
-    pop(ctx, key, place, end, popped, listing);
+    layout.begin(&mut ctx.reply, popped);
+    pop(ctx, key, place, end, popped, layout);
     Ok(())
 }
 
-/// How many of `count` members can be popped.
+/// Returns `count`, capped at the size of the sorted set at `place`.
 pub(super) fn popped_count(ctx: &Ctx<'_>, place: Place, count: usize) -> usize {
     zset_at(ctx.keyspace, place).map_or(0, |zset| zset.len().min(count))
 }
 
-/// Pops so many members, of which there are enough, and writes them without a header.
+/// Pops `count` members and writes them without an array header. The set must have that many.
 pub(super) fn pop(
     ctx: &mut Ctx<'_>,
     key: &[u8],
     place: Place,
     end: End,
     count: usize,
-    listing: Listing,
+    layout: Layout,
 ) {
     let access = ctx.access();
     let reply = &mut ctx.reply;
@@ -99,7 +98,7 @@ pub(super) fn pop(
                 End::Max => len.saturating_sub(count)..len,
             };
             for (member, score) in zset.as_ref().walk(ranks.clone(), end == End::Max) {
-                listing.member(reply, member, score);
+                layout.member(reply, member, score);
             }
             zset.remove_ranks(ranks, tools.hasher)
         });

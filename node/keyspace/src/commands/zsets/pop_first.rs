@@ -1,6 +1,6 @@
-//! Popping from the first of several sorted sets that exists: ZMPOP, and the forms that wait.
+//! ZMPOP, BZMPOP, BZPOPMIN and BZPOPMAX, which pop from the first of several keys that exists.
 
-use super::Listing;
+use super::Layout;
 use super::pop::{End, pop, popped_count};
 use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
@@ -33,7 +33,7 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     };
     ctx.reply.array(3);
     ctx.reply.bulk(key);
-    pop(ctx, key, place, end, 1, Listing::Flat);
+    pop(ctx, key, place, end, 1, Layout::Flat);
     ctx.effects.instead(&[end.command(), key]);
     Ok(())
 }
@@ -69,7 +69,7 @@ fn try_bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// What ZMPOP and BZMPOP are asked for.
+/// The parsed arguments of ZMPOP or BZMPOP.
 struct Request<'a> {
     keys: Args<'a>,
     end: End,
@@ -107,7 +107,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// The first key that exists.
+/// Returns the first of `keys` that exists, and its location.
 fn first_of<'a>(ctx: &mut Ctx<'_>, keys: Args<'a>) -> Result<Option<(&'a [u8], Place)>, Refusal> {
     for key in keys {
         let place = ctx.place_of::<Zset>(key)?;
@@ -123,7 +123,7 @@ fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], place: Place, request: &Request<'_>) 
     ctx.reply.array(2);
     ctx.reply.bulk(key);
     ctx.reply.array(count);
-    pop(ctx, key, place, request.end, count, Listing::Pairs);
+    pop(ctx, key, place, request.end, count, Layout::Pairs);
     let mut digits = itoa::Buffer::new();
     let count = digits.format(count).as_bytes();
     ctx.effects.instead(&[request.end.command(), key, count]);

@@ -1,4 +1,4 @@
-//! Which members ZRANGE and its relatives want, and in which order.
+//! Range parsing and member selection for ZRANGE and its variants.
 
 use core::ops::Range as Ranks;
 
@@ -8,7 +8,7 @@ use crate::ctx::Ctx;
 use crate::encodings::zset::{Range, ZsetRef, ZsetWalk};
 use crate::refusal::Refusal;
 
-/// What the limits of a range are.
+/// The kind of bounds that a range has.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum By {
     Rank,
@@ -16,36 +16,35 @@ pub(super) enum By {
     Lex,
 }
 
-/// What a command has decided before it looks at its options.
+/// The fixed properties that distinguish the ZRANGE variants from each other.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Form {
-    /// Where the key is.
+    /// Argument index of the source key.
     pub(super) key_at: usize,
-    /// `None`: an option may say.
+    /// `None` if the BYSCORE and BYLEX options select the kind of bounds.
     pub(super) by: Option<By>,
-    /// From the highest to the lowest. `None`: an option may say.
-    pub(super) down: Option<bool>,
-    /// Whether WITHSCORES is an option.
+    /// Whether the order is descending, or `None` if the REV option selects the order.
+    pub(super) reverse: Option<bool>,
+    /// Whether the command accepts WITHSCORES.
     pub(super) may_have_scores: bool,
 }
 
-/// The members that are wanted.
+/// A parsed range with its options.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Query<'a> {
     range: Range<'a>,
-    down: bool,
+    reverse: bool,
     offset: i64,
     limit: i64,
     pub(super) with_scores: bool,
 }
 
-/// The options behind the range.
 #[derive(Clone, Copy, Debug)]
 struct Options {
     by: Option<By>,
-    down: Option<bool>,
+    reverse: Option<bool>,
     offset: i64,
-    /// Negative: all.
+    /// The count of LIMIT. A negative value means no limit.
     limit: i64,
     with_scores: bool,
 }
@@ -54,7 +53,7 @@ impl Options {
     fn parse(ctx: &Ctx<'_>, form: Form) -> Result<Self, Refusal> {
         let mut options = Self {
             by: form.by,
-            down: form.down,
+            reverse: form.reverse,
             offset: 0,
             limit: -1,
             with_scores: false,
@@ -68,8 +67,8 @@ impl Options {
                 options.offset = ctx.int_arg(at + 1)?;
                 options.limit = ctx.int_arg(at + 2)?;
                 at += 2;
-            } else if options.down.is_none() && is_word(word, "REV") {
-                options.down = Some(true);
+            } else if options.reverse.is_none() && is_word(word, "REV") {
+                options.reverse = Some(true);
             } else if options.by.is_none() && is_word(word, "BYLEX") {
                 options.by = Some(By::Lex);
             } else if options.by.is_none() && is_word(word, "BYSCORE") {
@@ -98,15 +97,15 @@ impl Options {
 }
 
 impl<'a> Query<'a> {
-    /// Reads the arguments behind the key.
+    /// Parses the arguments that follow the key.
     pub(super) fn parse(ctx: &Ctx<'a>, form: Form) -> Result<Self, Refusal> {
         let options = Options::parse(ctx, form)?;
         let by = options.by.unwrap_or(By::Rank);
         options.check(by)?;
         let (first, second) = (form.key_at + 1, form.key_at + 2);
-        let down = options.down.unwrap_or(false);
-        // Downwards the upper limit comes first.
-        let (min, max) = if down && by != By::Rank {
+        let reverse = options.reverse.unwrap_or(false);
+        // A reversed score or lexicographic range lists its upper bound first.
+        let (min, max) = if reverse && by != By::Rank {
             (ctx.arg(second), ctx.arg(first))
         } else {
             (ctx.arg(first), ctx.arg(second))
@@ -118,41 +117,41 @@ impl<'a> Query<'a> {
         };
         Ok(Self {
             range,
-            down,
+            reverse,
             offset: options.offset,
             limit: options.limit,
             with_scores: options.with_scores,
         })
     }
 
-    /// Whether it is known how many members there are before they are looked at.
-    pub(super) const fn counts_ranks(&self) -> bool {
+    /// Returns whether the range is by rank, so that its size is known without reading members.
+    pub(super) const fn is_by_rank(&self) -> bool {
         matches!(self.range, Range::Ranks(..))
     }
 
-    /// The members, in the order in which they are wanted.
+    /// Returns an iterator over the selected members, in reply order.
     pub(super) fn select<'z>(&self, zset: ZsetRef<'z>) -> ZsetWalk<'z> {
         let ranks = zset.ranks(&self.range);
         let ranks = match self.range {
-            // Downwards ranks are counted from the other end.
-            Range::Ranks(..) if self.down => {
+            // In reverse order, ranks count from the highest score.
+            Range::Ranks(..) if self.reverse => {
                 let len = zset.len();
                 len - ranks.end..len - ranks.start
             }
             Range::Ranks(..) => ranks,
             Range::Scores(_) | Range::Texts(_) => self.limited(ranks),
         };
-        zset.walk(ranks, self.down)
+        zset.walk(ranks, self.reverse)
     }
 
-    /// What LIMIT leaves. A negative offset leaves nothing.
+    /// Applies LIMIT to `ranks`. A negative offset yields an empty range.
     fn limited(&self, ranks: Ranks<usize>) -> Ranks<usize> {
         let skipped = usize::try_from(self.offset)
             .unwrap_or(usize::MAX)
             .min(ranks.len());
         let most = usize::try_from(self.limit).unwrap_or(usize::MAX);
         let count = (ranks.len() - skipped).min(most);
-        if self.down {
+        if self.reverse {
             let end = ranks.end - skipped;
             end - count..end
         } else {

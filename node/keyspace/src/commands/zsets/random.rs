@@ -2,7 +2,7 @@
 
 use rand_core::Rng;
 
-use super::{Listing, read_place, zset_at};
+use super::{Layout, read_place, zset_at};
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::choice::{below, distinct_below};
@@ -47,27 +47,27 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
         ctx.reply.array(0);
         return Ok(());
     };
-    let listing = Listing::new(with_scores, &ctx.reply);
+    let layout = Layout::new(with_scores, &ctx.reply);
     let times = usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX);
     if count < 0 {
-        listing.begin(&mut ctx.reply, times);
-        repeating(zset, times, &mut rng, &mut ctx.reply, listing);
+        layout.begin(&mut ctx.reply, times);
+        repeating(zset, times, &mut rng, &mut ctx.reply, layout);
     } else {
-        distinct(zset, times, &mut rng, &mut ctx.reply, listing);
+        distinct(zset, times, &mut rng, &mut ctx.reply, layout);
     }
     ctx.keyspace.rng = rng;
     Ok(())
 }
 
-/// Draws each member out of all.
+/// Writes `times` members sampled with replacement, without an array header.
 fn repeating<R: Rng>(
     zset: ZsetRef<'_>,
     times: usize,
     rng: &mut R,
     reply: &mut ReplyWriter<'_>,
-    listing: Listing,
+    layout: Layout,
 ) {
-    // Finding a member of a pack is a walk: list them once.
+    // Indexing a listpack takes linear time, so collect its members once.
     let listed: Vec<_> = match zset {
         ZsetRef::Pack(_) if times > 1 => zset.iter().collect(),
         _ => Vec::new(),
@@ -79,7 +79,7 @@ fn repeating<R: Rng>(
             listed.get(below(rng, listed.len())).copied()
         };
         if let Some((member, score)) = drawn {
-            listing.member(reply, member, score);
+            layout.member(reply, member, score);
         }
         if reply.is_full() {
             return;
@@ -87,30 +87,30 @@ fn repeating<R: Rng>(
     }
 }
 
-/// Draws different members.
+/// Writes an array of up to `times` members sampled without replacement.
 fn distinct<R: Rng>(
     zset: ZsetRef<'_>,
     times: usize,
     rng: &mut R,
     reply: &mut ReplyWriter<'_>,
-    listing: Listing,
+    layout: Layout,
 ) {
     let len = zset.len();
     if times >= len {
-        return listing.write(reply, zset.iter());
+        return layout.write(reply, zset.iter());
     }
     let ranks = distinct_below(rng, len, times);
-    listing.begin(reply, times);
+    layout.begin(reply, times);
     if let ZsetRef::Tree(_) = zset {
         for &rank in &ranks {
             for (member, score) in zset.walk(rank..rank + 1, false) {
-                listing.member(reply, member, score);
+                layout.member(reply, member, score);
             }
         }
     } else {
         for (rank, (member, score)) in zset.iter().enumerate() {
             if ranks.contains(&rank) {
-                listing.member(reply, member, score);
+                layout.member(reply, member, score);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! ZRANGE and its older forms.
 
 use super::query::{By, Form, Query};
-use super::{Listing, read_place, zset_at};
+use super::{Layout, read_place, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 
@@ -35,16 +35,16 @@ pub(crate) fn zrevrangebylex(ctx: &mut Ctx<'_>) {
     reply_range(ctx, Some(By::Lex), Some(true));
 }
 
-fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, down: Option<bool>) {
-    let outcome = try_reply_range(ctx, by, down);
+fn reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) {
+    let outcome = try_reply_range(ctx, by, reverse);
     ctx.conclude(outcome);
 }
 
-fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, down: Option<bool>) -> Outcome {
+fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> Outcome {
     let form = Form {
         key_at: 1,
         by,
-        down,
+        reverse,
         may_have_scores: true,
     };
     let query = Query::parse(ctx, form)?;
@@ -53,7 +53,7 @@ fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, down: Option<bool>) -> Out
         ctx.reply.array(0);
         return Ok(());
     };
-    let listing = Listing::new(query.with_scores, &ctx.reply);
-    listing.write(&mut ctx.reply, query.select(zset));
+    let layout = Layout::new(query.with_scores, &ctx.reply);
+    layout.write(&mut ctx.reply, query.select(zset));
     Ok(())
 }

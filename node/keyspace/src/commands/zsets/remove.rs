@@ -1,4 +1,4 @@
-//! Removing members by name, rank, score or text.
+//! Removal of members by name, rank, score or lexicographic range.
 
 use super::{lex_range, score_range};
 use crate::commands::Outcome;

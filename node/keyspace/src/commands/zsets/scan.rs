@@ -27,7 +27,7 @@ fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
     let options = ScanOptions::parse(ctx.args.slice(3..), Scanned::SortedSet)?;
     match zset {
         ZsetRef::Pack(pack) => {
-            // A small set is returned as a whole, its scores as they are stored.
+            // A listpack is returned in full, with the scores in their stored form.
             let wanted = |(member, _): &(Element<'_>, Element<'_>)| {
                 options.wants(member.text(&mut itoa::Buffer::new()))
             };
@@ -50,7 +50,7 @@ fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Collects members from a cursor on, and the cursor to go on with.
+/// Returns the next cursor and one page of members with their scores.
 fn scan_tree<'t>(
     tree: &'t ZsetTree,
     cursor: u64,

@@ -1,4 +1,4 @@
-//! The forms that store what they find: ZRANGESTORE, ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE.
+//! ZRANGESTORE, ZUNIONSTORE, ZINTERSTORE and ZDIFFSTORE.
 
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
@@ -18,7 +18,7 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     let form = Form {
         key_at: 2,
         by: None,
-        down: None,
+        reverse: None,
         may_have_scores: false,
     };
     let query = Query::parse(ctx, form)?;
@@ -27,7 +27,7 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     if let Some(zset) = zset_at(ctx.keyspace, place) {
         let (tools, mut digits) = (ctx.keyspace.tools(), itoa::Buffer::new());
         let members = query.select(zset);
-        if query.counts_ranks() {
+        if query.is_by_rank() {
             result = Zset::for_members(members.len(), tools);
         }
         for (member, score) in members {
@@ -38,13 +38,15 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// ZUNIONSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
+/// [AGGREGATE SUM|MIN|MAX]
 pub(crate) fn zunionstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zunionstore", Operation::Union);
     ctx.conclude(outcome);
 }
 
-/// ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE SUM|MIN|MAX]
+/// ZINTERSTORE destination numkeys key [key ...] [WEIGHTS weight [weight ...]]
+/// [AGGREGATE SUM|MIN|MAX]
 pub(crate) fn zinterstore(ctx: &mut Ctx<'_>) {
     let outcome = store_combined(ctx, "zinterstore", Operation::Intersection);
     ctx.conclude(outcome);
@@ -60,7 +62,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
     let form = CombineForm {
         name,
         operation,
-        numbers_at: 2,
+        numkeys_at: 2,
         replies: false,
         counts: false,
     };
@@ -70,7 +72,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
     Ok(())
 }
 
-/// Puts a result at a key, in the place of whatever was there, and replies with its size.
+/// Replaces `key` with `result`, or deletes `key` if `result` is empty, and replies with the size.
 pub(crate) fn store_result(ctx: &mut Ctx<'_>, key: &[u8], result: Zset, event: &'static str) {
     let count = result.as_ref().len();
     let existed = ctx.store(key, result);
