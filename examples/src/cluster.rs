@@ -1,8 +1,9 @@
-//! A client of a cluster that can be cancelled: it sends a command where its key lives, and follows the cluster when it changes.
+//! A cancel-safe cluster client that routes commands by slot and follows redirections.
 //!
-//! The map of slots comes from CLUSTER SLOTS. MOVED repairs it, ASK does not. A connection is taken out of the table
-//! while a reply is awaited and put back only after the whole reply was read: a caller that drops the future (a
-//! timeout, a select) drops the connection with it, and no caller ever reads the reply to another.
+//! The slot map comes from CLUSTER SLOTS. MOVED updates it; ASK does not. A connection leaves the
+//! idle pool during a request and returns only after the whole reply is read. Dropping the future
+//! (on a timeout or in `select!`) therefore closes the connection, so no caller can read the reply
+//! to another caller's request.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -14,13 +15,13 @@ use shoal_slots::{Address, Redirect, RedirectKind, Slot, SlotMap};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// What came of it, or why nothing did.
+/// The result type of this crate, with a boxed error.
 pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// More in a row means that the cluster does not know itself where the slot is.
+/// Maximum number of attempts per command. More redirections mean that the nodes disagree.
 const REDIRECTS_MAX: usize = 5;
 
-/// What is known of the cluster, and idle connections to its nodes.
+/// A cluster client, with a slot map and a pool of idle connections.
 pub struct Client {
     seed: Address,
     map: SlotMap,
@@ -28,10 +29,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Learns the cluster from one of its nodes.
+    /// Connects to the node at `seed` and loads the slot map from it.
     ///
     /// # Errors
-    /// That node cannot be reached, or is no member of a cluster.
+    /// Fails if the node is unreachable or is not in cluster mode.
     pub async fn connect(seed: Address) -> Outcome<Self> {
         let mut client = Self {
             seed: seed.clone(),
@@ -43,21 +44,22 @@ impl Client {
     }
 
     async fn refresh(&mut self, from: &Address) -> Outcome<()> {
-        let reply = self.ask(from, &[&[b"CLUSTER", b"SLOTS"]]).await?;
+        let reply = self.pipeline(from, &[&[b"CLUSTER", b"SLOTS"]]).await?;
         self.map = SlotMap::from_topology(&parse_slots(&reply)?, &from.host, false);
         Ok(())
     }
 
-    /// What is known of the cluster.
+    /// Returns the current slot map.
     #[must_use]
     pub const fn map(&self) -> &SlotMap {
         &self.map
     }
 
-    /// Sends a command to the node that serves the slot of its keys; one without keys to the node that we know best.
+    /// Sends a command to the primary of `slot`, or to the seed node if the slot is `None` or has
+    /// no known owner. Error replies other than redirections are returned as `Ok`.
     ///
     /// # Errors
-    /// The node cannot be reached, or sends us on again and again. An error reply is a reply.
+    /// Fails if a node is unreachable, or if the command is redirected too many times.
     pub async fn command(&mut self, slot: Option<Slot>, words: &[&[u8]]) -> Outcome<Frame> {
         let known = slot.and_then(|slot| self.map.primary(slot));
         let mut address = known.unwrap_or(&self.seed).clone();
@@ -68,7 +70,7 @@ impl Client {
             } else {
                 &[words]
             };
-            let reply = self.ask(&address, requests).await?;
+            let reply = self.pipeline(&address, requests).await?;
             let Some(redirect) = redirect(&reply) else {
                 return Ok(reply);
             };
@@ -84,8 +86,8 @@ impl Client {
         Err("redirected again and again".into())
     }
 
-    /// Sends requests in one go; the reply to the last of them.
-    async fn ask(&mut self, address: &Address, requests: &[&[&[u8]]]) -> Outcome<Frame> {
+    /// Pipelines `requests` to a node and returns the reply to the last one.
+    async fn pipeline(&mut self, address: &Address, requests: &[&[&[u8]]]) -> Outcome<Frame> {
         let mut connection = match self.idle.remove(address) {
             Some(connection) => connection,
             None => Connection::open(address).await?,
@@ -111,7 +113,7 @@ fn redirect(reply: &Frame) -> Option<Redirect> {
     }
 }
 
-/// A connection between two requests.
+/// A connection to one node.
 struct Connection {
     stream: TcpStream,
     input: BytesMut,
@@ -150,8 +152,9 @@ mod tests {
 
     use super::*;
 
-    /// A node that owns everything. `GET late` is announced, and answered only when the test allows it.
-    async fn pretend(listener: TcpListener, asked: Arc<Notify>, allowed: Arc<Notify>) {
+    /// Runs a mock node that owns all slots. On `GET late`, it notifies `asked` and delays the
+    /// reply until `allowed` is notified.
+    async fn mock_node(listener: TcpListener, asked: Arc<Notify>, allowed: Arc<Notify>) {
         let port = listener.local_addr().expect("bound").port();
         loop {
             let (mut stream, _) = listener.accept().await.expect("a connection");
@@ -166,14 +169,16 @@ mod tests {
                             asked.notify_one();
                             allowed.notified().await;
                         }
-                        let reply = match text.contains("CLUSTER") {
-                            true => format!(
+                        let reply = if text.contains("CLUSTER") {
+                            format!(
                                 "*1\r\n*3\r\n:0\r\n:16383\r\n*2\r\n$9\r\n127.0.0.1\r\n:{port}\r\n"
-                            ),
-                            false if late => "+late\r\n".into(),
-                            false => "+prompt\r\n".into(),
+                            )
+                        } else if late {
+                            "+late\r\n".into()
+                        } else {
+                            "+prompt\r\n".into()
                         };
-                        // The client may be gone.
+                        // The client may have disconnected.
                         let _ = stream.write_all(reply.as_bytes()).await;
                     }
                 }
@@ -182,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn row_25_a_cancelled_command_takes_its_connection_with_it() {
+    fn row_25_canceled_command_drops_its_connection() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
@@ -191,7 +196,7 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
             let seed = Address::new("127.0.0.1", listener.local_addr().expect("bound").port());
             let (asked, allowed) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
-            tokio::spawn(pretend(listener, asked.clone(), allowed.clone()));
+            tokio::spawn(mock_node(listener, asked.clone(), allowed.clone()));
 
             let mut client = Client::connect(seed).await.expect("a map");
             assert_eq!(client.idle.len(), 1);
@@ -205,7 +210,7 @@ mod tests {
                 "the connection went with the future"
             );
 
-            // The reply comes now, and is not awaited; the next command must get its own.
+            // Release the abandoned reply. The next command must not receive it.
             allowed.notify_one();
             let prompt: &[&[u8]] = &[b"GET", b"prompt"];
             let reply = client.command(None, prompt).await.expect("a reply");

@@ -1,11 +1,11 @@
-//! Runs the programs that need no server, and looks at what they print.
+//! Runs the example programs without a real server and checks their output.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 use std::thread;
 
-/// What a program prints; it must end well.
+/// Runs a program, asserts that it succeeds, and returns its standard output.
 fn output(program: &str, args: &[&str]) -> String {
     let output = Command::new(program).args(args).output().expect("it runs");
     assert!(
@@ -17,7 +17,7 @@ fn output(program: &str, args: &[&str]) -> String {
 }
 
 #[test]
-fn parse_pipeline_shows_every_request() {
+fn parse_pipeline_prints_every_request() {
     let text = output(env!("CARGO_BIN_EXE_parse_pipeline"), &[]);
     assert!(
         text.contains("SET | greeting | hello\nGET | greeting\n"),
@@ -34,7 +34,7 @@ fn parse_pipeline_shows_every_request() {
 }
 
 #[test]
-fn slot_of_knows_slots_and_hash_tags() {
+fn slot_of_prints_slots_and_honors_hash_tags() {
     let program = env!("CARGO_BIN_EXE_slot_of");
     let text = output(program, &["foo", "{foo}bar"]);
     assert_eq!(text.matches("12182").count(), 2, "{text}");
@@ -43,7 +43,7 @@ fn slot_of_knows_slots_and_hash_tags() {
 }
 
 #[test]
-fn bus_observer_shows_captured_packets() {
+fn bus_observer_prints_captured_packets() {
     let folder = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../gossip/tests/data/bus/redis-7.2.6"
@@ -70,7 +70,7 @@ fn bus_observer_shows_captured_packets() {
 }
 
 #[test]
-fn failover_in_a_box_is_over_soon_and_the_same_every_time() {
+fn failover_in_a_box_elects_primary_deterministically() {
     let program = env!("CARGO_BIN_EXE_failover_in_a_box");
     let text = output(program, &["3"]);
     assert!(text.contains("Failover election won"), "{text}");
@@ -79,14 +79,14 @@ fn failover_in_a_box_is_over_soon_and_the_same_every_time() {
 }
 
 #[test]
-fn embedded_keyspace_answers_and_forgets() {
+fn embedded_keyspace_replies_and_expires_keys() {
     let text = output(env!("CARGO_BIN_EXE_embedded_keyspace"), &[]);
     assert!(text.contains("> APPEND greeting  world\n  11\n"), "{text}");
     assert!(text.contains("> GET greeting\n  nothing\n"), "{text}");
 }
 
 #[test]
-fn programs_that_need_a_server_say_how_they_are_used() {
+fn network_examples_without_arguments_print_usage() {
     for program in [
         env!("CARGO_BIN_EXE_cluster_client"),
         env!("CARGO_BIN_EXE_change_capture"),
@@ -96,8 +96,8 @@ fn programs_that_need_a_server_say_how_they_are_used() {
     }
 }
 
-/// A node of a pretended cluster: for each request that it reads, what it answers.
-fn pretend(listener: TcpListener, dialogue: Vec<(&'static str, String)>) {
+/// Serves one client as a mock node, expecting each request of `dialogue` and sending its reply.
+fn mock_node(listener: TcpListener, dialogue: Vec<(&'static str, String)>) {
     let (mut stream, _) = listener.accept().expect("a client");
     for (request, reply) in dialogue {
         let mut words = Vec::new();
@@ -131,12 +131,12 @@ fn cluster_client_follows_moved_and_ask() {
             ("ASKING", "+OK\r\n".to_owned()),
             ("GET foo", "$3\r\nbar\r\n".to_owned()),
         ];
-        pretend(one, dialogue);
+        mock_node(one, dialogue);
     });
     let other = thread::spawn(move || {
-        // The host that is not named is the one that answers.
+        // An empty host in a redirection means the host of the node that replied.
         let ask = format!("-ASK 12182 :{first}\r\n");
-        pretend(other, vec![("GET foo", ask)]);
+        mock_node(other, vec![("GET foo", ask)]);
     });
     let seed = format!("127.0.0.1:{first}");
     let text = output(env!("CARGO_BIN_EXE_cluster_client"), &[&seed, "GET", "foo"]);

@@ -1,14 +1,14 @@
-//! What do cluster nodes say to each other? Prints the packets of a bus stream, and joins nothing.
+//! Decodes and prints the packets of a cluster bus stream, without joining the cluster.
 //!
 //! ```sh
-//! # Files with the bytes of a stream, as tcpdump, socat or a test left them:
+//! # Read raw stream bytes from files, as captured by tcpdump, socat or a test:
 //! cargo run -p shoal-examples --bin bus_observer -- gossip/tests/data/bus/redis-7.2.6/*.bin
-//! # A port, to which a proxy copies a stream, or which a node is told to meet (its bus port is 10000 higher):
+//! # Listen on a bus port (client port + 10000), for a mirroring proxy or CLUSTER MEET:
 //! cargo run -p shoal-examples --bin bus_observer -- --listen 17999
 //! ```
 //!
-//! The framer cuts a stream into packets and never reserves what a packet merely claims. A listening observer does not
-//! answer: a node that was told to MEET it gives up after a while.
+//! The framer splits the stream into packets, and never allocates based on a declared length alone.
+//! The observer does not reply, so a CLUSTER MEET handshake with it times out.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
@@ -19,7 +19,7 @@ use std::net::TcpListener;
 use bytes::BytesMut;
 use shoal_gossip::wire::{Body, Dialect, Framer, Message, Packet};
 
-/// No packet is larger, unless a client publishes megabytes.
+/// Maximum packet size in bytes. Only very large Pub/Sub messages exceed it.
 const PACKET_LEN_MAX: usize = 4 << 20;
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -36,7 +36,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Observes one connection after the other.
+/// Accepts connections one at a time and prints their packets.
 fn listen(port: u16) -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(("127.0.0.1", port))?;
     println!("listening on port {port}");
@@ -50,9 +50,9 @@ fn listen(port: u16) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Prints packets until the stream ends or is none.
+/// Prints packets until the stream ends. Fails on an I/O or framing error.
 fn observe(mut stream: impl Read) -> Result<(), Box<dyn Error>> {
-    // The dialect that understands most.
+    // This dialect parses the most packet types and extensions.
     let dialect = Dialect::Valkey8;
     let framer = Framer::with_max(dialect, PACKET_LEN_MAX);
     let (mut buffer, mut chunk) = (BytesMut::new(), [0; 4096]);
@@ -66,7 +66,7 @@ fn observe(mut stream: impl Read) -> Result<(), Box<dyn Error>> {
             match Message::parse(&bytes, dialect) {
                 Ok(Message::Full(packet)) => show(&packet),
                 Ok(Message::Light(packet)) => println!("light {packet:?}"),
-                // One bad packet in a sound stream: a node would ignore it too.
+                // The framing is intact, so skip the malformed packet, as a node would.
                 Err(error) => println!("skipped {} bytes: {error}", bytes.len()),
             }
         }

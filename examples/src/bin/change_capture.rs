@@ -1,11 +1,11 @@
-//! Change data capture: follows a primary as a replica does, and prints every change.
+//! Change data capture: connects to a primary as a replica, and prints every write.
 //!
 //! ```sh
 //! cargo run -p shoal-examples --bin change_capture -- 127.0.0.1:7000
 //! ```
 //!
-//! The first copy of the data (an RDB file) is counted and thrown away; `shoal-rdb` could read it. After it
-//! come commands, one by one. A broken connection is continued where it was, as long as the primary remembers.
+//! The initial RDB snapshot is discarded after its bytes are counted; `shoal-rdb` could parse it.
+//! After a disconnection, the stream resumes with a partial resync if the primary's backlog allows.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
@@ -18,8 +18,8 @@ use bytes::BytesMut;
 use shoal_replication::{Replica, ReplicaConfig, ReplicaEvent};
 use shoal_slots::{Instant, Now};
 
-/// How often the loop looks whether something is due.
-const TURN: Duration = Duration::from_millis(100);
+/// Longest wait for input before the loop checks the replica's timers.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 fn main() -> Result<(), Box<dyn Error>> {
     let Some(primary) = std::env::args().nth(1) else {
@@ -27,7 +27,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Ok(());
     };
     let origin = Clock::now();
-    // We listen nowhere: no node needs to reach us.
+    // Announce port 0, because this program accepts no connections.
     let config = ReplicaConfig::new(0);
     let mut follower = Follower {
         replica: Replica::new(config, None, now(origin)?),
@@ -36,11 +36,11 @@ fn main() -> Result<(), Box<dyn Error>> {
         snapshot_len: 0,
     };
     loop {
-        follower.turn(origin)?;
+        follower.run_once(origin)?;
     }
 }
 
-/// The only place that asks what time it is.
+/// Reads the clocks. The sans-IO replica receives the time only through this value.
 fn now(origin: Clock) -> Result<Now, Box<dyn Error>> {
     let unix = SystemTime::now().duration_since(UNIX_EPOCH)?;
     Ok(Now {
@@ -49,7 +49,7 @@ fn now(origin: Clock) -> Result<Now, Box<dyn Error>> {
     })
 }
 
-/// The machine, and the socket that it asked for.
+/// A driver for the replica state machine, with its connection to the primary.
 struct Follower {
     replica: Replica,
     primary: String,
@@ -58,8 +58,8 @@ struct Follower {
 }
 
 impl Follower {
-    /// One call in, drain everything, wait.
-    fn turn(&mut self, origin: Clock) -> Result<(), Box<dyn Error>> {
+    /// Runs one loop iteration: fires due timers, drains all outputs, and waits for input.
+    fn run_once(&mut self, origin: Clock) -> Result<(), Box<dyn Error>> {
         let now = now(origin)?;
         if self
             .replica
@@ -69,24 +69,24 @@ impl Follower {
             self.replica.handle_timeout(now);
         }
         while let Some(event) = self.replica.poll_event() {
-            self.act(now, event);
+            self.handle_event(now, event);
         }
         while let Some(command) = self.replica.next_command(now) {
-            let words = command
+            let args = command
                 .args
                 .iter()
-                .map(|word| word.escape_ascii().to_string());
-            println!("[{}] {}", command.db, words.collect::<Vec<_>>().join(" "));
+                .map(|arg| arg.escape_ascii().to_string());
+            println!("[{}] {}", command.db, args.collect::<Vec<_>>().join(" "));
             self.replica.applied();
         }
-        // What was processed, for replicas behind us: there are none.
+        // Discard the stream meant for sub-replicas, since there are none.
         while self.replica.poll_stream().is_some() {}
         self.write(now);
         self.read(now);
         Ok(())
     }
 
-    fn act(&mut self, now: Now, event: ReplicaEvent) {
+    fn handle_event(&mut self, now: Now, event: ReplicaEvent) {
         match event {
             ReplicaEvent::Connect => self.connect(now),
             ReplicaEvent::Disconnect(reason) => {
@@ -106,7 +106,11 @@ impl Follower {
 
     fn connect(&mut self, now: Now) {
         let stream = TcpStream::connect(&self.primary);
-        match stream.and_then(|stream| stream.set_read_timeout(Some(TURN)).map(|()| stream)) {
+        match stream.and_then(|stream| {
+            stream
+                .set_read_timeout(Some(POLL_INTERVAL))
+                .map(|()| stream)
+        }) {
             Ok(stream) => {
                 self.stream = Some(stream);
                 self.replica.handle_connected(now);
@@ -129,7 +133,7 @@ impl Follower {
 
     fn read(&mut self, now: Now) {
         let Some(stream) = &mut self.stream else {
-            std::thread::sleep(TURN);
+            std::thread::sleep(POLL_INTERVAL);
             return;
         };
         let mut chunk = [0; 16 * 1024];

@@ -1,4 +1,5 @@
-//! A cluster client: sends a command where its key lives, and follows the cluster when it changes. `src/cluster.rs` says how.
+//! A cluster client that routes a command by its key and follows MOVED and ASK redirections. The
+//! client itself is in `src/cluster.rs`.
 //!
 //! ```sh
 //! cargo run --release -- local          # in another terminal: a cluster to talk to
@@ -35,7 +36,7 @@ fn main() -> Outcome<()> {
         }
         // The first argument is the key of most commands.
         let slot = words.get(1).map(|key| Slot::of_key(key));
-        // Cancelling is safe at any point.
+        // `command` is cancel safe, so it can be wrapped in a timeout.
         let reply = client.command(slot, &words);
         let reply = tokio::time::timeout(Duration::from_secs(5), reply).await??;
         println!("{reply:?}");

@@ -1,11 +1,11 @@
-//! A Redis keyspace without a server: commands in, replies out, time and randomness from the caller.
+//! A Redis keyspace embedded without a server. The caller supplies the time and the random seed.
 //!
 //! ```sh
 //! cargo run -p shoal-examples --bin embedded_keyspace
 //! ```
 //!
-//! What a command changed is told in `Effects`, the way replicas have to hear it: relative times become
-//! absolute, and a command that changed nothing is not told at all.
+//! `Effects` holds the commands to propagate to replicas. Relative expiry times become absolute,
+//! and a command that changed nothing is not propagated.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
@@ -35,14 +35,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// A keyspace and its clock.
+/// A keyspace with a manually advanced clock.
 struct Store {
     keyspace: Keyspace,
     now: UnixMillis,
 }
 
 impl Store {
-    /// Runs a command and prints what came of it.
+    /// Executes a command, and prints its reply and the commands to propagate.
     fn run(&mut self, words: &[&str]) -> Result<(), Box<dyn Error>> {
         println!("> {}", words.join(" "));
         let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
@@ -93,7 +93,7 @@ fn propagated(propagation: &Propagation) -> String {
     }
 }
 
-/// A reply in one line.
+/// Formats a reply on one line.
 fn text(reply: &Frame) -> String {
     let lossy = |bytes| String::from_utf8_lossy(bytes).into_owned();
     match reply {

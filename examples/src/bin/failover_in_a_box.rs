@@ -1,11 +1,11 @@
-//! A primary crashes, and a replica takes over: a whole cluster in one process, in virtual time.
+//! Simulates a primary crash and the resulting failover, in one process and in virtual time.
 //!
 //! ```sh
 //! cargo run -p shoal-examples --bin failover_in_a_box
-//! cargo run -p shoal-examples --bin failover_in_a_box -- 42 20   # another seed, and every fifth packet lost
+//! cargo run -p shoal-examples --bin failover_in_a_box -- 42 20   # seed 42, 20% packet loss
 //! ```
 //!
-//! The same seed gives the same run, event by event: a cluster that misbehaves can be watched misbehaving again.
+//! The same seed produces the same sequence of events, so any failure can be reproduced.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 

@@ -1,24 +1,25 @@
-//! A server's view of a pipeline: requests are parsed where they lie, however the network cuts them.
+//! Parses pipelined requests as a server does, regardless of how the input is split into reads.
 //!
 //! ```sh
 //! cargo run -p shoal-examples --bin parse_pipeline
 //! ```
 //!
-//! The parser keeps its place between reads, so no byte is looked at twice, and the arguments are ranges of the
-//! read buffer, so nothing is copied. A buffer may only grow at its end until a request is complete.
+//! The parser resumes where it stopped, so it scans no byte twice. Arguments are ranges of the read
+//! buffer and are not copied. Until a request is complete, the caller may only append to the
+//! buffer.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
 use shoal_resp::{Limits, Progress, RequestError, RequestParser};
 
-/// Two requests as clients send them, an empty line, and one as a person types it.
+/// Two RESP requests, an empty line and an inline request.
 const PIPELINE: &[u8] = b"*3\r\n$3\r\nSET\r\n$8\r\ngreeting\r\n$5\r\nhello\r\n\
     *2\r\n$3\r\nGET\r\n$8\r\ngreeting\r\n\
     \r\n\
     ECHO \"two words\"\r\n";
 
 fn main() {
-    // Seven bytes at a time: a bad network.
+    // Feed seven bytes at a time to simulate fragmented reads.
     let mut parser = RequestParser::new(Limits::default());
     let mut buffer = Vec::new();
     for piece in PIPELINE.chunks(7) {
@@ -30,14 +31,14 @@ fn main() {
     }
     println!("{} bytes left over", buffer.len());
 
-    // What is not RESP is refused with the reference server's own words; the connection is closed then.
+    // Invalid input yields the same error text as Redis. A server then closes the connection.
     let mut parser = RequestParser::new(Limits::default());
     if let Err(error) = parser.parse(b"*1\r\n!boom\r\n") {
         println!("-ERR {error}");
     }
 }
 
-/// Prints every request that is complete, and removes it from the buffer.
+/// Prints each complete request and removes it from the buffer.
 fn take_requests(parser: &mut RequestParser, buffer: &mut Vec<u8>) -> Result<(), RequestError> {
     loop {
         match parser.parse(buffer)? {

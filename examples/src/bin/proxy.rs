@@ -1,4 +1,4 @@
-//! A proxy in front of a cluster, for clients that know none: each command goes where its keys live.
+//! A proxy that lets clients without cluster support use a cluster, by routing commands by key.
 //!
 //! ```sh
 //! cargo run --release -- local          # in another terminal: a cluster to talk to
@@ -6,9 +6,9 @@
 //! redis-cli -p 6379 mget user:1 user:2
 //! ```
 //!
-//! MGET, MSET, DEL, EXISTS, TOUCH and UNLINK are split by slot, so that others can come between the parts. What needs a
-//! connection to a node of its own (transactions, subscriptions, blocking commands) is refused. The table of commands in
-//! `shoal-commands` says which arguments are keys.
+//! MGET, MSET, DEL, EXISTS, TOUCH and UNLINK are split by slot, so they are not atomic. Commands
+//! that need a dedicated connection to a node (transactions, subscriptions and blocking commands)
+//! are rejected. Key positions come from the command table in `shoal-commands`.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
@@ -22,8 +22,8 @@ use shoal_slots::{Address, Slot};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Commands without keys that mean the same on every node.
-const ANYWHERE: [&str; 4] = ["command", "echo", "ping", "time"];
+/// Keyless commands that any node can execute.
+const KEYLESS_COMMANDS: [&str; 4] = ["command", "echo", "ping", "time"];
 
 fn main() -> Outcome<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
@@ -51,7 +51,7 @@ fn main() -> Outcome<()> {
     })
 }
 
-/// One client, with connections of its own to the nodes.
+/// Serves one client, using separate connections to the nodes for each client.
 async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
     let mut cluster = Client::connect(seed).await?;
     let (mut input, mut decoder) = (BytesMut::new(), Decoder::new(Limits::default()));
@@ -61,7 +61,7 @@ async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
             let items = request.as_items().unwrap_or_default();
             let words = items.iter().filter_map(Frame::as_bytes);
             let words: Vec<Bytes> = words.map(Bytes::copy_from_slice).collect();
-            let reply = answer(&mut cluster, &words).await?;
+            let reply = forward(&mut cluster, &words).await?;
             encode(&reply, Version::Resp2, &mut output);
         }
         stream.write_all(&output).await?;
@@ -69,7 +69,7 @@ async fn serve(mut stream: TcpStream, seed: Address) -> Outcome<()> {
     Ok(())
 }
 
-async fn answer(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
+async fn forward(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
     let args = Args::from_bytes(words);
     let spec = match TABLE.resolve(args) {
         Ok(spec) => spec,
@@ -83,7 +83,7 @@ async fn answer(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
     };
     let keys: Vec<usize> = spec.keys(args).map(|found| found.index).collect();
     if spec.flags.contains(CommandFlags::BLOCKING)
-        || (keys.is_empty() && !ANYWHERE.contains(&spec.name))
+        || (keys.is_empty() && !KEYLESS_COMMANDS.contains(&spec.name))
     {
         let text = format!(
             "ERR '{}' needs a connection to a node of its own",
@@ -102,7 +102,7 @@ async fn answer(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
         replies.push(reply);
     }
     Ok(match spec.name {
-        "mget" => in_order(words, &parts, &replies),
+        "mget" => merge_mget(words, &parts, &replies),
         _ if replies.len() > 1 && spec.name != "mset" => {
             Frame::Integer(replies.iter().filter_map(Frame::as_integer).sum())
         }
@@ -110,10 +110,11 @@ async fn answer(cluster: &mut Client, words: &[Bytes]) -> Outcome<Frame> {
     })
 }
 
-/// A slot, and what is asked there.
+/// A slot and the command to send to its owner.
 type Part = (Option<Slot>, Vec<Bytes>);
 
-/// The command for each slot of its keys. Those that cannot be split go to the slot of their first key, whose node says why not.
+/// Splits a multi-key command into one command per slot. Any other command goes whole to the slot
+/// of its first key, where the node rejects it if its keys span several slots.
 fn split(name: &str, words: &[Bytes], keys: &[usize]) -> Vec<Part> {
     let width = match name {
         "mget" | "del" | "exists" | "touch" | "unlink" => 1,
@@ -135,8 +136,8 @@ fn split(name: &str, words: &[Bytes], keys: &[usize]) -> Vec<Part> {
         .collect()
 }
 
-/// The values of MGET in the order of its keys.
-fn in_order(words: &[Bytes], parts: &[Part], replies: &[Frame]) -> Frame {
+/// Merges the replies of a split MGET in the order of the original keys.
+fn merge_mget(words: &[Bytes], parts: &[Part], replies: &[Frame]) -> Frame {
     let mut values = BTreeMap::new();
     for ((_, part), reply) in parts.iter().zip(replies) {
         values.extend(part[1..].iter().zip(reply.as_items().unwrap_or_default()));
@@ -160,14 +161,14 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_split_by_slot_and_their_values_put_together() {
+    fn multi_key_command_is_split_by_slot_and_merged_in_order() {
         let mget = words("MGET a {a}1 b a");
         let parts = split("mget", &mget, &[1, 2, 3, 4]);
         let lines: Vec<&[Bytes]> = parts.iter().map(|(_, part)| &part[..]).collect();
         assert_eq!(lines, [&words("MGET b")[..], &words("MGET a {a}1 a")]);
         let replies = [words("B"), words("A A1 A")]
             .map(|values| Frame::array(values.into_iter().map(Frame::Bulk)));
-        let all = in_order(&mget, &parts, &replies);
+        let all = merge_mget(&mget, &parts, &replies);
         let expected = Frame::array(words("A A1 B A").into_iter().map(Frame::Bulk));
         assert_eq!(format!("{all:?}"), format!("{expected:?}"));
         assert_eq!(split("mset", &words("MSET a 1 b 2"), &[1, 3]).len(), 2);

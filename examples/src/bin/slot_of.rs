@@ -1,11 +1,11 @@
-//! In which slot is a key? And may these keys be used in one command?
+//! Prints the hash slot of each key, and whether one command can use all the keys.
 //!
 //! ```sh
 //! cargo run -p shoal-examples --bin slot_of -- user:1 '{user:1}:cart' '{user:1}:orders'
 //! ```
 //!
-//! Keys with the same text in braces are in the same slot. A command of a cluster, a transaction or a script may only
-//! use keys of one slot.
+//! Keys with the same hash tag (the text in braces) share a slot. In a cluster, all keys of a
+//! command, transaction or script must be in one slot.
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
 
