@@ -1,11 +1,11 @@
-//! Rules from anybody: applying them ends, and a user who is described and read back is the same.
+//! Fuzzes ACL rules. Applying them must terminate, and a user's description must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use shoal_acl::{Policy, Users};
 
 fuzz_target!(|data: &[u8]| {
-    // The words of ACL SETUSER; the first byte chooses what the configuration says.
+    // The first byte selects the default channel permissions. Each line is one ACL SETUSER rule.
     let Some((choice, text)) = data.split_first() else {
         return;
     };
@@ -19,14 +19,15 @@ fuzz_target!(|data: &[u8]| {
     if users.set(b"alice", &words).is_ok() {
         let line = users.get(b"alice").map(|user| user.describe(policy));
         let line = line.unwrap_or_default();
-        // A pattern that ends with a parenthesis ends a selector when it is read from a line; rule by rule it does not.
+        // Apply the rules separately: in a whole line, a pattern that ends in `)` would be mistaken
+        // for the end of a selector.
         let rules = split(&line);
         let mut again = Users::new(policy);
         let read = again.set(b"alice", &rules);
         assert!(read.is_ok(), "{}", String::from_utf8_lossy(&line));
         assert_eq!(users.get(b"alice"), again.get(b"alice"));
     }
-    // The same bytes as a file: whatever becomes of it, what is saved reads back.
+    // Load the input as an ACL file. The default user must survive a save and reload.
     if users.load(text, "users.acl").is_ok() {
         let saved = users.save();
         let _ = users.load(&saved, "users.acl");
@@ -34,15 +35,12 @@ fuzz_target!(|data: &[u8]| {
     }
 });
 
-/// The rules of a description. Selectors come last, each begins with ` (` and has a rule of all commands in it.
+/// Splits a user's description into rules. Selectors come last and are separated by `) (`.
 fn split(line: &[u8]) -> Vec<&[u8]> {
     let mut rules = Vec::new();
     let mut rest = line;
     while !rest.is_empty() {
-        let end = match rest.starts_with(b"(") {
-            true => find(rest, b") (").map(|at| at + 1),
-            false => find(rest, b" "),
-        };
+        let end = if rest.starts_with(b"(") { find(rest, b") (").map(|at| at + 1) } else { find(rest, b" ") };
         let (rule, left) = rest.split_at(end.unwrap_or(rest.len()));
         rules.push(rule);
         rest = left.strip_prefix(b" ").unwrap_or(left);
@@ -50,6 +48,6 @@ fn split(line: &[u8]) -> Vec<&[u8]> {
     rules
 }
 
-fn find(text: &[u8], what: &[u8]) -> Option<usize> {
-    text.windows(what.len()).position(|part| part == what)
+fn find(text: &[u8], needle: &[u8]) -> Option<usize> {
+    text.windows(needle.len()).position(|part| part == needle)
 }

@@ -1,23 +1,23 @@
-//! Any bytes as a log: however they are cut into pieces the same items come out and the same end; the end that is kept
-//! is a whole log by itself; and what was read, written again, reads the same.
+//! Fuzzes the AOF reader. The first byte selects the read size.
 //!
-//! The first byte chooses the pieces.
+//! The result must not depend on the read size. The prefix reported as valid must be a complete
+//! AOF, and the parsed commands must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use shoal_aof::{LogError, LogItem, LogLimits, LogReader, Torn};
 
 #[derive(Debug, Eq, PartialEq)]
-struct Seen {
-    /// The bytes of every command.
+struct Parsed {
+    /// The raw bytes of each command.
     commands: Vec<Vec<u8>>,
     annotations: usize,
     error: Option<LogError>,
     end: Result<(), Torn>,
-    sound: u64,
+    valid_len: u64,
 }
 
-fn read(file: &[u8], piece: usize) -> Seen {
+fn read(file: &[u8], piece: usize) -> Parsed {
     let limits = LogLimits {
         bulk_len_max: 1 << 20,
         line_len_max: 64,
@@ -42,18 +42,18 @@ fn read(file: &[u8], piece: usize) -> Seen {
             }
         }
     }
-    // How much lies unread behind an error depends on the pieces.
+    // After an error, the amount of unread input depends on the read size, so do not compare it.
     let end = if error.is_none() {
         reader.finish()
     } else {
         Ok(())
     };
-    Seen {
+    Parsed {
         commands,
         annotations,
         error,
         end,
-        sound: reader.sound_up_to(),
+        valid_len: reader.sound_up_to(),
     }
 }
 
@@ -63,9 +63,9 @@ fuzz_target!(|data: &[u8]| {
     };
     let whole = read(file, file.len().max(1));
     assert_eq!(whole, read(file, usize::from(choice) + 1));
-    assert!(whole.sound <= file.len() as u64);
+    assert!(whole.valid_len <= file.len() as u64);
 
-    let kept = read(&file[..whole.sound as usize], 7);
+    let kept = read(&file[..whole.valid_len as usize], 7);
     assert_eq!((kept.error, kept.end), (None, Ok(())));
     assert!(whole.commands.starts_with(&kept.commands));
 

@@ -1,4 +1,4 @@
-//! Any bytes as a manifest: no panic; what was read is written, read again and the same; and after a rewrite it still is.
+//! Fuzzes the AOF manifest parser. A parsed manifest must round-trip, also after an AOF rewrite.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -12,11 +12,11 @@ fuzz_target!(|text: &[u8]| {
     let Ok(mut manifest) = Manifest::parse(text) else {
         return;
     };
-    // A manifest of comments only is written as an empty one, which is none.
+    // A manifest with only comments serializes to an empty file, which is invalid.
     if manifest.is_empty() && manifest.history().is_empty() {
         return;
     }
-    // Quoted, a name may outgrow the longest line.
+    // Quoting a long file name can exceed the maximum line length.
     let longest = manifest
         .files()
         .chain(manifest.history())

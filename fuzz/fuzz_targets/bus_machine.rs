@@ -1,5 +1,5 @@
-//! The membership machine under arbitrary operations: packets from strangers and from known peers, changes of
-//! links, timeouts, admin calls. The driver and what it checks are those of gossip's own random test.
+//! Fuzzes the gossip state machine with packets from known and unknown peers, link changes,
+//! timeouts and admin calls. The driver and its checks are shared with gossip's randomized test.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,6 +1,7 @@
-//! Any bytes as a bus message, in every dialect: no panic; what was read can be written and is read as the
-//! same again; payloads are the same whether shared or copied; and a stream is cut at the same places
-//! whole and byte by byte.
+//! Fuzzes the cluster bus parser in every dialect.
+//!
+//! A parsed message must round-trip, and the copying and zero-copy parsers must agree. Framing must
+//! not depend on the read size.
 #![no_main]
 
 use bytes::{Bytes, BytesMut};
@@ -14,7 +15,7 @@ const DIALECTS: [Dialect; 4] = [
     Dialect::Valkey8,
 ];
 
-/// Entries that were left out are not written, so they do not come again.
+/// Resets the count of malformed gossip entries, which are dropped and so do not round-trip.
 fn without_count(mut message: Message) -> Message {
     if let Message::Full(packet) = &mut message
         && let Body::Ping(heartbeat) | Body::Pong(heartbeat) | Body::Meet(heartbeat) =
@@ -25,8 +26,8 @@ fn without_count(mut message: Message) -> Message {
     message
 }
 
-/// The messages of a stream that arrives in pieces, and how it ended.
-fn cut(data: &[u8], piece: usize, dialect: Dialect) -> (Vec<Bytes>, Result<usize, PacketError>) {
+/// Frames `data` in reads of `piece` bytes. Returns the messages and the leftover length or error.
+fn split_messages(data: &[u8], piece: usize, dialect: Dialect) -> (Vec<Bytes>, Result<usize, PacketError>) {
     let framer = Framer::with_max(dialect, 1 << 16);
     let mut input = BytesMut::new();
     let mut messages = Vec::new();
@@ -54,6 +55,6 @@ fuzz_target!(|data: &[u8]| {
             let again = Message::parse(&message.encode(), dialect);
             assert_eq!(again, Ok(without_count(message)));
         }
-        assert_eq!(cut(data, data.len().max(1), dialect), cut(data, 1, dialect));
+        assert_eq!(split_messages(data, data.len().max(1), dialect), split_messages(data, 1, dialect));
     }
 });

@@ -1,5 +1,5 @@
-//! CONFIG SET from anybody: all or nothing, what is shown can be set again and changes nothing, what was changed can be
-//! taken back, and what CONFIG REWRITE writes reads back as the same.
+//! Fuzzes CONFIG SET. A change must be atomic and revertible, and the output of CONFIG GET and
+//! CONFIG REWRITE must round-trip.
 #![no_main]
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
@@ -7,7 +7,7 @@ use libfuzzer_sys::fuzz_target;
 use shoal_config::options::{self, Definition};
 use shoal_config::{Config, Flags, Host, SetContext};
 
-/// One option and the text for it.
+/// An option, selected by index, and its new value.
 #[derive(Arbitrary, Debug)]
 struct Pair<'a> {
     option: u8,
@@ -15,7 +15,7 @@ struct Pair<'a> {
     text: Text<'a>,
 }
 
-/// Texts that options may take, and others.
+/// An option value, which may be invalid.
 #[derive(Arbitrary, Debug)]
 enum Text<'a> {
     Any(&'a [u8]),
@@ -23,7 +23,7 @@ enum Text<'a> {
     Small(i8),
     Memory(u32, Unit),
     Words(Vec<Word>),
-    /// The default of some option, perhaps of this one.
+    /// The default value of the option with this index.
     Default(u8),
     OwnDefault,
 }
@@ -146,16 +146,16 @@ fuzz_target!(|commands: Vec<(bool, Vec<Pair<'_>>)>| {
                 back.revert(changes);
                 assert_eq!(back, before, "a change can be taken back");
                 for (name, _) in &words {
-                    set_again(&config, name, context);
+                    assert_get_round_trips(&config, name, context);
                 }
             }
         }
     }
-    write_and_read(&config);
+    assert_rewrite_round_trips(&config);
 });
 
-/// What CONFIG GET shows is the same value.
-fn set_again(config: &Config, name: &[u8], context: SetContext) {
+/// Asserts that setting an option to its CONFIG GET value changes nothing.
+fn assert_get_round_trips(config: &Config, name: &[u8], context: SetContext) {
     let shown = config.get(&[name]);
     let [(_, text)] = &shown[..] else {
         panic!("{} is shown once: {shown:?}", name.escape_ascii());
@@ -171,7 +171,7 @@ fn set_again(config: &Config, name: &[u8], context: SetContext) {
     assert_eq!(&again, config, "{}", name.escape_ascii());
 }
 
-fn write_and_read(config: &Config) {
+fn assert_rewrite_round_trips(config: &Config) {
     let text = config.rewrite(b"", None);
     let mut again = Config::new();
     let read = again.load(None, &text, &mut NoFiles);
@@ -180,10 +180,10 @@ fn write_and_read(config: &Config) {
         .iter()
         .filter(|spec| !spec.flags.contains(Flags::HIDDEN))
     {
-        let (ours, theirs) = (config.display(spec.id), again.display(spec.id));
+        let (original, reloaded) = (config.display(spec.id), again.display(spec.id));
         assert_eq!(
-            ours.escape_ascii().to_string(),
-            theirs.escape_ascii().to_string(),
+            original.escape_ascii().to_string(),
+            reloaded.escape_ascii().to_string(),
             "{}",
             spec.name
         );

@@ -1,7 +1,7 @@
-//! Libraries of functions that come, go, replace each other and are exchanged: what was refused changes nothing, the
-//! books agree with a simple model, and every function can be called.
+//! Fuzzes loading, replacing, deleting and restoring function libraries. The registry must match a
+//! simple model, a rejected operation must change nothing, and every function must be callable.
 //!
-//! Run it with `--sanitizer none`: a function has a stack of its own.
+//! Run with `--sanitizer none`, because functions run on their own stacks.
 #![no_main]
 
 mod nobody;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use nobody::Nobody;
+use nobody::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Libraries, Run};
 
@@ -21,20 +21,20 @@ enum Step<'a> {
         functions: Vec<Function>,
         replace: bool,
     },
-    /// Any text behind a sound first line.
+    /// Loads arbitrary code after a valid `#!lua` header.
     LoadCode {
         library: Name,
         code: &'a [u8],
         replace: bool,
     },
-    /// Any text at all.
+    /// Loads arbitrary text, including the header.
     LoadText {
         text: &'a [u8],
         replace: bool,
     },
     Delete(Name),
     Flush,
-    /// As FUNCTION RESTORE does: other libraries, all or none.
+    /// Adds several libraries atomically, as FUNCTION RESTORE does.
     Join {
         libraries: Vec<(Name, Vec<Function>)>,
         replace: bool,
@@ -97,10 +97,10 @@ fn source(library: Name, functions: &[Function]) -> String {
     format!("#!lua name={}\n{functions}", library.text())
 }
 
-/// Names of libraries with the numbers that their functions return.
+/// The value that each function returns, by library name and function name.
 type Model = BTreeMap<String, BTreeMap<String, u8>>;
 
-/// What a library holds, if it can be loaded by itself.
+/// Returns the model of a library, or `None` if its names are invalid or it has no functions.
 fn library(name: Name, functions: &[Function]) -> Option<BTreeMap<String, u8>> {
     let mut library = BTreeMap::new();
     for function in functions {
@@ -112,7 +112,8 @@ fn library(name: Name, functions: &[Function]) -> Option<BTreeMap<String, u8>> {
     (name != Name::Bad && !library.is_empty()).then_some(library)
 }
 
-/// Whether a library gets in: its name is free or it may replace, and its functions are nobody else's.
+/// Adds a library to the model, unless its name or one of its function names conflicts with an
+/// existing one. `replace` permits the former. Returns whether the library was added.
 fn add(model: &mut Model, name: &str, library: BTreeMap<String, u8>, replace: bool) -> bool {
     let others = model.iter().filter(|(other, _)| *other != name);
     let taken: BTreeSet<String> = others
@@ -147,7 +148,7 @@ fn perform(step: &Step<'_>, libraries: &mut Libraries, model: &mut Model) {
             replace,
         } => {
             let loaded = libraries.load(
-                &mut Nobody(0),
+                &mut StubHost(0),
                 source(*name, functions).as_bytes(),
                 *replace,
             );
@@ -184,9 +185,10 @@ fn perform(step: &Step<'_>, libraries: &mut Libraries, model: &mut Model) {
     }
 }
 
-/// Nobody knows what such a library registers; it must not stay, so that the model stays simple.
+/// Loads arbitrary code and deletes the library again, because the model cannot predict its
+/// functions.
 fn load_unknown(text: &[u8], replace: bool, libraries: &mut Libraries, model: &mut Model) {
-    if let Ok(name) = libraries.load(&mut Nobody(0), text, replace) {
+    if let Ok(name) = libraries.load(&mut StubHost(0), text, replace) {
         assert!(libraries.delete(&name), "what was loaded is there");
         model.remove(&String::from_utf8_lossy(&name).into_owned());
     }
@@ -198,10 +200,10 @@ fn join(
     libraries: &mut Libraries,
     model: &mut Model,
 ) {
-    let (mut beside, mut wanted) = (libraries.beside(), Model::new());
+    let (mut staged, mut wanted) = (libraries.beside(), Model::new());
     for (name, functions) in others.iter().take(5) {
-        if beside
-            .load(&mut Nobody(0), source(*name, functions).as_bytes(), false)
+        if staged
+            .load(&mut StubHost(0), source(*name, functions).as_bytes(), false)
             .is_ok()
         {
             let library = library(*name, functions).expect("only sound libraries are loaded");
@@ -215,7 +217,7 @@ fn join(
     let all = wanted
         .into_iter()
         .all(|(name, library)| add(&mut joined, &name, library, false));
-    assert_eq!(libraries.join(&beside, replace).is_ok(), all);
+    assert_eq!(libraries.join(&staged, replace).is_ok(), all);
     if all {
         *model = joined;
     }
@@ -223,7 +225,7 @@ fn join(
 
 fn compare(libraries: &Libraries, model: &Model) {
     let text = |name: &[u8]| String::from_utf8_lossy(name).into_owned();
-    let ours: BTreeMap<String, Vec<String>> = libraries
+    let actual: BTreeMap<String, Vec<String>> = libraries
         .iter()
         .map(|library| {
             (
@@ -236,12 +238,12 @@ fn compare(libraries: &Libraries, model: &Model) {
         .iter()
         .map(|(name, library)| (name.clone(), library.keys().cloned().collect()))
         .collect();
-    assert_eq!(ours, wanted);
+    assert_eq!(actual, wanted);
 }
 
 fn call_all(libraries: &Libraries, model: &Model) {
     for (name, number) in model.values().flatten() {
-        // Two functions of a library may differ in case alone; either may answer then.
+        // Lookup ignores case, so skip the reply check if two names differ only in case.
         let same = model
             .values()
             .flatten()
@@ -254,7 +256,7 @@ fn call_all(libraries: &Libraries, model: &Model) {
         let started = libraries.start(name.as_bytes(), &run).expect("it is there");
         let mut execution = started.expect("there is memory");
         let finished = loop {
-            if let Some(finished) = execution.resume(&mut Nobody(0)) {
+            if let Some(finished) = execution.resume(&mut StubHost(0)) {
                 break finished;
             }
         };

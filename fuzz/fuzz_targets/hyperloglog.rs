@@ -1,7 +1,7 @@
-//! HyperLogLogs of arbitrary bytes: whatever somebody has SET, commands answer or refuse, and they agree with each
-//! other about what the bytes mean.
+//! Fuzzes the HyperLogLog commands on arbitrary strings. The commands must agree on whether a
+//! string is valid and on its cardinality.
 //!
-//! The first byte chooses the form and how many elements are added, the rest is registers or runs.
+//! The first byte selects the encoding and the number of elements to add. The rest is the value.
 #![no_main]
 
 #[path = "commands/node.rs"]
@@ -20,7 +20,7 @@ fuzz_target!(|data: &[u8]| {
     let Some((&choice, body)) = data.split_first() else {
         return;
     };
-    // The cached cardinality is marked stale, so that everybody looks at the registers.
+    // The headers mark the cached cardinality as stale, so that commands read the registers.
     let text = match choice & 3 {
         0 => body.to_vec(),
         1 => {
@@ -31,11 +31,11 @@ fuzz_target!(|data: &[u8]| {
         _ => [b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80", body].concat(),
     };
     let config = NodeConfig::choose(&mut Unstructured::new(&[choice; 8])).expect("enough bytes");
-    agree(&mut Node::primary(&config), &text, choice >> 2);
+    assert_commands_agree(&mut Node::primary(&config), &text, choice >> 2);
 });
 
-/// Executes a command of words, in which `$` stands for the text.
-fn ask(node: &mut Node, words: &str, text: &[u8]) -> Vec<u8> {
+/// Executes a space-separated command, replacing `$` with `text`.
+fn execute(node: &mut Node, words: &str, text: &[u8]) -> Vec<u8> {
     let args: Vec<Vec<u8>> = words
         .split(' ')
         .map(|word| if word == "$" { text } else { word.as_bytes() }.to_vec())
@@ -43,25 +43,25 @@ fn ask(node: &mut Node, words: &str, text: &[u8]) -> Vec<u8> {
     node.execute(&args)
 }
 
-fn agree(node: &mut Node, text: &[u8], elements: u8) {
+fn assert_commands_agree(node: &mut Node, text: &[u8], elements: u8) {
     for key in ["a", "b", "d"] {
-        ask(node, &format!("SET {key} $"), text);
+        execute(node, &format!("SET {key} $"), text);
     }
-    let count = ask(node, "PFCOUNT a", text);
+    let count = execute(node, "PFCOUNT a", text);
     if count == NO_HLL {
-        assert_eq!(ask(node, "PFADD b x", text), NO_HLL);
+        assert_eq!(execute(node, "PFADD b x", text), NO_HLL);
         return;
     }
     let valid = count != CORRUPT;
     assert_eq!(
-        ask(node, "PFCOUNT a", text),
+        execute(node, "PFCOUNT a", text),
         count,
         "a cached count is the count"
     );
-    let dense = ask(node, "PFDEBUG TODENSE d", text);
-    let merged = ask(node, "PFMERGE m a", text);
-    let union = ask(node, "PFCOUNT a b", text);
-    // What is in the cache of a text that nobody marked as stale is taken on trust.
+    let dense = execute(node, "PFDEBUG TODENSE d", text);
+    let merged = execute(node, "PFMERGE m a", text);
+    let union = execute(node, "PFCOUNT a b", text);
+    // PFCOUNT trusts a cached cardinality, so compare results only if the cache is stale.
     if text.get(15).is_some_and(|byte| byte & 0x80 != 0) {
         assert_eq!(
             valid,
@@ -72,20 +72,20 @@ fn agree(node: &mut Node, text: &[u8], elements: u8) {
         assert_eq!(union, count);
         if valid {
             assert_eq!(
-                ask(node, "PFCOUNT d", text),
+                execute(node, "PFCOUNT d", text),
                 count,
                 "the dense form counts the same"
             );
-            assert_eq!(ask(node, "PFCOUNT m", text), count, "so does a copy");
+            assert_eq!(execute(node, "PFCOUNT m", text), count, "so does a copy");
         }
     }
     for element in 0..elements {
-        let added = ask(node, &format!("PFADD b e{element}"), text);
+        let added = execute(node, &format!("PFADD b e{element}"), text);
         if added == b":1\r\n" {
-            assert_eq!(ask(node, &format!("PFADD b e{element}"), text), b":0\r\n");
+            assert_eq!(execute(node, &format!("PFADD b e{element}"), text), b":0\r\n");
         }
     }
-    ask(node, "PFCOUNT b", text);
-    ask(node, "PFDEBUG DECODE b", text);
+    execute(node, "PFCOUNT b", text);
+    execute(node, "PFDEBUG DECODE b", text);
     node.keyspace.audit().expect("the books agree");
 }

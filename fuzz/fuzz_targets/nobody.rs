@@ -1,12 +1,12 @@
-//! A host for scripts that nobody is to answer.
+//! A stub script host for the scripting fuzz targets.
 
 use shoal_resp::Args;
 use shoal_script::{HostCall, Refused, ScriptHost, LogLevel, Tick};
 
-/// Refuses every command and ends every script soon.
-pub(crate) struct Nobody(pub(crate) u32);
+/// A host that rejects every command, and kills a script on its third tick. Holds the tick count.
+pub(crate) struct StubHost(pub(crate) u32);
 
-impl ScriptHost for Nobody {
+impl ScriptHost for StubHost {
     fn call(&mut self, _: &HostCall<'_>, _: &mut Vec<u8>) -> Result<(), Refused> {
         Err(Refused::new("nobody is here"))
     }

@@ -1,5 +1,4 @@
-//! Any text as nodes.conf and as an answer to CLUSTER NODES: no panic, and what was read can be written and
-//! is read as the same again.
+//! Fuzzes the parsers of nodes.conf and of CLUSTER NODES replies. Parsed input must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -1,4 +1,4 @@
-//! An observer whose questions are answered with any replies: whatever nodes say, what is told of them holds together.
+//! Fuzzes the cluster observer with arbitrary replies from nodes. Its reports must stay consistent.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -10,8 +10,8 @@ use shoal_observer::{Answer, Message, Observer};
 use shoal_resp::{Decoder, Frame, Limits};
 use shoal_slots::{Instant, Now};
 
-/// How often time passes.
-const TURNS: u64 = 40;
+/// Number of clock advances per input.
+const TICKS: u64 = 40;
 
 fuzz_target!(|data: &[u8]| {
     let mut input = BytesMut::from(data);
@@ -23,15 +23,16 @@ fuzz_target!(|data: &[u8]| {
     };
     let mut observer = Observer::new(vec!["127.0.0.1:7000".into()], now);
     let mut owners = BTreeMap::new();
-    for _ in 0..TURNS {
+    for _ in 0..TICKS {
         while let Some(question) = observer.poll_question(now) {
             let frames: Vec<Frame> = question.commands().map_while(|_| next()).collect();
-            let answer = match frames.is_empty() {
-                true => Answer::Silence("the input has ended".into()),
-                false => Answer::Replies {
+            let answer = if frames.is_empty() {
+                Answer::Silence("the input has ended".into())
+            } else {
+                Answer::Replies {
                     frames,
                     took: Duration::from_micros(100),
-                },
+                }
             };
             observer.handle_answer(now, &question, answer);
         }
@@ -47,7 +48,7 @@ fuzz_target!(|data: &[u8]| {
     for message in observer.picture(now) {
         check(message, &mut owners);
     }
-    // No slot has two owners in one picture.
+    // A full snapshot must not assign more slots than exist.
     let slots: usize = owners.values().sum();
     assert!(slots <= 16_384, "{slots}");
 });
@@ -71,8 +72,8 @@ fn check(message: Message, owners: &mut BTreeMap<String, usize>) {
             assert!(heat.load.iter().all(|load| load.is_finite() && *load >= 0.0));
         }
         Message::Findings(findings) => {
-            let said = |finding: &shoal_observer::Finding| !finding.title.is_empty() && !finding.advice.is_empty();
-            assert!(findings.findings.iter().all(said));
+            let has_text = |finding: &shoal_observer::Finding| !finding.title.is_empty() && !finding.advice.is_empty();
+            assert!(findings.findings.iter().all(has_text));
         }
         _ => {}
     }

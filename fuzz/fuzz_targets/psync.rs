@@ -1,9 +1,10 @@
-//! A hostile primary: whatever it sends, the replica does not panic, its offset only grows within one history, and
-//! what it hands on is what it counted. Cutting the same bytes differently changes nothing, except where a payload
-//! with a mark is involved, whose end is by design the end of a read. Words that parse are written and parsed
-//! again the same.
+//! Fuzzes the replica state machine with arbitrary bytes from a primary.
 //!
-//! The first byte chooses the size of the reads and what the replica has to offer.
+//! The offset must never decrease within one replication history, and handshake lines must
+//! round-trip. The output must not depend on the read size, except for a snapshot with an EOF
+//! marker, which is by design recognized only at the end of a read.
+//!
+//! The first byte selects the read size and the replication history that the replica offers.
 #![no_main]
 
 use bytes::BytesMut;
@@ -15,15 +16,15 @@ use shoal_replication::{
 use shoal_resp::{Args, Limits, Progress, RequestParser};
 use shoal_slots::{Instant, Now, ReplId, ReplOffset};
 
-/// What the replica's driver sees.
+/// The output of the replica state machine.
 #[derive(Debug, Default, Eq, PartialEq)]
-struct Seen {
+struct Output {
     sent: Vec<u8>,
     payload: Vec<u8>,
     others: Vec<ReplicaEvent>,
     commands: Vec<(u32, Vec<Vec<u8>>)>,
     stream: Vec<u8>,
-    marked: bool,
+    has_eof_marker: bool,
 }
 
 const NOW: Now = Now {
@@ -31,19 +32,19 @@ const NOW: Now = Now {
     unix_micros: 0,
 };
 
-fn drain(replica: &mut Replica, seen: &mut Seen) {
+fn drain(replica: &mut Replica, output: &mut Output) {
     loop {
         while let Some(event) = replica.poll_event() {
             match event {
-                ReplicaEvent::SnapshotBytes(bytes) => seen.payload.extend_from_slice(&bytes),
+                ReplicaEvent::SnapshotBytes(bytes) => output.payload.extend_from_slice(&bytes),
                 ReplicaEvent::SnapshotDone => {
                     replica.snapshot_loaded(NOW, None);
-                    seen.others.push(event);
+                    output.others.push(event);
                 }
                 ReplicaEvent::Connect => {}
                 other => {
-                    seen.marked |= matches!(other, ReplicaEvent::SnapshotStart { len: None, .. });
-                    seen.others.push(other);
+                    output.has_eof_marker |= matches!(other, ReplicaEvent::SnapshotStart { len: None, .. });
+                    output.others.push(other);
                 }
             }
         }
@@ -51,45 +52,45 @@ fn drain(replica: &mut Replica, seen: &mut Seen) {
             break;
         };
         let args = command.args.iter().map(<[u8]>::to_vec).collect();
-        seen.commands.push((command.db, args));
+        output.commands.push((command.db, args));
         let before = replica.offset();
         replica.applied();
-        // After a plain SYNC there is no history to count in.
+        // A plain SYNC provides no replication history, so the offset is meaningless.
         assert!(replica.offset() >= before || replica.history().is_none());
         if let Some(raw) = replica.poll_stream() {
-            seen.stream.extend_from_slice(&raw);
+            output.stream.extend_from_slice(&raw);
         }
     }
     if let Some(raw) = replica.poll_stream() {
-        seen.stream.extend_from_slice(&raw);
+        output.stream.extend_from_slice(&raw);
     }
     while let Some(bytes) = replica.poll_transmit() {
-        seen.sent.extend_from_slice(&bytes);
+        output.sent.extend_from_slice(&bytes);
     }
 }
 
-fn serve(input: &[u8], read: usize, history: Option<History>) -> Seen {
+fn serve(input: &[u8], read: usize, history: Option<History>) -> Output {
     let mut replica = Replica::new(ReplicaConfig::new(7000), history, NOW);
-    let mut seen = Seen::default();
+    let mut output = Output::default();
     replica.handle_connected(NOW);
-    drain(&mut replica, &mut seen);
+    drain(&mut replica, &mut output);
     for chunk in input.chunks(read) {
         let mut bytes = BytesMut::from(chunk);
         replica.handle_bytes(NOW, &mut bytes);
         assert!(bytes.is_empty());
-        drain(&mut replica, &mut seen);
+        drain(&mut replica, &mut output);
         if replica.link() == LinkState::Down {
-            // The driver has closed: later bytes belong to nobody.
+            // A real driver would have closed the connection and discarded the remaining bytes.
             break;
         }
     }
     replica.handle_closed(NOW);
-    drain(&mut replica, &mut seen);
-    seen
+    drain(&mut replica, &mut output);
+    output
 }
 
-/// Lines and commands, read and written.
-fn check_words(input: &[u8]) {
+/// Checks that PSYNC replies, snapshot headers and PSYNC requests in `input` round-trip.
+fn check_lines(input: &[u8]) {
     for line in input.split(|byte| *byte == b'\n').take(64) {
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         let mut out = Vec::new();
@@ -126,19 +127,19 @@ fuzz_target!(|data: &[u8]| {
     let Some((choice, input)) = data.split_first() else {
         return;
     };
-    check_words(input);
+    check_lines(input);
     let history = (choice & 1 == 1).then_some(History {
         replid: ReplId::NONE,
         offset: ReplOffset(u64::from(choice >> 1)),
     });
     let read = [1, 3, 41, 1000][usize::from(choice >> 6)];
-    let cut = serve(input, read, history);
+    let chunked = serve(input, read, history);
     let bytewise = serve(input, 1, history);
-    if !cut.marked && !bytewise.marked {
-        // A refusal drops what was not sent yet, so a longer read may have sent less.
-        assert_eq!(cut.others, bytewise.others);
-        assert_eq!(cut.payload, bytewise.payload);
-        assert_eq!(cut.commands, bytewise.commands);
-        assert_eq!(cut.stream, bytewise.stream);
+    if !chunked.has_eof_marker && !bytewise.has_eof_marker {
+        // Do not compare `sent`: a protocol error drops unsent bytes, so it varies with read size.
+        assert_eq!(chunked.others, bytewise.others);
+        assert_eq!(chunked.payload, bytewise.payload);
+        assert_eq!(chunked.commands, bytewise.commands);
+        assert_eq!(chunked.stream, bytewise.stream);
     }
 });

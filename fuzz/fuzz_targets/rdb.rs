@@ -1,5 +1,5 @@
-//! RDB streams and DUMP payloads: however the bytes are cut, the same items and the same error come out; memory
-//! follows what arrived; and a value that was read, written and read again is the same value.
+//! Fuzzes RDB files and DUMP payloads. The result must not depend on the read size, memory use must
+//! be proportional to the input, and values must round-trip.
 //!
 //! The low two bits of the first byte select a whole file, a body after a valid header, a payload
 //! body before a valid footer, or a raw payload. The high three bits select the version of that
@@ -19,13 +19,13 @@ const TEMPLATE: u8 = 0xf2;
 
 type Items = (Vec<Item>, Result<(), RdbError>, u64);
 
-/// Everything a stream says, and where it ended.
+/// Parses `stream` in reads of `piece` bytes. Returns the items, the result and the final offset.
 fn items(stream: &[u8], piece: usize) -> Items {
     items_of(Reader::new(limits()), stream, piece)
 }
 
 fn limits() -> Limits {
-    // A wrong checksum would end most inputs at their last bytes only, so it is not looked at.
+    // Skip checksum verification, which nearly every generated input would fail at its end.
     Limits {
         verify_checksum: false,
         string_len_max: 1 << 20,
@@ -54,8 +54,8 @@ fn items_of(mut reader: Reader, stream: &[u8], piece: usize) -> Items {
     (items, reader.finish(), reader.offset())
 }
 
-/// The bytes that a value holds, as texts.
-fn weight(value: &Value) -> usize {
+/// Returns the approximate decoded size of a value in bytes.
+fn decoded_size(value: &Value) -> usize {
     let texts = |texts: Option<Vec<_>>| {
         texts
             .into_iter()
@@ -94,7 +94,7 @@ fn weight(value: &Value) -> usize {
     }
 }
 
-/// The entries, values in parts joined.
+/// Returns the key entries, merging values that were read in several parts.
 fn entries(items: &[Item]) -> Vec<Item> {
     let mut entries: Vec<Item> = Vec::new();
     for item in items {
@@ -127,7 +127,7 @@ fn assert_same(copy: &Value, value: &Value, version: u16) {
 }
 
 /// Writes the entries of a complete file in `version` and reads them back.
-fn again(entries: &[Item], version: u16) {
+fn assert_round_trips(entries: &[Item], version: u16) {
     let mut writer = Writer::new(WriterConfig {
         version,
         ..WriterConfig::default()
@@ -179,9 +179,9 @@ fn stream(data: &[u8], piece: usize) {
     let whole = items(data, data.len());
     assert_eq!(whole, items(data, 1));
     assert_eq!(whole, items(data, piece));
-    // Compression gives at most 88 bytes for one, and the text of an integer is twice as long as that.
+    // LZF expands at most 88-fold, and formatting integers as text adds a small factor.
     let values = whole.0.iter().filter_map(|item| match item {
-        Item::Entry { value, .. } | Item::More { value, .. } => Some(weight(value)),
+        Item::Entry { value, .. } | Item::More { value, .. } => Some(decoded_size(value)),
         _ => None,
     });
     let total: usize = values.sum();
@@ -199,13 +199,13 @@ fn stream(data: &[u8], piece: usize) {
     if whole.1.is_ok() {
         let entries = entries(&whole.0);
         for version in WRITTEN_VERSIONS {
-            again(&entries, version);
+            assert_round_trips(&entries, version);
         }
     }
 }
 
-/// What is not known there is passed over, however it is cut.
-fn newer(data: &[u8], piece: usize) {
+/// Checks that skipping the unknown items of a newer version does not depend on the read size.
+fn check_newer_version(data: &[u8], piece: usize) {
     let read = |piece| {
         let mut reader = Reader::new(limits());
         reader.leave_out_unknown();
@@ -224,7 +224,7 @@ fn payload(body: &[u8], version: u16) {
     let Ok(value) = dump::read(&dump::seal(body.to_vec(), version), &limits) else {
         return;
     };
-    assert!(weight(&value) <= body.len() * 88 * 3);
+    assert!(decoded_size(&value) <= body.len() * 88 * 3);
     for version in WRITTEN_VERSIONS {
         let copy = dump::write(version, true, |writer| writer.value(&value));
         let copy = dump::read(&copy, &Limits::default()).expect("a written payload is readable");
@@ -241,8 +241,8 @@ fuzz_target!(|data: &[u8]| {
     match choice & 3 {
         0 => stream(input, piece),
         1 if choice > 0xf0 => {
-            newer(&with_header(17, input), piece);
-            newer(&with_header(81, input), piece);
+            check_newer_version(&with_header(17, input), piece);
+            check_newer_version(&with_header(81, input), piece);
         }
         1 => stream(&with_header(version, input), piece),
         2 => payload(input, version),

@@ -1,4 +1,4 @@
-//! Intsets: what is accepted is a sorted row of different integers, and nothing else is.
+//! Fuzzes the intset parser, which must accept only strictly increasing integers.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -9,7 +9,7 @@ fuzz_target!(|data: &[u8]| {
         return;
     };
     check(numbers);
-    // The same with a right header, so that only the order is in question.
+    // Retry with a valid header, so that only the order of the integers can be invalid.
     let width = 2 << (width % 3);
     let numbers = &numbers[..numbers.len() / width * width];
     let count = u32::try_from(numbers.len() / width).unwrap();

@@ -1,5 +1,5 @@
-//! Listpacks: what is accepted reads the same in both directions and in other forms, and an edited one does what a
-//! list of texts does. The first byte chooses: foreign bytes, or edits.
+//! Fuzzes listpacks. A valid one must yield the same elements forward, backward and after
+//! re-encoding, and edits must match a `Vec` model. The first byte selects parsing or editing.
 #![no_main]
 
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
@@ -8,18 +8,18 @@ use shoal_rdb::listpack::{Listpack, ListpackRef, bare, first_element, framed, la
 
 fuzz_target!(|data: &[u8]| {
     match data.split_first() {
-        Some((0, bytes)) => foreign(bytes),
+        Some((0, bytes)) => check_parse(bytes),
         Some((1, elements)) => {
-            // Right sizes, so that only the elements are in question.
+            // Add a valid header and terminator, so that only the elements can be invalid.
             let size = u32::try_from(elements.len() + 7).unwrap().to_le_bytes();
-            foreign(&[&size, &[0xff, 0xff][..], elements, &[0xff]].concat());
+            check_parse(&[&size, &[0xff, 0xff][..], elements, &[0xff]].concat());
         }
-        Some((_, edits)) => drop(edited(&mut Unstructured::new(edits))),
+        Some((_, edits)) => drop(check_edits(&mut Unstructured::new(edits))),
         None => {}
     }
 });
 
-fn foreign(bytes: &[u8]) {
+fn check_parse(bytes: &[u8]) {
     let Ok(list) = ListpackRef::parse(bytes) else {
         return;
     };
@@ -29,19 +29,19 @@ fn foreign(bytes: &[u8]) {
         bytes.len() >= 7 + 2 * texts.len(),
         "two bytes are the least"
     );
-    let (mut row, mut forth, mut back) = (list.row(), Vec::new(), Vec::new());
+    let (mut row, mut forward, mut backward) = (list.row(), Vec::new(), Vec::new());
     while let Some((element, size)) = first_element(row) {
-        forth.push(element.to_vec());
+        forward.push(element.to_vec());
         row = &row[size..];
     }
     let mut row = list.row();
     while let Some((element, start)) = last_element(row) {
-        back.push(element.to_vec());
+        backward.push(element.to_vec());
         row = &row[..start];
     }
-    back.reverse();
-    assert_eq!((&forth, &back), (&texts, &texts));
-    // Written anew: as small as it can be, and stable.
+    backward.reverse();
+    assert_eq!((&forward, &backward), (&texts, &texts));
+    // Re-encoding must preserve the elements and must not increase the size.
     let packed = bare::to_listpack(&bare::from_listpack(list));
     assert!(packed.len() <= bytes.len());
     let again = ListpackRef::parse(&packed).unwrap();
@@ -54,15 +54,15 @@ fn foreign(bytes: &[u8]) {
     assert_eq!(framed(again.row(), again.len()), packed);
 }
 
-fn edited(input: &mut Unstructured<'_>) -> Result<()> {
+fn check_edits(input: &mut Unstructured<'_>) -> Result<()> {
     let (mut list, mut model) = (Listpack::new(), Vec::<Vec<u8>>::new());
     while !input.is_empty() {
         let len = input.arbitrary::<u8>()? as usize % (input.len() + 1);
         let text = input.bytes(len)?;
         let text = text.repeat(if input.ratio(1, 9)? { 300 } else { 1 });
-        let place = input.choose_index(model.len() + 1)?;
+        let index = input.choose_index(model.len() + 1)?;
         let mut elements = list.iter();
-        elements.by_ref().take(place).for_each(drop);
+        elements.by_ref().take(index).for_each(drop);
         let position = elements.position();
         match input.int_in_range(0..=2)? {
             0 => {
@@ -71,14 +71,14 @@ fn edited(input: &mut Unstructured<'_>) -> Result<()> {
             }
             1 => {
                 list.replace(position, &text).unwrap();
-                if let Some(old) = model.get_mut(place) {
+                if let Some(old) = model.get_mut(index) {
                     *old = text;
                 }
             }
             _ => {
                 let count = input.int_in_range(0..=3)?;
                 list.remove(position, count);
-                model.drain(place..(place + count).min(model.len()));
+                model.drain(index..(index + count).min(model.len()));
             }
         }
         let checked = ListpackRef::parse(list.as_bytes()).unwrap();

@@ -1,4 +1,5 @@
-//! LZF: what is expanded has exactly the promised length or is refused, and what is compressed comes back.
+//! Fuzzes LZF. Decompression must yield exactly the declared length or fail, and compression must
+//! round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -13,13 +14,13 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(output.len(), len);
         assert!(len <= input.len() * 88);
     }
-    // Twice the same gives something to refer to.
+    // Repeating the input gives the compressor back-references to emit.
     for text in [input, &input.repeat(2)] {
-        for most in [len, text.len()] {
-            let Some(packed) = compress(text, most) else {
+        for limit in [len, text.len()] {
+            let Some(packed) = compress(text, limit) else {
                 continue;
             };
-            assert!(packed.len() < most);
+            assert!(packed.len() < limit);
             assert_eq!(decompress(&packed, text.len()).as_deref(), Ok(text));
         }
     }

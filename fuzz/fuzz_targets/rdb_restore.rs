@@ -1,5 +1,7 @@
-//! Payloads through RESTORE into a keyspace: what is accepted dumps, restores and reloads as the same value, takes
-//! memory by what arrived, and stands every command. The first byte chooses the limits of the compact forms.
+//! Fuzzes RESTORE. An accepted value must survive DUMP, RESTORE and a reload, use memory
+//! proportional to its payload, and not make any command panic.
+//!
+//! The first byte selects the limits of the compact encodings.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
@@ -11,7 +13,7 @@ use shoal_slots::UnixMillis;
 
 const NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 
-/// Commands that read and change a value in every place; those of other types are refused.
+/// Commands that read and modify each type of value. Those for other types fail with WRONGTYPE.
 const COMMANDS: &[&str] = &[
     "OBJECT ENCODING k",
     "MEMORY USAGE k",
@@ -99,14 +101,14 @@ fn run(keyspace: &mut Keyspace, args: &[&[u8]]) -> Vec<u8> {
     out
 }
 
-/// The payload of a key, without the frame of the reply.
+/// Returns the DUMP payload of a key, without the RESP framing.
 fn dumped(keyspace: &mut Keyspace, key: &[u8]) -> Option<Vec<u8>> {
     let reply = run(keyspace, &[b"DUMP", key]);
     let start = reply.iter().position(|&byte| byte == b'\n')? + 1;
     reply.get(start..reply.len() - 2).map(<[u8]>::to_vec)
 }
 
-/// What a payload holds. Its form may be smaller after it was read, and the order of tables means nothing.
+/// Returns a canonical form of a payload's value, independent of encoding and hash table order.
 fn content(payload: &[u8]) -> String {
     let value = dump::read(payload, &Limits::default()).expect("our own payloads are sound");
     if let Some(mut members) = value.set_members() {
@@ -127,7 +129,7 @@ fn content(payload: &[u8]) -> String {
     }
 }
 
-/// Whether a score is minus zero. Compact forms forget its sign, as those of Redis do.
+/// Returns whether any score is -0, whose sign is lost in a listpack, as in Redis.
 fn has_minus_zero(payload: &[u8]) -> bool {
     let value = dump::read(payload, &Limits::default()).expect("our own payloads are sound");
     let members = value.zset_members().unwrap_or_default();
@@ -179,7 +181,7 @@ fuzz_target!(|data: &[u8]| {
         assert_eq!(keyspace.total_keys(), 0);
         return;
     }
-    // Compression gives at most 88 bytes for one; an element of two bytes becomes an entry of a table.
+    // LZF expands at most 88-fold, and a two-byte element can become a whole hash table entry.
     let bound = 88 * 64 * body.len() + (1 << 16);
     assert!(
         keyspace.memory_used() <= bound,

@@ -1,5 +1,5 @@
-//! Streams: whatever is accepted has its entries in order and counted, and every pending entry with one owner. The
-//! first byte chooses: the bytes of a node, or a sound stream that is then damaged.
+//! Fuzzes RDB streams. An accepted stream must have ordered entries, a correct length, and one
+//! owner per pending entry. The first byte selects a raw node or a valid stream to corrupt.
 #![no_main]
 
 use std::collections::BTreeMap;
@@ -15,7 +15,7 @@ use shoal_rdb::{
 fuzz_target!(|data: &[u8]| {
     match data.split_first() {
         Some((0, bytes)) => node(bytes),
-        Some((_, rest)) => drop(damaged(&mut Unstructured::new(rest))),
+        Some((_, rest)) => drop(check_corrupted(&mut Unstructured::new(rest))),
         None => {}
     }
 });
@@ -42,7 +42,7 @@ fn check_node(id: StreamId, node: &StreamNodeRef<'_>) {
     }
 }
 
-/// What must hold for every stream that was accepted.
+/// Asserts the invariants of an accepted stream.
 fn check(stream: &Stream) {
     let (mut live, mut last) = (0, None);
     for (id, bytes) in &stream.nodes {
@@ -70,7 +70,7 @@ fn check(stream: &Stream) {
     }
 }
 
-fn damaged(input: &mut Unstructured<'_>) -> Result<()> {
+fn check_corrupted(input: &mut Unstructured<'_>) -> Result<()> {
     let version = input.int_in_range(10..=11)?;
     let value = Value::Stream(Box::new(stream(input)?));
     let payload = dump::write(version, input.arbitrary()?, |writer| writer.value(&value));
@@ -82,8 +82,8 @@ fn damaged(input: &mut Unstructured<'_>) -> Result<()> {
     assert_eq!((&read.nodes, read.length), (&value.nodes, value.length));
     let mut body = dump::open(&payload).unwrap().to_vec();
     for _ in 0..input.int_in_range(1..=4)? {
-        let place = input.choose_index(body.len())?;
-        body[place] = input.arbitrary()?;
+        let offset = input.choose_index(body.len())?;
+        body[offset] = input.arbitrary()?;
     }
     let Ok(read) = dump::read(&dump::seal(body, version), &Limits::default()) else {
         return Ok(());
@@ -96,7 +96,7 @@ fn damaged(input: &mut Unstructured<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A sound stream.
+/// Generates a valid stream.
 fn stream(input: &mut Unstructured<'_>) -> Result<Stream> {
     let mut stream = Stream {
         entries_added: input.arbitrary()?,
@@ -104,7 +104,7 @@ fn stream(input: &mut Unstructured<'_>) -> Result<Stream> {
     };
     let mut id = StreamId { ms: 1, seq: 1 };
     for _ in 0..input.int_in_range(0..=3)? {
-        let (node, live, last) = sound_node(input, id)?;
+        let (node, live, last) = valid_node(input, id)?;
         id = StreamId {
             ms: last.ms + 1,
             seq: input.arbitrary::<u8>()?.into(),
@@ -114,19 +114,20 @@ fn stream(input: &mut Unstructured<'_>) -> Result<Stream> {
     }
     stream.last_id = id;
     for name in 0..input.int_in_range(0..=2)? {
-        let mut group = sound_group(input)?;
+        let mut group = valid_group(input)?;
         group.name = vec![b'g', name].into();
         stream.groups.push(group);
     }
     Ok(stream)
 }
 
-/// A node with live and deleted entries; the first one is alive.
-fn sound_node(input: &mut Unstructured<'_>, id: StreamId) -> Result<(StreamNode, u64, StreamId)> {
+/// Generates a node whose entries, except the first, may be deleted. Also returns the number of
+/// live entries and the last ID.
+fn valid_node(input: &mut Unstructured<'_>, id: StreamId) -> Result<(StreamNode, u64, StreamId)> {
     let (mut entries, mut live, mut deleted, mut last) = (Vec::new(), 0, 0, id);
     for at in 0..input.int_in_range(1..=4_u64)? {
-        let gone = at > 0 && input.arbitrary()?;
-        if gone {
+        let is_deleted = at > 0 && input.arbitrary()?;
+        if is_deleted {
             deleted += 1
         } else {
             live += 1
@@ -140,7 +141,7 @@ fn sound_node(input: &mut Unstructured<'_>, id: StreamId) -> Result<(StreamNode,
         }
         let same: bool = input.arbitrary()?;
         let seq = last.seq.wrapping_sub(id.seq).cast_signed();
-        let flags = i64::from(gone) + if same { 2 } else { 0 };
+        let flags = i64::from(is_deleted) + if same { 2 } else { 0 };
         entries.extend([flags, at.cast_signed(), seq].map(|number| number.to_string()));
         if same {
             entries.extend(["value".to_owned(), "4".to_owned()]);
@@ -165,7 +166,7 @@ fn sound_node(input: &mut Unstructured<'_>, id: StreamId) -> Result<(StreamNode,
     Ok(((id, list.into_bytes().into()), live, last))
 }
 
-fn sound_group(input: &mut Unstructured<'_>) -> Result<StreamGroup> {
+fn valid_group(input: &mut Unstructured<'_>) -> Result<StreamGroup> {
     let mut group = StreamGroup {
         last_id: StreamId {
             ms: input.arbitrary()?,

@@ -1,10 +1,11 @@
-//! redis.conf from anybody: reading it ends, and what CONFIG REWRITE makes of it reads back as the same.
+//! Fuzzes the redis.conf parser. Parsing must terminate, and CONFIG REWRITE must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use shoal_config::{Config, FatalError, Host};
 
-/// Every included file is the input again, so that cycles and multiplying includes are common.
+/// A host that returns the fuzz input for every `include`, to provoke cycles and exponential
+/// growth.
 struct Mirror<'a>(&'a [u8]);
 
 impl Host for Mirror<'_> {
@@ -18,7 +19,7 @@ impl Host for Mirror<'_> {
 }
 
 fuzz_target!(|data: &[u8]| {
-    // Long inputs that include themselves only cost time.
+    // Long inputs that include themselves are slow and add no coverage.
     if data.len() > 1024 {
         return;
     }
@@ -27,7 +28,7 @@ fuzz_target!(|data: &[u8]| {
     if let Err(FatalError::AtLine { line, .. }) = &read {
         assert!(*line > 0);
     }
-    // Whatever is in force, also after half a file, can be written down and read again.
+    // Rewrite and reload even after a failed load. The result is compared only after a good one.
     let text = config.rewrite(b"", None);
     let mut again = Config::new();
     let outcome = again.load(None, &text, &mut Mirror(b""));
@@ -40,7 +41,7 @@ fuzz_target!(|data: &[u8]| {
         );
         assert_eq!(again.rewrite(b"", None), text);
     }
-    // And the file itself can be rewritten, twice with the same result.
+    // Rewriting the original file must be idempotent.
     let once = config.rewrite(data, None);
     assert_eq!(
         config.rewrite(once.strip_suffix(b"\n").unwrap_or(&once), None),

@@ -1,12 +1,12 @@
-//! Replies: however the bytes are cut into reads, the same frames and the same error come out; and a frame that was
-//! decoded, written again and decoded again is the same frame.
+//! Fuzzes the RESP reply decoder. The result must not depend on the read size, and frames must
+//! round-trip.
 #![no_main]
 
 use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use shoal_resp::{DecodeError, Decoder, Frame, Limits, Version, encode};
 
-/// Decodes the reads one after the other.
+/// Decodes `reads` in order. Returns the frames, any error, and whether a partial frame remains.
 fn frames<'a>(reads: impl Iterator<Item = &'a [u8]>) -> (Vec<Frame>, Option<DecodeError>, bool) {
     let (mut decoder, mut buffer) = (Decoder::new(Limits::default()), BytesMut::new());
     let mut found = Vec::new();
@@ -24,8 +24,8 @@ fn frames<'a>(reads: impl Iterator<Item = &'a [u8]>) -> (Vec<Frame>, Option<Deco
     (found, None, inside)
 }
 
-/// Writes `frame` and reads it back.
-fn again(frame: &Frame, version: Version) -> (Frame, Vec<u8>) {
+/// Encodes and decodes `frame`. Returns the decoded frame and the encoded bytes.
+fn round_trip(frame: &Frame, version: Version) -> (Frame, Vec<u8>) {
     let mut written = Vec::new();
     encode(frame, version, &mut written);
     let (mut found, error, inside) = frames(std::iter::once(&written[..]));
@@ -38,15 +38,15 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(whole, frames(data.chunks(1)));
     assert_eq!(whole, frames(data.chunks(7)));
     for frame in &whole.0 {
-        let (copy, written) = again(frame, Version::Resp3);
-        // RESP3 has one null, RESP2 two: only there a frame may come back as another.
+        let (copy, written) = round_trip(frame, Version::Resp3);
+        // RESP3 has a single null, so only a RESP2 null array may decode as a different frame.
         if !format!("{frame:?}").contains("NullArray") {
             assert_eq!(&copy, frame);
         }
-        assert_eq!(again(&copy, Version::Resp3).1, written);
+        assert_eq!(round_trip(&copy, Version::Resp3).1, written);
         assert_eq!(&frame.clone(), frame);
-        // In RESP2 types are lost, but what was written once is written the same ever after.
-        let (poorer, written) = again(frame, Version::Resp2);
-        assert_eq!(again(&poorer, Version::Resp2), (poorer, written));
+        // Encoding as RESP2 loses types, but a second round trip must change nothing.
+        let (downgraded, written) = round_trip(frame, Version::Resp2);
+        assert_eq!(round_trip(&downgraded, Version::Resp2), (downgraded, written));
     }
 });

@@ -1,16 +1,14 @@
-//! Requests: however the bytes are cut into reads, the same requests and the same error come out; looking ahead
-//! finds the first of them and nothing else; and a request that was parsed, written again and parsed again has the
-//! same arguments.
+//! Fuzzes the RESP request parser. The result must not depend on the read size, `parse_ahead` must
+//! return a prefix of the requests, and requests must round-trip.
 //!
-//! The first byte chooses the limits and the size of the reads.
+//! The first byte selects the limits and the read size.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use shoal_resp::{Limits, Progress, RequestBatch, RequestError, RequestParser, write_args};
 
-/// What a server would see.
 #[derive(Debug, Default, Eq, PartialEq)]
-struct Seen {
+struct Parsed {
     requests: Vec<Vec<Vec<u8>>>,
     skipped: usize,
     error: Option<RequestError>,
@@ -18,9 +16,9 @@ struct Seen {
 }
 
 /// Parses `input` as it arrives in reads of `read` bytes.
-fn serve(limits: Limits, input: &[u8], read: usize) -> Seen {
+fn serve(limits: Limits, input: &[u8], read: usize) -> Parsed {
     let mut parser = RequestParser::new(limits);
-    let (mut seen, mut start, mut end) = (Seen::default(), 0, 0);
+    let (mut parsed, mut start, mut end) = (Parsed::default(), 0, 0);
     loop {
         match parser.parse(&input[start..end]) {
             Ok(Progress::Request { consumed }) => {
@@ -31,24 +29,24 @@ fn serve(limits: Limits, input: &[u8], read: usize) -> Seen {
                     "every range lies in its buffer"
                 );
                 assert!(!args.is_empty());
-                seen.requests
+                parsed.requests
                     .push(args.iter().map(<[u8]>::to_vec).collect());
                 start += consumed;
             }
             Ok(Progress::Skipped { consumed }) => {
-                seen.skipped += 1;
+                parsed.skipped += 1;
                 start += consumed;
             }
             Ok(Progress::Incomplete) if end == input.len() => break,
             Ok(Progress::Incomplete) => end = input.len().min(end + read),
             Err(error) => {
-                seen.error = Some(error);
+                parsed.error = Some(error);
                 break;
             }
         }
     }
-    seen.unconsumed = input.len() - start;
-    seen
+    parsed.unconsumed = input.len() - start;
+    parsed
 }
 
 fuzz_target!(|data: &[u8]| {
@@ -62,7 +60,7 @@ fuzz_target!(|data: &[u8]| {
     };
     limits.check_line_ends = choice & 2 == 0;
     if choice & 4 != 0 {
-        // Small ceilings are reached by small inputs.
+        // Use limits low enough for short inputs to reach.
         (
             limits.inline_len_max,
             limits.bulk_len_max,

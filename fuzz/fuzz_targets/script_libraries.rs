@@ -1,8 +1,8 @@
-//! What scripts make of arbitrary bytes: JSON, MessagePack, packed structures, and whole scripts. The server answers,
-//! whatever they are, and what was read is written and read again as the same.
+//! Fuzzes the Lua libraries `cjson`, `cmsgpack` and `struct`, and whole scripts. Every run must
+//! finish with a reply, and scalar JSON values must round-trip.
 //!
-//! The first byte chooses the library. Run it with `--sanitizer none`: a script has a stack of its own, and
-//! AddressSanitizer, which does not know that stack, reports what is no error.
+//! The first byte selects the library. Run with `--sanitizer none`: scripts run on their own
+//! stacks, for which AddressSanitizer reports false positives.
 #![no_main]
 
 mod nobody;
@@ -10,14 +10,14 @@ mod nobody;
 use std::cell::RefCell;
 
 use libfuzzer_sys::fuzz_target;
-use nobody::Nobody;
+use nobody::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Run, Scripts, sha1_hex};
 
 const JSON: &str = "local ok, value = pcall(cjson.decode, ARGV[1]) if not ok then return 0 end \
      local ok, text = pcall(cjson.encode, value) if not ok then return 0 end \
      assert(cjson.encode(cjson.decode(text)) == text or type(value) == 'table') return 1";
-/// What nests too deep is packed as nil, and nil is no key: reading it again may be an error.
+/// Unpacking again may fail: a value nested too deeply is packed as nil, which is not a valid key.
 const MSGPACK: &str = "local all = {pcall(cmsgpack.unpack, ARGV[1])} if not all[1] then return 0 end \
      local text = cmsgpack.pack(all[2]) pcall(cmsgpack.unpack, text) return 1";
 const STRUCT: &str = "local format = string.sub(ARGV[1], 1, 8) pcall(struct.size, format) \
@@ -57,9 +57,9 @@ fuzz_target!(|data: &[u8]| {
         let Some(Ok(mut execution)) = scripts.start(&sha, &run) else {
             return;
         };
-        let mut nobody = Nobody(0);
+        let mut host = StubHost(0);
         let finished = loop {
-            if let Some(finished) = execution.resume(&mut nobody) {
+            if let Some(finished) = execution.resume(&mut host) {
                 break finished;
             }
         };

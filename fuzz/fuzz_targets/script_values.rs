@@ -1,7 +1,7 @@
-//! Values on their way through a script: arguments of `redis.call` arrive as they were meant, and replies of any kind
-//! come out as they went in, but for what the documented rules take away.
+//! Fuzzes conversions between Lua and RESP. Arguments of `redis.call` must reach the host intact,
+//! and a reply returned by a script must be unchanged except for the documented conversions.
 //!
-//! Run it with `--sanitizer none`: a script has a stack of its own.
+//! Run with `--sanitizer none`, because scripts run on their own stacks.
 #![no_main]
 
 use std::cell::RefCell;
@@ -17,7 +17,7 @@ use shoal_script::{HostCall, Refused, Run, ScriptHost, LogLevel, Scripts, Tick, 
 
 #[derive(Arbitrary, Debug)]
 struct Input<'a> {
-    old_protocol: bool,
+    resp2: bool,
     arguments: Vec<Argument<'a>>,
     reply: Reply<'a>,
 }
@@ -26,10 +26,9 @@ struct Input<'a> {
 enum Argument<'a> {
     Text(&'a [u8]),
     Number(f64),
-    Whole(i32),
+    Integer(i32),
 }
 
-/// A reply of a command.
 #[derive(Arbitrary, Debug)]
 enum Reply<'a> {
     Simple(&'a [u8]),
@@ -46,11 +45,11 @@ enum Reply<'a> {
     Set(Vec<Reply<'a>>),
 }
 
-/// How deep replies nest; no command comes near, and deeper ones are cut off.
+/// Maximum nesting depth of a generated reply, far above that of any real command.
 const DEPTH_MAX: usize = 20;
 
 impl Reply<'_> {
-    /// The reply as a command writes it. Line breaks and zeros end texts of one line.
+    /// Converts the reply to a frame, truncating simple strings and errors at CR, LF or NUL.
     fn frame(&self, depth: usize) -> Frame {
         let line = |text: &[u8]| {
             let text = text.split(|byte| matches!(byte, 0 | b'\r' | b'\n')).next();
@@ -84,14 +83,15 @@ impl Reply<'_> {
     }
 }
 
-/// What a script makes of a reply that it passes on, in a form where the order of maps and sets does not matter.
-fn passed_on(frame: &Frame, version: Version) -> String {
-    let inner = |frame: &Frame| passed_on(frame, version);
+/// Models the conversion of `frame` to Lua and back. The result is independent of map and set
+/// order.
+fn through_lua(frame: &Frame, version: Version) -> String {
+    let inner = |frame: &Frame| through_lua(frame, version);
     match frame {
-        // All numbers of Lua are floating.
+        // Lua numbers are doubles, so large integers lose precision.
         Frame::Integer(number) => format!(":{}", through_float(*number)),
         Frame::Array(items) => {
-            // Nothing ends an array in Lua. In the old protocol nothing is false, which does not.
+            // A RESP3 null becomes nil, which ends a Lua array. A RESP2 null becomes false.
             let ends = |frame: &&Frame| version == Version::Resp2 || !matches!(frame, Frame::Null);
             let items: Vec<String> = items.iter().take_while(ends).map(inner).collect();
             format!("[{}]", items.join(", "))
@@ -106,22 +106,23 @@ fn passed_on(frame: &Frame, version: Version) -> String {
     }
 }
 
-/// A table has a key once, and none that is nothing or has no value. Tables are keys by themselves, not by what they hold.
+/// Models a Lua table: keys are unique, a nil key is skipped, and a nil value removes its key. Keys
+/// that are tables compare by identity.
 fn table<'a>(
     pairs: impl Iterator<Item = (&'a Frame, &'a Frame)>,
     version: Version,
 ) -> Vec<(String, String)> {
     let mut table = BTreeMap::new();
-    for (place, (key, value)) in pairs.enumerate() {
+    for (index, (key, value)) in pairs.enumerate() {
         let name = match key {
             Frame::Integer(number) => format!("{}", *number as f64),
             Frame::Bulk(_) | Frame::Boolean(_) => format!("{key:?}"),
-            _ => format!("table {place}"),
+            _ => format!("table {index}"),
         };
         match (key, value) {
             (Frame::Null, _) => {}
             (_, Frame::Null) => drop(table.remove(&name)),
-            _ => drop(table.insert(name, (passed_on(key, version), passed_on(value, version)))),
+            _ => drop(table.insert(name, (through_lua(key, version), through_lua(value, version)))),
         }
     }
     let mut pairs: Vec<(String, String)> = table.into_values().collect();
@@ -137,16 +138,16 @@ fn through_float(number: i64) -> i64 {
     }
 }
 
-/// Remembers its arguments and gives one reply.
+/// A script host that records the arguments of a call and returns a fixed reply.
 struct Echo {
-    heard: Vec<Vec<u8>>,
+    received: Vec<Vec<u8>>,
     reply: Vec<u8>,
 }
 
 impl ScriptHost for Echo {
     fn call(&mut self, call: &HostCall<'_>, reply: &mut Vec<u8>) -> Result<(), Refused> {
-        self.heard = call.args.iter().map(<[u8]>::to_vec).collect();
-        let words: Vec<&[u8]> = self.heard.iter().map(Vec::as_slice).collect();
+        self.received = call.args.iter().map(<[u8]>::to_vec).collect();
+        let words: Vec<&[u8]> = self.received.iter().map(Vec::as_slice).collect();
         let mut encoded = Vec::new();
         write_command(&mut encoded, &words);
         assert_eq!(
@@ -173,38 +174,35 @@ thread_local! {
 }
 
 fuzz_target!(|input: Input<'_>| {
-    let version = match input.old_protocol {
-        true => Version::Resp2,
-        false => Version::Resp3,
-    };
+    let version = if input.resp2 { Version::Resp2 } else { Version::Resp3 };
     let sent = input.reply.frame(0);
     let mut reply = Vec::new();
     encode(&sent, version, &mut reply);
-    // What the old protocol makes of newer types is no business of scripts.
+    // Decode again, so that the baseline includes the downgrade of RESP3 types to RESP2.
     let sent = read(&reply);
     let mut echo = Echo {
-        heard: Vec::new(),
+        received: Vec::new(),
         reply,
     };
-    // Lua has room for so many in one call.
+    // Stay within Lua's limit on the number of arguments in one call.
     let arguments = &input.arguments[..input.arguments.len().min(100)];
     let answer = run(&mut echo, version, &script(arguments, version));
     let wanted: Vec<Vec<u8>> = arguments.iter().map(Argument::bytes).collect();
-    assert_eq!(echo.heard.first().map(Vec::as_slice), Some(&b"take"[..]));
+    assert_eq!(echo.received.first().map(Vec::as_slice), Some(&b"take"[..]));
     assert_eq!(
-        echo.heard[1..],
+        echo.received[1..],
         wanted,
         "arguments arrive as they were meant"
     );
     assert_eq!(
-        passed_on(&read(&answer), version),
-        passed_on(&sent, version),
+        through_lua(&read(&answer), version),
+        through_lua(&sent, version),
         "{}",
         answer.escape_ascii()
     );
 });
 
-/// Exactly one reply.
+/// Decodes `reply`, asserting that it is exactly one frame.
 fn read(reply: &[u8]) -> Frame {
     let mut bytes = BytesMut::from(reply);
     let frame = Decoder::new(Limits::default()).decode(&mut bytes);
@@ -225,12 +223,12 @@ impl Argument<'_> {
             Self::Number(number) if number.is_nan() => text.extend_from_slice(b"nan"),
             Self::Number(0.0) => text.push(b'0'),
             Self::Number(number) => push_double(&mut text, *number),
-            Self::Whole(number) => text.extend_from_slice(number.to_string().as_bytes()),
+            Self::Integer(number) => text.extend_from_slice(number.to_string().as_bytes()),
         }
         text
     }
 
-    /// As Lua writes it.
+    /// Returns the argument as a Lua expression.
     fn source(&self) -> String {
         match self {
             Self::Text(bytes) => {
@@ -242,7 +240,7 @@ impl Argument<'_> {
                 format!("{}/0", number.signum())
             }
             Self::Number(number) => format!("{number:e}"),
-            Self::Whole(number) => number.to_string(),
+            Self::Integer(number) => number.to_string(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A client that knows how it is to be spoken to.
+//! A model client that tracks its protocol version and reply mode, and validates its output.
 
 use bytes::BytesMut;
 use shoal_core::{ClientId, ClientInput, DataPlane, PeerInfo};
@@ -10,21 +10,22 @@ pub(crate) struct Client {
     version: Version,
     replies: Replies,
     in_multi: bool,
-    /// Channels and patterns, and channels of slots, as the last confirmations say.
+    /// The latest confirmed counts of channel and pattern subscriptions, and of shard
+    /// subscriptions.
     subscriptions: [i64; 2],
-    /// What it said last, and the replies that it waits for.
-    said: &'static str,
-    waits_for: usize,
-    /// An I/O thread serves it, and takes so much of its output at once.
+    /// The last command sent.
+    last_command: &'static str,
+    expected_replies: usize,
+    /// If an I/O thread serves the client, the maximum bytes of output that it takes per call.
     window: Option<usize>,
 }
 
-/// What CLIENT REPLY chose.
+/// The CLIENT REPLY mode.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Replies {
     On,
     Off,
-    /// None to the next command.
+    /// Suppress the reply to the next command.
     Skip,
 }
 
@@ -41,8 +42,8 @@ impl Client {
             replies: Replies::On,
             in_multi: false,
             subscriptions: [0; 2],
-            said: "",
-            waits_for: 0,
+            last_command: "",
+            expected_replies: 0,
             window: None,
         }
     }
@@ -51,20 +52,21 @@ impl Client {
         self.id
     }
 
-    /// Its connection goes to an I/O thread or, with a window of zero, to the data thread.
+    /// Moves the connection to an I/O thread, or to the data thread if `window` is 0.
     pub(crate) fn move_to_thread(&mut self, window: usize) {
         self.window = (window > 0).then_some(window);
     }
 
-    /// Sends a command, unless Redis itself mixes up replies after it: a transaction whose reply changes its form halfway.
-    pub(crate) fn say(&mut self, plane: &mut DataPlane, now: Now, text: &'static str) {
+    /// Sends a command. Inside MULTI, skips commands that change the reply format, because Redis
+    /// itself produces a malformed EXEC reply for them.
+    pub(crate) fn send(&mut self, plane: &mut DataPlane, now: Now, text: &'static str) {
         let changes_form =
             text.starts_with("HELLO") || text.starts_with("CLIENT REPLY") || is_subscription(text);
         if self.in_multi && changes_form {
             return;
         }
-        self.said = text;
-        self.waits_for = self.replies_to(text);
+        self.last_command = text;
+        self.expected_replies = self.replies_to(text);
         let words: Vec<&[u8]> = text.split(' ').map(str::as_bytes).collect();
         let mut command = Vec::new();
         write_command(&mut command, &words);
@@ -76,7 +78,7 @@ impl Client {
         }
     }
 
-    /// How many replies a command has, once what it changes is changed.
+    /// Applies a command to the model, and returns the number of replies to expect.
     fn replies_to(&mut self, text: &str) -> usize {
         let before = self.replies;
         if before == Replies::Skip {
@@ -89,11 +91,11 @@ impl Client {
             return usize::from(before != Replies::Skip);
         }
         if is_subscription(text) {
-            // It is confirmed by messages.
+            // Subscription changes are confirmed by Pub/Sub messages instead of replies.
             return 0;
         }
         if self.version == Version::Resp2 && self.subscriptions != [0; 2] {
-            // Nearly everything is refused then.
+            // A subscribed RESP2 client has these commands rejected, so the model is unchanged.
             return wanted;
         }
         match text {
@@ -120,7 +122,7 @@ impl Client {
         wanted
     }
 
-    /// Reads everything there is, which must be what it waits for, and messages.
+    /// Drains the output, and asserts that it holds only the expected replies and push messages.
     pub(crate) fn read(&mut self, plane: &mut DataPlane, now: Now) {
         let mut bytes = BytesMut::new();
         while let Some(piece) = self.window.and_then(|max| plane.take_output(self.id, max)) {
@@ -145,17 +147,18 @@ impl Client {
             encode(&frame, self.version, &mut again);
             replies += usize::from(!self.is_message(&frame));
         }
-        let (said, version) = (self.said, self.version);
+        let (last_command, version) = (self.last_command, self.version);
         let (all, again) = (
             all.escape_ascii().to_string(),
             again.escape_ascii().to_string(),
         );
-        assert_eq!(all, again, "after {said}: this is not {version:?}");
-        assert_eq!(replies, self.waits_for, "replies to {said}: {all}");
-        self.waits_for = 0;
+        assert_eq!(all, again, "after {last_command}: this is not {version:?}");
+        assert_eq!(replies, self.expected_replies, "replies to {last_command}: {all}");
+        self.expected_replies = 0;
     }
 
-    /// Whether this is no reply, but news of a channel or a key. Confirmations are counted.
+    /// Returns whether `frame` is a Pub/Sub or invalidation message instead of a reply. Updates the
+    /// subscription counts from confirmations.
     fn is_message(&mut self, frame: &Frame) -> bool {
         let items = match frame {
             Frame::Push(items) => items,

@@ -1,8 +1,8 @@
-//! Clients that change how they are spoken to, while others write: HELLO, CLIENT REPLY, CLIENT TRACKING, subscriptions,
-//! transactions, RESET. Each is served by the data thread, or as an I/O thread does it.
+//! Fuzzes connection state changes (HELLO, CLIENT REPLY, CLIENT TRACKING, subscriptions,
+//! transactions and RESET) interleaved with writes, on the data thread and on I/O threads.
 //!
-//! Properties: a client reads nothing that its version of the protocol does not have; each command has one reply, or none
-//! if its client wants none; and nobody hears messages without a subscription.
+//! Output must be valid in the client's protocol version. Each command must have one reply, or none
+//! if replies are off. Only subscribers may receive Pub/Sub messages.
 #![no_main]
 
 mod client;
@@ -21,12 +21,12 @@ const STEPS_MAX: usize = 200;
 
 #[derive(Arbitrary, Debug)]
 enum Step {
-    /// The client and the command, by their numbers.
-    Say(u8, u8),
-    HangUp(u8),
-    /// Nothing for so many milliseconds.
+    /// Sends a command, given the client's index and an index into `COMMANDS`.
+    Send(u8, u8),
+    Reconnect(u8),
+    /// Advances the clock by this many milliseconds.
     Pause(u16),
-    /// The client, and its window.
+    /// Moves a client between threads, given its index and its output window.
     Move(u8, u16),
 }
 
@@ -36,18 +36,18 @@ fuzz_target!(|steps: Vec<Step>| {
         unix_micros: 1_767_225_600_000_000,
     };
     let mut config = Config::new();
-    // Nothing here has a disk.
+    // Disable snapshots, because the harness has no disk.
     let changed = config.update(&[(b"save", b"")], SetContext::default());
     assert!(changed.is_ok());
     let mut plane = DataPlane::new(config, 1, now);
     let mut clients: [Client; CLIENTS] = core::array::from_fn(|_| Client::connect(&mut plane, now));
     for step in steps.iter().take(STEPS_MAX) {
         match *step {
-            Step::Say(client, command) => {
+            Step::Send(client, command) => {
                 let command = COMMANDS[usize::from(command) % COMMANDS.len()];
-                clients[usize::from(client) % CLIENTS].say(&mut plane, now, command);
+                clients[usize::from(client) % CLIENTS].send(&mut plane, now, command);
             }
-            Step::HangUp(client) => {
+            Step::Reconnect(client) => {
                 let client = &mut clients[usize::from(client) % CLIENTS];
                 plane.handle_closed(now, client.id());
                 *client = Client::connect(&mut plane, now);
@@ -62,12 +62,12 @@ fuzz_target!(|steps: Vec<Step>| {
                 plane.handle_timeout(now);
             }
         }
-        settle(&mut plane, now, &mut clients);
+        drain(&mut plane, now, &mut clients);
     }
 });
 
-/// Everybody reads; who was cut off comes back.
-fn settle(plane: &mut DataPlane, now: Now, clients: &mut [Client]) {
+/// Drains the output of every client, and reconnects the clients that the server closed.
+fn drain(plane: &mut DataPlane, now: Now, clients: &mut [Client]) {
     for client in &mut *clients {
         client.read(plane, now);
     }

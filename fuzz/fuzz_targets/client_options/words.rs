@@ -1,4 +1,4 @@
-//! What clients say: everything that changes how they are spoken to, and writes that others hear of.
+//! The commands that clients send: connection state changes, reads, and writes that cause pushes.
 
 pub(crate) const COMMANDS: &[&str] = &[
     "HELLO",

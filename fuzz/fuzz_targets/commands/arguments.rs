@@ -1,5 +1,5 @@
-//! Commands after their own documentation: their words where they belong, keys that are likely to hold the right type,
-//! and values that are likely to hurt.
+//! Generates commands from the argument specifications in the command table, with keys that usually
+//! hold the right type and with boundary values.
 
 use std::sync::LazyLock;
 
@@ -8,17 +8,16 @@ use shoal_keyspace::command::{ArgFlags, ArgKind, ArgSpec, CommandSpec, Group, Ha
 
 use super::words;
 
-/// A command, and its name in words.
+/// A command and the tokens of its name, including any subcommand.
 type Named = (&'static CommandSpec, Vec<Vec<u8>>);
 
-/// Every command that the keyspace executes.
 static COMMANDS: LazyLock<Vec<Named>> = LazyLock::new(|| {
     let all = commands().flat_map(|spec| core::iter::once(spec).chain(spec.subcommands));
-    // PFSELFTEST takes as long as a thousand others and has nothing to do with data.
-    let ours = all
+    // PFSELFTEST is about 1,000 times slower than other commands and accesses no keys.
+    let supported = all
         .filter(|spec| matches!(spec.handler, Handler::Keyspace(_)))
         .filter(|spec| spec.name != "pfselftest");
-    ours.map(|spec| {
+    supported.map(|spec| {
         let words = spec.name.split('|');
         (spec, words.map(|word| word.as_bytes().to_vec()).collect())
     })
@@ -28,25 +27,25 @@ static COMMANDS: LazyLock<Vec<Named>> = LazyLock::new(|| {
 const ARGS_MAX: usize = 40;
 const REPEATS_MAX: usize = 5;
 
-/// Makes commands, and remembers what helps to make better ones.
-pub(crate) struct Maker {
+/// A command generator, with state collected from earlier replies.
+pub(crate) struct Generator {
     cluster: bool,
-    /// Payloads of DUMP.
+    /// DUMP payloads to pass to RESTORE.
     dumps: Vec<Vec<u8>>,
 }
 
-/// One command being made.
+/// A command under construction.
 struct Draft<'m> {
-    maker: &'m Maker,
+    generator: &'m Generator,
     group: Group,
     args: Vec<Vec<u8>>,
-    /// Where the number of the keys that follow stands.
+    /// Index of the `numkeys` argument, which is filled in after the keys are generated.
     numkeys_at: Option<usize>,
-    /// How often the last repeated argument came: what goes with it comes as often.
+    /// The last repetition count, reused so that parallel lists such as keys and IDs match.
     repeats: Option<usize>,
 }
 
-impl Maker {
+impl Generator {
     pub(crate) fn new(cluster: bool) -> Self {
         Self {
             cluster,
@@ -54,7 +53,7 @@ impl Maker {
         }
     }
 
-    /// Keeps what a reply offers for later commands.
+    /// Saves the payload of a DUMP reply for later RESTORE commands.
     pub(crate) fn learn(&mut self, args: &[Vec<u8>], reply: &[u8]) {
         let is_dump = args[0].eq_ignore_ascii_case(b"DUMP");
         if !is_dump || !reply.starts_with(b"$") || self.dumps.len() >= 8 {
@@ -66,11 +65,11 @@ impl Maker {
         }
     }
 
-    /// A command, more or less well-formed.
+    /// Generates a command that is usually well-formed.
     pub(crate) fn command(&self, input: &mut Unstructured<'_>) -> Result<Vec<Vec<u8>>> {
         let (spec, name) = input.choose(&COMMANDS)?;
         let mut draft = Draft {
-            maker: self,
+            generator: self,
             group: spec.group,
             args: name.clone(),
             numkeys_at: None,
@@ -79,18 +78,18 @@ impl Maker {
         if input.ratio(1, 16)? {
             draft.anything(input)?;
         } else {
-            draft.follow(spec.arguments, input)?;
+            draft.push_specs(spec.arguments, input)?;
         }
         let mut args = draft.args;
         if input.ratio(1, 16)? {
-            spoil(&mut args, name.len(), input)?;
+            mutate(&mut args, name.len(), input)?;
         }
         Ok(args)
     }
 }
 
-/// Leaves an argument out, repeats one, or exchanges two.
-fn spoil(args: &mut Vec<Vec<u8>>, from: usize, input: &mut Unstructured<'_>) -> Result<()> {
+/// Removes, duplicates, swaps or replaces an argument at index `from` or later.
+fn mutate(args: &mut Vec<Vec<u8>>, from: usize, input: &mut Unstructured<'_>) -> Result<()> {
     let count = args.len();
     if count <= from {
         return Ok(());
@@ -121,17 +120,17 @@ impl Draft<'_> {
         Ok(())
     }
 
-    fn follow(&mut self, specs: &[ArgSpec], input: &mut Unstructured<'_>) -> Result<()> {
+    fn push_specs(&mut self, specs: &[ArgSpec], input: &mut Unstructured<'_>) -> Result<()> {
         for spec in specs {
             if spec.flags.contains(ArgFlags::OPTIONAL) && input.ratio(1, 2)? {
                 continue;
             }
             let times = self.times(spec, input)?;
-            for turn in 0..times {
+            for repetition in 0..times {
                 if self.args.len() >= ARGS_MAX {
                     return Ok(());
                 }
-                self.one(spec, turn == 0, input)?;
+                self.push_spec(spec, repetition == 0, input)?;
             }
             if let (ArgKind::Key, Some(at)) = (spec.kind, self.numkeys_at) {
                 self.args[at] = times.to_string().into();
@@ -155,7 +154,7 @@ impl Draft<'_> {
         }
     }
 
-    fn one(&mut self, spec: &ArgSpec, first: bool, input: &mut Unstructured<'_>) -> Result<()> {
+    fn push_spec(&mut self, spec: &ArgSpec, first: bool, input: &mut Unstructured<'_>) -> Result<()> {
         if let Some(token) = spec.token
             && (first || spec.flags.contains(ArgFlags::MULTIPLE_TOKEN))
         {
@@ -163,10 +162,10 @@ impl Draft<'_> {
         }
         let word = match spec.kind {
             ArgKind::PureToken => return Ok(()),
-            ArgKind::Block => return self.follow(spec.arguments, input),
+            ArgKind::Block => return self.push_specs(spec.arguments, input),
             ArgKind::OneOf => {
                 let chosen = input.choose(spec.arguments)?;
-                return self.follow(core::slice::from_ref(chosen), input);
+                return self.push_specs(core::slice::from_ref(chosen), input);
             }
             ArgKind::Key => self.key(input)?,
             ArgKind::Integer if spec.name == "numkeys" => {
@@ -174,7 +173,7 @@ impl Draft<'_> {
                 b"1".to_vec()
             }
             ArgKind::String if spec.name == "serialized-value" => {
-                let dumps = &self.maker.dumps;
+                let dumps = &self.generator.dumps;
                 if dumps.is_empty() {
                     words::anything(input)?
                 } else {
@@ -187,7 +186,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// A key of the command's own group, so that most commands meet their type.
+    /// Generates a key, usually named after the command's group so that it holds the right type.
     fn key(&self, input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
         const GROUPS: [&str; 8] = [
             "string", "hash", "list", "set", "sorted", "stream", "bitmap", "hyper",
@@ -202,8 +201,8 @@ impl Draft<'_> {
                 .map_or_else(|| input.choose(&GROUPS).copied(), Ok)?,
         };
         let number = input.int_in_range(0..=2u8)?;
-        // All keys of a command are in one slot.
-        let tag = if self.maker.cluster { "{t}" } else { "" };
+        // In cluster mode, a hash tag keeps all keys in one slot.
+        let tag = if self.generator.cluster { "{t}" } else { "" };
         Ok(format!("{tag}{group}{number}").into_bytes())
     }
 }

@@ -1,4 +1,4 @@
-//! What a keyspace holds, in a form that does not depend on seeds and encodings.
+//! A canonical form of a keyspace's contents, independent of hash seeds and encodings.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use shoal_resp::{Decoder, Frame, Limits, Version};
 
 use super::node::Node;
 
-/// What XINFO says of time and of memory.
-const NOT_DATA: [&[u8]; 5] = [
+/// XINFO fields that depend on the clock or the memory layout, and are not compared.
+const IGNORED_FIELDS: [&[u8]; 5] = [
     b"seen-time",
     b"active-time",
     b"delivery-time",
@@ -16,12 +16,12 @@ const NOT_DATA: [&[u8]; 5] = [
     b"radix-tree-nodes",
 ];
 
-/// Every key of every database, with its value and when it expires.
+/// Returns the value and expiry time of every key, indexed by database and key.
 pub(crate) fn of(node: &mut Node) -> BTreeMap<(usize, Vec<u8>), String> {
     let mut all = BTreeMap::new();
     for db in 0..node.keyspace.database_count() {
         for key in keys(node, db) {
-            let (value, expiry) = (value(node, &key), ask(node, &[b"PEXPIRETIME", &key]));
+            let (value, expiry) = (value(node, &key), query(node, &[b"PEXPIRETIME", &key]));
             all.insert((db, key), format!("{value} until {expiry:?}"));
         }
     }
@@ -30,8 +30,8 @@ pub(crate) fn of(node: &mut Node) -> BTreeMap<(usize, Vec<u8>), String> {
 
 fn keys(node: &mut Node, db: usize) -> Vec<Vec<u8>> {
     (node.db, node.version) = (db, Version::Resp3);
-    node.see_everything();
-    let keys = ask(node, &[b"KEYS", b"*"]);
+    node.show_expired_keys();
+    let keys = query(node, &[b"KEYS", b"*"]);
     let keys: Vec<Vec<u8>> = keys
         .as_items()
         .expect("KEYS gives an array")
@@ -42,7 +42,7 @@ fn keys(node: &mut Node, db: usize) -> Vec<Vec<u8>> {
     keys
 }
 
-fn ask(node: &mut Node, args: &[&[u8]]) -> Frame {
+fn query(node: &mut Node, args: &[&[u8]]) -> Frame {
     let args: Vec<Vec<u8>> = args.iter().map(|arg| arg.to_vec()).collect();
     let reply = node.execute(&args);
     let frame = Decoder::new(Limits::default()).decode(&mut BytesMut::from(&reply[..]));
@@ -50,19 +50,19 @@ fn ask(node: &mut Node, args: &[&[u8]]) -> Frame {
 }
 
 fn value(node: &mut Node, key: &[u8]) -> String {
-    let kind = ask(node, &[b"TYPE", key]);
+    let kind = query(node, &[b"TYPE", key]);
     let shown = match kind.as_bytes().unwrap_or_default() {
-        b"string" => format!("{:?}", ask(node, &[b"GET", key])),
-        b"list" => format!("{:?}", ask(node, &[b"LRANGE", key, b"0", b"-1"])),
-        b"hash" => sorted(&ask(node, &[b"HGETALL", key])),
-        b"set" => sorted(&ask(node, &[b"SMEMBERS", key])),
+        b"string" => format!("{:?}", query(node, &[b"GET", key])),
+        b"list" => format!("{:?}", query(node, &[b"LRANGE", key, b"0", b"-1"])),
+        b"hash" => sorted(&query(node, &[b"HGETALL", key])),
+        b"set" => sorted(&query(node, &[b"SMEMBERS", key])),
         b"zset" => {
-            let scores = ask(node, &[b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"]);
-            // Small sorted sets keep whole scores as integers, which have no negative zero.
+            let scores = query(node, &[b"ZRANGE", key, b"0", b"-1", b"WITHSCORES"]);
+            // A listpack stores integral scores as integers, so it loses the sign of -0.
             format!("{scores:?}").replace("Double(-0.0)", "Double(0.0)")
         }
         b"stream" => {
-            let info = ask(node, &[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"]);
+            let info = query(node, &[b"XINFO", b"STREAM", key, b"FULL", b"COUNT", b"0"]);
             without_times(&info)
         }
         _ => panic!("TYPE gave {kind:?}"),
@@ -83,7 +83,7 @@ fn sorted(frame: &Frame) -> String {
 
 fn without_times(frame: &Frame) -> String {
     if let (Frame::Map(_), Some(pairs)) = (frame, frame.as_pairs()) {
-        let pairs = pairs.filter(|(name, _)| !NOT_DATA.contains(&name.as_bytes().unwrap_or(b"")));
+        let pairs = pairs.filter(|(name, _)| !IGNORED_FIELDS.contains(&name.as_bytes().unwrap_or(b"")));
         let shown: Vec<String> = pairs
             .map(|(name, value)| format!("{name:?}: {}", without_times(value)))
             .collect();
@@ -99,14 +99,14 @@ fn without_times(frame: &Frame) -> String {
     }
 }
 
-/// Puts a copy of every value into another keyspace, which must then hold the same.
-pub(crate) fn survive_dump_and_restore(node: &mut Node, other: &mut Node) {
+/// Copies every key to `other` with DUMP and RESTORE, and asserts that the values are equal.
+pub(crate) fn assert_dump_round_trips(node: &mut Node, other: &mut Node) {
     for db in 0..node.keyspace.database_count() {
         for key in keys(node, db) {
-            let payload = ask(node, &[b"DUMP", &key]);
+            let payload = query(node, &[b"DUMP", &key]);
             let payload = payload.as_bytes().expect("DUMP gives bytes").to_vec();
             (other.db, other.version) = (db, Version::Resp3);
-            let restored = ask(other, &[b"RESTORE", &key, b"0", &payload]);
+            let restored = query(other, &[b"RESTORE", &key, b"0", &payload]);
             assert!(
                 matches!(restored, Frame::Simple(_)),
                 "{key:?}: {restored:?}"

@@ -1,4 +1,4 @@
-//! What led to a finding, printed if it is one.
+//! The commands of the current input, which are printed on a panic.
 
 use std::cell::RefCell;
 use std::panic;
@@ -8,11 +8,11 @@ thread_local! {
     static COMMANDS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Forgets the commands of the last input.
+/// Clears the history, and installs the panic hook on the first call.
 pub(crate) fn begin() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
-        // The fuzzer's own hook does not return.
+        // Print first, because libFuzzer's hook aborts the process.
         let next = panic::take_hook();
         panic::set_hook(Box::new(move |info| {
             COMMANDS.with_borrow(|commands| eprintln!("after:\n{}", commands.join("\n")));
@@ -22,7 +22,7 @@ pub(crate) fn begin() {
     COMMANDS.with_borrow_mut(Vec::clear);
 }
 
-pub(crate) fn note(args: &[Vec<u8>], now: i64) {
+pub(crate) fn record(args: &[Vec<u8>], now: i64) {
     let shown = |arg: &Vec<u8>| format!("\"{}\"", arg[..arg.len().min(200)].escape_ascii());
     let words: Vec<String> = args.iter().map(shown).collect();
     COMMANDS.with_borrow_mut(|commands| commands.push(format!("{now} {}", words.join(" "))));

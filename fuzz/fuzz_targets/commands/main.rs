@@ -1,11 +1,10 @@
-//! Every command of the keyspace with arbitrary arguments, on a primary whose effects go to a replica.
+//! Fuzzes every keyspace command on a primary that propagates its writes to a replica.
 //!
-//! Properties: nothing panics; every command has exactly one well-formed reply, in both protocols; the books agree with
-//! the keys; the replica, which has another seed, other limits and another clock, ends with the same data; and every
-//! value survives DUMP and RESTORE.
+//! Each command must have exactly one well-formed reply in RESP2 or RESP3, and the keyspace's
+//! accounting must match its keys. The replica, which has a different seed, limits and clock, must
+//! end with the same data. Every value must survive DUMP and RESTORE.
 //!
-//! The first bytes choose the limits and the kind of keyspace, each further step a command of the table with arguments
-//! after its documentation, or something that time does.
+//! The first bytes select the configuration. The rest select commands and background tasks.
 #![no_main]
 
 mod arguments;
@@ -14,20 +13,20 @@ mod history;
 mod node;
 mod words;
 
-use arguments::Maker;
+use arguments::Generator;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use libfuzzer_sys::fuzz_target;
 use node::{Node, NodeConfig};
 use shoal_resp::Version;
 
 const STEPS_MAX: usize = 150;
-/// How far time goes in a step, in milliseconds.
+/// The possible clock advances per step, in milliseconds.
 const PAUSES: [i64; 8] = [0, 0, 0, 1, 7, 1000, 60_000, 10_000_000];
-/// How much later the replica hears of things.
+/// Offset of the replica's clock from the primary's, in milliseconds.
 const DELAY: i64 = 5_000;
 
 fuzz_target!(|data: &[u8]| {
-    // An input that ends within a step is no finding.
+    // Running out of input in the middle of a step is not a failure.
     let _ = run(&mut Unstructured::new(data));
 });
 
@@ -35,7 +34,7 @@ fn run(input: &mut Unstructured<'_>) -> Result<()> {
     let config = NodeConfig::choose(input)?;
     let mut primary = Node::primary(&config);
     let mut replica = Node::replica(&config);
-    let mut maker = Maker::new(config.cluster);
+    let mut generator = Generator::new(config.cluster);
     history::begin();
     let mut now = 1_700_000_000_000;
     for _ in 0..STEPS_MAX {
@@ -54,10 +53,10 @@ fn run(input: &mut Unstructured<'_>) -> Result<()> {
             2 => primary.version = *input.choose(&[Version::Resp2, Version::Resp3])?,
             3 if !config.cluster => primary.db = input.int_in_range(0..=1)?,
             _ => {
-                let args = maker.command(input)?;
-                history::note(&args, now);
+                let args = generator.command(input)?;
+                history::record(&args, now);
                 let reply = primary.execute(&args);
-                maker.learn(&args, &reply);
+                generator.learn(&args, &reply);
             }
         }
         primary.feed(&mut replica);
@@ -70,16 +69,16 @@ fn finish(primary: &mut Node, replica: &mut Node, config: &NodeConfig) {
     for node in [&*primary, &*replica] {
         node.keyspace.audit().expect("the books agree");
     }
-    let (ours, theirs) = (contents::of(primary), contents::of(replica));
-    for (key, value) in &ours {
-        let same = theirs.get(key);
+    let (on_primary, on_replica) = (contents::of(primary), contents::of(replica));
+    for (key, value) in &on_primary {
+        let same = on_replica.get(key);
         assert_eq!(Some(value), same, "{key:?}: the replica has something else");
     }
-    for (key, value) in &theirs {
+    for (key, value) in &on_replica {
         assert!(
-            ours.contains_key(key),
+            on_primary.contains_key(key),
             "{key:?}: only the replica has it: {value}"
         );
     }
-    contents::survive_dump_and_restore(primary, &mut Node::replica(config));
+    contents::assert_dump_round_trips(primary, &mut Node::replica(config));
 }

@@ -1,4 +1,4 @@
-//! A keyspace that executes commands as a server does.
+//! A harness that executes commands on a keyspace as a server does.
 
 use bytes::BytesMut;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
@@ -7,10 +7,10 @@ use shoal_keyspace::{Blocking, Ctx, Effects, EventClass, Keyspace, KeyspaceConfi
 use shoal_resp::{Args, Decoder, Limits, ReplyWriter, Version};
 use shoal_slots::UnixMillis;
 
-/// Strings are no longer than this, so that an input takes neither much memory nor much time.
+/// Maximum string length in bytes, which bounds the memory and time per input.
 const STRING_LEN_MAX: usize = 1 << 16;
 
-/// What is chosen once per input.
+/// The configuration selected for one fuzz input.
 pub(crate) struct NodeConfig {
     pub(crate) cluster: bool,
     small: bool,
@@ -22,7 +22,7 @@ pub(crate) struct NodeConfig {
 impl NodeConfig {
     pub(crate) fn choose(input: &mut Unstructured<'_>) -> Result<Self> {
         Ok(Self {
-            // Sixteen thousand tables take their time.
+            // Cluster mode is rare, because creating 16384 slot tables is slow.
             cluster: input.ratio(1, 16)?,
             small: input.ratio(3, 4)?,
             old_encodings: input.ratio(1, 8)?,
@@ -39,11 +39,12 @@ impl NodeConfig {
         };
         let options = &mut config.options;
         options.string_len_max = STRING_LEN_MAX;
-        // It decides about bytes that are replicated.
+        // Both nodes need the same limit, because it affects the bytes of a HyperLogLog.
         options.hll_sparse_max_bytes = self.hll_sparse_max;
         options.encodings_of_7_0 = self.old_encodings;
         if self.small {
-            // A range by name over members of different scores finds what the form of the set leads it to.
+            // Both nodes need the same limits, because a lexicographic range over members with
+            // different scores depends on the encoding.
             options.zset_max_listpack_entries = 4;
             options.zset_max_listpack_value = 10;
         }
@@ -61,7 +62,7 @@ impl NodeConfig {
     }
 }
 
-/// A server with one client.
+/// A keyspace with the state of one client.
 pub(crate) struct Node {
     pub(crate) keyspace: Keyspace,
     pub(crate) effects: Effects,
@@ -70,7 +71,7 @@ pub(crate) struct Node {
     pub(crate) now: i64,
     from_primary: bool,
     may_block: bool,
-    /// The last command, to be repeated verbatim.
+    /// The last command, kept for verbatim propagation.
     last: Vec<Vec<u8>>,
 }
 
@@ -102,7 +103,7 @@ impl Node {
         }
     }
 
-    /// Executes a command and checks its reply.
+    /// Executes a command, asserts that the reply is well-formed, and returns it.
     pub(crate) fn execute(&mut self, args: &[Vec<u8>]) -> Vec<u8> {
         self.last = args.to_vec();
         let mut out = Vec::new();
@@ -116,7 +117,7 @@ impl Node {
         out
     }
 
-    /// Returns whether the command waits.
+    /// Runs the command's handler. Returns whether the command blocks.
     fn handle(&mut self, args: Args<'_>, out: &mut Vec<u8>) -> bool {
         self.effects.clear();
         let mut reply = ReplyWriter::new(out, self.version);
@@ -152,23 +153,23 @@ impl Node {
         matches!(ctx.blocking, Blocking::Wanted(_))
     }
 
-    /// Makes keys visible whose time has come and which nobody deleted yet.
-    pub(crate) const fn see_everything(&mut self) {
+    /// Makes keys visible that have expired but have not been deleted yet.
+    pub(crate) const fn show_expired_keys(&mut self) {
         self.from_primary = true;
     }
 
-    /// What the cron does.
+    /// Runs one active expiry cycle.
     pub(crate) fn expire(&mut self, budget: usize) {
         self.effects.clear();
         self.keyspace
             .expire_cycle(UnixMillis(self.now), budget, &mut self.effects);
     }
 
-    /// Sends the effects of the last command to a replica.
+    /// Applies the writes and expirations of the last step to `replica`.
     pub(crate) fn feed(&mut self, replica: &mut Self) {
-        for gone in core::mem::take(&mut self.effects.expired) {
-            replica.db = gone.db;
-            replica.execute(&[b"DEL".to_vec(), gone.key]);
+        for expired in core::mem::take(&mut self.effects.expired) {
+            replica.db = expired.db;
+            replica.execute(&[b"DEL".to_vec(), expired.key]);
         }
         replica.db = self.db;
         if self.effects.dirty > 0 {
@@ -193,7 +194,7 @@ impl Node {
     }
 }
 
-/// One whole reply and nothing behind it.
+/// Asserts that `reply` is exactly one complete frame.
 fn check_reply(reply: &[u8]) {
     let mut bytes = BytesMut::from(reply);
     let frame = Decoder::new(Limits::default()).decode(&mut bytes);

@@ -1,4 +1,4 @@
-//! Arguments that are likely to hurt, or to mean something.
+//! Boundary values and keywords for generated arguments.
 
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use shoal_keyspace::command::ArgKind;
@@ -118,7 +118,7 @@ fn pick(choices: &[&str], input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     Ok(input.choose(choices)?.as_bytes().to_vec())
 }
 
-/// An argument of a kind and a name.
+/// Generates a value for an argument with the given kind and name.
 pub(crate) fn of(kind: ArgKind, name: &str, input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     if input.ratio(1, 40)? {
         return anything(input);
@@ -127,7 +127,7 @@ pub(crate) fn of(kind: ArgKind, name: &str, input: &mut Unstructured<'_>) -> Res
         (ArgKind::Pattern, _) => pick(&PATTERNS, input),
         (ArgKind::UnixTime, _) => pick(&TIMES, input),
         (ArgKind::Integer, "cursor") => pick(&["0", "0", "0", "1", "7"], input),
-        // Offsets into strings, within and beyond their limit.
+        // Small integers, for offsets inside and past the end of strings.
         (ArgKind::Integer, _) if input.ratio(1, 4)? => {
             Ok(input.int_in_range(-20..=600)?.to_string().into())
         }
@@ -145,7 +145,7 @@ pub(crate) fn of(kind: ArgKind, name: &str, input: &mut Unstructured<'_>) -> Res
     }
 }
 
-/// Something that collections hold.
+/// Generates a collection element.
 fn member(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     Ok(match input.int_in_range(0..=7u8)? {
         0..=2 => format!("m{}", input.int_in_range(0..=12u8)?).into(),
@@ -156,7 +156,7 @@ fn member(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     })
 }
 
-/// Bytes of any kind, or many of one.
+/// Generates up to 20 arbitrary bytes, or a run of one byte with a boundary length.
 fn long(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     if input.ratio(1, 2)? {
         let len = input.int_in_range(0..=20usize)?;
@@ -166,7 +166,7 @@ fn long(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     Ok(vec![input.int_in_range(b'a'..=b'c')?; len])
 }
 
-/// Any argument.
+/// Generates an argument of any kind.
 pub(crate) fn anything(input: &mut Unstructured<'_>) -> Result<Vec<u8>> {
     match input.int_in_range(0..=9u8)? {
         0 => pick(&INTEGERS, input),

@@ -1,7 +1,7 @@
-//! Every fuzz target as a test: it is given its corpus, and a few seeded changes of each entry. That takes seconds and needs
-//! neither libFuzzer nor an instrumented build; `fuzz/campaign.sh` searches for what is new.
+//! Runs every fuzz target as a test on its corpus and on a few seeded mutations of each entry.
 //!
-//! `SHOAL_SEED` makes other changes.
+//! This takes seconds and needs neither libFuzzer nor an instrumented build. Set `SHOAL_SEED` for
+//! different mutations, and use `fuzz/campaign.sh` to search for new failures.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 #![allow(clippy::print_stderr, reason = "and says which input was at fault")]
@@ -10,7 +10,7 @@
     reason = "targets share files, and are programs of their own elsewhere"
 )]
 
-// The targets name this crate where they would name libFuzzer's.
+// Make the targets' `libfuzzer_sys` imports resolve to this crate.
 extern crate self as libfuzzer_sys;
 
 use std::path::Path;
@@ -19,31 +19,31 @@ pub use arbitrary;
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64;
 
-/// A target as a function. What libFuzzer's macro of this name does besides is to export it to C.
+/// Replaces libFuzzer's macro, defining the target as a plain function without a C entry point.
 #[macro_export]
 macro_rules! fuzz_target {
     (|$data:ident: &[u8]| $body:expr) => {
-        pub(crate) fn give($data: &[u8]) {
+        pub(crate) fn run_target($data: &[u8]) {
             $body
         }
     };
     (|$data:ident: $type:ty| $body:expr) => {
-        pub(crate) fn give(bytes: &[u8]) {
+        pub(crate) fn run_target(bytes: &[u8]) {
             let input = $crate::arbitrary::Unstructured::new(bytes);
             let value = <$type as $crate::arbitrary::Arbitrary>::arbitrary_take_rest(input);
-            // Bytes that make no such value are no input.
+            // Skip bytes from which no value can be built.
             let Ok($data) = value else { return };
             $body
         }
     };
 }
 
-/// How many changed copies of an entry a target is given.
-const CHANGES: usize = 3;
-/// How many inputs of random bytes, for targets whose input is a structure and which therefore have no corpus.
+/// Number of mutations per corpus entry.
+const MUTATIONS: usize = 3;
+/// Number of random inputs for a target with structured input, which has no corpus.
 const RANDOM_INPUTS: usize = 200;
 
-/// Says which input was at fault when a target panics.
+/// A guard that saves the current input and prints its path if the target panics.
 struct Input<'a> {
     target: &'a str,
     entry: &'a str,
@@ -69,7 +69,7 @@ fn replay(target: &str, run: fn(&[u8])) {
     let seed = std::env::var("SHOAL_SEED").ok();
     let seed = seed.map_or(1, |seed| seed.parse().unwrap());
     let mut random = Pcg64::seed_from_u64(seed);
-    let try_out = |entry: &str, bytes: &[u8]| {
+    let run_input = |entry: &str, bytes: &[u8]| {
         let input = Input {
             target,
             entry,
@@ -89,11 +89,11 @@ fn replay(target: &str, run: fn(&[u8])) {
     for path in &entries {
         let name = path.file_name().unwrap().to_string_lossy();
         let bytes = std::fs::read(path).unwrap();
-        try_out(&name, &bytes);
-        for change in 0..CHANGES {
-            try_out(
-                &format!("{name}-{seed}-{change}"),
-                &changed(&bytes, &mut random),
+        run_input(&name, &bytes);
+        for mutation in 0..MUTATIONS {
+            run_input(
+                &format!("{name}-{seed}-{mutation}"),
+                &mutated(&bytes, &mut random),
             );
         }
     }
@@ -101,28 +101,28 @@ fn replay(target: &str, run: fn(&[u8])) {
         for input in 0..RANDOM_INPUTS {
             let mut bytes = vec![0; random.next_u32() as usize % 2048];
             random.fill_bytes(&mut bytes);
-            try_out(&format!("random-{seed}-{input}"), &bytes);
+            run_input(&format!("random-{seed}-{input}"), &bytes);
         }
     }
 }
 
-/// A copy with one thing wrong: a byte, the end, or a piece that stands there twice.
-fn changed(bytes: &[u8], random: &mut Pcg64) -> Vec<u8> {
+/// Returns a copy that is truncated, has a suffix repeated, or has one byte or bit changed.
+fn mutated(bytes: &[u8], random: &mut Pcg64) -> Vec<u8> {
     let mut copy = bytes.to_vec();
     if copy.is_empty() {
         return vec![random.next_u32() as u8];
     }
-    let place = random.next_u32() as usize % copy.len();
+    let offset = random.next_u32() as usize % copy.len();
     match random.next_u32() % 4 {
-        0 => copy.truncate(place),
-        1 => copy.extend_from_slice(&bytes[place..]),
-        2 => copy[place] = random.next_u32() as u8,
-        _ => copy[place] ^= 1 << (random.next_u32() % 8),
+        0 => copy.truncate(offset),
+        1 => copy.extend_from_slice(&bytes[offset..]),
+        2 => copy[offset] = random.next_u32() as u8,
+        _ => copy[offset] ^= 1 << (random.next_u32() % 8),
     }
     copy
 }
 
-/// The test of each target bears its name.
+/// Defines one test per fuzz target, with the target's name.
 macro_rules! targets {
     ($($name:ident $path:literal)*) => {
         $(
@@ -137,12 +137,12 @@ macro_rules! targets {
 
             #[test]
             fn $name() {
-                replay(stringify!($name), $name::give);
+                replay(stringify!($name), $name::run_target);
             }
         )*
 
         #[test]
-        fn no_target_is_missing() {
+        fn every_fuzz_target_has_replay_test() {
             let manifest = include_str!("../../Cargo.toml");
             let programs = manifest.split("\n[[bin]]\n").skip(1);
             let names = programs.map(|text| text.split('"').nth(1).unwrap());
