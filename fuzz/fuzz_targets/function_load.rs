@@ -4,13 +4,13 @@
 //! Run with `--sanitizer none`, because functions run on their own stacks.
 #![no_main]
 
-mod nobody;
+mod stub_host;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
 use libfuzzer_sys::fuzz_target;
-use nobody::StubHost;
+use stub_host::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Libraries, Run};
 

@@ -5,12 +5,12 @@
 //! stacks, for which AddressSanitizer reports false positives.
 #![no_main]
 
-mod nobody;
+mod stub_host;
 
 use std::cell::RefCell;
 
 use libfuzzer_sys::fuzz_target;
-use nobody::StubHost;
+use stub_host::StubHost;
 use shoal_resp::Version;
 use shoal_script::{Run, Scripts, sha1_hex};
 

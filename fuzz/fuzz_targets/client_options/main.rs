@@ -6,7 +6,7 @@
 #![no_main]
 
 mod client;
-mod words;
+mod commands;
 
 use client::Client;
 use libfuzzer_sys::arbitrary::{self, Arbitrary};
@@ -14,7 +14,7 @@ use libfuzzer_sys::fuzz_target;
 use shoal_config::{Config, SetContext};
 use shoal_core::{DataEvent, DataPlane};
 use shoal_slots::{Instant, Now};
-use words::COMMANDS;
+use commands::COMMANDS;
 
 const CLIENTS: usize = 3;
 const STEPS_MAX: usize = 200;

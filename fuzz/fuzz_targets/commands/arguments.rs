@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
 use shoal_keyspace::command::{ArgFlags, ArgKind, ArgSpec, CommandSpec, Group, Handler, commands};
 
-use super::words;
+use super::values;
 
 /// A command and the tokens of its name, including any subcommand.
 type Named = (&'static CommandSpec, Vec<Vec<u8>>);
@@ -102,7 +102,7 @@ fn mutate(args: &mut Vec<Vec<u8>>, from: usize, input: &mut Unstructured<'_>) ->
         0 => drop(args.remove(a)),
         1 => args.insert(a, args[b].clone()),
         2 => args.swap(a, b),
-        _ => args[a] = words::anything(input)?,
+        _ => args[a] = values::anything(input)?,
     }
     Ok(())
 }
@@ -113,7 +113,7 @@ impl Draft<'_> {
             let word = if input.ratio(1, 3)? {
                 self.key(input)?
             } else {
-                words::anything(input)?
+                values::anything(input)?
             };
             self.args.push(word);
         }
@@ -175,12 +175,12 @@ impl Draft<'_> {
             ArgKind::String if spec.name == "serialized-value" => {
                 let dumps = &self.generator.dumps;
                 if dumps.is_empty() {
-                    words::anything(input)?
+                    values::anything(input)?
                 } else {
                     input.choose(dumps)?.clone()
                 }
             }
-            kind => words::of(kind, spec.name, input)?,
+            kind => values::of(kind, spec.name, input)?,
         };
         self.args.push(word);
         Ok(())

@@ -11,7 +11,7 @@ mod arguments;
 mod contents;
 mod history;
 mod node;
-mod words;
+mod values;
 
 use arguments::Generator;
 use libfuzzer_sys::arbitrary::{Result, Unstructured};
