@@ -1,4 +1,4 @@
-//! Bits of a long string beside loops over its bytes, and the commands that set single bits.
+//! Benchmarks bitmap commands on a long string against bytewise loops, and single-bit commands.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"
@@ -11,7 +11,7 @@ use std::hint::black_box;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use server::Server;
 
-/// Larger than the caches near the processor, as bitmaps are.
+/// Bitmap size in bytes, chosen to exceed the innermost CPU caches as real bitmaps do.
 const LEN: usize = 1 << 20;
 
 fn bytes(seed: u8) -> Vec<u8> {

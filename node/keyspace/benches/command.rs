@@ -1,4 +1,4 @@
-//! What every request pays before it is executed: finding its command and its keys.
+//! Benchmarks the per-request overhead before execution: command lookup and key extraction.
 
 use std::hint::black_box;
 

@@ -1,8 +1,8 @@
-//! How long single inserts take while one slot grows to ten million keys, beside what the machine does to a loop that
-//! does nothing; and how long dropping that slot takes.
+//! Measures insert latency while one slot grows to ten million keys, and the time to drop that
+//! slot. An idle loop provides the baseline for system jitter.
 //!
-//! `cargo bench -p shoal-keyspace --bench growth` measures; anything else (a test run) only tries it. `SHOAL_KEYS`
-//! says how many keys there are.
+//! Run with `cargo bench -p shoal-keyspace --bench growth`; without `--bench` it is only a short
+//! smoke test. `SHOAL_KEYS` overrides the number of keys.
 #![allow(clippy::print_stdout, reason = "a report")]
 #![allow(
     clippy::disallowed_methods,
@@ -30,14 +30,14 @@ fn main() {
         return;
     };
     let mut keyspace = Keyspace::new(KeyspaceConfig::cluster(), 1);
-    let (mut inserts, mut nothing) = (Times::new(keys), Times::new(keys));
+    let (mut inserts, mut baseline) = (Times::new(keys), Times::new(keys));
     for n in 0..keys {
-        inserts.note(insert(&mut keyspace, set, n));
-        nothing.note(wait(inserts.typical));
+        inserts.record(insert(&mut keyspace, set, n));
+        baseline.record(wait(inserts.median));
     }
     println!("{keys} keys into one slot");
     inserts.report("insert");
-    nothing.report("nothing");
+    baseline.report("nothing");
     println!(
         "bytes per key: {:.1}",
         keyspace.memory_used() as f64 / keys as f64
@@ -54,7 +54,7 @@ fn slot() -> Slot {
     Slot::of_key(b"tag")
 }
 
-/// One SET of a new key, as a server executes it.
+/// Returns the time that one SET of a new key takes.
 fn insert(keyspace: &mut Keyspace, set: KeyspaceHandler, n: u64) -> Duration {
     let key = format!("{{tag}}:{n:010}");
     let mut out = [0; 64].to_vec();
@@ -80,7 +80,7 @@ fn insert(keyspace: &mut Keyspace, set: KeyspaceHandler, n: u64) -> Duration {
     time
 }
 
-/// Nothing, for as long as an insert takes: whatever takes longer is the machine's doing.
+/// Spins for `time` and returns the actual duration. Any excess is system jitter.
 fn wait(time: Duration) -> Duration {
     let start = Instant::now();
     loop {
@@ -92,32 +92,32 @@ fn wait(time: Duration) -> Duration {
     }
 }
 
-/// How long something took, each time.
+/// Latency samples.
 struct Times {
     nanos: Vec<u32>,
-    /// About the median.
-    typical: Duration,
+    /// A running estimate of the median.
+    median: Duration,
 }
 
 impl Times {
     fn new(count: u64) -> Self {
         Self {
             nanos: Vec::with_capacity(usize::try_from(count).unwrap_or_default()),
-            typical: Duration::from_nanos(300),
+            median: Duration::from_nanos(300),
         }
     }
 
-    fn note(&mut self, time: Duration) {
+    fn record(&mut self, time: Duration) {
         let nanos = u32::try_from(time.as_nanos()).unwrap_or(u32::MAX);
         self.nanos.push(nanos);
-        let typical = self.typical.as_nanos() as u64;
-        // One step towards each time: that ends at the median.
-        let next = if u64::from(nanos) > typical {
-            typical + 1
+        let median = self.median.as_nanos() as u64;
+        // Moving 1 ns toward each sample converges on the median.
+        let next = if u64::from(nanos) > median {
+            median + 1
         } else {
-            typical.saturating_sub(1)
+            median.saturating_sub(1)
         };
-        self.typical = Duration::from_nanos(next);
+        self.median = Duration::from_nanos(next);
     }
 
     fn report(&mut self, name: &str) {

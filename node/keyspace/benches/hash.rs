@@ -1,7 +1,7 @@
-//! Hashes beside plain maps: reading, overwriting and adding fields.
+//! Benchmarks reading, overwriting and adding hash fields, compared with plain maps.
 //!
-//! The keyspace executes whole commands on one of many keys (lookup of the key, LRU clock, reply); the plain
-//! maps only do their part.
+//! The keyspace timings cover whole commands on one of many keys, including key lookup, the LRU
+//! clock and the reply. The map timings cover only the map operation.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"

@@ -1,4 +1,4 @@
-//! HyperLogLogs in both forms, beside a set that keeps every element.
+//! Benchmarks sparse and dense HyperLogLogs, compared with a `HashSet`.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"
@@ -16,7 +16,7 @@ fn element(i: u64) -> Vec<u8> {
     format!("visitor:{i:08}").into_bytes()
 }
 
-/// A few hundred elements are sparse, many thousands are dense.
+/// Key names and cardinalities that yield the sparse and the dense encoding.
 const SIZES: [(&[u8], u64); 2] = [(b"sparse", 500), (b"dense", 100_000)];
 
 fn hyperloglogs(criterion: &mut Criterion) {

@@ -1,5 +1,5 @@
-//! Lists beside a deque of vectors. The keyspace executes whole commands (lookup of key and expiry, LRU clock,
-//! reply); the deque only stores.
+//! Benchmarks lists, compared with a `VecDeque`. The keyspace timings cover whole commands,
+//! including key lookup, the expiry check, the LRU clock and the reply.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"
@@ -15,7 +15,7 @@ use server::{Server, million};
 
 const ELEMENT: &[u8] = b"element-of-16-by";
 
-/// Inside the entry, one node, and many of them.
+/// Returns lengths for a list stored inline in its entry, in one node, and in many nodes.
 fn lengths() -> [usize; 3] {
     [10, 300, million()]
 }

@@ -1,7 +1,7 @@
-//! Sets beside plain ones: looking members up, adding and removing them, intersecting.
+//! Benchmarks looking up, adding, removing and sampling set members, compared with plain sets.
 //!
-//! The keyspace executes whole commands on one of many keys (lookup of the key, LRU clock, reply); the plain
-//! sets only do their part.
+//! The keyspace timings cover whole commands on one of many keys, including key lookup, the LRU
+//! clock and the reply. The plain set timings cover only the set operation.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"
@@ -24,7 +24,7 @@ fn member(n: u64) -> Vec<u8> {
     format!("member:{n:09}").into_bytes()
 }
 
-/// Names of the shapes, and the members of a set of each.
+/// Returns the name and members of each small set to benchmark.
 fn shapes() -> [(&'static str, Vec<Vec<u8>>); 3] {
     let numbers = |count: u64| (0..count).map(|n| (n * 37).to_string().into_bytes());
     [

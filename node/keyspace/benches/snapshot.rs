@@ -1,4 +1,4 @@
-//! Snapshots of a million small keys, and what a running one costs those who write meanwhile.
+//! Benchmarks snapshots of a million small keys, and writes during a snapshot.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"
@@ -14,7 +14,7 @@ use shoal_keyspace::{CommandWriter, SnapshotOptions, SnapshotWriter};
 use shoal_rdb::{Writer, WriterConfig};
 
 const BATCH: usize = 1000;
-/// How much is written at a time.
+/// Byte budget per snapshot step.
 const PIECE: usize = 64 * 1024;
 
 fn key(n: usize) -> Vec<u8> {
@@ -40,7 +40,7 @@ fn begin(server: &mut Server, writer: SnapshotWriter) {
     assert!(begun.is_ok(), "another snapshot is in progress");
 }
 
-/// Makes a whole snapshot, and returns its length.
+/// Takes a complete snapshot and returns its size in bytes.
 fn snapshot(server: &mut Server, writer: SnapshotWriter) -> usize {
     begin(server, writer);
     let mut bytes = 0;
@@ -89,7 +89,7 @@ fn writes(c: &mut Criterion) {
     group.bench_function("ahead of a snapshot", |b| {
         b.iter(|| {
             if batches % (count / BATCH) == 0 {
-                // It has all keys by now: from here on each batch is of keys that it does not have.
+                // Every key has been saved by now. Restart, so that each write hits an unsaved key.
                 server.keyspace.abort_snapshot();
                 begin(&mut server, rdb());
             }

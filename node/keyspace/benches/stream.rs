@@ -1,5 +1,5 @@
-//! Streams beside a `BTreeMap` from ids to vectors of fields. The keyspace executes whole commands (lookup of key
-//! and expiry, LRU clock, reply); the map only stores.
+//! Benchmarks streams, compared with a `BTreeMap` from IDs to fields. The keyspace timings cover
+//! whole commands, including key lookup, the expiry check, the LRU clock and the reply.
 #![allow(
     missing_docs,
     reason = "criterion's macros make undocumented functions"

@@ -1,7 +1,8 @@
-//! The keyspace beside plain maps: reading, overwriting and adding keys of 16 bytes with values of 16 bytes.
+//! Benchmarks reading, overwriting and adding 16-byte keys and values, compared with plain maps.
 //!
-//! The keyspace executes whole commands (lookup of expiry, LRU clock, reply); the maps only store. A million
-//! keys are read in a scattered order, so that every access misses the caches as it does in a real server.
+//! The keyspace timings cover whole commands, including the expiry check, the LRU clock and the
+//! reply. A million keys are read in scattered order, so that each access misses the CPU caches as
+//! it would in a real server.
 #![allow(clippy::print_stderr)]
 #![allow(
     missing_docs,

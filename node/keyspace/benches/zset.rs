@@ -1,5 +1,6 @@
-//! Sorted sets beside a `HashMap` of scores and a `BTreeSet` of scores and members. The keyspace executes whole
-//! commands (lookup of key and expiry, parsing of numbers, LRU clock, reply) and knows ranks; the maps only store.
+//! Benchmarks sorted sets, compared with a `HashMap` plus a `BTreeSet`. Unlike the maps, the
+//! keyspace maintains ranks and executes whole commands, including key lookup, the expiry check,
+//! number parsing, the LRU clock and the reply.
 #![allow(clippy::print_stderr)]
 #![allow(
     missing_docs,
@@ -17,10 +18,10 @@ use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_m
 use hashbrown::HashMap;
 use server::{Server, million};
 
-/// How many scores there are for each member.
+/// Ratio of possible scores to members.
 const SPREAD: u64 = 4;
 
-/// Inside the entry, a small tree, and one that no cache holds.
+/// Returns sizes for a set stored inline in its entry, a small tree, and one larger than any cache.
 fn lengths() -> [u64; 3] {
     [10, 1000, million() as u64]
 }
@@ -29,7 +30,7 @@ fn member(n: u64) -> Vec<u8> {
     format!("member:{n:09}").into_bytes()
 }
 
-/// A scattered number below `len`.
+/// Returns a pseudorandom number below `len`.
 fn scattered(i: u64, len: u64) -> u64 {
     i.wrapping_mul(0x9e37_79b9_7f4a_7c15) % len
 }
@@ -47,7 +48,7 @@ fn filled(len: u64) -> Server {
     server
 }
 
-/// What a Rust user would put together: scores are whole here, which spares it a wrapper around doubles.
+/// A baseline sorted set built from standard collections. Integer scores avoid an `Ord` wrapper.
 #[derive(Default)]
 struct Maps {
     scores: HashMap<Rc<[u8]>, u64, foldhash::fast::FixedState>,

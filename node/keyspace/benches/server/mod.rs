@@ -1,4 +1,4 @@
-//! A keyspace that executes commands, for the benches beside this directory.
+//! A harness that executes commands on a keyspace, shared by the benchmarks.
 #![allow(dead_code, reason = "every bench uses its own part")]
 
 use shoal_keyspace::command::{Handler, lookup};
@@ -8,11 +8,12 @@ use shoal_slots::{Slot, UnixMillis};
 
 pub(crate) const NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 
-/// A million; fewer when everything is only tried (`cargo test --benches`).
+/// Returns one million, or 10,000 in a smoke test (`cargo test --benches`).
 pub(crate) fn million() -> usize {
-    match std::env::args().any(|argument| argument == "--bench") {
-        true => 1_000_000,
-        false => 10_000,
+    if std::env::args().any(|argument| argument == "--bench") {
+        1_000_000
+    } else {
+        10_000
     }
 }
 
@@ -47,7 +48,7 @@ impl Server {
         self.run_in(None, args);
     }
 
-    /// Runs a command whose slot is known, as a node of a cluster does.
+    /// Runs a command with a precomputed slot, as a cluster node does.
     #[inline]
     pub(crate) fn run_in(&mut self, slot: Option<Slot>, args: &[&[u8]]) {
         self.out.clear();

@@ -1,4 +1,4 @@
-//! Files of RDB: those of real servers, loading one into a keyspace, and comparing what two of them hold.
+//! Helpers that find RDB files captured from real servers, load them, and compare their contents.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,10 +8,10 @@ use shoal_keyspace::{Keyspace, Loaded};
 use shoal_rdb::{Attributes, Item, Limits, Reader, Value};
 use shoal_slots::UnixMillis;
 
-/// When files are loaded.
+/// The current time while loading files.
 pub(crate) const NOW: UnixMillis = UnixMillis(1_700_000_000_000);
 
-/// The captured files of all servers and old versions.
+/// Returns the path and contents of every captured RDB file.
 pub(crate) fn files() -> Vec<(String, Vec<u8>)> {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../replication/rdb/tests/data");
     let mut files = Vec::new();
@@ -27,7 +27,7 @@ pub(crate) fn files() -> Vec<(String, Vec<u8>)> {
     files
 }
 
-/// Loads a file, in pieces.
+/// Loads an RDB file into `keyspace`, feeding the reader in chunks.
 pub(crate) fn load(keyspace: &mut Keyspace, file: &[u8]) {
     let (mut reader, mut db) = (Reader::new(Limits::default()), 0);
     for piece in file.chunks(1000) {
@@ -54,7 +54,7 @@ pub(crate) fn load(keyspace: &mut Keyspace, file: &[u8]) {
 
 pub(crate) type Keys = BTreeMap<(u32, Vec<u8>), (String, Option<i64>)>;
 
-/// What a file holds, whatever the forms of its values.
+/// Returns the value and expiry time of each key in an RDB file, independent of encodings.
 pub(crate) fn content(file: &[u8]) -> Keys {
     let mut reader = Reader::new(Limits::default());
     reader.feed(file);
@@ -97,7 +97,7 @@ fn show(mut value: Value) -> String {
         return format!("{elements:?}");
     }
     if let Value::Stream(stream) = &mut value {
-        // Version 10 does not tell when consumers were active.
+        // RDB version 10 does not store the active time of consumers.
         let consumers = stream
             .groups
             .iter_mut()

@@ -1,4 +1,4 @@
-//! A keyspace that executes commands as a server does, for the tests of this directory.
+//! A harness that executes commands on a keyspace as a server does, shared by the tests.
 #![allow(dead_code, reason = "every test uses its own part")]
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
@@ -31,7 +31,7 @@ impl Node {
         }
     }
 
-    /// Executes a command and returns the bytes of the reply. What it changed stays in `effects`.
+    /// Executes a command and returns the encoded reply. Its effects remain in `effects`.
     pub(crate) fn run(&mut self, args: &[&[u8]], now: i64) -> Vec<u8> {
         let mut out = Vec::new();
         let args = Args::from_slices(args);
@@ -57,7 +57,7 @@ impl Node {
         out
     }
 
-    /// Executes commands as a server that loads a file does: none may fail.
+    /// Executes RESP-encoded commands as AOF loading does, and asserts that none fails.
     pub(crate) fn replay(&mut self, commands: &[u8], now: i64) {
         self.from_primary = true;
         for words in split(commands) {
@@ -73,14 +73,14 @@ impl Node {
         }
     }
 
-    /// As `run`, with a command in words.
-    pub(crate) fn words(&mut self, command: &str, now: i64) -> String {
+    /// Like `run`, but takes a space-separated command and returns the reply as text.
+    pub(crate) fn run_line(&mut self, command: &str, now: i64) -> String {
         let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         String::from_utf8_lossy(&self.run(&args, now)).into_owned()
     }
 }
 
-/// The words of commands that stand one behind the other.
+/// Decodes a sequence of RESP commands into their arguments.
 pub(crate) fn split(commands: &[u8]) -> Vec<Vec<Vec<u8>>> {
     let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::from(commands));
     let mut all = Vec::new();

@@ -1,13 +1,12 @@
-//! Random arguments.
+//! Random argument generators shared by all command families.
 
 use rand_core::Rng;
 
-/// One of these.
 pub(crate) fn pick<'a, R: Rng>(rng: &mut R, choices: &[&'a str]) -> &'a str {
     choices[rng.next_u32() as usize % choices.len()]
 }
 
-/// A string that may or may not be a number, mostly short.
+/// Returns a random, usually short string, which may be a valid or malformed number.
 pub(crate) fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
     const VALUES: &[&str] = &[
         "",
@@ -43,10 +42,10 @@ pub(crate) fn value<R: Rng>(rng: &mut R) -> Vec<u8> {
     }
 }
 
-/// The random argument that a word stands for.
+/// Expands a template placeholder to a random argument. Other tokens are returned unchanged.
 ///
-/// K key, V value, I integer, F float, f field or member, N small number, S seconds, A absolute seconds, M absolute
-/// milliseconds, P pattern, O offset; anything else is itself.
+/// Placeholders: `K` key, `V` value, `I` integer, `F` float, `f` field or member, `N` five-digit
+/// number, `S` seconds, `A` Unix seconds, `M` Unix milliseconds, `P` pattern, `O` offset.
 pub(crate) fn argument<R: Rng>(rng: &mut R, word: &str) -> Vec<u8> {
     const INTS: &[&str] = &[
         "0",

@@ -1,11 +1,11 @@
-//! Bits of strings.
+//! Differential tests of bitmap commands.
 
 use rand_core::Rng;
 
 use crate::arguments::pick;
 use crate::compare::{Family, compare};
 
-/// B value with bits, O offset in bits, R end of a range, T type of a field, I integer.
+/// Placeholders: `B` bitmap, `O` bit offset, `R` range bound, `T` bitfield type, `I` integer.
 const TEMPLATES: &[&str] = &[
     "SET K B",
     "SET K B",
@@ -117,11 +117,11 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
-fn bits_answer_as_redis_does() {
+fn bitmap_replies_match_redis() {
     compare(FAMILY);
 }
 
-/// The random argument that a word stands for here.
+/// Expands this family's placeholders.
 fn argument<R: Rng>(rng: &mut R, word: &str) -> Option<Vec<u8>> {
     const INTS: &[&str] = &[
         "0",
@@ -157,7 +157,7 @@ fn type_of_field<R: Rng>(rng: &mut R) -> String {
     }
 }
 
-/// Strings with long rows of equal bits.
+/// Returns a random string with long runs of equal bits.
 fn bits<R: Rng>(rng: &mut R) -> Vec<u8> {
     let len = match rng.next_u32() % 8 {
         0 => rng.next_u32() % 2000,

@@ -1,4 +1,4 @@
-//! Sending the same random commands to both sides.
+//! Sends the same random commands to Redis and to the keyspace, and compares the replies.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ pub(crate) use crate::family::{
 use crate::replies::same_reply;
 use crate::server::{Redis, is_of_7_0};
 
-/// Both protocols.
+/// Runs the comparison in RESP2 and in RESP3.
 pub(crate) fn compare(family: Family) {
     compare_in(family, Version::Resp2);
     compare_in(family, Version::Resp3);
@@ -27,7 +27,7 @@ fn compare_in(family: Family, version: Version) {
     }
 }
 
-/// Compares a keyspace that is set up like a server with that.
+/// Compares `node` with `redis`, which must have equivalent configurations.
 pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, version: Version) {
     if version == Version::Resp3 {
         redis.call(&[b"HELLO", b"3"]);
@@ -36,47 +36,47 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
     node.version = version;
     let mut history: Vec<String> = Vec::new();
-    // Errors change nothing, so that more can be found in one run.
+    // Differing errors leave the data in sync, so collect them to report more in one run.
     let mut other_errors: BTreeMap<[String; 2], String> = BTreeMap::new();
     for _ in 0..commands() {
         let args = random_command(&mut rng, family);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let shown = show(&args);
         history.push(shown.clone());
-        let theirs = redis.call(&args);
-        let ours = node.run(&args, unix_millis());
-        let same = theirs == ours
-            || (family.same)(&args, &theirs, &ours)
-                .unwrap_or_else(|| same_reply(&args, &theirs, &ours));
-        if !same && theirs[0] == b'-' && ours[0] == b'-' {
-            let replies = [&theirs, &ours].map(|reply| reply.escape_ascii().to_string());
+        let expected = redis.call(&args);
+        let actual = node.run(&args, unix_millis());
+        let same = expected == actual
+            || (family.same)(&args, &expected, &actual)
+                .unwrap_or_else(|| same_reply(&args, &expected, &actual));
+        if !same && expected[0] == b'-' && actual[0] == b'-' {
+            let replies = [&expected, &actual].map(|reply| reply.escape_ascii().to_string());
             other_errors.entry(replies).or_insert(shown);
             continue;
         }
         if same {
             continue;
         }
-        // What was done to the same key.
+        // Report the recent commands on the same key.
         let key = format!("{} ", args.get(1).unwrap_or(&args[0]).escape_ascii());
-        let about = history
+        let related = history
             .iter()
             .rev()
             .filter(|it| format!("{it} ").contains(&key));
-        let recent: Vec<&String> = about.take(24).collect();
+        let recent: Vec<&String> = related.take(24).collect();
         panic!(
             "{shown}\n redis: {}\n shoal: {}\nseed {seed}, after, from the last on, {recent:#?}, and {other_errors:#?}",
-            theirs.escape_ascii(),
-            ours.escape_ascii()
+            expected.escape_ascii(),
+            actual.escape_ascii()
         );
     }
     assert!(other_errors.is_empty(), "seed {seed}: {other_errors:#?}");
-    // Not how many there are: those that are over go at other times.
+    // Use KEYS instead of DBSIZE, because the two sides delete expired keys at different times.
     let keys: [&[u8]; 2] = [b"KEYS", b"*"];
-    let (theirs, ours) = (redis.call(&keys), node.run(&keys, unix_millis()));
-    assert!(same_reply(&keys, &theirs, &ours), "seed {seed}");
+    let (expected, actual) = (redis.call(&keys), node.run(&keys, unix_millis()));
+    assert!(same_reply(&keys, &expected, &actual), "seed {seed}");
 }
 
-/// A keyspace with low limits and the encodings of the server's version.
+/// Returns a keyspace with low encoding limits, and the encodings of the Redis version under test.
 pub(crate) fn node(family: Family) -> Node {
     let mut config = KeyspaceConfig::standalone(16);
     let options = &mut config.options;

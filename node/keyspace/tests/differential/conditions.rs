@@ -1,4 +1,4 @@
-//! Strings that are written under conditions, and scans that show less.
+//! Templates for conditional string commands, and for scans with NOVALUES or NOSCORES.
 
 use rand_core::Rng;
 use xxhash_rust::xxh3::xxh3_64;
@@ -8,7 +8,7 @@ use crate::family::Family;
 use crate::fields::ODD_TIMES;
 use crate::replies::canonical;
 
-/// What Valkey 9.1 has.
+/// Commands supported by Valkey 9.1.
 const VALKEY_9_1: &[&str] = &[
     "SET K V",
     "SET K V",
@@ -48,7 +48,8 @@ const VALKEY_9_1: &[&str] = &[
     "SCAN 0 COUNT 1000 NOVALUES",
 ];
 
-/// What came with Redis 8.4 and 8.6. `v` is one of few values, `D` the digest of one, `C` a condition, `T` a time.
+/// Commands added in Redis 8.4 and 8.6. Placeholders: `v` one of a few values, `D` the digest of
+/// such a value, `C` condition, `T` expiry option.
 const SINCE_REDIS_8_4: &[&str] = &[
     "SET K v",
     "SET K v",
@@ -104,11 +105,11 @@ const SINCE_REDIS_8_4: &[&str] = &[
 ];
 
 pub(crate) const OF_VALKEY: Family = Family {
-    same: |args, theirs, ours| {
+    same: |args, expected, actual| {
         let names_only = |word: &&[u8]| matches!(*word, b"NOVALUES" | b"NOSCORES");
         let shown = |reply| canonical("SSCAN", reply);
         let is_page = args.iter().any(names_only);
-        is_page.then(|| shown(theirs) == shown(ours))
+        is_page.then(|| shown(expected) == shown(actual))
     },
     ..Family::new(VALKEY_9_1)
 };

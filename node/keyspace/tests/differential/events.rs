@@ -1,4 +1,4 @@
-//! Keyspace events: after every random command, subscribers of redis-server were told the same as ours would be.
+//! Compares the keyspace notifications of each random command with those of Redis.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -13,27 +13,27 @@ use crate::compare::{Family, commands, node, random_command, seed, show, unix_mi
 use crate::server::{Redis, is_of_7_0};
 
 #[test]
-fn events_of_strings() {
+fn string_events_match_redis() {
     compare_events(crate::strings::FAMILY);
 }
 
 #[test]
-fn events_of_keys() {
+fn generic_key_events_match_redis() {
     compare_events(crate::generic::FAMILY);
 }
 
 #[test]
-fn events_of_hashes() {
+fn hash_events_match_redis() {
     compare_events(crate::hashes::FAMILY);
 }
 
 #[test]
-fn events_of_sets() {
+fn set_events_match_redis() {
     compare_events(crate::sets::FAMILY);
 }
 
 #[test]
-fn events_of_lists() {
+fn list_events_match_redis() {
     compare_events(Family {
         options: &[("hz", "500")],
         ..crate::lists::family()
@@ -41,27 +41,27 @@ fn events_of_lists() {
 }
 
 #[test]
-fn events_of_sorted_sets() {
+fn sorted_set_events_match_redis() {
     compare_events(crate::zsets::FAMILY);
 }
 
 #[test]
-fn events_of_positions() {
+fn geo_events_match_redis() {
     compare_events(crate::geo::FAMILY);
 }
 
 #[test]
-fn events_of_streams() {
+fn stream_events_match_redis() {
     compare_events(crate::streams::family());
 }
 
 #[test]
-fn events_of_bits() {
+fn bitmap_events_match_redis() {
     compare_events(crate::bits::FAMILY);
 }
 
 #[test]
-fn events_of_hyperloglogs() {
+fn hyperloglog_events_match_redis() {
     compare_events(crate::hyperloglog::FAMILY);
 }
 
@@ -74,15 +74,15 @@ fn compare_events(family: Family) {
     let mut listener = Listener::new(redis.connect());
     let (mut node, mut rng) = (node(family), Pcg64Mcg::seed_from_u64(seed() + 1));
     node.effects.wanted_events = EventClass::all();
-    let (mut told, old) = (0, is_of_7_0());
+    let (mut event_count, old) = (0, is_of_7_0());
     for _ in 0..commands() {
         let args = random_command(&mut rng, family);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         redis.call(&args);
         redis.call(&[b"PUBLISH", b"fence", b""]);
-        let mut theirs = listener.until_fence();
+        let mut expected = listener.until_fence();
         node.run(&args, unix_millis());
-        let mut ours: Vec<_> = node
+        let mut actual: Vec<_> = node
             .effects
             .events
             .iter()
@@ -91,17 +91,17 @@ fn compare_events(family: Family) {
                 (channel, event.key.clone())
             })
             .collect();
-        for events in [&mut theirs, &mut ours] {
-            // Version 7.0 makes consumers at another time.
+        for events in [&mut expected, &mut actual] {
+            // Redis 7.0 creates consumers at a different point.
             events.retain(|(channel, _)| !(old && channel.ends_with("consumer")));
         }
-        assert_eq!(theirs, ours, "{} with seed {}", show(&args), seed());
-        told += ours.len();
+        assert_eq!(expected, actual, "{} with seed {}", show(&args), seed());
+        event_count += actual.len();
     }
-    assert!(told > commands() / 10, "only {told} events");
+    assert!(event_count > commands() / 10, "only {event_count} events");
 }
 
-/// A connection that hears of all events.
+/// A connection subscribed to all keyevent notifications.
 struct Listener {
     stream: UnixStream,
     input: BytesMut,
@@ -124,7 +124,7 @@ impl Listener {
         listener
     }
 
-    /// The events up to a message on the channel `fence`: channels and keys.
+    /// Returns the channel and key of each event before the next message on the `fence` channel.
     fn until_fence(&mut self) -> Vec<(String, Vec<u8>)> {
         let mut events = Vec::new();
         loop {

@@ -1,4 +1,4 @@
-//! Random commands of one family, and what the environment says of a run.
+//! Generation of random commands from templates, and the environment variables that control a run.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -7,37 +7,38 @@ use rand_pcg::Pcg64Mcg;
 
 use crate::arguments::{argument, pick};
 
-/// How many commands are sent unless the environment says otherwise.
+/// Default number of commands per run.
 pub(crate) const COMMANDS: usize = 20_000;
-/// Low, so that small tests cross them.
+/// An encoding limit low enough for small test values to exceed.
 pub(crate) const LISTPACK_ENTRIES: usize = 8;
 pub(crate) const LISTPACK_VALUE: usize = 20;
 
-/// Says of a command, redis-server's reply and ours whether they mean the same; `None`: no opinion.
+/// Given a command, Redis' reply and Shoal's reply, returns whether the replies are equivalent, or
+/// `None` to apply the default rules.
 pub(crate) type SameReply = fn(&[&[u8]], &[u8], &[u8]) -> Option<bool>;
 
-/// A family of commands and how to try it.
+/// A group of related commands, with the rules for generating and comparing them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Family {
-    /// Commands, one of which is picked at random each time. Words of letters that `argument` or `word` know become
-    /// random arguments; all others stand for themselves.
+    /// Command templates, chosen at random. Tokens that `word` or `argument` recognizes are
+    /// replaced by random arguments; all others are literal.
     pub(crate) templates: &'static [&'static str],
-    /// Words that stand for one of several phrases each.
+    /// Placeholders that expand to one of several token sequences.
     pub(crate) phrases: &'static [(&'static str, &'static [&'static str])],
-    /// Whether commands lack an argument now and then, or have one too many.
+    /// Whether to occasionally remove or insert an argument.
     pub(crate) mangled: bool,
-    /// Words of this family, asked first.
+    /// Expands this family's placeholders, taking precedence over the shared ones.
     pub(crate) word: fn(&mut Pcg64Mcg, &str) -> Option<Vec<u8>>,
-    /// Asked if the bytes of two replies differ, before the rules for all families.
+    /// Compares replies whose bytes differ, taking precedence over the default rules.
     pub(crate) same: SameReply,
-    /// More options for both sides, by redis.conf name, and the same for us.
+    /// Additional options for the Redis server, by redis.conf name.
     pub(crate) options: &'static [(&'static str, &'static str)],
-    /// Sets those options on our side.
+    /// Applies the equivalent of `options` to the keyspace.
     pub(crate) configure: fn(&mut shoal_keyspace::Options),
 }
 
 impl Family {
-    /// A family of commands with plain replies and no words of its own.
+    /// Creates a family that uses only the shared placeholders and comparison rules.
     pub(crate) const fn new(templates: &'static [&'static str]) -> Self {
         Self {
             templates,
@@ -76,12 +77,12 @@ pub(crate) fn show(args: &[&[u8]]) -> String {
     args.iter().map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// How many commands to send.
+/// Returns the number of commands to send.
 pub(crate) fn commands() -> usize {
     from_environment("SHOAL_DIFFERENTIAL").unwrap_or(COMMANDS)
 }
 
-/// What the random commands begin with.
+/// Returns the seed of the command generator.
 pub(crate) fn seed() -> u64 {
     from_environment("SHOAL_SEED").unwrap_or(1) as u64
 }

@@ -1,9 +1,9 @@
-//! Fields of hashes with times to live.
+//! Templates for hash commands with field TTLs.
 
 use crate::family::Family;
 use crate::replies::{canonical, near, random_choices};
 
-/// Times that do not come while a test runs.
+/// Boundary expiry times, none of which is reached while a test runs.
 pub(crate) const ODD_TIMES: &[&str] = &[
     "0",
     "-1",
@@ -14,8 +14,8 @@ pub(crate) const ODD_TIMES: &[&str] = &[
     "9007199254740993",
 ];
 
-/// What Valkey 9.1 has, and whatever else touches hashes. `T` is a time and its
-/// option, which may be past, `E` an odd time, `W` a condition.
+/// The field TTL commands of Valkey 9.1, and other commands that affect hashes. Placeholders: `T`
+/// expiry option (possibly in the past), `E` boundary time, `W` condition.
 const TEMPLATES: &[&str] = &[
     "HSET K f V",
     "HSET K f V f V f V",
@@ -158,7 +158,7 @@ pub(crate) const FAMILY: Family = Family {
         ("W", &["NX", "XX", "GT", "LT", "gt"]),
     ],
     mangled: true,
-    same: |args, theirs, ours| {
+    same: |args, expected, actual| {
         let timed = matches!(
             args[0],
             b"HTTL" | b"HPTTL" | b"HEXPIRETIME" | b"HPEXPIRETIME"
@@ -166,9 +166,9 @@ pub(crate) const FAMILY: Family = Family {
         let sorted = |reply| canonical("SSCAN", reply);
         let names = args.contains(&&b"NOVALUES"[..]);
         timed
-            .then(|| near(theirs, ours))
-            .or_else(|| names.then(|| sorted(theirs) == sorted(ours)))
-            .or_else(|| random_choices(args, theirs, ours))
+            .then(|| near(expected, actual))
+            .or_else(|| names.then(|| sorted(expected) == sorted(actual)))
+            .or_else(|| random_choices(args, expected, actual))
     },
     ..Family::new(TEMPLATES)
 };

@@ -1,4 +1,4 @@
-//! Keys of any type, and databases.
+//! Differential tests of generic key and database commands.
 
 use crate::compare::{Family, compare};
 
@@ -95,17 +95,17 @@ const TEMPLATES: &[&str] = &[
 ];
 
 pub(crate) const FAMILY: Family = Family {
-    same: same_but_for_the_last_line,
+    same: same_object_help,
     ..Family::new(TEMPLATES)
 };
 
-/// Version 7.0 says of HELP that it "prints" something, later ones that it is to "print" it.
-fn same_but_for_the_last_line(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares OBJECT HELP, whose last line reads "Prints" in Redis 7.0 and "Print" in later versions.
+fn same_object_help(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     let text = |reply: &[u8]| String::from_utf8_lossy(reply).replace("Prints this", "Print this");
-    (args[..] == [b"OBJECT", &b"HELP"[..]]).then(|| text(theirs) == text(ours))
+    (args[..] == [b"OBJECT", &b"HELP"[..]]).then(|| text(expected) == text(actual))
 }
 
 #[test]
-fn keys_answer_as_redis_does() {
+fn generic_key_replies_match_redis() {
     compare(FAMILY);
 }

@@ -1,4 +1,4 @@
-//! Positions.
+//! Differential tests of geospatial commands.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -9,7 +9,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::zsets;
 
-/// o longitude, a latitude, m member, d distance, u unit, n count, s score.
+/// Placeholders: `o` longitude, `a` latitude, `m` member, `d` distance, `u` unit, `n` count, `s`
+/// score.
 const TEMPLATES: &[&str] = &[
     "GEOADD K o a m",
     "GEOADD K o a m",
@@ -131,7 +132,7 @@ const SCORES: &[&str] = &[
 
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
     let number = rng.next_u32();
-    // Somewhere on the map, often near places that others use.
+    // Cluster most coordinates near the origin, so that searches find members.
     let coordinate = |reach: f64| {
         let unit = f64::from(number) / f64::from(u32::MAX) * 2.0 - 1.0;
         let near = [1.0, 0.1, 0.01, 1e-4][(number % 4) as usize];
@@ -159,17 +160,18 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
-fn positions_answer_as_redis_does() {
+fn geo_replies_match_redis() {
     compare(FAMILY);
 }
 
-/// Members that are equally far away come in any order, and a count leaves any of them out.
-fn same(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares search results without their order, because equidistant members may be returned in any
+/// order. With COUNT, any of those may be omitted, so only the lengths are compared.
+fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     if !args[0].starts_with(b"GEOSEARCH") && !args[0].starts_with(b"GEORADIUS") {
-        return zsets::same(args, theirs, ours);
+        return zsets::same(args, expected, actual);
     }
-    let (theirs, ours) = (frame(theirs), frame(ours));
-    let (Some(a), Some(b)) = (theirs.as_items(), ours.as_items()) else {
+    let (expected, actual) = (frame(expected), frame(actual));
+    let (Some(a), Some(b)) = (expected.as_items(), actual.as_items()) else {
         return Some(false);
     };
     let limited = args.contains(&&b"COUNT"[..]);

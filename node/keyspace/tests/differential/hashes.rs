@@ -1,4 +1,4 @@
-//! Hashes.
+//! Differential tests of hash commands.
 
 use crate::compare::{Family, compare};
 use crate::replies::random_choices;
@@ -60,6 +60,6 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
-fn hashes_answer_as_redis_does() {
+fn hash_replies_match_redis() {
     compare(FAMILY);
 }

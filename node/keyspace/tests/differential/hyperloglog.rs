@@ -1,4 +1,4 @@
-//! HyperLogLogs, byte for byte.
+//! Differential tests of HyperLogLog commands, including the exact stored bytes.
 
 use std::sync::LazyLock;
 
@@ -8,7 +8,7 @@ use crate::arguments::pick;
 use crate::compare::{Family, compare};
 use crate::server::Redis;
 
-/// E element, H bytes that look like a HyperLogLog, N byte.
+/// Placeholders: `E` element, `H` possibly corrupt HyperLogLog string, `N` single byte.
 const TEMPLATES: &[&str] = &[
     "PFADD K E",
     "PFADD K E",
@@ -53,12 +53,12 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
-fn hyperloglogs_answer_as_redis_does() {
+fn hyperloglog_replies_match_redis() {
     compare(FAMILY);
 }
 
 #[test]
-fn hyperloglogs_that_soon_become_dense_answer_as_redis_does() {
+fn hyperloglog_replies_with_low_sparse_limit_match_redis() {
     compare(Family {
         options: &[("hll-sparse-max-bytes", "100")],
         configure: |options| options.hll_sparse_max_bytes = 100,
@@ -71,7 +71,7 @@ pub(crate) const FAMILY: Family = Family {
     ..Family::new(TEMPLATES)
 };
 
-/// The random argument that a word stands for here.
+/// Expands this family's placeholders.
 fn argument<R: Rng>(rng: &mut R, word: &str) -> Option<Vec<u8>> {
     Some(match word {
         "K" => format!("k{}", rng.next_u32() % 5).into(),
@@ -90,11 +90,11 @@ fn element<R: Rng>(rng: &mut R) -> Vec<u8> {
     }
 }
 
-/// What a sparse text begins with.
+/// The header of a sparse HyperLogLog with a stale cached cardinality.
 const HEADER: &[u8] = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80";
 
-/// Whether the server refuses runs beyond the last register. Before CVE-2025-32023 was mended it took some, and wrote
-/// them where nothing of its own was.
+/// Whether the server rejects runs past the last register. Versions affected by CVE-2025-32023
+/// accept some and write out of bounds.
 static REFUSES_EXCESS: LazyLock<bool> = LazyLock::new(|| {
     let Some(mut redis) = Redis::start(&[]) else {
         return true;
@@ -104,7 +104,8 @@ static REFUSES_EXCESS: LazyLock<bool> = LazyLock::new(|| {
     redis.call(&[b"PFMERGE", b"k"]).starts_with(b"-")
 });
 
-/// A header with runs that sometimes add up, and now and then something else.
+/// Returns a sparse HyperLogLog whose runs may not cover all registers, sometimes further
+/// corrupted.
 fn text<R: Rng>(rng: &mut R) -> Vec<u8> {
     let mut text = HEADER.to_vec();
     let mut left = 16384;
@@ -128,7 +129,7 @@ fn text<R: Rng>(rng: &mut R) -> Vec<u8> {
         2 => text[4] = 0,
         _ => {}
     }
-    // The reference server writes beyond the end of a value that ends in half a run.
+    // Redis writes past the end of a value that ends with a truncated XZERO opcode.
     while text.last().is_some_and(|byte| byte >> 6 == 1) {
         text.pop();
     }

@@ -1,4 +1,4 @@
-//! LCS, of texts that have much in common.
+//! Differential tests of LCS on similar strings.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -28,14 +28,14 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
-fn common_subsequences_are_those_of_redis() {
+fn lcs_replies_match_redis() {
     compare(Family {
         word,
         ..Family::new(TEMPLATES)
     });
 }
 
-/// T: a text of few different letters.
+/// Expands `T` to a string over a small alphabet.
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
     (word == "T").then(|| {
         let letters = 2 + rng.next_u32() % 4;

@@ -1,5 +1,5 @@
-//! Lists: once with nodes of four elements, once with nodes of four kilobytes. The server looks 500 times a second
-//! whose time to wait is over.
+//! Differential tests of list commands, with nodes limited to four elements or to 4 KB. Redis runs
+//! with `hz 500` so that blocking commands time out quickly.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -7,7 +7,8 @@ use rand_pcg::Pcg64Mcg;
 use crate::arguments::{pick, value};
 use crate::compare::{Family, compare};
 
-/// L list, E element, i index, C count, R rank; the others are those of all families.
+/// Placeholders, in addition to the shared ones: `L` list, `E` element, `i` index, `C` count, `R`
+/// rank.
 const TEMPLATES: &[&str] = &[
     "LPUSH L E",
     "RPUSH L E",
@@ -114,7 +115,7 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
-fn lists_answer_as_redis_does_with_nodes_of_few_elements() {
+fn list_replies_with_node_count_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "4"), ("hz", "500")],
         configure: |options| options.list_max_listpack_size = 4,
@@ -123,7 +124,7 @@ fn lists_answer_as_redis_does_with_nodes_of_few_elements() {
 }
 
 #[test]
-fn lists_answer_as_redis_does_with_nodes_of_some_bytes() {
+fn list_replies_with_node_size_limit_match_redis() {
     compare(Family {
         options: &[("list-max-listpack-size", "-1"), ("hz", "500")],
         configure: |options| options.list_max_listpack_size = -1,
@@ -139,11 +140,11 @@ pub(crate) const fn family() -> Family {
     }
 }
 
-/// A server lets a client wait for a millisecond, our handlers are told that they may not wait: both say that there
-/// is nothing, but not with the same null.
-fn timed_out(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Accepts different nulls from blocking moves: Redis times out and returns a null array, whereas
+/// the harness forbids blocking and gets a null bulk string.
+fn timed_out(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     let moves = args[0] == b"BLMOVE" || args[0] == b"BRPOPLPUSH";
-    moves.then(|| theirs == b"*-1\r\n" && ours == b"$-1\r\n")
+    moves.then(|| expected == b"*-1\r\n" && actual == b"$-1\r\n")
 }
 
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {

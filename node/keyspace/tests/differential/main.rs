@@ -1,9 +1,12 @@
-//! Random commands against a real redis-server, reply by reply, in RESP2 and RESP3: one file per family.
+//! Differential tests that compare the replies to random commands with those of a real
+//! `redis-server`, in RESP2 and RESP3. Each command family has its own file.
 //!
-//! `SHOAL_DIFFERENTIAL=2000000` sets the number of commands per family and protocol, `SHOAL_SEED` the seed. Skipped
-//! with a message if there is no redis-server, unless `SHOAL_REQUIRE_REAL=1`. `SHOAL_REDIS_SERVER` names another
-//! program, `SHOAL_REDIS_8_6` one of version 8.6 for what came with that. If the server is of version 7.0, the keyspace is
-//! told to use the encodings of that version.
+//! - `SHOAL_DIFFERENTIAL`: number of commands per family and protocol, such as 2000000.
+//! - `SHOAL_SEED`: random seed.
+//! - `SHOAL_REQUIRE_REAL=1`: fail instead of skipping if the server is not installed.
+//! - `SHOAL_REDIS_SERVER`: the server executable. With Redis 7.0, the keyspace uses that version's
+//!   encodings.
+//! - `SHOAL_REDIS_8_6`: a Redis 8.6 executable, for the newest commands.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

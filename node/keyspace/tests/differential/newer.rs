@@ -1,4 +1,5 @@
-//! Commands that came after Redis 7.2, beside Redis 8 and Valkey 9. Both come as Python packages; see CONTRIBUTING.md.
+//! Compares commands added after Redis 7.2 with Redis 8 and Valkey 9. Both servers are installed as
+//! Python packages; see CONTRIBUTING.md.
 
 use shoal_resp::Version;
 
@@ -6,7 +7,7 @@ use crate::compare::{Family, compare_with, node};
 use crate::server::{REDIS_8, Redis, VALKEY_9, newer_program};
 use crate::{conditions, fields, streams};
 
-/// What Redis 8.2 has; the words are those of streams.
+/// Commands supported by Redis 8.2, using the placeholders of the stream family.
 const OF_REDIS: &[&str] = &[
     "XADD k a-* f V",
     "XADD k a-* f V",
@@ -101,8 +102,8 @@ fn group_entries_read_matches_valkey_9() {
     }
     let family = Family {
         templates: GROUP_COUNTERS,
-        same: |args, theirs, ours| {
-            (args[0] == b"XINFO").then(|| without_lag(theirs) == without_lag(ours))
+        same: |args, expected, actual| {
+            (args[0] == b"XINFO").then(|| without_lag(expected) == without_lag(actual))
         },
         ..streams::family()
     };
@@ -110,8 +111,8 @@ fn group_entries_read_matches_valkey_9() {
 }
 
 #[test]
-fn strings_answer_as_in_redis_8_6() {
-    // There is no package of it for every system.
+fn string_replies_match_redis_8_6() {
+    // Redis 8.6 is not packaged for every platform.
     match std::env::var("SHOAL_REDIS_8_6") {
         Ok(program) => compare_with_program(&program, conditions::OF_REDIS),
         Err(_) => eprintln!("skipped: SHOAL_REDIS_8_6 names no server"),
@@ -119,12 +120,12 @@ fn strings_answer_as_in_redis_8_6() {
 }
 
 #[test]
-fn fields_of_hashes_answer_as_in_valkey_9() {
+fn hash_field_ttl_replies_match_valkey_9() {
     compare_newer(VALKEY_9, fields::FAMILY);
 }
 
 #[test]
-fn streams_and_bits_answer_as_redis_8_does() {
+fn stream_and_bitop_replies_match_redis_8() {
     let family = Family {
         templates: OF_REDIS,
         mangled: true,
@@ -135,7 +136,7 @@ fn streams_and_bits_answer_as_redis_8_does() {
 }
 
 #[test]
-fn strings_and_scans_answer_as_valkey_9_does() {
+fn string_and_scan_replies_match_valkey_9() {
     compare_newer(VALKEY_9, conditions::OF_VALKEY);
 }
 

@@ -1,5 +1,5 @@
-//! DUMP on one side, RESTORE on the other, for values of every type and size. Both sides must then agree on the
-//! digests of values and of everything, and on the encodings that they chose.
+//! Exchanges DUMP payloads of every type and size with Redis. After RESTORE, both sides must have
+//! the same value digests, dataset digest and encodings.
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -11,14 +11,14 @@ use crate::compare::{COMMANDS, Family, from_environment, node, unix_millis};
 use crate::replies::frame;
 use crate::server::Redis;
 
-/// Nodes of few elements, and long ones on their own, so that small lists have several.
+/// Limits list nodes to five elements, so that short lists have several nodes.
 pub(crate) const FAMILY: Family = Family {
     options: &[("list-max-listpack-size", "5")],
     configure: |options| options.list_max_listpack_size = 5,
     ..Family::new(&[])
 };
 
-/// The commands that make a value of one type; which one and how large is random.
+/// Returns commands that create a value of random size. `round` selects the type.
 pub(crate) fn commands(rng: &mut Pcg64Mcg, round: usize, key: &str) -> Vec<Vec<Vec<u8>>> {
     let len = [1, 2, 5, 8, 9, 30][rng.next_u32() as usize % 6];
     let texts = |rng: &mut Pcg64Mcg, count: usize| (0..count).map(|_| value(rng)).collect();
@@ -42,7 +42,7 @@ pub(crate) fn commands(rng: &mut Pcg64Mcg, round: usize, key: &str) -> Vec<Vec<V
     vec![command.collect()]
 }
 
-/// A stream with deleted entries, groups and pending entries.
+/// Returns commands that create a stream with deleted entries, groups and pending entries.
 fn stream(rng: &mut Pcg64Mcg, key: &str, len: usize) -> Vec<Vec<Vec<u8>>> {
     let mut commands = Vec::new();
     let mut command = |words: String| {
@@ -78,14 +78,14 @@ fn stream(rng: &mut Pcg64Mcg, key: &str, len: usize) -> Vec<Vec<Vec<u8>>> {
     commands
 }
 
-/// Scores and members.
+/// Returns `len` random score and member pairs for ZADD.
 fn scored(rng: &mut Pcg64Mcg, len: usize) -> Vec<Vec<u8>> {
     let mut out = Vec::new();
     for _ in 0..len {
         let bits = rng.next_u64();
         let score = match bits % 5 {
             0 => (bits >> 50).to_string(),
-            // No more digits than a double has: beyond, 7.2 prints some that mean nothing.
+            // Stay within a double's precision; beyond it, Redis 7.2 prints meaningless digits.
             1 => format!("-{}", bits >> 12),
             2 => ["inf", "-inf", "0.1", "1e300"][bits as usize / 5 % 4].to_owned(),
             3 => format!("{:e}", bits as f64 / 1e9),
@@ -96,26 +96,25 @@ fn scored(rng: &mut Pcg64Mcg, len: usize) -> Vec<Vec<u8>> {
     out
 }
 
-/// Both sides, and what is asked of both.
 struct Sides {
     redis: Redis,
     node: Node,
 }
 
 impl Sides {
-    /// The replies, which must be the same.
+    /// Runs a command on both sides, asserts that the replies are equal, and returns the reply.
     fn both(&mut self, args: &[&[u8]]) -> Vec<u8> {
-        let theirs = self.redis.call(args);
-        let ours = self.node.run(args, unix_millis());
+        let expected = self.redis.call(args);
+        let actual = self.node.run(args, unix_millis());
         assert_eq!(
-            theirs.escape_ascii().to_string(),
-            ours.escape_ascii().to_string(),
+            expected.escape_ascii().to_string(),
+            actual.escape_ascii().to_string(),
             "{args:?}"
         );
-        ours
+        actual
     }
 
-    /// What each side dumps: the server's payload, ours.
+    /// Returns the DUMP payloads of Redis and of the keyspace, in that order.
     fn dumps(&mut self, key: &[u8]) -> [Vec<u8>; 2] {
         let dump = [&b"DUMP"[..], key];
         let replies = [self.redis.call(&dump), self.node.run(&dump, unix_millis())];
@@ -123,10 +122,13 @@ impl Sides {
     }
 
     fn check_digest(&mut self, key: &[u8]) {
-        let theirs = self.redis.call(&[b"DEBUG", b"DIGEST-VALUE", key]);
-        let ours = hex(self.node.keyspace.digest_value(0, key));
-        let theirs = String::from_utf8_lossy(&theirs).into_owned();
-        assert!(theirs.contains(&ours), "{key:?}: {theirs} and {ours}");
+        let expected = self.redis.call(&[b"DEBUG", b"DIGEST-VALUE", key]);
+        let actual = hex(self.node.keyspace.digest_value(0, key));
+        let expected = String::from_utf8_lossy(&expected).into_owned();
+        assert!(
+            expected.contains(&actual),
+            "{key:?}: {expected} and {actual}"
+        );
     }
 }
 
@@ -134,11 +136,11 @@ pub(crate) fn hex(digest: [u8; 20]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The value of a payload, whatever its form; the order of a table means nothing.
+/// Decodes a payload to a canonical value, independent of encoding and hash table order.
 fn value_of(payload: &[u8]) -> Value {
     let mut value = payload::read(payload, &Limits::default()).unwrap();
     if let Value::Stream(stream) = &mut value {
-        // Our payloads are those of 7.0, which do not tell when a consumer was active.
+        // Shoal dumps in the Redis 7.0 format, which lacks the active time of consumers.
         let consumers = stream.groups.iter_mut().flat_map(|g| &mut g.consumers);
         consumers.for_each(|consumer| consumer.active_time_ms = None);
     }
@@ -160,13 +162,13 @@ fn value_of(payload: &[u8]) -> Value {
 }
 
 #[test]
-fn dump_payloads_are_exchanged_with_redis() {
+fn dump_payloads_round_trip_with_redis() {
     let Some(redis) = Redis::start(FAMILY.options) else {
         return;
     };
     let node = node(FAMILY);
     let mut sides = Sides { redis, node };
-    // Every round takes some thirty commands.
+    // Each round runs about 30 commands.
     let rounds = from_environment("SHOAL_DIFFERENTIAL").unwrap_or(COMMANDS) / 30;
     let seed = from_environment("SHOAL_SEED").unwrap_or(3);
     let mut rng = Pcg64Mcg::seed_from_u64(seed as u64);
@@ -177,29 +179,29 @@ fn dump_payloads_are_exchanged_with_redis() {
             let command: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
             sides.both(&command);
         }
-        let [theirs, ours] = sides.dumps(key);
+        let [expected, actual] = sides.dumps(key);
         let restore = |payload| [&b"RESTORE"[..], copy, b"0", payload];
         let ok = b"+OK\r\n".to_vec();
-        assert_eq!(sides.redis.call(&restore(&ours)), ok, "{ours:02x?}");
-        let restored = sides.node.run(&restore(&theirs), unix_millis());
-        assert_eq!(restored, ok, "{theirs:02x?}");
+        assert_eq!(sides.redis.call(&restore(&actual)), ok, "{actual:02x?}");
+        let restored = sides.node.run(&restore(&expected), unix_millis());
+        assert_eq!(restored, ok, "{expected:02x?}");
         let again = sides.dumps(copy)[1].clone();
-        assert_eq!(value_of(&theirs), value_of(&again));
+        assert_eq!(value_of(&expected), value_of(&again));
         for key in [key, copy] {
             sides.check_digest(key);
             sides.both(&[b"OBJECT", b"ENCODING", key]);
         }
-        // What we restore from our own payload dumps as that again.
+        // Shoal's own payload must also round-trip.
         sides.node.run(&[b"DEL", copy], unix_millis());
-        sides.node.run(&restore(&ours), unix_millis());
-        assert_eq!(value_of(&sides.dumps(copy)[1]), value_of(&ours));
+        sides.node.run(&restore(&actual), unix_millis());
+        assert_eq!(value_of(&sides.dumps(copy)[1]), value_of(&actual));
         sides.both(&[b"COPY", key, b"another", b"REPLACE"]);
         sides.check_digest(b"another");
         if round % 5 == 0 {
             sides.both(&[b"PEXPIREAT", key, b"4102444800000"]);
         }
     }
-    let theirs = sides.redis.call(&[b"DEBUG", b"DIGEST"]);
-    let ours = format!("+{}\r\n", hex(sides.node.keyspace.digest()));
-    assert_eq!(String::from_utf8_lossy(&theirs), ours);
+    let expected = sides.redis.call(&[b"DEBUG", b"DIGEST"]);
+    let actual = format!("+{}\r\n", hex(sides.node.keyspace.digest()));
+    assert_eq!(String::from_utf8_lossy(&expected), actual);
 }

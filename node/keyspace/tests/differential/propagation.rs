@@ -1,6 +1,6 @@
-//! What is propagated of random commands on streams: the append-only file of redis-server beside our effects.
+//! Compares the propagation of random stream commands with the AOF that Redis writes.
 //!
-//! Other families are propagated as they come, with few exceptions that have tests of their own.
+//! Other families are propagated verbatim, apart from a few exceptions that have their own tests.
 
 use bytes::BytesMut;
 use rand_core::SeedableRng;
@@ -16,7 +16,7 @@ use crate::streams;
 type Command = Vec<Vec<u8>>;
 
 #[test]
-fn streams_are_propagated_as_by_redis() {
+fn stream_propagation_matches_redis_aof() {
     let directory = format!("shoal-propagation-{}", std::process::id());
     let family = streams::family();
     let own: &[(&str, &str)] = &[
@@ -30,7 +30,7 @@ fn streams_are_propagated_as_by_redis() {
     };
     let (mut node, mut rng) = (node(family), Pcg64Mcg::seed_from_u64(seed()));
     let old = is_of_7_0();
-    let (mut sent, mut ours) = (Vec::new(), Vec::new());
+    let (mut sent, mut actual) = (Vec::new(), Vec::new());
     for _ in 0..commands() {
         let args = comparable_command(&mut rng, family, old);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
@@ -38,22 +38,29 @@ fn streams_are_propagated_as_by_redis() {
         node.run(&args, unix_millis());
         let propagated = propagated(&node, &args);
         sent.extend(core::iter::repeat_n(show(&args), propagated.len()));
-        ours.extend(propagated);
+        actual.extend(propagated);
     }
     let path = std::env::temp_dir().join(&directory);
     let file = std::fs::read(path.join("appendonly.aof.1.incr.aof")).unwrap();
     std::fs::remove_dir_all(path).unwrap();
-    let theirs = commands_of(&file);
-    for (nth, (theirs, ours)) in theirs.iter().zip(&ours).enumerate() {
+    let expected = commands_of(&file);
+    for (nth, (expected, actual)) in expected.iter().zip(&actual).enumerate() {
         let shown =
             |command: &Command| show(&command.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
-        assert_eq!(shown(theirs), shown(ours), "{}, seed {}", sent[nth], seed());
+        assert_eq!(
+            shown(expected),
+            shown(actual),
+            "{}, seed {}",
+            sent[nth],
+            seed()
+        );
     }
-    assert_eq!(theirs.len(), ours.len());
-    assert!(ours.len() > commands() / 10, "only {}", ours.len());
+    assert_eq!(expected.len(), actual.len());
+    assert!(actual.len() > commands() / 10, "only {}", actual.len());
 }
 
-/// A command that means the same to the server: 7.0 makes consumers at another time.
+/// Returns a random command. For Redis 7.0 (`old`), skips those that depend on when consumers are
+/// created.
 fn comparable_command(rng: &mut Pcg64Mcg, family: Family, old: bool) -> Command {
     const OF_CONSUMERS: [&[u8]; 3] = [b"NOACK", b"CREATECONSUMER", b"DELCONSUMER"];
     let differs = |arg: &Vec<u8>| old && OF_CONSUMERS.contains(&arg.as_slice());
@@ -65,7 +72,7 @@ fn comparable_command(rng: &mut Pcg64Mcg, family: Family, old: bool) -> Command 
     }
 }
 
-/// What we would send to replicas.
+/// Returns the normalized commands that the keyspace propagated for `args`.
 fn propagated(node: &Node, args: &[&[u8]]) -> Vec<Command> {
     let effects = &node.effects;
     let commands = match &effects.propagation {
@@ -82,7 +89,7 @@ fn propagated(node: &Node, args: &[&[u8]]) -> Vec<Command> {
     commands.map(normalized).collect()
 }
 
-/// The commands in a file, without the frames around them.
+/// Returns the normalized commands in an AOF, without SELECT, MULTI, EXEC and CREATECONSUMER.
 fn commands_of(file: &[u8]) -> Vec<Command> {
     let (mut bytes, mut decoder) = (BytesMut::from(file), Decoder::new(Limits::default()));
     let mut commands = Vec::new();
@@ -99,7 +106,8 @@ fn commands_of(file: &[u8]) -> Vec<Command> {
     commands
 }
 
-/// Redis does not tell of every consumer, and its replicas differ; ours do not.
+/// Returns whether `command` is XGROUP CREATECONSUMER. These are not compared, because Redis omits
+/// some, which lets its replicas diverge, whereas Shoal propagates all.
 fn makes_consumer(command: &Command) -> bool {
     let word = command.get(1);
     word.is_some_and(|word| word.eq_ignore_ascii_case(b"CREATECONSUMER"))

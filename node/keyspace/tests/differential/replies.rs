@@ -1,9 +1,9 @@
-//! When two replies mean the same though their bytes differ.
+//! Equivalence rules for replies whose bytes differ.
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame, Limits};
 
-/// Commands whose replies come in the order of a hash table.
+/// Commands whose reply order depends on a hash table.
 const UNORDERED: &[&str] = &[
     "KEYS",
     "SCAN",
@@ -24,17 +24,17 @@ const UNORDERED: &[&str] = &[
 /// Commands whose replies depend on the time of the call.
 const TIMED: &[&str] = &["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"];
 
-/// Whether replies to a command differ only in what is up to the server.
-pub(crate) fn same_reply(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> bool {
+/// Returns whether two replies differ only in unspecified order or in timing.
+pub(crate) fn same_reply(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> bool {
     let name = String::from_utf8_lossy(args[0]).to_ascii_uppercase();
     if UNORDERED.contains(&name.as_str()) {
-        canonical(&name, theirs) == canonical(&name, ours)
+        canonical(&name, expected) == canonical(&name, actual)
     } else {
-        TIMED.contains(&name.as_str()) && near(theirs, ours)
+        TIMED.contains(&name.as_str()) && near(expected, actual)
     }
 }
 
-/// A reply with its elements sorted, cursors included.
+/// Formats a reply, including any cursor, with its elements sorted.
 pub(crate) fn canonical(name: &str, reply: &[u8]) -> String {
     let shown = |frame: &Frame| format!("{frame:?}");
     let sorted = |frames: &[Frame], width: usize| {
@@ -70,7 +70,7 @@ pub(crate) fn canonical(name: &str, reply: &[u8]) -> String {
     }
 }
 
-/// Whether two times, or as many, are about the same.
+/// Returns whether two times, or two arrays of times, differ by at most 2000 each.
 pub(crate) fn near(a: &[u8], b: &[u8]) -> bool {
     let same = |a: &Frame, b: &Frame| match (a.as_integer(), b.as_integer()) {
         (Some(a), Some(b)) if a > 0 && b > 0 => a.abs_diff(b) <= 2000,
@@ -91,11 +91,12 @@ pub(crate) fn frame(reply: &[u8]) -> Frame {
         .unwrap()
 }
 
-/// Fields chosen at random are as many on both sides, and no more can be said.
-pub(crate) fn random_choices(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares HRANDFIELD replies by length only, since the fields are random.
+pub(crate) fn random_choices(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     let count = |reply| match frame(reply) {
         Frame::Bulk(_) => Some(1),
         other => Some(other.as_items()?.len()),
     };
-    (args[0] == b"HRANDFIELD").then(|| count(theirs).is_some() && count(theirs) == count(ours))
+    (args[0] == b"HRANDFIELD")
+        .then(|| count(expected).is_some() && count(expected) == count(actual))
 }

@@ -1,4 +1,4 @@
-//! Sets.
+//! Differential tests of set commands.
 
 use std::collections::BTreeSet;
 
@@ -107,11 +107,11 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
-fn sets_answer_as_redis_does() {
+fn set_replies_match_redis() {
     compare(FAMILY);
 }
 
-/// `i` is an integer of any size, `t` a text, `m` one or the other.
+/// Expands `i` to an integer of any width, `t` to a string, and `m` to either.
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
     const EDGES: &[i64] = &[
         i16::MIN as i64,
@@ -135,21 +135,23 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
     }
 }
 
-/// Members chosen at random are as many on both sides; all of them come in any order.
-fn same(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares SRANDMEMBER replies by shape only, and SPOP replies without their order.
+fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     let count = |reply| frame(reply).as_items().map(<[_]>::len);
     match args {
-        [b"SRANDMEMBER", _] => Some((theirs[1] == b'-') == (ours[1] == b'-')),
-        [b"SRANDMEMBER", _, _] => Some(theirs[0] == ours[0] && count(theirs) == count(ours)),
-        [b"SPOP", ..] => Some(canonical("SPOP", theirs) == canonical("SPOP", ours)),
+        [b"SRANDMEMBER", _] => Some((expected[1] == b'-') == (actual[1] == b'-')),
+        [b"SRANDMEMBER", _, _] => {
+            Some(expected[0] == actual[0] && count(expected) == count(actual))
+        }
+        [b"SPOP", ..] => Some(canonical("SPOP", expected) == canonical("SPOP", actual)),
         _ => None,
     }
 }
 
-/// What SPOP takes out differs, so each set is compared once and thrown away. It has only integers or only
-/// texts, as the form of what is left depends on that.
+/// SPOP removes different members on each side, so each set is used once. A set holds only integers
+/// or only strings, so that its encoding does not depend on which members remain.
 #[test]
-fn what_is_popped_has_left_the_set() {
+fn spop_count_and_remaining_encoding_match_redis() {
     let Some(mut redis) = Redis::start(&[]) else {
         return;
     };
@@ -166,14 +168,14 @@ fn what_is_popped_has_left_the_set() {
             .collect();
         let pop: [&[u8]; 3] = [b"SPOP", key.as_bytes(), count.as_bytes()];
         let pop = if round % 5 == 0 { &pop[..2] } else { &pop };
-        let theirs = pop_and_look(|args| redis.call(args), &sadd, pop);
-        let ours = pop_and_look(|args| node.run(args, unix_millis()), &sadd, pop);
-        assert_eq!(theirs, ours, "{members:?} {count}");
+        let expected = pop_and_check(|args| redis.call(args), &sadd, pop);
+        let actual = pop_and_check(|args| node.run(args, unix_millis()), &sadd, pop);
+        assert_eq!(expected, actual, "{members:?} {count}");
     }
 }
 
-/// Pops members of a new set. Returns how many, and the encoding afterwards.
-fn pop_and_look(
+/// Creates a set and pops from it. Returns the number of members popped and the remaining encoding.
+fn pop_and_check(
     mut call: impl FnMut(&[&[u8]]) -> Vec<u8>,
     sadd: &[&[u8]],
     pop: &[&[u8]],
@@ -192,7 +194,7 @@ fn pop_and_look(
     (popped.len(), String::from_utf8(encoding).unwrap())
 }
 
-/// The strings of a reply, which are all different.
+/// Returns the strings of a reply, asserting that they are distinct.
 fn texts(reply: &[u8]) -> BTreeSet<Vec<u8>> {
     let frame = frame(reply);
     let items = frame.as_items().unwrap_or(core::slice::from_ref(&frame));

@@ -1,5 +1,5 @@
-//! A dataset as commands, executed by a real server: both must then agree on the digest of everything, and on the
-//! times at which keys expire.
+//! Replays a command-format snapshot on Redis, which must then have the same dataset digest and
+//! expiry times as the keyspace.
 
 use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
@@ -11,7 +11,7 @@ use crate::compare::{node as node_for, unix_millis};
 use crate::payloads::{FAMILY, commands, hex};
 use crate::server::Redis;
 
-/// A node with values of every type and size in two databases.
+/// Returns a node with values of every type and size in two databases.
 fn filled() -> Node {
     let mut node = node_for(FAMILY);
     let mut rng = Pcg64Mcg::seed_from_u64(5);
@@ -24,13 +24,13 @@ fn filled() -> Node {
             assert_ne!(reply[0], b'-', "{}", reply.escape_ascii());
         }
         if round % 3 == 0 {
-            node.words(
+            node.run_line(
                 &format!("PEXPIREAT {key} 41024448{round:05}"),
                 unix_millis(),
             );
         }
     }
-    node.words("XGROUP CREATE nothing g $ MKSTREAM", unix_millis());
+    node.run_line("XGROUP CREATE nothing g $ MKSTREAM", unix_millis());
     node
 }
 
@@ -46,7 +46,7 @@ fn commands_of(node: &mut Node) -> Vec<u8> {
 }
 
 #[test]
-fn redis_gets_the_same_data_from_the_commands() {
+fn command_snapshot_replayed_on_redis_yields_same_data() {
     let Some(mut redis) = Redis::start(FAMILY.options) else {
         return;
     };
@@ -54,27 +54,27 @@ fn redis_gets_the_same_data_from_the_commands() {
     let commands = commands_of(&mut node);
     let errors = redis.feed(&commands, split(&commands).len());
     assert!(errors.is_empty(), "{errors:?}");
-    let theirs = redis.call(&[b"DEBUG", b"DIGEST"]);
-    let ours = format!("+{}\r\n", hex(node.keyspace.digest()));
-    assert_eq!(String::from_utf8_lossy(&theirs), ours);
-    // Entries that are pending and deleted are lost on the way, with any server: so ask one of ours that executed
-    // the commands, too.
-    let mut made = node_for(FAMILY);
-    made.replay(&commands, unix_millis());
-    assert_eq!(made.keyspace.digest(), node.keyspace.digest());
+    let expected = redis.call(&[b"DEBUG", b"DIGEST"]);
+    let actual = format!("+{}\r\n", hex(node.keyspace.digest()));
+    assert_eq!(String::from_utf8_lossy(&expected), actual);
+    // The command format cannot represent pending entries that were deleted, so compare Redis with
+    // a keyspace that replayed the same commands.
+    let mut replayed = node_for(FAMILY);
+    replayed.replay(&commands, unix_millis());
+    assert_eq!(replayed.keyspace.digest(), node.keyspace.digest());
     for round in 0..300 {
-        made.db = round % 2;
-        let (db, key) = (made.db.to_string(), format!("key{round}"));
+        replayed.db = round % 2;
+        let (db, key) = (replayed.db.to_string(), format!("key{round}"));
         redis.call(&[b"SELECT", db.as_bytes()]);
-        for question in ["TYPE", "PEXPIRETIME", "XPENDING"] {
-            let words = format!("{question} {key}");
+        for query in ["TYPE", "PEXPIRETIME", "XPENDING"] {
+            let words = format!("{query} {key}");
             let mut words: Vec<&[u8]> = words.split(' ').map(str::as_bytes).collect();
-            if question == "XPENDING" {
+            if query == "XPENDING" {
                 words.push(b"g");
             }
-            let (theirs, ours) = (redis.call(&words), made.run(&words, unix_millis()));
+            let (expected, actual) = (redis.call(&words), replayed.run(&words, unix_millis()));
             let shown = |reply: &[u8]| reply.escape_ascii().to_string();
-            assert_eq!(shown(&theirs), shown(&ours), "{words:?}");
+            assert_eq!(shown(&expected), shown(&actual), "{words:?}");
         }
     }
 }

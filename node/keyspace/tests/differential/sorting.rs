@@ -1,4 +1,4 @@
-//! SORT and SORT_RO, of lists, sets and sorted sets, by themselves and by other keys.
+//! Differential tests of SORT and SORT_RO on lists, sets and sorted sets.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -7,7 +7,8 @@ use crate::arguments::pick;
 use crate::compare::{Family, compare};
 use crate::replies::canonical;
 
-/// L list, S set, Z sorted set, W what elements lead to, E element, c number for LIMIT.
+/// Placeholders: `L` list, `S` set, `Z` sorted set, `w_W` and `h_W` keys for BY and GET, `E`
+/// element, `c` LIMIT argument.
 const TEMPLATES: &[&str] = &[
     "RPUSH L E E E",
     "RPUSH L n n n n",
@@ -95,18 +96,18 @@ const TEMPLATES: &[&str] = &[
 ];
 
 #[test]
-fn sorting_is_that_of_redis() {
+fn sort_replies_match_redis() {
     compare(Family {
         word,
-        same: order_of_a_set,
+        same: same_unsorted_set,
         ..Family::new(TEMPLATES)
     });
 }
 
-/// A set that is not sorted comes in any order.
-fn order_of_a_set(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Ignores the order of the reply for a set with `BY nosort`.
+fn same_unsorted_set(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     let unsorted = args.len() > 3 && args[1].starts_with(b"s") && args[3] == b"nosort";
-    unsorted.then(|| canonical("SMEMBERS", theirs) == canonical("SMEMBERS", ours))
+    unsorted.then(|| canonical("SMEMBERS", expected) == canonical("SMEMBERS", actual))
 }
 
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {

@@ -1,7 +1,7 @@
-//! Streams and their groups.
+//! Differential tests of stream and consumer group commands.
 //!
-//! A server of version 7.0 makes consumers later and knows less of them, so their number and their times are
-//! compared with a later version only.
+//! Redis 7.0 creates consumers later and tracks less about them, so consumer counts and times are
+//! compared only with newer versions.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -12,7 +12,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::server::is_of_7_0;
 
-/// `k` key, `j` id, `r` end of a range, `g` group, `c` consumer, `n` small number, `t` min-idle-time, `f` field.
+/// Placeholders: `k` key, `j` ID, `r` range bound, `g` group, `c` consumer, `n` small number, `t`
+/// min-idle-time, `f` field.
 const TEMPLATES: &[&str] = &[
     "XADD k a-* f V",
     "XADD k a-* f V",
@@ -196,7 +197,7 @@ const TEMPLATES: &[&str] = &[
     "DEL string",
 ];
 
-/// Where 7.0 does other things.
+/// Commands that behave differently in Redis 7.0.
 const SINCE_7_2: &[&str] = &[
     "XSETID k j",
     "XSETID k j ENTRIESADDED n",
@@ -206,7 +207,7 @@ const SINCE_7_2: &[&str] = &[
 ];
 
 #[test]
-fn streams_answer_as_redis_does() {
+fn stream_replies_match_redis() {
     compare(family());
 }
 
@@ -271,7 +272,7 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
             "g" => format!("g{}", n % 3),
             "c" => pick(rng, &["anna", "ben", "c", "", "c\u{0}d"]).to_owned(),
             "n" => (n % 12).to_string(),
-            // What was just delivered is never as old as that, and what was claimed with IDLE always is.
+            // The large value exceeds any real idle time, but not one set by the IDLE templates.
             "t" => pick(rng, &["0", "0", "1000000000", "-5"]).to_owned(),
             _ => return None,
         }
@@ -279,44 +280,48 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
     )
 }
 
-/// Whether the id `+` is read from, which came after 7.2.
+/// Returns whether the command reads from the `+` ID, which Redis 7.2 does not support.
 fn reads_last_entry(args: &[&[u8]]) -> bool {
     args[0].starts_with(b"XREAD") && args.contains(&&b"+"[..])
 }
 
-/// Whether there were not as many ids as keys, which later versions say in other words.
+/// Returns whether `reply` is the error for mismatched keys and IDs, whose text varies by version.
 fn is_unbalanced(reply: &Frame) -> bool {
     let error = reply.as_error();
     error.is_some_and(|error| error.starts_with(b"ERR Unbalanced"))
 }
 
-/// Times are those of the calls, and there is no radix tree here.
-fn same(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares replies, ignoring timestamps and the radix tree node count.
+fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     if reads_last_entry(args) {
-        return Some(frame(theirs).as_error().is_some());
+        return Some(frame(expected).as_error().is_some());
     }
-    if is_unbalanced(&frame(theirs)) {
-        return Some(is_unbalanced(&frame(ours)));
+    if is_unbalanced(&frame(expected)) {
+        return Some(is_unbalanced(&frame(actual)));
     }
     let shown = |reply| show(&frame(reply), &args[0].escape_ascii().to_string(), false);
-    Some(shown(theirs) == shown(ours))
+    Some(shown(expected) == shown(actual))
 }
 
-fn same_as_7_0(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
-    let (theirs, ours) = (frame(theirs), frame(ours));
+fn same_as_7_0(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+    let (expected, actual) = (frame(expected), frame(actual));
     Some(match args {
-        _ if reads_last_entry(args) => theirs.as_error().is_some(),
-        [b"XGROUP", b"CREATECONSUMER", ..] => theirs.as_integer().and(ours.as_integer()).is_some(),
-        [b"XINFO", b"CONSUMERS", ..] => theirs.as_items().is_some() && ours.as_items().is_some(),
-        _ if is_unbalanced(&theirs) => is_unbalanced(&ours),
+        _ if reads_last_entry(args) => expected.as_error().is_some(),
+        [b"XGROUP", b"CREATECONSUMER", ..] => {
+            expected.as_integer().and(actual.as_integer()).is_some()
+        }
+        [b"XINFO", b"CONSUMERS", ..] => {
+            expected.as_items().is_some() && actual.as_items().is_some()
+        }
+        _ if is_unbalanced(&expected) => is_unbalanced(&actual),
         _ => {
             let shown = |reply| show(reply, &args[0].escape_ascii().to_string(), true);
-            shown(&theirs) == shown(&ours)
+            shown(&expected) == shown(&actual)
         }
     })
 }
 
-/// A frame without what differs; `name` says what it is.
+/// Formats a frame with its nondeterministic values masked. `name` is its field or command name.
 fn show(frame: &Frame, name: &str, old: bool) -> String {
     const TIME: i64 = 1_000_000_000_000;
     let pair = |(name, value): (&Frame, &Frame)| {
@@ -329,7 +334,7 @@ fn show(frame: &Frame, name: &str, old: bool) -> String {
         ("entries-read" | "lag", ..) => "_".to_owned(),
         ("consumers", ..) if old => "_".to_owned(),
         (_, Some(time), _) if time > TIME => "time".to_owned(),
-        // Old enough for XCLAIM, or not.
+        // Keep only the magnitude, which decides whether XCLAIM's min-idle-time is met.
         ("idle" | "inactive", Some(time), _) if time >= 0 => (time / 1_000_000_000).to_string(),
         ("XPENDING", _, Some([id, consumer, idle, count])) if idle.as_integer().is_some() => {
             format!("{id:?} {consumer:?} {} {count:?}", show(idle, "idle", old))

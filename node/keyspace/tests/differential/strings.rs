@@ -1,4 +1,4 @@
-//! Strings.
+//! Differential tests of string commands.
 
 use crate::compare::{Family, compare};
 
@@ -87,6 +87,6 @@ const TEMPLATES: &[&str] = &[
 pub(crate) const FAMILY: Family = Family::new(TEMPLATES);
 
 #[test]
-fn strings_answer_as_redis_does() {
+fn string_replies_match_redis() {
     compare(FAMILY);
 }

@@ -1,4 +1,4 @@
-//! Sorted sets.
+//! Differential tests of sorted set commands.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -11,8 +11,8 @@ use crate::compare::{Family, compare};
 use crate::replies::frame;
 use crate::server::is_of_7_0;
 
-/// s score, m member, r limit of a range of scores, x limit of a range of texts, w weight, n count, L a key of
-/// which all members have one score.
+/// Placeholders: `s` score, `m` member, `r` score bound, `x` lexicographic bound, `w` weight, `n`
+/// count, `L` key whose members all have the same score.
 const TEMPLATES: &[&str] = &[
     "ZADD K s m",
     "ZADD K s m",
@@ -166,7 +166,7 @@ const TEMPLATES: &[&str] = &[
     "COPY K K REPLACE",
 ];
 
-/// What 7.0 does not know or answers otherwise.
+/// Commands that Redis 7.0 lacks or replies to differently.
 const SINCE_7_2: &[&str] = &[
     "ZRANK K m WITHSCORE",
     "ZREVRANK K m WITHSCORE",
@@ -245,7 +245,7 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 #[test]
-fn sorted_sets_answer_as_redis_does() {
+fn sorted_set_replies_match_redis() {
     let since: &[&str] = if is_of_7_0() { &[] } else { SINCE_7_2 };
     compare(Family {
         templates: [TEMPLATES, since].concat().leak(),
@@ -253,31 +253,30 @@ fn sorted_sets_answer_as_redis_does() {
     });
 }
 
-/// Draws are equally long, payloads hold the same, and doubles are the same numbers: version 7.0 spells them with
-/// more digits than needed, and 7.2 now and then.
-pub(crate) fn same(args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> Option<bool> {
+/// Compares random samples by length, DUMP payloads by content, and doubles by value. Redis 7.0,
+/// and occasionally 7.2, prints doubles with more digits than necessary.
+pub(crate) fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
     match args {
         [b"ZRANDMEMBER", _, count] if *count == b"100" => None,
-        [b"ZRANDMEMBER", _, _, ..] if theirs.starts_with(b"-") => Some(false),
-        [b"ZRANDMEMBER", _, _, ..] => Some(as_long(theirs, ours)),
+        [b"ZRANDMEMBER", _, _, ..] if expected.starts_with(b"-") => Some(false),
+        [b"ZRANDMEMBER", _, _, ..] => Some(same_length(expected, actual)),
         [b"ZRANDMEMBER" | b"ZSCAN", ..] => None,
-        // What compresses a string best is up to the server; what is in it is not.
-        [b"DUMP", _] => Some(value(&frame(theirs)) == value(&frame(ours))),
-        _ => Some(alike(&frame(theirs), &frame(ours))),
+        // Compression may differ between servers, so compare the decoded values.
+        [b"DUMP", _] => Some(value(&frame(expected)) == value(&frame(actual))),
+        _ => Some(equivalent(&frame(expected), &frame(actual))),
     }
 }
 
-/// Whether two lists have as many elements.
-fn as_long(theirs: &[u8], ours: &[u8]) -> bool {
+fn same_length(expected: &[u8], actual: &[u8]) -> bool {
     let len = |reply| frame(reply).as_items().map(<[_]>::len);
-    len(ours).is_some() && len(theirs) == len(ours)
+    len(actual).is_some() && len(expected) == len(actual)
 }
 
-/// Members with the bits of their scores, and the bytes of a listpack.
+/// Members with the bit patterns of their scores, and the raw listpack.
 type Content = (Vec<(Vec<u8>, u64)>, Vec<u8>);
 
-/// The members and scores in the payload of a sorted set, and the bytes of the listpack where all scores are spelled
-/// alike. Other types are others' business.
+/// Decodes the DUMP payload of a sorted set, or returns `None` for another type. The raw listpack
+/// is included only for Redis 7.0, which formats the stored scores identically.
 fn value(payload: &Frame) -> Option<Content> {
     let list = match dump::read(payload.as_bytes()?, &Limits::default()).unwrap() {
         Value::ZsetListpack(list) => list,
@@ -305,8 +304,8 @@ fn value(payload: &Frame) -> Option<Content> {
     Some((pairs.collect(), exact))
 }
 
-/// Whether two frames differ at most in how doubles are spelled.
-fn alike(a: &Frame, b: &Frame) -> bool {
+/// Returns whether two frames differ at most in the formatting of doubles.
+fn equivalent(a: &Frame, b: &Frame) -> bool {
     let double = |frame: &Frame| match frame {
         Frame::Double(value) => Some(value.to_bits()),
         frame => {
@@ -315,7 +314,7 @@ fn alike(a: &Frame, b: &Frame) -> bool {
         }
     };
     match (a.as_items(), b.as_items()) {
-        (Some(a), Some(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| alike(a, b)),
+        (Some(a), Some(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| equivalent(a, b)),
         _ => a == b || (double(a).is_some() && double(a) == double(b)),
     }
 }

@@ -1,4 +1,4 @@
-//! What a pipeline is about to ask for is sent for before; that changes nothing, whatever is there.
+//! Prefetching for pipelined commands, which must not modify the keyspace.
 
 use crate::common::Node;
 use shoal_keyspace::command::lookup;
@@ -8,7 +8,7 @@ use shoal_resp::Args;
 const NOW: i64 = 1_000_000;
 
 #[test]
-fn every_kind_of_value_can_be_sent_for() {
+fn prefetch_of_any_value_type_leaves_memory_unchanged() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 3));
     let additions = [
         "SADD set {n}",
@@ -22,7 +22,7 @@ fn every_kind_of_value_can_be_sent_for() {
     for size in [0, 1, 60, 1000] {
         for n in 0..size {
             for command in additions {
-                node.words(&command.replace("{n}", &n.to_string()), NOW);
+                node.run_line(&command.replace("{n}", &n.to_string()), NOW);
             }
         }
         let before = node.keyspace.memory_used();

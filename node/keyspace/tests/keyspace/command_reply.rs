@@ -1,10 +1,11 @@
-//! COMMAND and its subcommands, compared with what Redis 7.2.6 answers.
+//! COMMAND and its subcommands, compared with replies captured from Redis 7.2.6.
 
 use serde_json::Value;
 use shoal_keyspace::command::{commands, find_by_full_name, reply, resolve};
 use shoal_resp::{Args, ReplyWriter, Version};
 
-/// The COMMAND reply of Redis 7.2.6, decoded, and what Redis 8.6.3 and Valkey 9.1.2 say of newer commands.
+/// Returns the captured COMMAND reply of Redis 7.2.6, extended with newer commands from Redis 8.6.3
+/// and Valkey 9.1.2.
 fn captured() -> Vec<Value> {
     let files = [
         include_str!("../data/command-redis-7.2.6.json"),
@@ -14,9 +15,9 @@ fn captured() -> Vec<Value> {
     commands.concat()
 }
 
-/// What we answer to a COMMAND request.
+/// Returns Shoal's encoded reply to a COMMAND request.
 #[expect(deprecated, reason = "covers `reply::command` too")]
-fn answer(words: &[&str], version: Version) -> Vec<u8> {
+fn command_reply(words: &[&str], version: Version) -> Vec<u8> {
     use shoal_keyspace::command::CommandCommand;
     let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
     let which = match words
@@ -46,14 +47,14 @@ fn answer(words: &[&str], version: Version) -> Vec<u8> {
 
 fn text(words: &str) -> String {
     let words: Vec<&str> = words.split(' ').collect();
-    String::from_utf8(answer(&words, Version::Resp2))
+    String::from_utf8(command_reply(&words, Version::Resp2))
         .unwrap()
         .replace("\r\n", " ")
         .trim_end()
         .to_string()
 }
 
-/// Writes captured values the way Redis does, to be compared byte by byte.
+/// Encodes captured values as Redis does, for bytewise comparison.
 struct Encoder {
     out: Vec<u8>,
     version: Version,
@@ -103,7 +104,7 @@ impl Encoder {
         let rules = command["key_specs"].as_array().unwrap();
         self.head('~', rules.len());
         rules.iter().for_each(|rule| self.key_spec(rule));
-        // Redis lists subcommands in the order of its hash table; ours is the alphabet.
+        // Redis lists subcommands in hash table order; Shoal sorts them by name.
         let mut subcommands = command["subcommands"].as_array().unwrap().clone();
         subcommands.sort_by_key(|sub| sub["name"].as_str().unwrap().to_string());
         self.head('~', subcommands.len());
@@ -145,21 +146,21 @@ impl Encoder {
 }
 
 #[test]
-fn every_command_is_described_as_redis_does() {
+fn command_info_matches_redis_for_every_command() {
     let mut compared = 0;
     for command in captured() {
         let name = command["name"].as_str().unwrap();
         let Some(spec) = find_by_full_name(name.as_bytes()) else {
             continue;
         };
-        // Has subcommands that Redis 7.2 does not have, so each of those that it has is compared by itself.
+        // These have subcommands that Redis 7.2 lacks, so compare the captured ones individually.
         match name {
             "client" | "cluster" | "script" => command["subcommands"]
                 .as_array()
                 .unwrap()
                 .iter()
-                .for_each(is_described),
-            _ => is_described(&command),
+                .for_each(assert_info_matches),
+            _ => assert_info_matches(&command),
         }
         compared += usize::from(spec.since < "7.3");
     }
@@ -172,7 +173,7 @@ fn every_command_is_described_as_redis_does() {
 }
 
 #[track_caller]
-fn is_described(command: &Value) {
+fn assert_info_matches(command: &Value) {
     let name = command["name"].as_str().unwrap();
     let mut command = command.clone();
     let flags = command["flags"].as_array_mut().unwrap();
@@ -188,7 +189,7 @@ fn is_described(command: &Value) {
             version,
         };
         expected.command(&command);
-        let ours = answer(&["COMMAND", "INFO", name], version);
+        let ours = command_reply(&["COMMAND", "INFO", name], version);
         assert_eq!(
             ours.escape_ascii().to_string(),
             expected.out.escape_ascii().to_string(),
@@ -198,26 +199,26 @@ fn is_described(command: &Value) {
 }
 
 #[test]
-fn command_describes_all_and_counts_them() {
+fn command_and_command_count_cover_all_commands() {
     let count = commands().count();
-    let all = answer(&["COMMAND"], Version::Resp3);
-    assert_eq!(all, answer(&["COMMAND", "INFO"], Version::Resp3));
+    let all = command_reply(&["COMMAND"], Version::Resp3);
+    assert_eq!(all, command_reply(&["COMMAND", "INFO"], Version::Resp3));
     assert!(all.starts_with(format!("*{count}\r\n").as_bytes()));
     let one_by_one: usize = commands()
-        .map(|spec| answer(&["COMMAND", "INFO", spec.name], Version::Resp3).len() - 4)
+        .map(|spec| command_reply(&["COMMAND", "INFO", spec.name], Version::Resp3).len() - 4)
         .sum();
     assert_eq!(all.len(), one_by_one + format!("*{count}\r\n").len());
     assert_eq!(text("COMMAND COUNT"), format!(":{count}"));
 }
 
 #[test]
-fn what_is_no_command_is_null() {
+fn command_info_of_unknown_name_is_null() {
     assert_eq!(
         text("COMMAND INFO nosuch get|x config| object|help2 |"),
         "*5 $-1 $-1 $-1 $-1 $-1"
     );
     assert_eq!(
-        answer(&["COMMAND", "INFO", "nosuch"], Version::Resp3),
+        command_reply(&["COMMAND", "INFO", "nosuch"], Version::Resp3),
         b"*1\r\n_\r\n"
     );
     let sub = text("COMMAND INFO OBJECT|Help");
@@ -228,7 +229,7 @@ fn what_is_no_command_is_null() {
 }
 
 #[test]
-fn keys_of_requests() {
+fn command_getkeys_returns_keys_or_error() {
     let cases = [
         ("COMMAND GETKEYS GET k", "*1 $1 k"),
         ("COMMAND GETKEYS mset a b c", "*2 $1 a $1 c"),
@@ -283,7 +284,7 @@ fn keys_of_requests() {
     for (request, expected) in cases {
         assert_eq!(text(request), expected, "{request}");
     }
-    let resp3 = answer(
+    let resp3 = command_reply(
         &["COMMAND", "GETKEYSANDFLAGS", "set", "k", "v"],
         Version::Resp3,
     );
@@ -291,7 +292,7 @@ fn keys_of_requests() {
 }
 
 #[test]
-fn lists_of_names() {
+fn command_list_filters_by_category_and_pattern() {
     let all: usize = commands().map(|spec| 1 + spec.subcommands.len()).sum();
     assert!(text("COMMAND LIST").starts_with(&format!("*{all} ")));
     assert!(text("COMMAND LIST FILTERBY ACLCAT HASH").starts_with("*28 "));
@@ -321,7 +322,7 @@ fn lists_of_names() {
 }
 
 #[test]
-fn documentation() {
+fn command_docs_includes_arguments_flags_and_subcommands() {
     let get = "*2 $3 get *10 $7 summary $28 Returns the string of a key. $5 since $5 1.0.0 $5 group $6 string \
                $10 complexity $4 O(1) $9 arguments *1 *8 $4 name $3 key $4 type $3 key $12 display_text $3 key \
                $14 key_spec_index :0";
@@ -335,7 +336,7 @@ fn documentation() {
     assert_eq!(text("COMMAND DOCS nosuch"), "*0");
 }
 
-/// How many values the reply at `at` has, and where it ends: the lengths in it must add up.
+/// Returns the offset just past the RESP value that starts at `at`.
 fn skip_value(bytes: &[u8], mut at: usize) -> usize {
     let mut open = 1usize;
     while open > 0 {
@@ -364,7 +365,7 @@ fn skip_value(bytes: &[u8], mut at: usize) -> usize {
 }
 
 #[test]
-fn the_lengths_in_the_documentation_add_up() {
+fn command_replies_are_well_formed_resp() {
     for version in [Version::Resp2, Version::Resp3] {
         for request in [
             &["COMMAND", "DOCS"][..],
@@ -372,14 +373,14 @@ fn the_lengths_in_the_documentation_add_up() {
             &["COMMAND", "HELP"],
             &["COMMAND", "LIST"],
         ] {
-            let bytes = answer(request, version);
+            let bytes = command_reply(request, version);
             assert_eq!(skip_value(&bytes, 0), bytes.len(), "{request:?}");
         }
     }
 }
 
 #[test]
-fn every_command_says_what_it_does() {
+fn every_command_has_summary_and_version() {
     for spec in commands().flat_map(|spec| std::iter::once(spec).chain(spec.subcommands)) {
         assert!(
             spec.summary.ends_with('.') && spec.summary.len() < 80,
@@ -390,8 +391,8 @@ fn every_command_says_what_it_does() {
     }
 }
 
-/// The error reply to a request that cannot be executed.
-fn refusal(words: &[&[u8]]) -> String {
+/// Returns the error reply for a request that fails command lookup or the arity check.
+fn error_reply(words: &[&[u8]]) -> String {
     let error = resolve(Args::from_slices(words)).expect_err("it can be executed");
     let mut out = Vec::new();
     error.write(&mut ReplyWriter::new(&mut out, Version::Resp2));
@@ -399,10 +400,10 @@ fn refusal(words: &[&[u8]]) -> String {
 }
 
 #[test]
-fn refusals_are_worded_as_in_redis() {
+fn unknown_command_and_arity_errors_match_redis() {
     let unknown = |rest: &str| format!("-ERR unknown command {rest}\\r\\n");
     let of =
-        |words: &[&str]| refusal(&words.iter().map(|word| word.as_bytes()).collect::<Vec<_>>());
+        |words: &[&str]| error_reply(&words.iter().map(|word| word.as_bytes()).collect::<Vec<_>>());
     assert_eq!(
         of(&["foo", "bar", "baz"]),
         unknown("\\'foo\\', with args beginning with: \\'bar\\' \\'baz\\' ")
@@ -422,11 +423,11 @@ fn refusals_are_worded_as_in_redis() {
     );
     assert_eq!(of(&[&x, &x, "b"]), unknown(&shown));
     assert_eq!(
-        refusal(&[b"foo", b"\xff\0z"]),
+        error_reply(&[b"foo", b"\xff\0z"]),
         unknown("\\'foo\\', with args beginning with: \\'\\xff\\' ")
     );
     assert_eq!(
-        refusal(&[b"get\r\nx", b"a"]),
+        error_reply(&[b"get\r\nx", b"a"]),
         unknown("\\'get  x\\', with args beginning with: \\'a\\' ")
     );
     for (words, name) in [
@@ -450,7 +451,7 @@ fn refusals_are_worded_as_in_redis() {
         "-ERR unknown subcommand \\'foo\\'. Try COMMAND HELP.\\r\\n"
     );
     assert_eq!(
-        refusal(&[b"object", b"\xff\r\nz"]),
+        error_reply(&[b"object", b"\xff\r\nz"]),
         "-ERR unknown subcommand \\'\\xff  z\\'. Try OBJECT HELP.\\r\\n"
     );
     assert_eq!(

@@ -1,5 +1,5 @@
-//! Eviction by every policy: the memory ends below its limit, persistent keys survive the volatile policies, and
-//! what goes is mostly what should.
+//! Eviction under every policy: memory must end below the limit, volatile policies must spare keys
+//! without a TTL, and most evicted keys must be the ones that the policy targets.
 
 use std::collections::BTreeSet;
 
@@ -35,17 +35,17 @@ fn node(policy: EvictionPolicy, cluster: bool, seed: u64) -> Node {
     Node::new(keyspace)
 }
 
-/// Evicts until the memory is at most `limit`, or nothing may go any more.
+/// Evicts until memory use is at most `limit` or no candidate remains. Returns the evicted keys.
 fn evict_down_to(node: &mut Node, limit: usize, now: i64) -> Vec<Vec<u8>> {
-    let mut gone = Vec::new();
+    let mut evicted = Vec::new();
     while node.keyspace.memory_used() > limit {
         match node.keyspace.evict(UnixMillis(now), &mut node.effects) {
-            Eviction::Evicted { key, .. } => gone.push(key),
+            Eviction::Evicted { key, .. } => evicted.push(key),
             Eviction::Searching => {}
             Eviction::Nothing => break,
         }
     }
-    gone
+    evicted
 }
 
 fn policy() -> impl Strategy<Value = EvictionPolicy> {
@@ -56,7 +56,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn memory_ends_below_the_limit_and_volatile_policies_spare_persistent_keys(
+    fn eviction_reaches_limit_and_volatile_policies_spare_persistent_keys(
         policy in policy(),
         cluster in any::<bool>(),
         seed in any::<u64>(),
@@ -82,18 +82,18 @@ proptest! {
         }
         let full = node.keyspace.memory_used();
         let limit = empty + (full - empty) * share / 100;
-        let gone = evict_down_to(&mut node, limit, NOW + 1_000_000);
-        prop_assert_eq!(node.keyspace.stats().evicted, gone.len() as u64);
-        prop_assert_eq!(node.keyspace.total_keys() + gone.len(), persistent.len() + volatile.len());
+        let evicted = evict_down_to(&mut node, limit, NOW + 1_000_000);
+        prop_assert_eq!(node.keyspace.stats().evicted, evicted.len() as u64);
+        prop_assert_eq!(node.keyspace.total_keys() + evicted.len(), persistent.len() + volatile.len());
         if is_volatile(policy) {
             for (db, key) in &persistent {
                 prop_assert!(node.keyspace.contains(*db, key, UnixMillis(NOW)));
             }
-            prop_assert!(node.keyspace.memory_used() <= limit || gone.len() == volatile.len());
+            prop_assert!(node.keyspace.memory_used() <= limit || evicted.len() == volatile.len());
         } else {
             prop_assert!(node.keyspace.memory_used() <= limit);
         }
-        // Without keys there is nothing but the empty tables.
+        // Without keys, only the empty tables use memory.
         if node.keyspace.total_keys() == 0 {
             prop_assert_eq!(node.keyspace.memory_used(), empty);
         }
@@ -101,9 +101,9 @@ proptest! {
 }
 
 #[test]
-fn nothing_is_evicted_without_a_policy_or_without_candidates() {
+fn eviction_without_policy_or_candidates_evicts_nothing() {
     let mut node = node(EvictionPolicy::NoEviction, true, 1);
-    node.words("SET a 1", NOW);
+    node.run_line("SET a 1", NOW);
     assert_eq!(
         node.keyspace.evict(UnixMillis(NOW), &mut node.effects),
         Eviction::Nothing
@@ -124,31 +124,31 @@ fn nothing_is_evicted_without_a_policy_or_without_candidates() {
     );
 }
 
-/// One key with an expiry among very many without is found in bounded pieces.
+/// Each call does bounded work, so finding the only key with a TTL may take several.
 #[test]
-fn a_rare_volatile_key_is_found() {
+fn volatile_eviction_finds_only_key_with_ttl() {
     for cluster in [true, false] {
         let mut node = node(EvictionPolicy::VolatileLru, cluster, 7);
         for n in 0..200_000 {
             node.run(&[b"SET", format!("{{tag}}{n}").as_bytes(), b"v"], NOW);
         }
-        node.words("SET {tag}needle v EX 1000", NOW);
+        node.run_line("SET {tag}needle v EX 1000", NOW);
         let calls = (0..1000)
             .map(|_| node.keyspace.evict(UnixMillis(NOW), &mut node.effects))
             .position(|found| found != Eviction::Searching);
         assert!(calls.is_some());
-        assert!(node.words("EXISTS {tag}needle", NOW).starts_with(":0"));
+        assert!(node.run_line("EXISTS {tag}needle", NOW).starts_with(":0"));
     }
 }
 
-/// What share of the evicted keys belongs to the half that should go.
+/// Evicts a quarter of the keys, and returns the fraction of those that came from the first half.
 fn precision(policy: EvictionPolicy, cluster: bool, prepare: impl Fn(&mut Node, usize)) -> f64 {
     const KEYS: usize = 10_000;
     let mut node = node(policy, cluster, 42);
     for n in 0..KEYS {
         prepare(&mut node, n);
     }
-    let gone: Vec<bool> = (0..KEYS / 4)
+    let evicted: Vec<bool> = (0..KEYS / 4)
         .map(|_| {
             match node
                 .keyspace
@@ -162,23 +162,23 @@ fn precision(policy: EvictionPolicy, cluster: bool, prepare: impl Fn(&mut Node, 
             }
         })
         .collect();
-    gone.iter().filter(|good| **good).count() as f64 / gone.len() as f64
+    evicted.iter().filter(|good| **good).count() as f64 / evicted.len() as f64
 }
 
 #[test]
-fn old_rare_and_short_lived_keys_go_first() {
+fn lru_lfu_and_ttl_policies_evict_best_candidates_first() {
     for cluster in [true, false] {
         let old = precision(EvictionPolicy::AllKeysLru, cluster, |node, n| {
-            node.words(&format!("SET key:{n} v"), NOW + n as i64 * 2000);
+            node.run_line(&format!("SET key:{n} v"), NOW + n as i64 * 2000);
         });
         let rare = precision(EvictionPolicy::AllKeysLfu, cluster, |node, n| {
-            node.words(&format!("SET key:{n} v"), NOW + 39_990_000);
+            node.run_line(&format!("SET key:{n} v"), NOW + 39_990_000);
             for _ in 0..(if n < 5000 { 1 } else { 60 }) {
-                node.words(&format!("GET key:{n}"), NOW + 39_990_000);
+                node.run_line(&format!("GET key:{n}"), NOW + 39_990_000);
             }
         });
         let short = precision(EvictionPolicy::VolatileTtl, cluster, |node, n| {
-            node.words(&format!("SET key:{n} v PX {}", 90_000_000 + n), NOW);
+            node.run_line(&format!("SET key:{n} v PX {}", 90_000_000 + n), NOW);
         });
         for share in [old, rare, short] {
             assert!(share > 0.95, "old {old} rare {rare} short {short}");
@@ -186,9 +186,9 @@ fn old_rare_and_short_lived_keys_go_first() {
     }
 }
 
-/// Random policies take everything with the same chance, in crowded slots as in lonely ones.
+/// A key must be equally likely to be evicted from a large slot as from a nearly empty one.
 #[test]
-fn chance_is_fair_across_slots() {
+fn random_eviction_is_uniform_across_slot_sizes() {
     let mut node = node(EvictionPolicy::AllKeysRandom, true, 3);
     for n in 0..5000 {
         node.run(&[b"SET", format!("{{one}}:{n}").as_bytes(), b"v"], NOW);
@@ -202,6 +202,6 @@ fn chance_is_fair_across_slots() {
             },
         )
         .count();
-    // Five standard deviations of a fair coin.
+    // Allow five standard deviations around 2000.
     assert!((1842..2158).contains(&lonely), "{lonely} of 4000");
 }

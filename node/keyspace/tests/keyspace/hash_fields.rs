@@ -1,5 +1,5 @@
-//! Fields of hashes with times to live: replies as recorded from Valkey 9.1.2, random commands beside a simple model, and replicas
-//! that are told what their primary did.
+//! Hash field TTLs, checked against replies recorded from Valkey 9.1.2 and against a simple model.
+//! A replica that applies the propagated commands must stay identical.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +26,11 @@ fn replica() -> Node {
     replica
 }
 
-/// Does on a replica what the last command did.
-fn repeat(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64) {
+/// Applies the propagated effects of `command` to `replica`.
+fn replicate(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64) {
     let mut stream = Vec::new();
-    for gone in &effects.expired {
-        write_command(&mut stream, &[b"DEL", &gone.key]);
+    for expired in &effects.expired {
+        write_command(&mut stream, &[b"DEL", &expired.key]);
     }
     if effects.dirty > 0 {
         match &effects.propagation {
@@ -47,12 +47,12 @@ fn repeat(replica: &mut Node, effects: &Effects, command: &[&[u8]], now: i64) {
     replica.replay(&stream, now);
 }
 
-/// What was answered otherwise here, and why.
-fn differs(command: &[&str], theirs: &str) -> bool {
-    // Small hashes stay small.
-    let encoding = command[0] == "OBJECT" && theirs.contains("hashtable");
-    // Redis 8.6 takes options behind the fields, too.
-    let options_behind = matches!(command[0], "HEXPIRE" | "HGETEX" | "HSETEX")
+/// Returns whether Shoal intentionally replies differently from the recording.
+fn differs(command: &[&str], recorded_reply: &str) -> bool {
+    // Shoal keeps small hashes with TTLs as listpacks, whereas Valkey converts them.
+    let encoding = command[0] == "OBJECT" && recorded_reply.contains("hashtable");
+    // Like Redis 8.6, Shoal also accepts options after the fields.
+    let trailing_options = matches!(command[0], "HEXPIRE" | "HGETEX" | "HSETEX")
         && command
             .iter()
             .position(|word| *word == "FIELDS")
@@ -61,11 +61,11 @@ fn differs(command: &[&str], theirs: &str) -> bool {
                     .iter()
                     .any(|word| matches!(*word, "NX" | "EX"))
             });
-    encoding || options_behind
+    encoding || trailing_options
 }
 
 #[test]
-fn replies_and_events_are_those_of_valkey() {
+fn field_ttl_replies_and_events_match_valkey() {
     let recorded = include_str!("../data/hash-fields-valkey-9.1.2.json");
     let recorded: Vec<Value> = serde_json::from_str(recorded).unwrap();
     let (mut node, mut copy) = (node(), replica());
@@ -77,11 +77,11 @@ fn replies_and_events_are_those_of_valkey() {
         let command: Vec<&str> = command.iter().map(|word| word.as_str().unwrap()).collect();
         let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
         let reply = String::from_utf8(node.run(&words, NOW)).unwrap();
-        let theirs = step["reply"].as_str().unwrap();
-        if differs(&command, theirs) {
-            assert_ne!(reply, theirs, "{command:?}");
+        let recorded_reply = step["reply"].as_str().unwrap();
+        if differs(&command, recorded_reply) {
+            assert_ne!(reply, recorded_reply, "{command:?}");
         } else {
-            assert_eq!(reply, theirs, "{command:?}");
+            assert_eq!(reply, recorded_reply, "{command:?}");
             let events = node.effects.events.iter();
             let events =
                 events.map(|it| format!("{} {}", it.name, String::from_utf8_lossy(&it.key)));
@@ -90,7 +90,7 @@ fn replies_and_events_are_those_of_valkey() {
             assert_eq!(events.collect::<Vec<_>>(), recorded, "{command:?}");
         }
         let effects = node.effects.clone();
-        repeat(&mut copy, &effects, &words, NOW);
+        replicate(&mut copy, &effects, &words, NOW);
         assert_eq!(
             copy.keyspace.digest(),
             node.keyspace.digest(),
@@ -99,7 +99,7 @@ fn replies_and_events_are_those_of_valkey() {
     }
 }
 
-/// A hash as simple as can be.
+/// A model hash that maps each field to its value and expiry time.
 type Model = BTreeMap<u8, (i64, Option<i64>)>;
 
 fn alive(model: &Model, now: i64) -> Vec<(u8, i64, Option<i64>)> {
@@ -111,9 +111,9 @@ fn alive(model: &Model, now: i64) -> Vec<(u8, i64, Option<i64>)> {
         .collect()
 }
 
-/// The fields of a hash as HGETALL gives them.
+/// Returns the fields and values from HGETALL, sorted by field.
 fn fields_of(node: &mut Node, now: i64) -> Vec<(u8, i64)> {
-    let reply = node.words("HGETALL h", now);
+    let reply = node.run_line("HGETALL h", now);
     let mut words = reply.split("\r\n").skip(2).step_by(2);
     let mut fields = Vec::new();
     while let (Some(name), Some(value)) = (words.next(), words.next()) {
@@ -124,12 +124,12 @@ fn fields_of(node: &mut Node, now: i64) -> Vec<(u8, i64)> {
 }
 
 #[test]
-fn random_commands_leave_what_a_simple_model_has() {
+fn random_field_ttl_commands_match_model() {
     for seed in 0..40 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let (mut node, mut copy) = (node(), replica());
         for node in [&mut node, &mut copy] {
-            // Packs become tables on the way.
+            // Use a low limit, so that listpacks are converted to hash tables during the test.
             node.keyspace.options_mut().hash_max_listpack_entries = 6;
         }
         let (mut model, mut now) = (Model::new(), NOW);
@@ -177,18 +177,18 @@ fn random_commands_leave_what_a_simple_model_has() {
                     format!("HSETEX h KEEPTTL FIELDS 1 {name} {value}")
                 }
             };
-            let reply = node.words(&command, now);
+            let reply = node.run_line(&command, now);
             let context = format!("seed {seed}, step {step}: {command}: {reply}");
             assert_ne!(reply.as_bytes()[0], b'-', "{context}");
             let effects = node.effects.clone();
             let words: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
-            repeat(&mut copy, &effects, &words, now);
+            replicate(&mut copy, &effects, &words, now);
             if draw(8) == 0 {
                 node.effects.clear();
                 node.keyspace
                     .expire_fields(UnixMillis(now), 1000, &mut node.effects);
                 let effects = node.effects.clone();
-                repeat(&mut copy, &effects, &[], now);
+                replicate(&mut copy, &effects, &[], now);
             }
             let expected = alive(&model, now)
                 .into_iter()
@@ -214,7 +214,7 @@ fn random_commands_leave_what_a_simple_model_has() {
 }
 
 #[test]
-fn all_fields_go_when_their_time_is_over_and_the_key_with_them() {
+fn active_expiry_deletes_expired_fields_and_emptied_keys() {
     let mut node = node();
     for hash in 0..300 {
         let fields: Vec<String> = (0..hash + 1).map(|field| format!("{field} v")).collect();
@@ -224,9 +224,9 @@ fn all_fields_go_when_their_time_is_over_and_the_key_with_them() {
             fields.len(),
             fields.join(" ")
         );
-        assert_eq!(node.words(&command, NOW), ":1\r\n");
+        assert_eq!(node.run_line(&command, NOW), ":1\r\n");
     }
-    node.words("HSET hash:5 stays 1", NOW);
+    node.run_line("HSET hash:5 stays 1", NOW);
     let (mut expired, mut rounds) = (0, 0);
     while node.keyspace.timed_hashes(0) > 0 {
         node.effects.clear();
@@ -242,7 +242,7 @@ fn all_fields_go_when_their_time_is_over_and_the_key_with_them() {
     assert_eq!(node.keyspace.stats().expired_fields, expired as u64);
     assert_eq!(node.keyspace.total_keys(), 1);
     assert_eq!(
-        node.words("HGETALL hash:5", NOW + 11),
+        node.run_line("HGETALL hash:5", NOW + 11),
         "*2\r\n$5\r\nstays\r\n$1\r\n1\r\n"
     );
 }

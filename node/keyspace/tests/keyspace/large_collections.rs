@@ -1,4 +1,4 @@
-//! Large sets and hashes: scanned while they change, and freed step by step.
+//! Scanning of large sets and hashes during modification, and their incremental freeing.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ fn node() -> Node {
     Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 3))
 }
 
-/// A page of SSCAN or HSCAN: the next cursor, and the members or fields.
+/// Runs SSCAN or HSCAN, and returns the next cursor and the members or field names.
 fn page(node: &mut Node, command: &str, width: usize) -> (String, Vec<String>) {
-    let reply = node.words(command, NOW);
+    let reply = node.run_line(command, NOW);
     let mut bytes = BytesMut::from(reply.as_bytes());
     let mut decoder = Decoder::new(Limits::default());
     let frame = decoder.decode(&mut bytes).unwrap().unwrap();
@@ -26,16 +26,16 @@ fn page(node: &mut Node, command: &str, width: usize) -> (String, Vec<String>) {
     (text(parts[0].as_bytes().unwrap()), found)
 }
 
-/// Scans a collection of which `stay0` to `stay999` stay, while others come and go between the calls.
+/// Asserts that a scan returns `stay0` to `stay999` while other elements are added or removed.
 fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width: usize) {
     for grows in [true, false] {
         let mut node = node();
         let others = if grows { 0 } else { 20_000 };
         for n in 0..1000 {
-            node.words(&format!("{add} c stay{n}{value}"), NOW);
+            node.run_line(&format!("{add} c stay{n}{value}"), NOW);
         }
         for n in 0..others {
-            node.words(&format!("{add} c other{n}{value}"), NOW);
+            node.run_line(&format!("{add} c other{n}{value}"), NOW);
         }
         let (mut cursor, mut seen, mut calls) = ("0".to_owned(), BTreeMap::<String, u32>::new(), 0);
         loop {
@@ -44,7 +44,7 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
             for text in found {
                 *seen.entry(text).or_default() += 1;
             }
-            // A scan never ends if more is added than it gets to see.
+            // Add fewer elements than a call returns, or the scan would never finish.
             let changes = if grows { 18 } else { 200 };
             for n in calls * changes..(calls + 1) * changes {
                 let change = if grows {
@@ -52,7 +52,7 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
                 } else {
                     format!("{remove} c other{n}")
                 };
-                node.words(&change, NOW);
+                node.run_line(&change, NOW);
             }
             calls += 1;
             cursor = next;
@@ -71,17 +71,17 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
 }
 
 #[test]
-fn sscan_returns_every_member_that_stays() {
+fn sscan_during_resize_returns_every_stable_member() {
     scan_while_it_changes("SSCAN", "SADD", "", "SREM", 1);
 }
 
 #[test]
-fn hscan_returns_every_field_that_stays() {
+fn hscan_during_resize_returns_every_stable_field() {
     scan_while_it_changes("HSCAN", "HSET", " v", "HDEL", 2);
 }
 
 #[test]
-fn large_ones_are_freed_in_bounded_steps() {
+fn large_collections_are_freed_in_bounded_steps() {
     for (add, remove) in [
         ("SADD big m", "DEL big"),
         ("HSET big f v m", "DEL big"),
@@ -93,13 +93,13 @@ fn large_ones_are_freed_in_bounded_steps() {
         ("SADD big m", "SUNION big nosuch"),
     ] {
         let mut node = node();
-        node.words("SADD small 1", NOW);
+        node.run_line("SADD small 1", NOW);
         for n in 0..20_000 {
             let value = if add.starts_with('H') { " v" } else { "" };
-            node.words(&format!("{add}{n}{value}"), NOW);
+            node.run_line(&format!("{add}{n}{value}"), NOW);
         }
         assert!(!node.keyspace.free_some(1));
-        node.words(remove, NOW);
+        node.run_line(remove, NOW);
         let mut steps = 0;
         while node.keyspace.free_some(100) {
             steps += 1;

@@ -1,4 +1,5 @@
-//! Lists and SORT where the reference servers differ from each other, or cannot be asked.
+//! List, SORT and LCS cases that the differential tests cannot cover, or in which Redis versions
+//! disagree.
 
 use crate::common::Node;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -11,23 +12,23 @@ fn standalone() -> Node {
 
 fn check(node: &mut Node, expectations: &[(&str, &str)]) {
     for (command, expected) in expectations {
-        assert_eq!(node.words(command, NOW), *expected, "{command}");
+        assert_eq!(node.run_line(command, NOW), *expected, "{command}");
     }
 }
 
 #[test]
-fn ranks_and_indices_at_the_edges_of_numbers() {
+fn list_commands_handle_extreme_ranks_and_indices() {
     check(
         &mut standalone(),
         &[
             ("RPUSH l a b a", ":3\r\n"),
-            // Version 7.0 takes this rank.
+            // Redis 7.0 accepts this rank.
             (
                 "LPOS l a RANK -9223372036854775808",
                 "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807\r\n",
             ),
             ("LPOS l a RANK -9223372036854775807", "$-1\r\n"),
-            // Version 7.2 takes the index without its upper half.
+            // Redis 7.2 truncates the index to 32 bits.
             ("LSET l 4294967296 c", "-ERR index out of range\r\n"),
             ("LSET l -4294967297 c", "-ERR index out of range\r\n"),
             ("LINDEX l -9223372036854775808", "$-1\r\n"),
@@ -43,7 +44,7 @@ fn ranks_and_indices_at_the_edges_of_numbers() {
 }
 
 #[test]
-fn who_may_not_wait_is_told_that_there_is_nothing() {
+fn blocking_pop_when_blocking_is_forbidden_returns_null() {
     check(
         &mut standalone(),
         &[
@@ -54,19 +55,19 @@ fn who_may_not_wait_is_told_that_there_is_nothing() {
             ("BRPOPLPUSH a b 0", "$-1\r\n"),
             ("BLPOP a 1e300", "-ERR timeout is out of range\r\n"),
             ("SET s 1", "+OK\r\n"),
-            // The first key that holds anything decides.
+            // The first key that exists determines the result.
             (
                 "BLPOP a s 0",
                 "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n",
             ),
-            // Where nothing is to be moved, it does not matter where to.
+            // With a missing source, the destination's type is not checked.
             ("BLMOVE a s LEFT RIGHT 0", "$-1\r\n"),
         ],
     );
 }
 
 #[test]
-fn in_a_cluster_sort_looks_at_no_other_slots() {
+fn sort_in_cluster_rejects_cross_slot_patterns() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     check(
         &mut node,
@@ -93,7 +94,7 @@ fn in_a_cluster_sort_looks_at_no_other_slots() {
 }
 
 #[test]
-fn a_common_subsequence_costs_no_more_than_the_longest_string() {
+fn lcs_with_table_above_proto_max_bulk_len_is_rejected() {
     let mut config = KeyspaceConfig::standalone(1);
     config.options.string_len_max = 4 * 101 * 101;
     let mut node = Node::new(Keyspace::new(config, 1));
@@ -113,14 +114,14 @@ fn a_common_subsequence_costs_no_more_than_the_longest_string() {
 }
 
 #[test]
-fn a_long_list_is_deleted_step_by_step() {
+fn long_list_is_freed_incrementally() {
     let mut node = standalone();
     let text = vec![b'x'; 4000];
     for _ in 0..1000 {
         node.run(&[b"RPUSH", b"l", &text], NOW);
     }
     let full = node.keyspace.memory_used();
-    assert_eq!(node.words("DEL l", NOW), ":1\r\n");
+    assert_eq!(node.run_line("DEL l", NOW), ":1\r\n");
     assert!(node.keyspace.memory_used() < full / 1000);
     let mut steps = 1;
     while node.keyspace.free_some(10) {

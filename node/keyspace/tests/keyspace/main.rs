@@ -1,4 +1,4 @@
-//! Commands, beside a simpler model or beside what is written down of Redis.
+//! Keyspace tests that need no server. They compare commands with models or with recorded replies.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 

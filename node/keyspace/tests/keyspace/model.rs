@@ -1,7 +1,7 @@
-//! Random commands against the simplest possible model: a sorted map of keys to values.
+//! Compares the keyspace with a `BTreeMap` model under random commands.
 //!
-//! The model says what is stored; that every reply is Redis' own is checked in `differential.rs`. Here time
-//! passes, keys expire, slots are dropped, and the books (counts, memory) must balance all the time.
+//! The model covers the stored data; the differential tests cover the replies. Key counts and
+//! memory accounting must stay correct as keys expire and slots are dropped.
 
 use std::collections::BTreeMap;
 
@@ -22,8 +22,8 @@ enum Op {
     Copy(u8, u8),
     HashSet(u8, u8, Vec<u8>),
     HashDel(u8, u8),
-    Pass(u16),
-    Cycle(u8),
+    AdvanceTime(u16),
+    ExpireCycle(u8),
     DropSlot(u8),
     Flush,
 }
@@ -49,8 +49,8 @@ fn op() -> impl Strategy<Value = Op> {
         1 => (key(), key()).prop_map(|(a, b)| Op::Copy(a, b)),
         6 => (key(), 0u8..30, value()).prop_map(|(k, f, v)| Op::HashSet(k, f, v)),
         3 => (key(), 0u8..30).prop_map(|(k, f)| Op::HashDel(k, f)),
-        2 => (0u16..300).prop_map(Op::Pass),
-        1 => any::<u8>().prop_map(Op::Cycle),
+        2 => (0u16..300).prop_map(Op::AdvanceTime),
+        1 => any::<u8>().prop_map(Op::ExpireCycle),
         1 => key().prop_map(Op::DropSlot),
         1 => Just(Op::Flush),
     ]
@@ -65,7 +65,7 @@ enum Content {
 type Model = BTreeMap<Vec<u8>, (Content, Option<i64>)>;
 
 fn key(n: u8) -> Vec<u8> {
-    // A few keys share a slot.
+    // Hash tags put several keys in each slot.
     format!("{{tag{}}}key{n}", n % 7).into_bytes()
 }
 
@@ -92,7 +92,8 @@ impl World {
         self.node.run(args, self.now)
     }
 
-    /// What is past its time is gone for everybody, whether it was deleted already or not.
+    /// Removes expired keys from the model. The keyspace must hide them even before it deletes
+    /// them.
     fn expire(&mut self) {
         let now = self.now;
         self.model
@@ -197,8 +198,8 @@ impl World {
                     }
                 }
             }
-            Op::Pass(millis) => self.now += i64::from(millis),
-            Op::Cycle(budget) => {
+            Op::AdvanceTime(millis) => self.now += i64::from(millis),
+            Op::ExpireCycle(budget) => {
                 let mut effects = Effects::new(true);
                 let report = self.node.keyspace.expire_cycle(
                     UnixMillis(self.now),
@@ -206,9 +207,9 @@ impl World {
                     &mut effects,
                 );
                 assert_eq!(report.expired, effects.expired.len());
-                for gone in effects.expired {
+                for expired in effects.expired {
                     assert!(
-                        !self.model.contains_key(&gone.key),
+                        !self.model.contains_key(&expired.key),
                         "an unexpired key was deleted"
                     );
                 }
@@ -229,10 +230,10 @@ impl World {
         }
     }
 
-    /// The keyspace holds exactly what the model holds.
+    /// Asserts that the keyspace holds exactly the contents of the model.
     fn check(&mut self) {
         self.expire();
-        // Whatever was not deleted yet is deleted by now.
+        // Delete all expired keys, so that the key counts are comparable.
         let mut effects = Effects::default();
         self.node
             .keyspace
@@ -275,7 +276,7 @@ impl World {
     }
 }
 
-fn play(config: KeyspaceConfig, ops: Vec<Op>) {
+fn run_ops(config: KeyspaceConfig, ops: Vec<Op>) {
     let empty = Keyspace::new(config.clone(), 1).memory_used();
     let mut world = World::new(config);
     for (i, op) in ops.into_iter().enumerate() {
@@ -298,14 +299,14 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_standalone_keyspace_is_a_map(ops in proptest::collection::vec(op(), 1..400)) {
-        play(KeyspaceConfig::standalone(2), ops);
+    fn standalone_keyspace_matches_map_model(ops in proptest::collection::vec(op(), 1..400)) {
+        run_ops(KeyspaceConfig::standalone(2), ops);
     }
 
     #[test]
-    fn a_cluster_keyspace_is_a_map(ops in proptest::collection::vec(op(), 1..400)) {
+    fn cluster_keyspace_matches_map_model(ops in proptest::collection::vec(op(), 1..400)) {
         let mut config = KeyspaceConfig::cluster();
         config.options.hash_max_listpack_entries = 5;
-        play(config, ops);
+        run_ops(config, ops);
     }
 }

@@ -1,5 +1,5 @@
-//! Commands that came after Redis 7.2: what Redis 8.6.3 answers, or Valkey 9.1.2 where only that has them; and whether a replica that
-//! knows none of them ends with the same data.
+//! Commands added after Redis 7.2. Replies must match Redis 8.6.3, or Valkey 9.1.2 for commands
+//! that only Valkey has, and a replica must stay identical without receiving any of the commands.
 
 use shoal_keyspace::{Keyspace, KeyspaceConfig, Propagation};
 use shoal_resp::Version;
@@ -8,13 +8,13 @@ use crate::common::Node;
 
 const NOW: i64 = 1_800_000_000_000;
 
-/// Commands that replicas of version 7.2 do not know, and options.
+/// Commands and options that a Redis 7.2 replica does not support.
 const NEWER: [&str; 16] = [
     "MSETEX", "DELEX", "DELIFEQ", "INCREX", "XDELEX", "XACKDEL", "IFEQ", "IFNE", "IFDEQ", "IFDNE",
     "DELREF", "KEEPREF", "ACKED", "DIFF", "ANDOR", "ONE",
 ];
 
-/// A primary in both versions of the protocol, and its replica.
+/// A RESP2 primary, a RESP3 primary, and a replica of the first.
 struct Pair {
     nodes: [Node; 2],
     replica: Node,
@@ -35,13 +35,16 @@ impl Pair {
         }
     }
 
-    /// Executes a command on all of them, and returns the replies of the primary.
+    /// Executes a command on both primaries, checks its replication, and returns both replies.
     fn run(&mut self, command: &str) -> [String; 2] {
-        let replies = self.nodes.each_mut().map(|node| node.words(command, NOW));
+        let replies = self
+            .nodes
+            .each_mut()
+            .map(|node| node.run_line(command, NOW));
         let effects = &self.nodes[0].effects;
         let mut stream: Vec<Vec<Vec<u8>>> = Vec::new();
-        for gone in &effects.expired {
-            stream.push(vec![b"DEL".to_vec(), gone.key.clone()]);
+        for expired in &effects.expired {
+            stream.push(vec![b"DEL".to_vec(), expired.key.clone()]);
         }
         if effects.dirty > 0 {
             match &effects.propagation {
@@ -67,7 +70,7 @@ impl Pair {
 }
 
 #[test]
-fn replies_are_those_of_newer_servers() {
+fn newer_command_replies_match_recordings() {
     let cases: Vec<Vec<String>> =
         serde_json::from_str(include_str!("../data/newer-commands.json")).unwrap();
     let mut pair = Pair::new();
@@ -99,7 +102,7 @@ fn replies(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_counter_has_bounds_and_an_expiry() {
+fn increx_applies_bounds_and_expiry() {
     replies(&[
         ("INCREX n", "*2 :1 :1"),
         ("INCREX n BYINT 5 UBOUND 10 EX 100", "*2 :6 :5"),
@@ -153,7 +156,7 @@ fn a_counter_has_bounds_and_an_expiry() {
 }
 
 #[test]
-fn a_trim_looks_at_references() {
+fn stream_trim_honors_acked_and_delref() {
     replies(&[
         ("XADD s 1-1 a 1", "$3 1-1"),
         ("XADD s 2-1 a 1", "$3 2-1"),
@@ -164,7 +167,7 @@ fn a_trim_looks_at_references() {
         ("XGROUP SETID s g 4-1", "+OK"),
         ("XCLAIM s g c 0 1-1 FORCE JUSTID", "*1 $3 1-1"),
         ("XCLAIM s g c 0 4-1 FORCE JUSTID", "*1 $3 4-1"),
-        // What is pending stays; what follows it goes.
+        // ACKED keeps the pending entry and deletes the one after it.
         ("XTRIM s MAXLEN 3 ACKED", ":1"),
         ("XLEN s", ":3"),
         ("XTRIM s MINID 4 ACKED", ":1"),
@@ -183,7 +186,7 @@ fn a_trim_looks_at_references() {
 }
 
 #[test]
-fn deleting_by_reference_refuses_what_redis_refuses() {
+fn newer_command_argument_errors_match_redis() {
     let count = "-ERR Number of IDs must be a positive integer";
     let numbers = "-ERR The `numids` parameter must match the number of arguments";
     replies(&[

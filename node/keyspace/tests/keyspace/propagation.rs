@@ -1,4 +1,4 @@
-//! What replicas are sent, and that they never expire keys by themselves.
+//! Command propagation, key expiry on primaries and replicas, and SCAN cursors.
 
 use crate::common::Node;
 use shoal_keyspace::{Effects, Keyspace, KeyspaceConfig, Propagation};
@@ -6,14 +6,14 @@ use shoal_slots::UnixMillis;
 
 const NOW: i64 = 1_000_000;
 
-/// The stream that a command leads to, in words.
-fn stream(node: &mut Node, command: &str) -> Vec<String> {
-    node.words(command, NOW);
+/// Executes a command and returns the commands that it propagates, as text.
+fn propagated(node: &mut Node, command: &str) -> Vec<String> {
+    node.run_line(command, NOW);
     let mut sent: Vec<String> = node
         .effects
         .expired
         .iter()
-        .map(|gone| format!("DEL {}", String::from_utf8_lossy(&gone.key)))
+        .map(|expired| format!("DEL {}", String::from_utf8_lossy(&expired.key)))
         .collect();
     if node.effects.dirty > 0 {
         match &node.effects.propagation {
@@ -32,7 +32,7 @@ fn stream(node: &mut Node, command: &str) -> Vec<String> {
 }
 
 #[test]
-fn commands_are_rewritten_as_redis_rewrites_them() {
+fn propagated_commands_are_rewritten_as_in_redis() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
     for (command, expected) in [
         ("SET a 1", &["SET a 1"][..]),
@@ -134,13 +134,13 @@ fn commands_are_rewritten_as_redis_rewrites_them() {
         ("FLUSHALL ASYNC", &["FLUSHALL ASYNC"]),
         ("SWAPDB 0 1", &["SWAPDB 0 1"]),
     ] {
-        assert_eq!(stream(&mut node, command), expected, "{command}");
+        assert_eq!(propagated(&mut node, command), expected, "{command}");
     }
 }
 
-/// The payload of a string of one letter, sealed as DUMP does it.
+/// Returns the DUMP payload of a one-character string.
 fn payload(node: &mut Node) -> Vec<u8> {
-    node.words("SET dumped x", NOW);
+    node.run_line("SET dumped x", NOW);
     let reply = node.run(&[b"DUMP", b"dumped"], NOW);
     let start = reply.iter().position(|&byte| byte == b'\n');
     let start = start.expect("a bulk string") + 1;
@@ -148,7 +148,7 @@ fn payload(node: &mut Node) -> Vec<u8> {
 }
 
 #[test]
-fn options_say_what_deletions_are_called() {
+fn lazyfree_options_propagate_unlink_instead_of_del() {
     for (lazily, word) in [(false, "DEL"), (true, "UNLINK")] {
         let mut config = KeyspaceConfig::standalone(16);
         config.options.lazy_expire = lazily;
@@ -159,27 +159,27 @@ fn options_say_what_deletions_are_called() {
             ("SET a 1", "GETEX a EXAT 1"),
             ("SADD a 1 x", "SPOP a 2"),
         ] {
-            node.words(setup, NOW);
+            node.run_line(setup, NOW);
             assert_eq!(
-                stream(&mut node, command),
+                propagated(&mut node, command),
                 [format!("{word} a")],
                 "{command}"
             );
         }
         let payload = payload(&mut node);
-        node.words("SET a 1", NOW);
+        node.run_line("SET a 1", NOW);
         node.run(
             &[b"RESTORE", b"a", b"1", &payload, b"REPLACE", b"ABSTTL"],
             NOW,
         );
-        let told = Propagation::Instead(vec![vec![word.into(), b"a".to_vec()]]);
-        assert_eq!(node.effects.propagation, told);
+        let expected = Propagation::Instead(vec![vec![word.into(), b"a".to_vec()]]);
+        assert_eq!(node.effects.propagation, expected);
     }
 }
 
-/// A consumer who gets nothing is created all the same, and no delivery tells replicas of him.
+/// The consumer is created even without a delivery, so no XCLAIM would create it on replicas.
 #[test]
-fn replicas_hear_of_consumers_who_get_nothing() {
+fn consumer_created_without_delivery_is_propagated() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
     let create = "XGROUP CREATE s g $ MKSTREAM";
     for (command, expected) in [
@@ -196,13 +196,13 @@ fn replicas_hear_of_consumers_who_get_nothing() {
         ("XCLAIM s g c 0 1-1", &["XGROUP CREATECONSUMER s g c"]),
         ("XAUTOCLAIM s g d 0 0", &["XGROUP CREATECONSUMER s g d"]),
     ] {
-        assert_eq!(stream(&mut node, command), expected, "{command}");
+        assert_eq!(propagated(&mut node, command), expected, "{command}");
     }
 }
 
-/// A string that BITFIELD only makes longer is another string.
+/// A failed BITFIELD write can still extend the string, which replicas must reproduce.
 #[test]
-fn replicas_hear_of_strings_that_only_grew() {
+fn bit_and_hll_commands_propagate_only_if_bytes_change() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1));
     let grow = "BITFIELD b OVERFLOW FAIL SET u8 100 256";
     for (command, expected) in [
@@ -220,42 +220,42 @@ fn replicas_hear_of_strings_that_only_grew() {
         ("PFDEBUG TODENSE h", &["PFDEBUG TODENSE h"]),
         ("PFDEBUG TODENSE h", &[]),
     ] {
-        assert_eq!(stream(&mut node, command), expected, "{command}");
+        assert_eq!(propagated(&mut node, command), expected, "{command}");
     }
 }
 
 #[test]
-fn nothing_is_recorded_if_nobody_listens() {
+fn disabled_effects_record_no_propagation() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.effects.enabled = false;
-    node.words("SET a 1 PXAT 1", NOW);
+    node.run_line("SET a 1 PXAT 1", NOW);
     assert_eq!(
         (node.effects.dirty, &node.effects.propagation),
         (1, &Propagation::Verbatim)
     );
-    node.words("GET a", NOW);
+    node.run_line("GET a", NOW);
     assert!(node.effects.expired.is_empty());
     assert_eq!(node.keyspace.stats().expired, 1);
 }
 
 #[test]
-fn a_replica_hides_expired_keys_and_waits_for_its_primary() {
+fn replica_hides_expired_keys_until_primary_deletes_them() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.keyspace.set_replica(true);
     node.from_primary = true;
-    node.words("SET a 1 PXAT 1000", 500);
+    node.run_line("SET a 1 PXAT 1000", 500);
     node.from_primary = false;
     assert_eq!(
-        node.words("GET a", 1000),
+        node.run_line("GET a", 1000),
         "$1\r\n1\r\n",
         "the millisecond itself still counts"
     );
     for command in ["GET a", "TTL a", "EXISTS a", "RANDOMKEY", "KEYS *"] {
-        node.words(command, 2000);
+        node.run_line(command, 2000);
         assert!(node.effects.expired.is_empty(), "{command}");
     }
-    assert_eq!(node.words("GET a", 2000), "$-1\r\n");
-    assert_eq!(node.words("SCAN 0", 2000), "*2\r\n$1\r\n0\r\n*0\r\n");
+    assert_eq!(node.run_line("GET a", 2000), "$-1\r\n");
+    assert_eq!(node.run_line("SCAN 0", 2000), "*2\r\n$1\r\n0\r\n*0\r\n");
     let mut effects = Effects::new(true);
     assert_eq!(
         node.keyspace
@@ -266,18 +266,18 @@ fn a_replica_hides_expired_keys_and_waits_for_its_primary() {
     assert_eq!(node.keyspace.db_size(0), 1, "DBSIZE counts it");
     node.from_primary = true;
     assert_eq!(
-        node.words("GET a", 2000),
+        node.run_line("GET a", 2000),
         "$1\r\n1\r\n",
         "the primary's own commands see it"
     );
-    assert_eq!(node.words("DEL a", 2000), ":1\r\n");
+    assert_eq!(node.run_line("DEL a", 2000), ":1\r\n");
 }
 
 #[test]
-fn the_expiry_cycle_is_bounded_and_finds_everything() {
+fn expire_cycle_respects_budget_and_deletes_all_expired_keys() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     for i in 0..5000 {
-        node.words(
+        node.run_line(
             &format!(
                 "SET k{i} v PXAT {}",
                 if i % 2 == 0 { 100 } else { 9_999_999 }
@@ -297,16 +297,16 @@ fn the_expiry_cycle_is_bounded_and_finds_everything() {
     assert_eq!(effects.expired.len(), 2500);
 }
 
-/// `redis-cli --cluster import` keeps the cursor of its source in 32 bits, with a sign.
+/// `redis-cli --cluster import` stores the source's cursor in a signed 32-bit integer.
 #[test]
-fn cursors_of_a_server_by_itself_are_short() {
+fn standalone_scan_cursors_fit_in_i32() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for i in 0..100_000 {
-        node.words(&format!("SET k{i} v"), NOW);
+        node.run_line(&format!("SET k{i} v"), NOW);
     }
     let (mut cursor, mut seen) = ("0".to_owned(), 0);
     loop {
-        let reply = node.words(&format!("SCAN {cursor} COUNT 1000"), NOW);
+        let reply = node.run_line(&format!("SCAN {cursor} COUNT 1000"), NOW);
         let lines: Vec<&str> = reply.split("\r\n").collect();
         cursor = lines[2].to_owned();
         assert!(cursor.parse::<i32>().is_ok(), "{cursor}");
@@ -319,17 +319,17 @@ fn cursors_of_a_server_by_itself_are_short() {
 }
 
 #[test]
-fn a_cluster_scan_returns_every_key() {
+fn cluster_scan_returns_every_key() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     for i in 0..3000 {
-        node.words(
+        node.run_line(
             &format!("SET {}k{i} v", if i % 3 == 0 { "{hot}" } else { "" }),
             NOW,
         );
     }
     let (mut cursor, mut seen, mut calls) = ("0".to_owned(), 0, 0);
     loop {
-        let reply = node.words(&format!("SCAN {cursor} COUNT 50"), NOW);
+        let reply = node.run_line(&format!("SCAN {cursor} COUNT 50"), NOW);
         let lines: Vec<&str> = reply.split("\r\n").collect();
         cursor = lines[2].to_owned();
         let count: usize = lines[3][1..].parse().expect("a length");

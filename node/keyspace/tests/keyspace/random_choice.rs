@@ -1,4 +1,4 @@
-//! What is chosen at random: every member and field as likely as any other, and the same ones for the same seed.
+//! Random selection of members and fields, which must be uniform and reproducible from the seed.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ fn node() -> Node {
     Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 7))
 }
 
-/// The strings of a reply that is a list or a single one.
+/// Returns the strings of an array reply, or the single string of a bulk reply.
 fn texts(reply: &[u8]) -> Vec<Vec<u8>> {
     let mut bytes = BytesMut::from(reply);
     let mut decoder = Decoder::new(Limits::default());
@@ -30,9 +30,9 @@ fn call(node: &mut Node, command: &str) -> Vec<Vec<u8>> {
     texts(&node.run(&words, NOW))
 }
 
-/// Asserts that what a command returns again and again is spread as evenly as chance would do it: the sum of
-/// squares is near the number of `choices`, and beyond 1.6 times that in less than one of ten thousand cases.
-fn assert_even(node: &mut Node, command: &str, calls: usize, choices: usize) {
+/// Asserts with a chi-squared test that the command returns all `choices` uniformly. A uniform
+/// source exceeds the threshold of 1.6 times `choices` with a probability below 1 in 10,000.
+fn assert_uniform(node: &mut Node, command: &str, calls: usize, choices: usize) {
     let mut counts = BTreeMap::<Vec<u8>, usize>::new();
     for _ in 0..calls {
         for text in call(node, command) {
@@ -49,7 +49,7 @@ fn assert_even(node: &mut Node, command: &str, calls: usize, choices: usize) {
     assert!(sum < 1.6 * choices as f64, "{command}: {sum} for {choices}");
 }
 
-/// Sets of a hundred members in each form.
+/// Creates a set and a hash with 100 elements in each encoding.
 fn fill(node: &mut Node) {
     for n in 0..100 {
         for command in [
@@ -59,7 +59,7 @@ fn fill(node: &mut Node) {
             format!("HSET hpack f{n} v"),
             format!("HSET htable f{n} {:>0100}", n),
         ] {
-            node.words(&command, NOW);
+            node.run_line(&command, NOW);
         }
     }
     for (key, encoding) in [
@@ -77,7 +77,7 @@ fn fill(node: &mut Node) {
 }
 
 #[test]
-fn members_and_fields_are_chosen_evenly() {
+fn srandmember_and_hrandfield_are_uniform() {
     let mut node = node();
     fill(&mut node);
     for (command, keys) in [
@@ -85,16 +85,16 @@ fn members_and_fields_are_chosen_evenly() {
         ("HRANDFIELD", &["hpack", "htable"]),
     ] {
         for key in keys {
-            assert_even(&mut node, &format!("{command} {key}"), 20_000, 100);
-            assert_even(&mut node, &format!("{command} {key} -1000"), 20, 100);
-            assert_even(&mut node, &format!("{command} {key} 5"), 4000, 100);
-            assert_even(&mut node, &format!("{command} {key} 60"), 400, 100);
+            assert_uniform(&mut node, &format!("{command} {key}"), 20_000, 100);
+            assert_uniform(&mut node, &format!("{command} {key} -1000"), 20, 100);
+            assert_uniform(&mut node, &format!("{command} {key} 5"), 4000, 100);
+            assert_uniform(&mut node, &format!("{command} {key} 60"), 400, 100);
         }
     }
 }
 
 #[test]
-fn members_are_popped_evenly() {
+fn spop_is_uniform() {
     for key in ["ints", "pack", "table"] {
         for count in [1, 30, 95] {
             let mut counts = BTreeMap::<Vec<u8>, usize>::new();
@@ -102,7 +102,7 @@ fn members_are_popped_evenly() {
             fill(&mut node);
             let whole = call(&mut node, &format!("SMEMBERS {key}"));
             for _ in 0..20_000 / count {
-                node.words(&format!("COPY {key} copy REPLACE"), NOW);
+                node.run_line(&format!("COPY {key} copy REPLACE"), NOW);
                 for popped in call(&mut node, &format!("SPOP copy {count}")) {
                     *counts.entry(popped).or_default() += 1;
                 }
@@ -125,7 +125,7 @@ fn members_are_popped_evenly() {
 }
 
 #[test]
-fn the_same_seed_makes_the_same_choices() {
+fn random_commands_with_same_seed_are_reproducible() {
     let run = || {
         let mut node = node();
         fill(&mut node);
@@ -144,11 +144,11 @@ fn the_same_seed_makes_the_same_choices() {
 }
 
 #[test]
-fn replicas_are_told_what_was_popped() {
+fn spop_is_propagated_as_srem_or_del() {
     let mut node = node();
     fill(&mut node);
     for n in 100..5000 {
-        node.words(&format!("SADD table {n}"), NOW);
+        node.run_line(&format!("SADD table {n}"), NOW);
     }
     for (key, count, commands) in [
         ("ints", 40, 1),
@@ -180,5 +180,5 @@ fn replicas_are_told_what_was_popped() {
     call(&mut node, "SPOP ints 1000");
     let expected = vec![vec![b"DEL".to_vec(), b"ints".to_vec()]];
     assert_eq!(node.effects.propagation, Propagation::Instead(expected));
-    assert_eq!(node.words("EXISTS ints", NOW), ":0\r\n");
+    assert_eq!(node.run_line("EXISTS ints", NOW), ":0\r\n");
 }

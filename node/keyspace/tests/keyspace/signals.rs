@@ -1,5 +1,5 @@
-//! What the keyspace tells of keys that somebody waits for: everything that changes is told, nothing else is, and
-//! what comes into being wakes those who wait for it.
+//! Key signals for WATCH, blocked clients, client tracking and slot migration. Every change to a
+//! registered key must be reported, and no other.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use shoal_keyspace::{Awaited, Interest, KeyName, Keyspace, KeyspaceConfig};
 const NOW: i64 = 1_800_000_000_000;
 const KEYS: [&str; 5] = ["a", "b", "c", "d", "e"];
 
-/// K is a key, V a value, N a small number.
+/// Placeholders: `K` key, `V` value, `N` small number.
 const TEMPLATES: &[&str] = &[
     "SET K V",
     "SET K N PX 5000",
@@ -110,9 +110,9 @@ fn command() -> impl Strategy<Value = String> {
     })
 }
 
-/// What can be seen of every key that is there, or would be if it were not past its time.
+/// Returns the DUMP payload and expiry time of every test key, including expired keys.
 fn state(node: &mut Node) -> BTreeMap<KeyName, (Vec<u8>, Vec<u8>)> {
-    // As our primary sees them: nothing is hidden, and nothing deleted for looking.
+    // Read as the primary's link does, so that expired keys are neither hidden nor deleted.
     let (db, from_primary) = (node.db, node.from_primary);
     node.from_primary = true;
     let mut all = BTreeMap::new();
@@ -140,7 +140,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_watched_key_does_not_change_in_silence(commands in prop::collection::vec(command(), 1..60)) {
+    fn every_change_to_watched_key_is_signaled(commands in prop::collection::vec(command(), 1..60)) {
         let mut node = standalone();
         for db in 0..2 {
             for key in KEYS {
@@ -155,12 +155,12 @@ proptest! {
                 "SELECT" => node.db = 1 - node.db,
                 "TICK" => now += 60,
                 _ => {
-                    node.words(&command, now);
+                    node.run_line(&command, now);
                 }
             }
             let changed = node.effects.dirty > 0;
             let mut touched = node.keyspace.take_touched(changed);
-            // What stands beside a value is told to those only who copy the key.
+            // Metadata changes, such as to consumer groups, are reported only for migration.
             touched.extend(node.keyspace.take_tended(changed));
             let after = state(&mut node);
             for (name, was) in &before {
@@ -174,31 +174,31 @@ proptest! {
 }
 
 #[test]
-fn nothing_is_told_of_what_nobody_waits_for() {
+fn unwatched_or_unchanged_keys_are_not_signaled() {
     let mut node = standalone();
     assert!(!node.keyspace.is_attended());
-    node.words("SET a 1", NOW);
+    node.run_line("SET a 1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     node.keyspace.attend(0, b"a", Interest::Watched);
     node.keyspace.attend(0, b"a", Interest::Watched);
-    node.words("SET b 1", NOW);
-    node.words("GET a", NOW);
+    node.run_line("SET b 1", NOW);
+    node.run_line("GET a", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
-    node.words("SET a 1 NX", NOW);
+    node.run_line("SET a 1 NX", NOW);
     assert!(node.keyspace.take_touched(false).is_empty());
-    node.words("APPEND a x", NOW);
+    node.run_line("APPEND a x", NOW);
     assert_eq!(node.keyspace.take_touched(true).len(), 1);
     for _ in 0..2 {
         assert!(node.keyspace.is_attended());
         node.keyspace.neglect(0, b"a", Interest::Watched);
     }
     assert!(!node.keyspace.is_attended());
-    node.words("APPEND a x", NOW);
+    node.run_line("APPEND a x", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
 }
 
 #[test]
-fn keys_are_ready_in_the_order_in_which_they_came() {
+fn blocked_keys_become_ready_in_creation_order() {
     let mut node = standalone();
     for key in KEYS {
         node.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
@@ -211,7 +211,7 @@ fn keys_are_ready_in_the_order_in_which_they_came() {
         "XADD b * f v",
         "SADD e 1",
     ] {
-        node.words(command, NOW);
+        node.run_line(command, NOW);
     }
     let ready = core::iter::from_fn(|| node.keyspace.next_ready());
     let ready: Vec<Vec<u8>> = ready.map(|name| name.key).collect();
@@ -222,15 +222,15 @@ fn keys_are_ready_in_the_order_in_which_they_came() {
 }
 
 #[test]
-fn another_dataset_is_looked_at_with_the_same_eyes() {
+fn replacement_dataset_inherits_watched_and_blocked_keys() {
     let (mut old, mut new) = (standalone(), standalone());
     for key in KEYS {
         old.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
         old.keyspace.attend(0, key.as_bytes(), Interest::Watched);
     }
-    new.words("RPUSH a 1", NOW);
-    new.words("SET c 1", NOW);
-    old.words("SET b 1", NOW);
+    new.run_line("RPUSH a 1", NOW);
+    new.run_line("SET c 1", NOW);
+    old.run_line("SET b 1", NOW);
     old.keyspace.take_touched(true);
     new.keyspace.inherit_signals(&mut old.keyspace);
     let touched = new.keyspace.take_touched(false);
@@ -240,7 +240,7 @@ fn another_dataset_is_looked_at_with_the_same_eyes() {
         new.keyspace.next_ready().map(|name| name.key),
         Some(b"a".to_vec())
     );
-    new.words("RPUSH d 1", NOW);
+    new.run_line("RPUSH d 1", NOW);
     assert_eq!(
         new.keyspace.next_ready().map(|name| name.key),
         Some(b"d".to_vec())
@@ -249,36 +249,36 @@ fn another_dataset_is_looked_at_with_the_same_eyes() {
 }
 
 #[test]
-fn readers_of_a_stream_matter_to_its_copies_only() {
+fn consumer_group_changes_signal_migration_but_not_watch() {
     let mut node = standalone();
     node.keyspace.attend(0, b"s", Interest::Watched);
-    node.words("XADD s 1-1 f v", NOW);
-    node.words("XGROUP CREATE s g 0", NOW);
+    node.run_line("XADD s 1-1 f v", NOW);
+    node.run_line("XGROUP CREATE s g 0", NOW);
     node.keyspace.take_touched(true);
-    node.words("XREADGROUP GROUP g a STREAMS s >", NOW);
+    node.run_line("XREADGROUP GROUP g a STREAMS s >", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     assert!(
         node.keyspace.take_tended(true).is_empty(),
         "nobody copies it"
     );
     node.keyspace.attend_moving(true);
-    node.words("XACK s g 1-1", NOW);
+    node.run_line("XACK s g 1-1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     assert_eq!(node.keyspace.take_tended(true).len(), 1);
 }
 
-/// Or a flush would take as long as there are keys that clients have read.
+/// Reporting tracked keys would make a flush linear in the number of keys that clients have read.
 #[test]
-fn a_flush_names_no_key_that_was_only_copied() {
+fn flush_signals_watched_keys_but_not_tracked_keys() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");
-        node.words(&format!("SET {key} 1"), NOW);
+        node.run_line(&format!("SET {key} 1"), NOW);
         node.keyspace.remember_copy(0, key.as_bytes(), 7);
     }
     node.keyspace.attend(0, b"k5", Interest::Watched);
     node.keyspace.take_touched(true);
-    node.words("FLUSHALL", NOW);
+    node.run_line("FLUSHALL", NOW);
     assert!(node.keyspace.take_flushed());
     let touched = node.keyspace.take_touched(true);
     assert!(touched.iter().all(|name| name.key == b"k5") && !touched.is_empty());
@@ -287,7 +287,7 @@ fn a_flush_names_no_key_that_was_only_copied() {
 }
 
 #[test]
-fn readers_who_are_gone_are_forgotten_step_by_step() {
+fn disconnected_tracking_clients_are_removed_incrementally() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");

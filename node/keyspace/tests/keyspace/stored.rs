@@ -1,5 +1,5 @@
-//! Files of real servers, loaded into a keyspace and saved again, hold the same; so does a keyspace that reloads
-//! itself.
+//! RDB round trips. Loading and saving a file from a real server, or reloading a keyspace, must
+//! preserve the data.
 #![allow(clippy::disallowed_methods)]
 
 use crate::common::Node;
@@ -13,7 +13,7 @@ fn keyspace() -> Keyspace {
     keyspace
 }
 
-/// Writes all data as RDB.
+/// Returns an RDB snapshot of the keyspace.
 fn save(keyspace: &mut Keyspace, version: u16) -> Vec<u8> {
     let writer = Writer::new(WriterConfig {
         version,
@@ -28,7 +28,7 @@ fn save(keyspace: &mut Keyspace, version: u16) -> Vec<u8> {
 }
 
 #[test]
-fn files_of_all_versions_come_back() {
+fn rdb_files_of_all_versions_round_trip() {
     for (name, file) in files() {
         let mut keyspace = keyspace();
         load(&mut keyspace, &file);
@@ -54,14 +54,14 @@ fn files_of_all_versions_come_back() {
 #[test]
 fn snapshot_with_field_ttls_raises_rdb_version() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 7));
-    node.words("HSET h a 1", NOW.0);
-    node.words("HEXPIRE h 1000 FIELDS 1 a", NOW.0);
+    node.run_line("HSET h a 1", NOW.0);
+    node.run_line("HEXPIRE h 1000 FIELDS 1 a", NOW.0);
     let writer = SnapshotWriter::Rdb(Writer::new(WriterConfig::default()));
     let source = &mut node.keyspace;
     source
         .begin_snapshot(writer, SnapshotOptions::new(NOW))
         .unwrap();
-    // The header leaves before the walk reaches the hash.
+    // The header is emitted before the snapshot reaches the hash.
     let mut file = source.take_snapshot_bytes();
     assert_eq!(file, b"REDIS0012");
     while source.advance_snapshot(NOW, 1) {}
@@ -76,13 +76,13 @@ fn snapshot_with_field_ttls_raises_rdb_version() {
 }
 
 #[test]
-fn large_values_come_back_from_their_parts() {
+fn large_values_loaded_in_parts_round_trip() {
     let mut node = Node::new(keyspace());
     for chunk in 0..50 {
         let long = "x".repeat(if chunk % 10 == 0 { 70_000 } else { 20 });
         let mut all = |command: &str, f: &dyn Fn(usize) -> String| {
             let words: Vec<_> = (0..200).map(|i| f(chunk * 200 + i)).collect();
-            let reply = node.words(&format!("{command} {}", words.join(" ")), NOW.0);
+            let reply = node.run_line(&format!("{command} {}", words.join(" ")), NOW.0);
             assert!(!reply.starts_with('-'), "{reply}");
         };
         all("SADD set", &|i| format!("member-{i}"));
@@ -100,10 +100,10 @@ fn large_values_come_back_from_their_parts() {
         });
         all("SADD ints", &|i| (i * i).to_string());
         all("XADD stream *", &|i| format!("field-{i} {i}"));
-        node.words(&format!("XADD groups {}-1 f {long}", chunk + 1), NOW.0);
+        node.run_line(&format!("XADD groups {}-1 f {long}", chunk + 1), NOW.0);
     }
-    node.words("XGROUP CREATE groups g 0", NOW.0);
-    node.words("XREADGROUP GROUP g c COUNT 30 STREAMS groups >", NOW.0);
+    node.run_line("XGROUP CREATE groups g 0", NOW.0);
+    node.run_line("XREADGROUP GROUP g c COUNT 30 STREAMS groups >", NOW.0);
     let (digest, saved) = (node.keyspace.digest(), save(&mut node.keyspace, 11));
     let parts = count_parts(&saved);
     assert!(parts > 40, "{parts}");
@@ -124,7 +124,7 @@ fn count_parts(file: &[u8]) -> usize {
 }
 
 #[test]
-fn a_table_with_a_member_twice_is_refused_even_between_parts() {
+fn set_with_duplicate_member_across_parts_is_rejected() {
     for version in [10, 11] {
         let mut writer = Writer::new(WriterConfig {
             version,
@@ -153,9 +153,9 @@ fn a_table_with_a_member_twice_is_refused_even_between_parts() {
     }
 }
 
-/// The answer to a MIGRATE was lost, so it comes again. An older or newer value is another matter.
+/// MIGRATE resends a key if the reply was lost. A different value must still fail with BUSYKEY.
 #[test]
-fn a_value_may_arrive_twice_on_its_way_between_nodes() {
+fn restore_asking_of_identical_value_succeeds() {
     let mut node = Node::new(keyspace());
     let dump = |node: &mut Node| {
         let reply = node.run(&[b"DUMP", b"k"], NOW.0);
@@ -163,8 +163,8 @@ fn a_value_may_arrive_twice_on_its_way_between_nodes() {
         reply[head..reply.len() - 2].to_vec()
     };
     for command in ["SET k v", "HSET k a 1 b 2", "RPUSH k x y", "ZADD k 1 m"] {
-        node.words("DEL k", NOW.0);
-        node.words(command, NOW.0);
+        node.run_line("DEL k", NOW.0);
+        node.run_line(command, NOW.0);
         let payload = dump(&mut node);
         let restore = |node: &mut Node, name: &[u8]| node.run(&[name, b"k", b"0", &payload], NOW.0);
         let busy = b"-BUSYKEY Target key name already exists.\r\n";
@@ -175,7 +175,7 @@ fn a_value_may_arrive_twice_on_its_way_between_nodes() {
         );
         assert_eq!(node.effects.dirty, 0, "{command}");
         assert_eq!(restore(&mut node, b"RESTORE"), busy, "{command}");
-        node.words("PEXPIRE k 100000", NOW.0);
+        node.run_line("PEXPIRE k 100000", NOW.0);
         assert_eq!(restore(&mut node, b"RESTORE-ASKING"), busy, "{command}");
     }
 }

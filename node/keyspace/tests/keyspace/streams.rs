@@ -1,4 +1,4 @@
-//! Facts about streams that random commands rarely meet: the clock, the last ids, and what groups know of their lag.
+//! Stream edge cases that random commands rarely reach: ID generation, ID exhaustion and group lag.
 
 use crate::common::Node;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -9,13 +9,13 @@ fn node() -> Node {
     Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 1))
 }
 
-/// The id in a reply.
+/// Extracts the ID from an XADD reply.
 fn id(reply: &str) -> &str {
     reply.split("\r\n").nth(1).unwrap_or(reply)
 }
 
 #[test]
-fn ids_follow_the_clock_and_never_go_back() {
+fn generated_ids_follow_clock_and_never_decrease() {
     let mut node = node();
     for (now, command, expected) in [
         (NOW, "XADD s * f v", "1000000-0"),
@@ -28,45 +28,45 @@ fn ids_follow_the_clock_and_never_go_back() {
             "XADD s 2000000-18446744073709551615 f v",
             "2000000-18446744073709551615",
         ),
-        // The clock is behind, and the millisecond used up.
+        // The clock is behind the last ID, whose sequence number is exhausted.
         (NOW, "XADD s * f v", "2000001-0"),
         (NOW, "XADD fresh 0-* f v", "0-1"),
     ] {
-        assert_eq!(id(&node.words(command, now)), expected, "{command}");
+        assert_eq!(id(&node.run_line(command, now)), expected, "{command}");
     }
 }
 
 #[test]
-fn no_id_comes_after_the_last() {
+fn xadd_with_exhausted_or_smaller_id_is_rejected() {
     let mut node = node();
     let too_small =
         "-ERR The ID specified in XADD is equal or smaller than the target stream top item\r\n";
     let exhausted =
         "-ERR The stream has exhausted the last possible ID, unable to add more items\r\n";
-    node.words("XADD s 5-18446744073709551615 f v", NOW);
-    assert_eq!(node.words("XADD s 5-* f v", NOW), too_small);
-    assert_eq!(node.words("XADD s 5 f v", NOW), too_small);
-    node.words("XSETID s 18446744073709551615-18446744073709551615", NOW);
-    assert_eq!(node.words("XADD s * f v", NOW), exhausted);
-    assert_eq!(node.words("XADD s 7-7 f v", NOW), exhausted);
+    node.run_line("XADD s 5-18446744073709551615 f v", NOW);
+    assert_eq!(node.run_line("XADD s 5-* f v", NOW), too_small);
+    assert_eq!(node.run_line("XADD s 5 f v", NOW), too_small);
+    node.run_line("XSETID s 18446744073709551615-18446744073709551615", NOW);
+    assert_eq!(node.run_line("XADD s * f v", NOW), exhausted);
+    assert_eq!(node.run_line("XADD s 7-7 f v", NOW), exhausted);
     let zero = "-ERR The ID specified in XADD must be greater than 0-0\r\n";
-    assert_eq!(node.words("XADD nosuch 0-0 f v", NOW), zero);
-    assert_eq!(node.words("EXISTS nosuch", NOW), ":0\r\n");
+    assert_eq!(node.run_line("XADD nosuch 0-0 f v", NOW), zero);
+    assert_eq!(node.run_line("EXISTS nosuch", NOW), ":0\r\n");
 }
 
-/// What XINFO GROUPS says of the only group: entries read, and the lag.
-fn reading(node: &mut Node) -> (String, String) {
-    let reply = node.words("XINFO GROUPS s", NOW);
+/// Returns the `entries-read` and `lag` of the only group, from XINFO GROUPS.
+fn group_progress(node: &mut Node) -> (String, String) {
+    let reply = node.run_line("XINFO GROUPS s", NOW);
     let lines: Vec<&str> = reply.split("\r\n").collect();
-    let behind = |name: &str| {
+    let value_of = |name: &str| {
         let at = lines.iter().position(|line| *line == name).unwrap_or(0);
         lines[at + 1].to_owned()
     };
-    (behind("entries-read"), behind("lag"))
+    (value_of("entries-read"), value_of("lag"))
 }
 
 #[test]
-fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
+fn group_lag_is_known_unless_unread_range_has_deletions() {
     let mut node = node();
     for command in [
         "XGROUP CREATE s g $ MKSTREAM",
@@ -76,7 +76,7 @@ fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
         "XADD s 4-0 x d",
         "XADD s 5-0 x e",
     ] {
-        node.words(command, NOW);
+        node.run_line(command, NOW);
     }
     // The replies of Redis 8.8. `$-1` is null: the value is unknown.
     for (command, read, lag) in [
@@ -90,11 +90,15 @@ fn the_lag_is_known_as_long_as_nothing_is_missing_in_between() {
         ("XREADGROUP GROUP g c COUNT 1 STREAMS s >", ":5", ":0"),
         ("XADD s 6-0 x f", ":5", ":1"),
         ("XGROUP SETID s g 0", "$-1", "$-1"),
-        // The hole lies before the first entry again.
+        // After the trim, the deleted entry precedes the first one, so the lag is known again.
         ("XTRIM s MINID 5-0", "$-1", ":2"),
     ] {
-        node.words(command, NOW);
-        assert_eq!(reading(&mut node), (read.into(), lag.into()), "{command}");
+        node.run_line(command, NOW);
+        assert_eq!(
+            group_progress(&mut node),
+            (read.into(), lag.into()),
+            "{command}"
+        );
     }
 }
 
@@ -110,35 +114,46 @@ fn lag_after_removal_of_unread_entries_returns_to_zero() {
     ] {
         let mut node = node();
         for id in 1..=10 {
-            node.words(&format!("XADD s {id} f v"), NOW);
+            node.run_line(&format!("XADD s {id} f v"), NOW);
         }
-        node.words("XGROUP CREATE s g 0", NOW);
-        node.words("XREADGROUP GROUP g c COUNT 2 STREAMS s >", NOW);
-        node.words(removal, NOW);
-        assert_eq!(reading(&mut node), (":2".into(), lag.into()), "{removal}");
-        node.words("XREADGROUP GROUP g c STREAMS s >", NOW);
-        assert_eq!(reading(&mut node), (":10".into(), ":0".into()), "{removal}");
+        node.run_line("XGROUP CREATE s g 0", NOW);
+        node.run_line("XREADGROUP GROUP g c COUNT 2 STREAMS s >", NOW);
+        node.run_line(removal, NOW);
+        assert_eq!(
+            group_progress(&mut node),
+            (":2".into(), lag.into()),
+            "{removal}"
+        );
+        node.run_line("XREADGROUP GROUP g c STREAMS s >", NOW);
+        assert_eq!(
+            group_progress(&mut node),
+            (":10".into(), ":0".into()),
+            "{removal}"
+        );
     }
 }
 
 #[test]
 fn entries_read_beyond_signed_range_becomes_unknown() {
     let mut node = node();
-    node.words("XADD s 1 f v", NOW);
-    node.words("XADD s 2 f v", NOW);
-    node.words("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
-    node.words("XREADGROUP GROUP g c STREAMS s >", NOW);
-    assert_eq!(reading(&mut node), ("$-1".into(), ":0".into()));
+    node.run_line("XADD s 1 f v", NOW);
+    node.run_line("XADD s 2 f v", NOW);
+    node.run_line("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
+    node.run_line("XREADGROUP GROUP g c STREAMS s >", NOW);
+    assert_eq!(group_progress(&mut node), ("$-1".into(), ":0".into()));
 }
 
 #[test]
-fn a_stream_outlives_its_entries() {
+fn emptied_stream_keeps_key_and_last_id() {
     let mut node = node();
-    node.words("XADD s 7-0 f v", NOW);
-    assert_eq!(node.words("XDEL s 7-0", NOW), ":1\r\n");
-    assert_eq!(node.words("EXISTS s", NOW), ":1\r\n");
-    assert_eq!(id(&node.words("XADD s 7-* f v", NOW)), "7-1");
-    assert_eq!(id(&node.words("XADD s MAXLEN 0 * f v", NOW)), "1000000-0");
-    assert_eq!(node.words("XLEN s", NOW), ":0\r\n");
-    assert_eq!(node.words("TYPE s", NOW), "+stream\r\n");
+    node.run_line("XADD s 7-0 f v", NOW);
+    assert_eq!(node.run_line("XDEL s 7-0", NOW), ":1\r\n");
+    assert_eq!(node.run_line("EXISTS s", NOW), ":1\r\n");
+    assert_eq!(id(&node.run_line("XADD s 7-* f v", NOW)), "7-1");
+    assert_eq!(
+        id(&node.run_line("XADD s MAXLEN 0 * f v", NOW)),
+        "1000000-0"
+    );
+    assert_eq!(node.run_line("XLEN s", NOW), ":0\r\n");
+    assert_eq!(node.run_line("TYPE s", NOW), "+stream\r\n");
 }

@@ -1,4 +1,4 @@
-//! A dataset as commands: whoever executes them gets the same.
+//! Command-format snapshots, whose replay must reproduce the dataset.
 
 use shoal_keyspace::{CommandWriter, Keyspace, KeyspaceConfig, SnapshotOptions, SnapshotWriter};
 
@@ -11,7 +11,7 @@ fn keyspace() -> Keyspace {
     keyspace
 }
 
-/// All data as commands.
+/// Returns a command-format snapshot of the keyspace.
 fn commands_of(keyspace: &mut Keyspace) -> Vec<u8> {
     let writer = SnapshotWriter::Commands(CommandWriter::new());
     keyspace
@@ -26,29 +26,29 @@ fn hex(digest: [u8; 20]) -> String {
 }
 
 #[test]
-fn commands_make_the_data_of_all_captured_files() {
+fn command_snapshot_of_captured_files_replays_to_same_data() {
     for (name, file) in files() {
         let mut original = keyspace();
         load(&mut original, &file);
         let commands = commands_of(&mut original);
         let mut node = Node::new(keyspace());
         node.replay(&commands, NOW.0);
-        let mut made = node.keyspace;
-        assert_eq!(hex(made.digest()), hex(original.digest()), "{name}");
-        // Tables may be in another order; the same data makes as many bytes.
-        assert_eq!(commands_of(&mut made).len(), commands.len(), "{name}");
+        let mut replayed = node.keyspace;
+        assert_eq!(hex(replayed.digest()), hex(original.digest()), "{name}");
+        // Hash table order may differ, so compare only the lengths.
+        assert_eq!(commands_of(&mut replayed).len(), commands.len(), "{name}");
     }
 }
 
 #[test]
-fn a_collection_is_divided_among_commands_of_64_elements() {
+fn command_snapshot_splits_collections_at_64_elements() {
     let mut node = Node::new(keyspace());
     for n in 0..130 {
-        node.words(&format!("RPUSH list {n}"), NOW.0);
-        node.words(&format!("HSET hash f{n} {n}"), NOW.0);
-        node.words(&format!("ZADD zset {n} m{n}"), NOW.0);
+        node.run_line(&format!("RPUSH list {n}"), NOW.0);
+        node.run_line(&format!("HSET hash f{n} {n}"), NOW.0);
+        node.run_line(&format!("ZADD zset {n} m{n}"), NOW.0);
     }
-    node.words("PEXPIREAT list 9999999999999", NOW.0);
+    node.run_line("PEXPIREAT list 9999999999999", NOW.0);
     let commands = split(&commands_of(&mut node.keyspace));
     let of = |name: &str| {
         let all = commands.iter().filter(|words| words[0] == name.as_bytes());

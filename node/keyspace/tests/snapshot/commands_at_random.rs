@@ -1,10 +1,10 @@
-//! A random command that may change something, from any family.
+//! A generator of random commands, mostly writes, from all command families.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-/// What stands for something random in a command: `K` a key, `F` one of a few fields, `N` a small number, `V` a value
-/// of any length, `L` many values, `T` a time in milliseconds that may be short.
+/// Placeholders: `K` key, `F` one of a few fields, `N` small number, `V` value of varying length,
+/// `L` many values, `T` TTL of up to 1000 milliseconds.
 const COMMANDS: &[&str] = &[
     "SET K V",
     "SET K V PX T",
@@ -76,7 +76,6 @@ const COMMANDS: &[&str] = &[
     "TOUCH K",
 ];
 
-/// A command.
 pub(crate) fn command(rng: &mut Pcg64Mcg) -> String {
     let pattern = COMMANDS[rng.next_u32() as usize % COMMANDS.len()];
     let words: Vec<_> = pattern.split(' ').map(|word| fill_in(word, rng)).collect();

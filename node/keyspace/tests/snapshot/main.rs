@@ -1,4 +1,4 @@
-//! Snapshots: what they hold, whatever happens while they are made, and in both forms.
+//! Tests of RDB and command-format snapshots, including those taken during concurrent writes.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod commands;

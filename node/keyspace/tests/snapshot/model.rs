@@ -1,5 +1,5 @@
-//! Random commands of all families while a snapshot is made, a few bytes at a time: it must hold what was there in
-//! the beginning, each key once.
+//! Runs random commands during an incremental snapshot. The snapshot must contain exactly the data
+//! that existed when it began, with each key once.
 
 use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -13,14 +13,13 @@ use crate::commands_at_random::command;
 use crate::common::Node;
 use crate::common::files::{content, load};
 
-/// In which form a snapshot is made.
 #[derive(Clone, Copy, Debug)]
-enum Form {
+enum Format {
     Rdb,
     Commands,
 }
 
-/// A keyspace to which things happen.
+/// A keyspace under a random workload.
 struct World {
     node: Node,
     rng: Pcg64Mcg,
@@ -51,29 +50,29 @@ impl World {
     fn command(&mut self) {
         self.node.db = self.below(self.databases()) as usize;
         let words = command(&mut self.rng);
-        self.node.words(&words, self.now);
+        self.node.run_line(&words, self.now);
     }
 
-    /// Many small keys, so that a table grows.
+    /// Adds many small keys, so that a table grows.
     fn fill(&mut self, keys: u32) {
         let tag = self.below(3);
         let first = self.below(1000);
         for n in first..first + keys {
             self.node
-                .words(&format!("SET {{tag{tag}}}small{n} {n}"), self.now);
+                .run_line(&format!("SET {{tag{tag}}}small{n} {n}"), self.now);
         }
     }
 
-    /// So many of them go that it shrinks.
+    /// Deletes the small keys of one hash tag, so that a table shrinks.
     fn thin_out(&mut self) {
         let tag = self.below(3);
         for n in 0..1400 {
             self.node
-                .words(&format!("DEL {{tag{tag}}}small{n}"), self.now);
+                .run_line(&format!("DEL {{tag{tag}}}small{n}"), self.now);
         }
     }
 
-    /// A value that is so large that it is written in parts.
+    /// Creates a value large enough to be written in several parts.
     fn enlarge(&mut self) {
         self.node.db = self.below(self.databases()) as usize;
         let key = format!("{{tag{}}}key{}", self.below(3), self.below(12));
@@ -84,7 +83,7 @@ impl World {
             "RPUSH K V V V V",
             "XADD K * F V F V F V",
         ][self.below(5) as usize];
-        self.node.words(&format!("DEL {key}"), self.now);
+        self.node.run_line(&format!("DEL {key}"), self.now);
         for n in 0..600 {
             let fill_in = |word| match word {
                 "K" => key.clone(),
@@ -94,25 +93,25 @@ impl World {
                 word => word.to_owned(),
             };
             let words: Vec<_> = pattern.split(' ').map(fill_in).collect();
-            self.node.words(&words.join(" "), self.now);
+            self.node.run_line(&words.join(" "), self.now);
         }
         let (members, now) = ("XGROUP CREATE K g 0 MKSTREAM", self.now);
-        self.node.words(&members.replace('K', &key), now);
+        self.node.run_line(&members.replace('K', &key), now);
         let read = format!("XREADGROUP GROUP g c COUNT 99 STREAMS {key} >");
-        self.node.words(&read, now);
+        self.node.run_line(&read, now);
     }
 
-    /// Something happens, as a rule a command.
+    /// Performs one random operation, usually a command.
     fn event(&mut self) {
         match self.below(400) {
             0..3 => self.fill(600),
             3..6 => self.thin_out(),
-            6 => drop(self.node.words("FLUSHALL", self.now)),
-            7..9 => drop(self.node.words("FLUSHDB", self.now)),
+            6 => drop(self.node.run_line("FLUSHALL", self.now)),
+            7..9 => drop(self.node.run_line("FLUSHDB", self.now)),
             9..14 => self.swap(),
             14..18 => self.drop_slot(),
             18 => self.node.keyspace.reload(UnixMillis(self.now)).unwrap(),
-            19 => self.succeed(),
+            19 => self.replace_dataset(),
             20..30 => self.expire(),
             34..38 => self.enlarge(),
             30..34 => while self.node.keyspace.free_some(10) {},
@@ -122,7 +121,7 @@ impl World {
 
     fn swap(&mut self) {
         let (a, b) = (self.below(self.databases()), self.below(self.databases()));
-        self.node.words(&format!("SWAPDB {a} {b}"), self.now);
+        self.node.run_line(&format!("SWAPDB {a} {b}"), self.now);
     }
 
     fn drop_slot(&mut self) {
@@ -132,8 +131,8 @@ impl World {
             .drop_slots([Slot::of_key(key.as_bytes())]);
     }
 
-    /// Another dataset takes the place of this one, as in a full synchronisation.
-    fn succeed(&mut self) {
+    /// Replaces the dataset with a new one, as a full resync does.
+    fn replace_dataset(&mut self) {
         let config = if self.node.keyspace.is_cluster() {
             KeyspaceConfig::cluster()
         } else {
@@ -153,13 +152,13 @@ impl World {
         self.node.keyspace.expire_cycle(now, budget, effects);
     }
 
-    fn begin(&mut self, form: Form) {
-        let writer = match form {
-            Form::Rdb => SnapshotWriter::Rdb(Writer::new(WriterConfig {
+    fn begin(&mut self, format: Format) {
+        let writer = match format {
+            Format::Rdb => SnapshotWriter::Rdb(Writer::new(WriterConfig {
                 version: 11,
                 ..WriterConfig::default()
             })),
-            Form::Commands => SnapshotWriter::Commands(CommandWriter::new()),
+            Format::Commands => SnapshotWriter::Commands(CommandWriter::new()),
         };
         let mut options = SnapshotOptions::new(UnixMillis(self.now));
         options.with_usage = self.below(2) == 0;
@@ -172,17 +171,18 @@ impl World {
         self.node.keyspace.advance_snapshot(now, budget as usize)
     }
 
-    /// A snapshot during which nothing happens.
-    fn still_life(&mut self) -> Vec<u8> {
-        self.begin(Form::Rdb);
+    /// Takes an RDB snapshot without concurrent operations.
+    fn quiescent_snapshot(&mut self) -> Vec<u8> {
+        self.begin(Format::Rdb);
         assert!(!self.advance(u32::MAX));
         self.node.keyspace.finish_snapshot().unwrap()
     }
 
-    /// A snapshot during which much happens; `None` if it is given up on the way.
-    fn snapshot(&mut self, form: Form) -> Option<Vec<u8>> {
-        self.begin(form);
-        let patience = self.below(400);
+    /// Takes a snapshot with concurrent random operations. Returns `None` if it was randomly
+    /// aborted.
+    fn snapshot(&mut self, format: Format) -> Option<Vec<u8>> {
+        self.begin(format);
+        let abort_step = self.below(400);
         let pace = 1 + self.below(30);
         let mut file = Vec::new();
         for step in 0.. {
@@ -190,7 +190,7 @@ impl World {
             if step % 8 == 0 {
                 self.node.keyspace.audit().unwrap();
             }
-            if step == patience {
+            if step == abort_step {
                 self.node.keyspace.abort_snapshot();
                 return None;
             }
@@ -210,57 +210,58 @@ impl World {
     }
 }
 
-fn snapshots_are_of_their_moment(config: &KeyspaceConfig, seeds: core::ops::Range<u64>) {
-    let mut whole = 0;
+fn assert_snapshots_are_point_in_time(config: &KeyspaceConfig, seeds: core::ops::Range<u64>) {
+    let mut completed = 0;
     for seed in seeds {
         let mut world = World::new(config, seed);
         for round in 0..8 {
             (0..world.below(100)).for_each(|_| world.event());
-            let expected = world.still_life();
+            let expected = world.quiescent_snapshot();
             let digest = world.node.keyspace.digest();
             world.node.keyspace.audit().unwrap();
-            let form = [Form::Rdb, Form::Commands][world.below(2) as usize];
-            if let Some(file) = world.snapshot(form) {
-                whole += 1;
-                let about = format!("seed {seed}, round {round}, {form:?}");
+            let format = [Format::Rdb, Format::Commands][world.below(2) as usize];
+            if let Some(file) = world.snapshot(format) {
+                completed += 1;
+                let context = format!("seed {seed}, round {round}, {format:?}");
                 let mut loaded = Node::new(Keyspace::new(config.clone(), 1));
                 loaded.keyspace.set_replica(true);
-                match form {
-                    Form::Rdb => {
-                        assert_eq!(content(&file), content(&expected), "{about}");
+                match format {
+                    Format::Rdb => {
+                        assert_eq!(content(&file), content(&expected), "{context}");
                         load(&mut loaded.keyspace, &file);
                     }
-                    Form::Commands => loaded.replay(&file, world.now),
+                    Format::Commands => loaded.replay(&file, world.now),
                 }
-                assert_eq!(loaded.keyspace.digest(), digest, "{about}");
+                assert_eq!(loaded.keyspace.digest(), digest, "{context}");
             }
             world.node.keyspace.audit().unwrap();
         }
     }
-    assert!(whole > 20, "only {whole} of them were not given up");
+    assert!(completed > 20, "only {completed} of them were not given up");
 }
 
 #[test]
-fn in_a_cluster() {
-    snapshots_are_of_their_moment(&KeyspaceConfig::cluster(), 0..12);
+fn cluster_snapshot_during_writes_is_point_in_time() {
+    assert_snapshots_are_point_in_time(&KeyspaceConfig::cluster(), 0..12);
 }
 
 #[test]
-fn in_several_databases() {
-    snapshots_are_of_their_moment(&KeyspaceConfig::standalone(4), 0..12);
+fn multi_database_snapshot_during_writes_is_point_in_time() {
+    assert_snapshots_are_point_in_time(&KeyspaceConfig::standalone(4), 0..12);
 }
 
 #[test]
-fn marks_of_snapshots_that_were_given_up_mean_nothing_to_later_ones() {
+fn snapshot_after_aborted_snapshots_contains_every_key() {
     let mut world = World::new(&KeyspaceConfig::standalone(4), 1);
-    let set = |world: &mut World, n: u32| world.node.words(&format!("SET old{n} {n}"), world.now);
+    let set =
+        |world: &mut World, n: u32| world.node.run_line(&format!("SET old{n} {n}"), world.now);
     (0..600).for_each(|n| drop(set(&mut world, n)));
     for n in 0..600 {
-        world.begin(Form::Rdb);
+        world.begin(Format::Rdb);
         set(&mut world, n);
         world.node.keyspace.abort_snapshot();
     }
-    let expected = world.still_life();
+    let expected = world.quiescent_snapshot();
     assert_eq!(content(&expected).len(), world.node.keyspace.total_keys());
     world.node.keyspace.audit().unwrap();
 }
