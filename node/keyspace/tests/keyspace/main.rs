@@ -5,7 +5,6 @@
 #[path = "../common/mod.rs"]
 mod common;
 
-mod ahead;
 mod command_reply;
 mod eviction;
 mod hash_fields;
@@ -13,9 +12,10 @@ mod large_collections;
 mod lists;
 mod model;
 mod newer;
+mod prefetch;
 mod propagation;
 mod random_choice;
+mod rdb;
 mod signals;
 mod sparse_ttls;
-mod stored;
 mod streams;

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod commands;
-mod commands_at_random;
 #[path = "../common/mod.rs"]
 mod common;
 mod model;
+mod random_commands;

@@ -9,9 +9,9 @@ use shoal_keyspace::{
 use shoal_rdb::{Writer, WriterConfig};
 use shoal_slots::{Slot, UnixMillis};
 
-use crate::commands_at_random::command;
 use crate::common::Node;
 use crate::common::files::{content, load};
+use crate::random_commands::command;
 
 #[derive(Clone, Copy, Debug)]
 enum Format {
