@@ -185,8 +185,7 @@ fn perform(step: &Step<'_>, libraries: &mut Libraries, model: &mut Model) {
     }
 }
 
-/// Loads arbitrary code and deletes the library again, because the model cannot predict its
-/// functions.
+/// Loads arbitrary code, then deletes the library, whose functions the model cannot predict.
 fn load_unknown(text: &[u8], replace: bool, libraries: &mut Libraries, model: &mut Model) {
     if let Ok(name) = libraries.load(&mut StubHost(0), text, replace) {
         assert!(libraries.delete(&name), "what was loaded is there");

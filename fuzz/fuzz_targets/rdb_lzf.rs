@@ -1,5 +1,4 @@
-//! Fuzzes LZF. Decompression must yield exactly the declared length or fail, and compression must
-//! round-trip.
+//! Fuzzes LZF. Decompression must yield the declared length or fail; compression must round-trip.
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;

@@ -4,8 +4,7 @@
 use libfuzzer_sys::fuzz_target;
 use shoal_config::{Config, FatalError, Host};
 
-/// A host that returns the fuzz input for every `include`, to provoke cycles and exponential
-/// growth.
+/// A host that returns the fuzz input for every `include`, to provoke cycles and blowups.
 struct Mirror<'a>(&'a [u8]);
 
 impl Host for Mirror<'_> {

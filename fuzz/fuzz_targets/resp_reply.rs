@@ -1,5 +1,4 @@
-//! Fuzzes the RESP reply decoder. The result must not depend on the read size, and frames must
-//! round-trip.
+//! Fuzzes the RESP reply decoder. Frames must round-trip and must not depend on the read size.
 #![no_main]
 
 use bytes::BytesMut;

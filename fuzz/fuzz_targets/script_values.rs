@@ -83,8 +83,7 @@ impl Reply<'_> {
     }
 }
 
-/// Models the conversion of `frame` to Lua and back. The result is independent of map and set
-/// order.
+/// Models the conversion of `frame` to Lua and back, ignoring the order of maps and sets.
 fn through_lua(frame: &Frame, version: Version) -> String {
     let inner = |frame: &Frame| through_lua(frame, version);
     match frame {

@@ -10,8 +10,7 @@ pub(crate) struct Client {
     version: Version,
     replies: Replies,
     in_multi: bool,
-    /// The latest confirmed counts of channel and pattern subscriptions, and of shard
-    /// subscriptions.
+    /// Confirmed subscription counts: channels plus patterns, and shard channels.
     subscriptions: [i64; 2],
     /// The last command sent.
     last_command: &'static str,

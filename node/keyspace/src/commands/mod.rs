@@ -1,5 +1,4 @@
-//! Command handlers, in one directory per command group. Each handler takes a [`Ctx`] and is
-//! referenced by the table in `command`.
+//! Command handlers, by command group. Each takes a [`Ctx`] and is listed in the command table.
 
 pub(crate) mod bits;
 pub(crate) mod generic;

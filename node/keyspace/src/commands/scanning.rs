@@ -130,8 +130,7 @@ impl<'a> ScanOptions<'a> {
     }
 }
 
-/// Calls `visit` for roughly COUNT entries of `table`, starting at `cursor`. Returns the next
-/// cursor.
+/// Calls `visit` for roughly COUNT entries of `table` from `cursor` on. Returns the next cursor.
 pub(crate) fn scan_table<'t>(
     table: &'t Table,
     cursor: Cursor,

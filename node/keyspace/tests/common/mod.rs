@@ -74,7 +74,7 @@ impl Node {
     }
 
     /// Like `run`, but takes a space-separated command and returns the reply as text.
-    pub(crate) fn run_line(&mut self, command: &str, now: i64) -> String {
+    pub(crate) fn send(&mut self, command: &str, now: i64) -> String {
         let args: Vec<&[u8]> = command.split(' ').map(str::as_bytes).collect();
         String::from_utf8_lossy(&self.run(&args, now)).into_owned()
     }

@@ -43,13 +43,12 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         let shown = show(&args);
         history.push(shown.clone());
-        let expected = redis.call(&args);
-        let actual = node.run(&args, unix_millis());
-        let same = expected == actual
-            || (family.same)(&args, &expected, &actual)
-                .unwrap_or_else(|| same_reply(&args, &expected, &actual));
-        if !same && expected[0] == b'-' && actual[0] == b'-' {
-            let replies = [&expected, &actual].map(|reply| reply.escape_ascii().to_string());
+        let want = redis.call(&args);
+        let got = node.run(&args, unix_millis());
+        let same = want == got
+            || (family.same)(&args, &want, &got).unwrap_or_else(|| same_reply(&args, &want, &got));
+        if !same && want[0] == b'-' && got[0] == b'-' {
+            let replies = [&want, &got].map(|reply| reply.escape_ascii().to_string());
             other_errors.entry(replies).or_insert(shown);
             continue;
         }
@@ -65,15 +64,15 @@ pub(crate) fn compare_with(mut redis: Redis, mut node: Node, family: Family, ver
         let recent: Vec<&String> = related.take(24).collect();
         panic!(
             "{shown}\n redis: {}\n shoal: {}\nseed {seed}, after, from the last on, {recent:#?}, and {other_errors:#?}",
-            expected.escape_ascii(),
-            actual.escape_ascii()
+            want.escape_ascii(),
+            got.escape_ascii()
         );
     }
     assert!(other_errors.is_empty(), "seed {seed}: {other_errors:#?}");
     // Use KEYS instead of DBSIZE, because the two sides delete expired keys at different times.
     let keys: [&[u8]; 2] = [b"KEYS", b"*"];
-    let (expected, actual) = (redis.call(&keys), node.run(&keys, unix_millis()));
-    assert!(same_reply(&keys, &expected, &actual), "seed {seed}");
+    let (want, got) = (redis.call(&keys), node.run(&keys, unix_millis()));
+    assert!(same_reply(&keys, &want, &got), "seed {seed}");
 }
 
 /// Returns a keyspace with low encoding limits, and the encodings of the Redis version under test.

@@ -105,11 +105,11 @@ const SINCE_REDIS_8_4: &[&str] = &[
 ];
 
 pub(crate) const OF_VALKEY: Family = Family {
-    same: |args, expected, actual| {
+    same: |args, want, got| {
         let names_only = |word: &&[u8]| matches!(*word, b"NOVALUES" | b"NOSCORES");
         let shown = |reply| canonical("SSCAN", reply);
         let is_page = args.iter().any(names_only);
-        is_page.then(|| shown(expected) == shown(actual))
+        is_page.then(|| shown(want) == shown(got))
     },
     ..Family::new(VALKEY_9_1)
 };

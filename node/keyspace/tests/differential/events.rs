@@ -80,9 +80,9 @@ fn compare_events(family: Family) {
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
         redis.call(&args);
         redis.call(&[b"PUBLISH", b"fence", b""]);
-        let mut expected = listener.until_fence();
+        let mut want = listener.until_fence();
         node.run(&args, unix_millis());
-        let mut actual: Vec<_> = node
+        let mut got: Vec<_> = node
             .effects
             .events
             .iter()
@@ -91,12 +91,12 @@ fn compare_events(family: Family) {
                 (channel, event.key.clone())
             })
             .collect();
-        for events in [&mut expected, &mut actual] {
+        for events in [&mut want, &mut got] {
             // Redis 7.0 creates consumers at a different point.
             events.retain(|(channel, _)| !(old && channel.ends_with("consumer")));
         }
-        assert_eq!(expected, actual, "{} with seed {}", show(&args), seed());
-        event_count += actual.len();
+        assert_eq!(want, got, "{} with seed {}", show(&args), seed());
+        event_count += got.len();
     }
     assert!(event_count > commands() / 10, "only {event_count} events");
 }

@@ -158,7 +158,7 @@ pub(crate) const FAMILY: Family = Family {
         ("W", &["NX", "XX", "GT", "LT", "gt"]),
     ],
     mangled: true,
-    same: |args, expected, actual| {
+    same: |args, want, got| {
         let timed = matches!(
             args[0],
             b"HTTL" | b"HPTTL" | b"HEXPIRETIME" | b"HPEXPIRETIME"
@@ -166,9 +166,9 @@ pub(crate) const FAMILY: Family = Family {
         let sorted = |reply| canonical("SSCAN", reply);
         let names = args.contains(&&b"NOVALUES"[..]);
         timed
-            .then(|| near(expected, actual))
-            .or_else(|| names.then(|| sorted(expected) == sorted(actual)))
-            .or_else(|| random_choices(args, expected, actual))
+            .then(|| near(want, got))
+            .or_else(|| names.then(|| sorted(want) == sorted(got)))
+            .or_else(|| random_choices(args, want, got))
     },
     ..Family::new(TEMPLATES)
 };

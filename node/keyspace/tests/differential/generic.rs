@@ -100,9 +100,9 @@ pub(crate) const FAMILY: Family = Family {
 };
 
 /// Compares OBJECT HELP, whose last line reads "Prints" in Redis 7.0 and "Print" in later versions.
-fn same_object_help(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn same_object_help(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let text = |reply: &[u8]| String::from_utf8_lossy(reply).replace("Prints this", "Print this");
-    (args[..] == [b"OBJECT", &b"HELP"[..]]).then(|| text(expected) == text(actual))
+    (args[..] == [b"OBJECT", &b"HELP"[..]]).then(|| text(want) == text(got))
 }
 
 #[test]

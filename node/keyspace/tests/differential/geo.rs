@@ -166,12 +166,12 @@ fn geo_replies_match_redis() {
 
 /// Compares search results without their order, because equidistant members may be returned in any
 /// order. With COUNT, any of those may be omitted, so only the lengths are compared.
-fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     if !args[0].starts_with(b"GEOSEARCH") && !args[0].starts_with(b"GEORADIUS") {
-        return zsets::same(args, expected, actual);
+        return zsets::same(args, want, got);
     }
-    let (expected, actual) = (frame(expected), frame(actual));
-    let (Some(a), Some(b)) = (expected.as_items(), actual.as_items()) else {
+    let (want, got) = (frame(want), frame(got));
+    let (Some(a), Some(b)) = (want.as_items(), got.as_items()) else {
         return Some(false);
     };
     let limited = args.contains(&&b"COUNT"[..]);

@@ -104,8 +104,7 @@ static REFUSES_EXCESS: LazyLock<bool> = LazyLock::new(|| {
     redis.call(&[b"PFMERGE", b"k"]).starts_with(b"-")
 });
 
-/// Returns a sparse HyperLogLog whose runs may not cover all registers, sometimes further
-/// corrupted.
+/// Returns a sparse HyperLogLog that may be incomplete or otherwise corrupt.
 fn text<R: Rng>(rng: &mut R) -> Vec<u8> {
     let mut text = HEADER.to_vec();
     let mut left = 16384;

@@ -7,8 +7,7 @@ use rand_pcg::Pcg64Mcg;
 use crate::arguments::{pick, value};
 use crate::compare::{Family, compare};
 
-/// Placeholders, in addition to the shared ones: `L` list, `E` element, `i` index, `C` count, `R`
-/// rank.
+/// Placeholders: `L` list, `E` element, `i` index, `C` count, `R` rank.
 const TEMPLATES: &[&str] = &[
     "LPUSH L E",
     "RPUSH L E",
@@ -142,9 +141,9 @@ pub(crate) const fn family() -> Family {
 
 /// Accepts different nulls from blocking moves: Redis times out and returns a null array, whereas
 /// the harness forbids blocking and gets a null bulk string.
-fn timed_out(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn timed_out(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let moves = args[0] == b"BLMOVE" || args[0] == b"BRPOPLPUSH";
-    moves.then(|| expected == b"*-1\r\n" && actual == b"$-1\r\n")
+    moves.then(|| want == b"*-1\r\n" && got == b"$-1\r\n")
 }
 
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {

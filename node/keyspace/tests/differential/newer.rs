@@ -102,8 +102,8 @@ fn group_entries_read_matches_valkey_9() {
     }
     let family = Family {
         templates: GROUP_COUNTERS,
-        same: |args, expected, actual| {
-            (args[0] == b"XINFO").then(|| without_lag(expected) == without_lag(actual))
+        same: |args, want, got| {
+            (args[0] == b"XINFO").then(|| without_lag(want) == without_lag(got))
         },
         ..streams::family()
     };

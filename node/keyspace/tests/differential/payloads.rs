@@ -104,14 +104,14 @@ struct Sides {
 impl Sides {
     /// Runs a command on both sides, asserts that the replies are equal, and returns the reply.
     fn both(&mut self, args: &[&[u8]]) -> Vec<u8> {
-        let expected = self.redis.call(args);
-        let actual = self.node.run(args, unix_millis());
+        let want = self.redis.call(args);
+        let got = self.node.run(args, unix_millis());
         assert_eq!(
-            expected.escape_ascii().to_string(),
-            actual.escape_ascii().to_string(),
+            want.escape_ascii().to_string(),
+            got.escape_ascii().to_string(),
             "{args:?}"
         );
-        actual
+        got
     }
 
     /// Returns the DUMP payloads of Redis and of the keyspace, in that order.
@@ -122,13 +122,10 @@ impl Sides {
     }
 
     fn check_digest(&mut self, key: &[u8]) {
-        let expected = self.redis.call(&[b"DEBUG", b"DIGEST-VALUE", key]);
-        let actual = hex(self.node.keyspace.digest_value(0, key));
-        let expected = String::from_utf8_lossy(&expected).into_owned();
-        assert!(
-            expected.contains(&actual),
-            "{key:?}: {expected} and {actual}"
-        );
+        let want = self.redis.call(&[b"DEBUG", b"DIGEST-VALUE", key]);
+        let got = hex(self.node.keyspace.digest_value(0, key));
+        let want = String::from_utf8_lossy(&want).into_owned();
+        assert!(want.contains(&got), "{key:?}: {want} and {got}");
     }
 }
 
@@ -179,29 +176,29 @@ fn dump_payloads_round_trip_with_redis() {
             let command: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
             sides.both(&command);
         }
-        let [expected, actual] = sides.dumps(key);
+        let [want, got] = sides.dumps(key);
         let restore = |payload| [&b"RESTORE"[..], copy, b"0", payload];
         let ok = b"+OK\r\n".to_vec();
-        assert_eq!(sides.redis.call(&restore(&actual)), ok, "{actual:02x?}");
-        let restored = sides.node.run(&restore(&expected), unix_millis());
-        assert_eq!(restored, ok, "{expected:02x?}");
+        assert_eq!(sides.redis.call(&restore(&got)), ok, "{got:02x?}");
+        let restored = sides.node.run(&restore(&want), unix_millis());
+        assert_eq!(restored, ok, "{want:02x?}");
         let again = sides.dumps(copy)[1].clone();
-        assert_eq!(value_of(&expected), value_of(&again));
+        assert_eq!(value_of(&want), value_of(&again));
         for key in [key, copy] {
             sides.check_digest(key);
             sides.both(&[b"OBJECT", b"ENCODING", key]);
         }
         // Shoal's own payload must also round-trip.
         sides.node.run(&[b"DEL", copy], unix_millis());
-        sides.node.run(&restore(&actual), unix_millis());
-        assert_eq!(value_of(&sides.dumps(copy)[1]), value_of(&actual));
+        sides.node.run(&restore(&got), unix_millis());
+        assert_eq!(value_of(&sides.dumps(copy)[1]), value_of(&got));
         sides.both(&[b"COPY", key, b"another", b"REPLACE"]);
         sides.check_digest(b"another");
         if round % 5 == 0 {
             sides.both(&[b"PEXPIREAT", key, b"4102444800000"]);
         }
     }
-    let expected = sides.redis.call(&[b"DEBUG", b"DIGEST"]);
-    let actual = format!("+{}\r\n", hex(sides.node.keyspace.digest()));
-    assert_eq!(String::from_utf8_lossy(&expected), actual);
+    let want = sides.redis.call(&[b"DEBUG", b"DIGEST"]);
+    let got = format!("+{}\r\n", hex(sides.node.keyspace.digest()));
+    assert_eq!(String::from_utf8_lossy(&want), got);
 }

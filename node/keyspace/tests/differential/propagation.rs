@@ -30,7 +30,7 @@ fn stream_propagation_matches_redis_aof() {
     };
     let (mut node, mut rng) = (node(family), Pcg64Mcg::seed_from_u64(seed()));
     let old = is_of_7_0();
-    let (mut sent, mut actual) = (Vec::new(), Vec::new());
+    let (mut sent, mut got) = (Vec::new(), Vec::new());
     for _ in 0..commands() {
         let args = comparable_command(&mut rng, family, old);
         let args: Vec<&[u8]> = args.iter().map(Vec::as_slice).collect();
@@ -38,29 +38,22 @@ fn stream_propagation_matches_redis_aof() {
         node.run(&args, unix_millis());
         let propagated = propagated(&node, &args);
         sent.extend(core::iter::repeat_n(show(&args), propagated.len()));
-        actual.extend(propagated);
+        got.extend(propagated);
     }
     let path = std::env::temp_dir().join(&directory);
     let file = std::fs::read(path.join("appendonly.aof.1.incr.aof")).unwrap();
     std::fs::remove_dir_all(path).unwrap();
-    let expected = commands_of(&file);
-    for (nth, (expected, actual)) in expected.iter().zip(&actual).enumerate() {
+    let want = commands_of(&file);
+    for (nth, (want, got)) in want.iter().zip(&got).enumerate() {
         let shown =
             |command: &Command| show(&command.iter().map(|arg| &arg[..]).collect::<Vec<_>>());
-        assert_eq!(
-            shown(expected),
-            shown(actual),
-            "{}, seed {}",
-            sent[nth],
-            seed()
-        );
+        assert_eq!(shown(want), shown(got), "{}, seed {}", sent[nth], seed());
     }
-    assert_eq!(expected.len(), actual.len());
-    assert!(actual.len() > commands() / 10, "only {}", actual.len());
+    assert_eq!(want.len(), got.len());
+    assert!(got.len() > commands() / 10, "only {}", got.len());
 }
 
-/// Returns a random command. For Redis 7.0 (`old`), skips those that depend on when consumers are
-/// created.
+/// Returns a random command, avoiding those affected by Redis 7.0's consumer creation if `old`.
 fn comparable_command(rng: &mut Pcg64Mcg, family: Family, old: bool) -> Command {
     const OF_CONSUMERS: [&[u8]; 3] = [b"NOACK", b"CREATECONSUMER", b"DELCONSUMER"];
     let differs = |arg: &Vec<u8>| old && OF_CONSUMERS.contains(&arg.as_slice());

@@ -25,12 +25,12 @@ const UNORDERED: &[&str] = &[
 const TIMED: &[&str] = &["TTL", "PTTL", "EXPIRETIME", "PEXPIRETIME"];
 
 /// Returns whether two replies differ only in unspecified order or in timing.
-pub(crate) fn same_reply(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> bool {
+pub(crate) fn same_reply(args: &[&[u8]], want: &[u8], got: &[u8]) -> bool {
     let name = String::from_utf8_lossy(args[0]).to_ascii_uppercase();
     if UNORDERED.contains(&name.as_str()) {
-        canonical(&name, expected) == canonical(&name, actual)
+        canonical(&name, want) == canonical(&name, got)
     } else {
-        TIMED.contains(&name.as_str()) && near(expected, actual)
+        TIMED.contains(&name.as_str()) && near(want, got)
     }
 }
 
@@ -92,11 +92,10 @@ pub(crate) fn frame(reply: &[u8]) -> Frame {
 }
 
 /// Compares HRANDFIELD replies by length only, since the fields are random.
-pub(crate) fn random_choices(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+pub(crate) fn random_choices(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let count = |reply| match frame(reply) {
         Frame::Bulk(_) => Some(1),
         other => Some(other.as_items()?.len()),
     };
-    (args[0] == b"HRANDFIELD")
-        .then(|| count(expected).is_some() && count(expected) == count(actual))
+    (args[0] == b"HRANDFIELD").then(|| count(want).is_some() && count(want) == count(got))
 }

@@ -136,14 +136,12 @@ fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {
 }
 
 /// Compares SRANDMEMBER replies by shape only, and SPOP replies without their order.
-fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let count = |reply| frame(reply).as_items().map(<[_]>::len);
     match args {
-        [b"SRANDMEMBER", _] => Some((expected[1] == b'-') == (actual[1] == b'-')),
-        [b"SRANDMEMBER", _, _] => {
-            Some(expected[0] == actual[0] && count(expected) == count(actual))
-        }
-        [b"SPOP", ..] => Some(canonical("SPOP", expected) == canonical("SPOP", actual)),
+        [b"SRANDMEMBER", _] => Some((want[1] == b'-') == (got[1] == b'-')),
+        [b"SRANDMEMBER", _, _] => Some(want[0] == got[0] && count(want) == count(got)),
+        [b"SPOP", ..] => Some(canonical("SPOP", want) == canonical("SPOP", got)),
         _ => None,
     }
 }
@@ -168,9 +166,9 @@ fn spop_count_and_remaining_encoding_match_redis() {
             .collect();
         let pop: [&[u8]; 3] = [b"SPOP", key.as_bytes(), count.as_bytes()];
         let pop = if round % 5 == 0 { &pop[..2] } else { &pop };
-        let expected = pop_and_check(|args| redis.call(args), &sadd, pop);
-        let actual = pop_and_check(|args| node.run(args, unix_millis()), &sadd, pop);
-        assert_eq!(expected, actual, "{members:?} {count}");
+        let want = pop_and_check(|args| redis.call(args), &sadd, pop);
+        let got = pop_and_check(|args| node.run(args, unix_millis()), &sadd, pop);
+        assert_eq!(want, got, "{members:?} {count}");
     }
 }
 

@@ -24,13 +24,13 @@ fn filled() -> Node {
             assert_ne!(reply[0], b'-', "{}", reply.escape_ascii());
         }
         if round % 3 == 0 {
-            node.run_line(
+            node.send(
                 &format!("PEXPIREAT {key} 41024448{round:05}"),
                 unix_millis(),
             );
         }
     }
-    node.run_line("XGROUP CREATE nothing g $ MKSTREAM", unix_millis());
+    node.send("XGROUP CREATE nothing g $ MKSTREAM", unix_millis());
     node
 }
 
@@ -54,9 +54,9 @@ fn command_snapshot_replayed_on_redis_yields_same_data() {
     let commands = commands_of(&mut node);
     let errors = redis.feed(&commands, split(&commands).len());
     assert!(errors.is_empty(), "{errors:?}");
-    let expected = redis.call(&[b"DEBUG", b"DIGEST"]);
-    let actual = format!("+{}\r\n", hex(node.keyspace.digest()));
-    assert_eq!(String::from_utf8_lossy(&expected), actual);
+    let want = redis.call(&[b"DEBUG", b"DIGEST"]);
+    let got = format!("+{}\r\n", hex(node.keyspace.digest()));
+    assert_eq!(String::from_utf8_lossy(&want), got);
     // The command format cannot represent pending entries that were deleted, so compare Redis with
     // a keyspace that replayed the same commands.
     let mut replayed = node_for(FAMILY);
@@ -72,9 +72,9 @@ fn command_snapshot_replayed_on_redis_yields_same_data() {
             if query == "XPENDING" {
                 words.push(b"g");
             }
-            let (expected, actual) = (redis.call(&words), replayed.run(&words, unix_millis()));
+            let (want, got) = (redis.call(&words), replayed.run(&words, unix_millis()));
             let shown = |reply: &[u8]| reply.escape_ascii().to_string();
-            assert_eq!(shown(&expected), shown(&actual), "{words:?}");
+            assert_eq!(shown(&want), shown(&got), "{words:?}");
         }
     }
 }

@@ -105,9 +105,9 @@ fn sort_replies_match_redis() {
 }
 
 /// Ignores the order of the reply for a set with `BY nosort`.
-fn same_unsorted_set(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn same_unsorted_set(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     let unsorted = args.len() > 3 && args[1].starts_with(b"s") && args[3] == b"nosort";
-    unsorted.then(|| canonical("SMEMBERS", expected) == canonical("SMEMBERS", actual))
+    unsorted.then(|| canonical("SMEMBERS", want) == canonical("SMEMBERS", got))
 }
 
 fn word(rng: &mut Pcg64Mcg, word: &str) -> Option<Vec<u8>> {

@@ -292,31 +292,27 @@ fn is_unbalanced(reply: &Frame) -> bool {
 }
 
 /// Compares replies, ignoring timestamps and the radix tree node count.
-fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     if reads_last_entry(args) {
-        return Some(frame(expected).as_error().is_some());
+        return Some(frame(want).as_error().is_some());
     }
-    if is_unbalanced(&frame(expected)) {
-        return Some(is_unbalanced(&frame(actual)));
+    if is_unbalanced(&frame(want)) {
+        return Some(is_unbalanced(&frame(got)));
     }
     let shown = |reply| show(&frame(reply), &args[0].escape_ascii().to_string(), false);
-    Some(shown(expected) == shown(actual))
+    Some(shown(want) == shown(got))
 }
 
-fn same_as_7_0(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
-    let (expected, actual) = (frame(expected), frame(actual));
+fn same_as_7_0(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
+    let (want, got) = (frame(want), frame(got));
     Some(match args {
-        _ if reads_last_entry(args) => expected.as_error().is_some(),
-        [b"XGROUP", b"CREATECONSUMER", ..] => {
-            expected.as_integer().and(actual.as_integer()).is_some()
-        }
-        [b"XINFO", b"CONSUMERS", ..] => {
-            expected.as_items().is_some() && actual.as_items().is_some()
-        }
-        _ if is_unbalanced(&expected) => is_unbalanced(&actual),
+        _ if reads_last_entry(args) => want.as_error().is_some(),
+        [b"XGROUP", b"CREATECONSUMER", ..] => want.as_integer().and(got.as_integer()).is_some(),
+        [b"XINFO", b"CONSUMERS", ..] => want.as_items().is_some() && got.as_items().is_some(),
+        _ if is_unbalanced(&want) => is_unbalanced(&got),
         _ => {
             let shown = |reply| show(reply, &args[0].escape_ascii().to_string(), true);
-            shown(&expected) == shown(&actual)
+            shown(&want) == shown(&got)
         }
     })
 }

@@ -255,21 +255,21 @@ fn sorted_set_replies_match_redis() {
 
 /// Compares random samples by length, DUMP payloads by content, and doubles by value. Redis 7.0,
 /// and occasionally 7.2, prints doubles with more digits than necessary.
-pub(crate) fn same(args: &[&[u8]], expected: &[u8], actual: &[u8]) -> Option<bool> {
+pub(crate) fn same(args: &[&[u8]], want: &[u8], got: &[u8]) -> Option<bool> {
     match args {
         [b"ZRANDMEMBER", _, count] if *count == b"100" => None,
-        [b"ZRANDMEMBER", _, _, ..] if expected.starts_with(b"-") => Some(false),
-        [b"ZRANDMEMBER", _, _, ..] => Some(same_length(expected, actual)),
+        [b"ZRANDMEMBER", _, _, ..] if want.starts_with(b"-") => Some(false),
+        [b"ZRANDMEMBER", _, _, ..] => Some(same_length(want, got)),
         [b"ZRANDMEMBER" | b"ZSCAN", ..] => None,
         // Compression may differ between servers, so compare the decoded values.
-        [b"DUMP", _] => Some(value(&frame(expected)) == value(&frame(actual))),
-        _ => Some(equivalent(&frame(expected), &frame(actual))),
+        [b"DUMP", _] => Some(value(&frame(want)) == value(&frame(got))),
+        _ => Some(equivalent(&frame(want), &frame(got))),
     }
 }
 
-fn same_length(expected: &[u8], actual: &[u8]) -> bool {
+fn same_length(want: &[u8], got: &[u8]) -> bool {
     let len = |reply| frame(reply).as_items().map(<[_]>::len);
-    len(actual).is_some() && len(expected) == len(actual)
+    len(got).is_some() && len(want) == len(got)
 }
 
 /// Members with the bit patterns of their scores, and the raw listpack.

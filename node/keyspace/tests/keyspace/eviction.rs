@@ -103,7 +103,7 @@ proptest! {
 #[test]
 fn eviction_without_policy_or_candidates_evicts_nothing() {
     let mut node = node(EvictionPolicy::NoEviction, true, 1);
-    node.run_line("SET a 1", NOW);
+    node.send("SET a 1", NOW);
     assert_eq!(
         node.keyspace.evict(UnixMillis(NOW), &mut node.effects),
         Eviction::Nothing
@@ -132,12 +132,12 @@ fn volatile_eviction_finds_only_key_with_ttl() {
         for n in 0..200_000 {
             node.run(&[b"SET", format!("{{tag}}{n}").as_bytes(), b"v"], NOW);
         }
-        node.run_line("SET {tag}needle v EX 1000", NOW);
+        node.send("SET {tag}needle v EX 1000", NOW);
         let calls = (0..1000)
             .map(|_| node.keyspace.evict(UnixMillis(NOW), &mut node.effects))
             .position(|found| found != Eviction::Searching);
         assert!(calls.is_some());
-        assert!(node.run_line("EXISTS {tag}needle", NOW).starts_with(":0"));
+        assert!(node.send("EXISTS {tag}needle", NOW).starts_with(":0"));
     }
 }
 
@@ -169,16 +169,16 @@ fn precision(policy: EvictionPolicy, cluster: bool, prepare: impl Fn(&mut Node, 
 fn lru_lfu_and_ttl_policies_evict_best_candidates_first() {
     for cluster in [true, false] {
         let old = precision(EvictionPolicy::AllKeysLru, cluster, |node, n| {
-            node.run_line(&format!("SET key:{n} v"), NOW + n as i64 * 2000);
+            node.send(&format!("SET key:{n} v"), NOW + n as i64 * 2000);
         });
         let rare = precision(EvictionPolicy::AllKeysLfu, cluster, |node, n| {
-            node.run_line(&format!("SET key:{n} v"), NOW + 39_990_000);
+            node.send(&format!("SET key:{n} v"), NOW + 39_990_000);
             for _ in 0..(if n < 5000 { 1 } else { 60 }) {
-                node.run_line(&format!("GET key:{n}"), NOW + 39_990_000);
+                node.send(&format!("GET key:{n}"), NOW + 39_990_000);
             }
         });
         let short = precision(EvictionPolicy::VolatileTtl, cluster, |node, n| {
-            node.run_line(&format!("SET key:{n} v PX {}", 90_000_000 + n), NOW);
+            node.send(&format!("SET key:{n} v PX {}", 90_000_000 + n), NOW);
         });
         for share in [old, rare, short] {
             assert!(share > 0.95, "old {old} rare {rare} short {short}");

@@ -113,7 +113,7 @@ fn alive(model: &Model, now: i64) -> Vec<(u8, i64, Option<i64>)> {
 
 /// Returns the fields and values from HGETALL, sorted by field.
 fn fields_of(node: &mut Node, now: i64) -> Vec<(u8, i64)> {
-    let reply = node.run_line("HGETALL h", now);
+    let reply = node.send("HGETALL h", now);
     let mut words = reply.split("\r\n").skip(2).step_by(2);
     let mut fields = Vec::new();
     while let (Some(name), Some(value)) = (words.next(), words.next()) {
@@ -177,7 +177,7 @@ fn random_field_ttl_commands_match_model() {
                     format!("HSETEX h KEEPTTL FIELDS 1 {name} {value}")
                 }
             };
-            let reply = node.run_line(&command, now);
+            let reply = node.send(&command, now);
             let context = format!("seed {seed}, step {step}: {command}: {reply}");
             assert_ne!(reply.as_bytes()[0], b'-', "{context}");
             let effects = node.effects.clone();
@@ -224,9 +224,9 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
             fields.len(),
             fields.join(" ")
         );
-        assert_eq!(node.run_line(&command, NOW), ":1\r\n");
+        assert_eq!(node.send(&command, NOW), ":1\r\n");
     }
-    node.run_line("HSET hash:5 stays 1", NOW);
+    node.send("HSET hash:5 stays 1", NOW);
     let (mut expired, mut rounds) = (0, 0);
     while node.keyspace.timed_hashes(0) > 0 {
         node.effects.clear();
@@ -242,7 +242,7 @@ fn active_expiry_deletes_expired_fields_and_emptied_keys() {
     assert_eq!(node.keyspace.stats().expired_fields, expired as u64);
     assert_eq!(node.keyspace.total_keys(), 1);
     assert_eq!(
-        node.run_line("HGETALL hash:5", NOW + 11),
+        node.send("HGETALL hash:5", NOW + 11),
         "*2\r\n$5\r\nstays\r\n$1\r\n1\r\n"
     );
 }

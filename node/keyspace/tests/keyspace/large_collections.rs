@@ -15,7 +15,7 @@ fn node() -> Node {
 
 /// Runs SSCAN or HSCAN, and returns the next cursor and the members or field names.
 fn page(node: &mut Node, command: &str, width: usize) -> (String, Vec<String>) {
-    let reply = node.run_line(command, NOW);
+    let reply = node.send(command, NOW);
     let mut bytes = BytesMut::from(reply.as_bytes());
     let mut decoder = Decoder::new(Limits::default());
     let frame = decoder.decode(&mut bytes).unwrap().unwrap();
@@ -32,10 +32,10 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
         let mut node = node();
         let others = if grows { 0 } else { 20_000 };
         for n in 0..1000 {
-            node.run_line(&format!("{add} c stay{n}{value}"), NOW);
+            node.send(&format!("{add} c stay{n}{value}"), NOW);
         }
         for n in 0..others {
-            node.run_line(&format!("{add} c other{n}{value}"), NOW);
+            node.send(&format!("{add} c other{n}{value}"), NOW);
         }
         let (mut cursor, mut seen, mut calls) = ("0".to_owned(), BTreeMap::<String, u32>::new(), 0);
         loop {
@@ -52,7 +52,7 @@ fn scan_while_it_changes(scan: &str, add: &str, value: &str, remove: &str, width
                 } else {
                     format!("{remove} c other{n}")
                 };
-                node.run_line(&change, NOW);
+                node.send(&change, NOW);
             }
             calls += 1;
             cursor = next;
@@ -93,13 +93,13 @@ fn large_collections_are_freed_in_bounded_steps() {
         ("SADD big m", "SUNION big nosuch"),
     ] {
         let mut node = node();
-        node.run_line("SADD small 1", NOW);
+        node.send("SADD small 1", NOW);
         for n in 0..20_000 {
             let value = if add.starts_with('H') { " v" } else { "" };
-            node.run_line(&format!("{add}{n}{value}"), NOW);
+            node.send(&format!("{add}{n}{value}"), NOW);
         }
         assert!(!node.keyspace.free_some(1));
-        node.run_line(remove, NOW);
+        node.send(remove, NOW);
         let mut steps = 0;
         while node.keyspace.free_some(100) {
             steps += 1;

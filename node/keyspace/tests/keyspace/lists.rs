@@ -1,5 +1,4 @@
-//! List, SORT and LCS cases that the differential tests cannot cover, or in which Redis versions
-//! disagree.
+//! List, SORT and LCS cases that differ between Redis versions or suit no differential test.
 
 use crate::common::Node;
 use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -12,7 +11,7 @@ fn standalone() -> Node {
 
 fn check(node: &mut Node, expectations: &[(&str, &str)]) {
     for (command, expected) in expectations {
-        assert_eq!(node.run_line(command, NOW), *expected, "{command}");
+        assert_eq!(node.send(command, NOW), *expected, "{command}");
     }
 }
 
@@ -121,7 +120,7 @@ fn long_list_is_freed_incrementally() {
         node.run(&[b"RPUSH", b"l", &text], NOW);
     }
     let full = node.keyspace.memory_used();
-    assert_eq!(node.run_line("DEL l", NOW), ":1\r\n");
+    assert_eq!(node.send("DEL l", NOW), ":1\r\n");
     assert!(node.keyspace.memory_used() < full / 1000);
     let mut steps = 1;
     while node.keyspace.free_some(10) {

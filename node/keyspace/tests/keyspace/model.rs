@@ -92,8 +92,7 @@ impl World {
         self.node.run(args, self.now)
     }
 
-    /// Removes expired keys from the model. The keyspace must hide them even before it deletes
-    /// them.
+    /// Removes expired keys from the model. The keyspace must hide them even before deleting them.
     fn expire(&mut self) {
         let now = self.now;
         self.model

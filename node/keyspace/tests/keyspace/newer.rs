@@ -37,10 +37,7 @@ impl Pair {
 
     /// Executes a command on both primaries, checks its replication, and returns both replies.
     fn run(&mut self, command: &str) -> [String; 2] {
-        let replies = self
-            .nodes
-            .each_mut()
-            .map(|node| node.run_line(command, NOW));
+        let replies = self.nodes.each_mut().map(|node| node.send(command, NOW));
         let effects = &self.nodes[0].effects;
         let mut stream: Vec<Vec<Vec<u8>>> = Vec::new();
         for expired in &effects.expired {

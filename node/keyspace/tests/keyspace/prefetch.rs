@@ -22,7 +22,7 @@ fn prefetch_of_any_value_type_leaves_memory_unchanged() {
     for size in [0, 1, 60, 1000] {
         for n in 0..size {
             for command in additions {
-                node.run_line(&command.replace("{n}", &n.to_string()), NOW);
+                node.send(&command.replace("{n}", &n.to_string()), NOW);
             }
         }
         let before = node.keyspace.memory_used();

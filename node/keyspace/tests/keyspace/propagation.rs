@@ -8,7 +8,7 @@ const NOW: i64 = 1_000_000;
 
 /// Executes a command and returns the commands that it propagates, as text.
 fn propagated(node: &mut Node, command: &str) -> Vec<String> {
-    node.run_line(command, NOW);
+    node.send(command, NOW);
     let mut sent: Vec<String> = node
         .effects
         .expired
@@ -140,7 +140,7 @@ fn propagated_commands_are_rewritten_as_in_redis() {
 
 /// Returns the DUMP payload of a one-character string.
 fn payload(node: &mut Node) -> Vec<u8> {
-    node.run_line("SET dumped x", NOW);
+    node.send("SET dumped x", NOW);
     let reply = node.run(&[b"DUMP", b"dumped"], NOW);
     let start = reply.iter().position(|&byte| byte == b'\n');
     let start = start.expect("a bulk string") + 1;
@@ -159,7 +159,7 @@ fn lazyfree_options_propagate_unlink_instead_of_del() {
             ("SET a 1", "GETEX a EXAT 1"),
             ("SADD a 1 x", "SPOP a 2"),
         ] {
-            node.run_line(setup, NOW);
+            node.send(setup, NOW);
             assert_eq!(
                 propagated(&mut node, command),
                 [format!("{word} a")],
@@ -167,7 +167,7 @@ fn lazyfree_options_propagate_unlink_instead_of_del() {
             );
         }
         let payload = payload(&mut node);
-        node.run_line("SET a 1", NOW);
+        node.send("SET a 1", NOW);
         node.run(
             &[b"RESTORE", b"a", b"1", &payload, b"REPLACE", b"ABSTTL"],
             NOW,
@@ -228,12 +228,12 @@ fn bit_and_hll_commands_propagate_only_if_bytes_change() {
 fn disabled_effects_record_no_propagation() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.effects.enabled = false;
-    node.run_line("SET a 1 PXAT 1", NOW);
+    node.send("SET a 1 PXAT 1", NOW);
     assert_eq!(
         (node.effects.dirty, &node.effects.propagation),
         (1, &Propagation::Verbatim)
     );
-    node.run_line("GET a", NOW);
+    node.send("GET a", NOW);
     assert!(node.effects.expired.is_empty());
     assert_eq!(node.keyspace.stats().expired, 1);
 }
@@ -243,19 +243,19 @@ fn replica_hides_expired_keys_until_primary_deletes_them() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     node.keyspace.set_replica(true);
     node.from_primary = true;
-    node.run_line("SET a 1 PXAT 1000", 500);
+    node.send("SET a 1 PXAT 1000", 500);
     node.from_primary = false;
     assert_eq!(
-        node.run_line("GET a", 1000),
+        node.send("GET a", 1000),
         "$1\r\n1\r\n",
         "the millisecond itself still counts"
     );
     for command in ["GET a", "TTL a", "EXISTS a", "RANDOMKEY", "KEYS *"] {
-        node.run_line(command, 2000);
+        node.send(command, 2000);
         assert!(node.effects.expired.is_empty(), "{command}");
     }
-    assert_eq!(node.run_line("GET a", 2000), "$-1\r\n");
-    assert_eq!(node.run_line("SCAN 0", 2000), "*2\r\n$1\r\n0\r\n*0\r\n");
+    assert_eq!(node.send("GET a", 2000), "$-1\r\n");
+    assert_eq!(node.send("SCAN 0", 2000), "*2\r\n$1\r\n0\r\n*0\r\n");
     let mut effects = Effects::new(true);
     assert_eq!(
         node.keyspace
@@ -266,18 +266,18 @@ fn replica_hides_expired_keys_until_primary_deletes_them() {
     assert_eq!(node.keyspace.db_size(0), 1, "DBSIZE counts it");
     node.from_primary = true;
     assert_eq!(
-        node.run_line("GET a", 2000),
+        node.send("GET a", 2000),
         "$1\r\n1\r\n",
         "the primary's own commands see it"
     );
-    assert_eq!(node.run_line("DEL a", 2000), ":1\r\n");
+    assert_eq!(node.send("DEL a", 2000), ":1\r\n");
 }
 
 #[test]
 fn expire_cycle_respects_budget_and_deletes_all_expired_keys() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     for i in 0..5000 {
-        node.run_line(
+        node.send(
             &format!(
                 "SET k{i} v PXAT {}",
                 if i % 2 == 0 { 100 } else { 9_999_999 }
@@ -302,11 +302,11 @@ fn expire_cycle_respects_budget_and_deletes_all_expired_keys() {
 fn standalone_scan_cursors_fit_in_i32() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for i in 0..100_000 {
-        node.run_line(&format!("SET k{i} v"), NOW);
+        node.send(&format!("SET k{i} v"), NOW);
     }
     let (mut cursor, mut seen) = ("0".to_owned(), 0);
     loop {
-        let reply = node.run_line(&format!("SCAN {cursor} COUNT 1000"), NOW);
+        let reply = node.send(&format!("SCAN {cursor} COUNT 1000"), NOW);
         let lines: Vec<&str> = reply.split("\r\n").collect();
         cursor = lines[2].to_owned();
         assert!(cursor.parse::<i32>().is_ok(), "{cursor}");
@@ -322,14 +322,14 @@ fn standalone_scan_cursors_fit_in_i32() {
 fn cluster_scan_returns_every_key() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::cluster(), 1));
     for i in 0..3000 {
-        node.run_line(
+        node.send(
             &format!("SET {}k{i} v", if i % 3 == 0 { "{hot}" } else { "" }),
             NOW,
         );
     }
     let (mut cursor, mut seen, mut calls) = ("0".to_owned(), 0, 0);
     loop {
-        let reply = node.run_line(&format!("SCAN {cursor} COUNT 50"), NOW);
+        let reply = node.send(&format!("SCAN {cursor} COUNT 50"), NOW);
         let lines: Vec<&str> = reply.split("\r\n").collect();
         cursor = lines[2].to_owned();
         let count: usize = lines[3][1..].parse().expect("a length");

@@ -59,7 +59,7 @@ fn fill(node: &mut Node) {
             format!("HSET hpack f{n} v"),
             format!("HSET htable f{n} {:>0100}", n),
         ] {
-            node.run_line(&command, NOW);
+            node.send(&command, NOW);
         }
     }
     for (key, encoding) in [
@@ -102,7 +102,7 @@ fn spop_is_uniform() {
             fill(&mut node);
             let whole = call(&mut node, &format!("SMEMBERS {key}"));
             for _ in 0..20_000 / count {
-                node.run_line(&format!("COPY {key} copy REPLACE"), NOW);
+                node.send(&format!("COPY {key} copy REPLACE"), NOW);
                 for popped in call(&mut node, &format!("SPOP copy {count}")) {
                     *counts.entry(popped).or_default() += 1;
                 }
@@ -148,7 +148,7 @@ fn spop_is_propagated_as_srem_or_del() {
     let mut node = node();
     fill(&mut node);
     for n in 100..5000 {
-        node.run_line(&format!("SADD table {n}"), NOW);
+        node.send(&format!("SADD table {n}"), NOW);
     }
     for (key, count, commands) in [
         ("ints", 40, 1),
@@ -180,5 +180,5 @@ fn spop_is_propagated_as_srem_or_del() {
     call(&mut node, "SPOP ints 1000");
     let expected = vec![vec![b"DEL".to_vec(), b"ints".to_vec()]];
     assert_eq!(node.effects.propagation, Propagation::Instead(expected));
-    assert_eq!(node.run_line("EXISTS ints", NOW), ":0\r\n");
+    assert_eq!(node.send("EXISTS ints", NOW), ":0\r\n");
 }

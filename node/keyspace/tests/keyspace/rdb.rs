@@ -1,5 +1,4 @@
-//! RDB round trips. Loading and saving a file from a real server, or reloading a keyspace, must
-//! preserve the data.
+//! RDB round trips: loading and saving files from real servers, and reloading a keyspace.
 #![allow(clippy::disallowed_methods)]
 
 use crate::common::Node;
@@ -54,8 +53,8 @@ fn rdb_files_of_all_versions_round_trip() {
 #[test]
 fn snapshot_with_field_ttls_raises_rdb_version() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(16), 7));
-    node.run_line("HSET h a 1", NOW.0);
-    node.run_line("HEXPIRE h 1000 FIELDS 1 a", NOW.0);
+    node.send("HSET h a 1", NOW.0);
+    node.send("HEXPIRE h 1000 FIELDS 1 a", NOW.0);
     let writer = SnapshotWriter::Rdb(Writer::new(WriterConfig::default()));
     let source = &mut node.keyspace;
     source
@@ -82,7 +81,7 @@ fn large_values_loaded_in_parts_round_trip() {
         let long = "x".repeat(if chunk % 10 == 0 { 70_000 } else { 20 });
         let mut all = |command: &str, f: &dyn Fn(usize) -> String| {
             let words: Vec<_> = (0..200).map(|i| f(chunk * 200 + i)).collect();
-            let reply = node.run_line(&format!("{command} {}", words.join(" ")), NOW.0);
+            let reply = node.send(&format!("{command} {}", words.join(" ")), NOW.0);
             assert!(!reply.starts_with('-'), "{reply}");
         };
         all("SADD set", &|i| format!("member-{i}"));
@@ -100,10 +99,10 @@ fn large_values_loaded_in_parts_round_trip() {
         });
         all("SADD ints", &|i| (i * i).to_string());
         all("XADD stream *", &|i| format!("field-{i} {i}"));
-        node.run_line(&format!("XADD groups {}-1 f {long}", chunk + 1), NOW.0);
+        node.send(&format!("XADD groups {}-1 f {long}", chunk + 1), NOW.0);
     }
-    node.run_line("XGROUP CREATE groups g 0", NOW.0);
-    node.run_line("XREADGROUP GROUP g c COUNT 30 STREAMS groups >", NOW.0);
+    node.send("XGROUP CREATE groups g 0", NOW.0);
+    node.send("XREADGROUP GROUP g c COUNT 30 STREAMS groups >", NOW.0);
     let (digest, saved) = (node.keyspace.digest(), save(&mut node.keyspace, 11));
     let parts = count_parts(&saved);
     assert!(parts > 40, "{parts}");
@@ -163,8 +162,8 @@ fn restore_asking_of_identical_value_succeeds() {
         reply[head..reply.len() - 2].to_vec()
     };
     for command in ["SET k v", "HSET k a 1 b 2", "RPUSH k x y", "ZADD k 1 m"] {
-        node.run_line("DEL k", NOW.0);
-        node.run_line(command, NOW.0);
+        node.send("DEL k", NOW.0);
+        node.send(command, NOW.0);
         let payload = dump(&mut node);
         let restore = |node: &mut Node, name: &[u8]| node.run(&[name, b"k", b"0", &payload], NOW.0);
         let busy = b"-BUSYKEY Target key name already exists.\r\n";
@@ -175,7 +174,7 @@ fn restore_asking_of_identical_value_succeeds() {
         );
         assert_eq!(node.effects.dirty, 0, "{command}");
         assert_eq!(restore(&mut node, b"RESTORE"), busy, "{command}");
-        node.run_line("PEXPIRE k 100000", NOW.0);
+        node.send("PEXPIRE k 100000", NOW.0);
         assert_eq!(restore(&mut node, b"RESTORE-ASKING"), busy, "{command}");
     }
 }

@@ -155,7 +155,7 @@ proptest! {
                 "SELECT" => node.db = 1 - node.db,
                 "TICK" => now += 60,
                 _ => {
-                    node.run_line(&command, now);
+                    node.send(&command, now);
                 }
             }
             let changed = node.effects.dirty > 0;
@@ -177,23 +177,23 @@ proptest! {
 fn unwatched_or_unchanged_keys_are_not_signaled() {
     let mut node = standalone();
     assert!(!node.keyspace.is_attended());
-    node.run_line("SET a 1", NOW);
+    node.send("SET a 1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     node.keyspace.attend(0, b"a", Interest::Watched);
     node.keyspace.attend(0, b"a", Interest::Watched);
-    node.run_line("SET b 1", NOW);
-    node.run_line("GET a", NOW);
+    node.send("SET b 1", NOW);
+    node.send("GET a", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
-    node.run_line("SET a 1 NX", NOW);
+    node.send("SET a 1 NX", NOW);
     assert!(node.keyspace.take_touched(false).is_empty());
-    node.run_line("APPEND a x", NOW);
+    node.send("APPEND a x", NOW);
     assert_eq!(node.keyspace.take_touched(true).len(), 1);
     for _ in 0..2 {
         assert!(node.keyspace.is_attended());
         node.keyspace.neglect(0, b"a", Interest::Watched);
     }
     assert!(!node.keyspace.is_attended());
-    node.run_line("APPEND a x", NOW);
+    node.send("APPEND a x", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
 }
 
@@ -211,7 +211,7 @@ fn blocked_keys_become_ready_in_creation_order() {
         "XADD b * f v",
         "SADD e 1",
     ] {
-        node.run_line(command, NOW);
+        node.send(command, NOW);
     }
     let ready = core::iter::from_fn(|| node.keyspace.next_ready());
     let ready: Vec<Vec<u8>> = ready.map(|name| name.key).collect();
@@ -228,9 +228,9 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
         old.keyspace.attend(0, key.as_bytes(), Interest::Blocked);
         old.keyspace.attend(0, key.as_bytes(), Interest::Watched);
     }
-    new.run_line("RPUSH a 1", NOW);
-    new.run_line("SET c 1", NOW);
-    old.run_line("SET b 1", NOW);
+    new.send("RPUSH a 1", NOW);
+    new.send("SET c 1", NOW);
+    old.send("SET b 1", NOW);
     old.keyspace.take_touched(true);
     new.keyspace.inherit_signals(&mut old.keyspace);
     let touched = new.keyspace.take_touched(false);
@@ -240,7 +240,7 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
         new.keyspace.next_ready().map(|name| name.key),
         Some(b"a".to_vec())
     );
-    new.run_line("RPUSH d 1", NOW);
+    new.send("RPUSH d 1", NOW);
     assert_eq!(
         new.keyspace.next_ready().map(|name| name.key),
         Some(b"d".to_vec())
@@ -252,17 +252,17 @@ fn replacement_dataset_inherits_watched_and_blocked_keys() {
 fn consumer_group_changes_signal_migration_but_not_watch() {
     let mut node = standalone();
     node.keyspace.attend(0, b"s", Interest::Watched);
-    node.run_line("XADD s 1-1 f v", NOW);
-    node.run_line("XGROUP CREATE s g 0", NOW);
+    node.send("XADD s 1-1 f v", NOW);
+    node.send("XGROUP CREATE s g 0", NOW);
     node.keyspace.take_touched(true);
-    node.run_line("XREADGROUP GROUP g a STREAMS s >", NOW);
+    node.send("XREADGROUP GROUP g a STREAMS s >", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     assert!(
         node.keyspace.take_tended(true).is_empty(),
         "nobody copies it"
     );
     node.keyspace.attend_moving(true);
-    node.run_line("XACK s g 1-1", NOW);
+    node.send("XACK s g 1-1", NOW);
     assert!(node.keyspace.take_touched(true).is_empty());
     assert_eq!(node.keyspace.take_tended(true).len(), 1);
 }
@@ -273,12 +273,12 @@ fn flush_signals_watched_keys_but_not_tracked_keys() {
     let mut node = standalone();
     for n in 0..1000 {
         let key = format!("k{n}");
-        node.run_line(&format!("SET {key} 1"), NOW);
+        node.send(&format!("SET {key} 1"), NOW);
         node.keyspace.remember_copy(0, key.as_bytes(), 7);
     }
     node.keyspace.attend(0, b"k5", Interest::Watched);
     node.keyspace.take_touched(true);
-    node.run_line("FLUSHALL", NOW);
+    node.send("FLUSHALL", NOW);
     assert!(node.keyspace.take_flushed());
     let touched = node.keyspace.take_touched(true);
     assert!(touched.iter().all(|name| name.key == b"k5") && !touched.is_empty());

@@ -44,11 +44,11 @@ fn expire_fields(node: &mut Node) -> usize {
 fn few_volatile_keys_and_hashes_expire_within_small_budget() {
     for (mut node, prefix) in populated_nodes() {
         for n in 0..VOLATILE / 2 {
-            node.run_line(&format!("SET {prefix}new{n} v PX 500"), NOW);
-            node.run_line(&format!("PEXPIRE {prefix}{n} 500"), NOW);
+            node.send(&format!("SET {prefix}new{n} v PX 500"), NOW);
+            node.send(&format!("PEXPIRE {prefix}{n} 500"), NOW);
         }
         for n in 0..VOLATILE {
-            node.run_line(&format!("HSETEX {prefix}h{n} PX 500 FIELDS 1 f v"), NOW);
+            node.send(&format!("HSETEX {prefix}h{n} PX 500 FIELDS 1 f v"), NOW);
         }
         let report = node.keyspace.expire_cycle(LATER, BUDGET, &mut node.effects);
         assert_eq!(report.expired, VOLATILE);
@@ -61,9 +61,9 @@ fn few_volatile_keys_and_hashes_expire_within_small_budget() {
 fn few_volatile_fields_of_large_hash_expire_within_small_budget() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for n in 0..PERSISTENT {
-        node.run_line(&format!("HSET h {n} v"), NOW);
+        node.send(&format!("HSET h {n} v"), NOW);
         if n < VOLATILE {
-            node.run_line(&format!("HPEXPIRE h 500 FIELDS 1 {n}"), NOW);
+            node.send(&format!("HPEXPIRE h 500 FIELDS 1 {n}"), NOW);
         }
     }
     assert_eq!(expire_fields(&mut node), VOLATILE);
@@ -74,9 +74,9 @@ fn single_volatile_fields_of_listpacks_expire_within_small_budget() {
     let mut node = Node::new(Keyspace::new(KeyspaceConfig::standalone(1), 1));
     for hash in 0..VOLATILE {
         for field in 0..100 {
-            node.run_line(&format!("HSET h{hash} {field} v"), NOW);
+            node.send(&format!("HSET h{hash} {field} v"), NOW);
         }
-        node.run_line(&format!("HPEXPIRE h{hash} 500 FIELDS 1 0"), NOW);
+        node.send(&format!("HPEXPIRE h{hash} 500 FIELDS 1 0"), NOW);
     }
     assert_eq!(expire_fields(&mut node), VOLATILE);
 }
@@ -92,7 +92,7 @@ fn volatile_eviction_with_few_candidates_evicts_on_every_call() {
         ] {
             node.keyspace.options_mut().policy = policy;
             for n in 0..VOLATILE {
-                node.run_line(&format!("SET {prefix}volatile{n} v EX 1000"), NOW);
+                node.send(&format!("SET {prefix}volatile{n} v EX 1000"), NOW);
             }
             for _ in 0..VOLATILE {
                 let outcome = node.keyspace.evict(LATER, &mut node.effects);

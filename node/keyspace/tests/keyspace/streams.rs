@@ -32,7 +32,7 @@ fn generated_ids_follow_clock_and_never_decrease() {
         (NOW, "XADD s * f v", "2000001-0"),
         (NOW, "XADD fresh 0-* f v", "0-1"),
     ] {
-        assert_eq!(id(&node.run_line(command, now)), expected, "{command}");
+        assert_eq!(id(&node.send(command, now)), expected, "{command}");
     }
 }
 
@@ -43,20 +43,20 @@ fn xadd_with_exhausted_or_smaller_id_is_rejected() {
         "-ERR The ID specified in XADD is equal or smaller than the target stream top item\r\n";
     let exhausted =
         "-ERR The stream has exhausted the last possible ID, unable to add more items\r\n";
-    node.run_line("XADD s 5-18446744073709551615 f v", NOW);
-    assert_eq!(node.run_line("XADD s 5-* f v", NOW), too_small);
-    assert_eq!(node.run_line("XADD s 5 f v", NOW), too_small);
-    node.run_line("XSETID s 18446744073709551615-18446744073709551615", NOW);
-    assert_eq!(node.run_line("XADD s * f v", NOW), exhausted);
-    assert_eq!(node.run_line("XADD s 7-7 f v", NOW), exhausted);
+    node.send("XADD s 5-18446744073709551615 f v", NOW);
+    assert_eq!(node.send("XADD s 5-* f v", NOW), too_small);
+    assert_eq!(node.send("XADD s 5 f v", NOW), too_small);
+    node.send("XSETID s 18446744073709551615-18446744073709551615", NOW);
+    assert_eq!(node.send("XADD s * f v", NOW), exhausted);
+    assert_eq!(node.send("XADD s 7-7 f v", NOW), exhausted);
     let zero = "-ERR The ID specified in XADD must be greater than 0-0\r\n";
-    assert_eq!(node.run_line("XADD nosuch 0-0 f v", NOW), zero);
-    assert_eq!(node.run_line("EXISTS nosuch", NOW), ":0\r\n");
+    assert_eq!(node.send("XADD nosuch 0-0 f v", NOW), zero);
+    assert_eq!(node.send("EXISTS nosuch", NOW), ":0\r\n");
 }
 
 /// Returns the `entries-read` and `lag` of the only group, from XINFO GROUPS.
-fn group_progress(node: &mut Node) -> (String, String) {
-    let reply = node.run_line("XINFO GROUPS s", NOW);
+fn read_lag(node: &mut Node) -> (String, String) {
+    let reply = node.send("XINFO GROUPS s", NOW);
     let lines: Vec<&str> = reply.split("\r\n").collect();
     let value_of = |name: &str| {
         let at = lines.iter().position(|line| *line == name).unwrap_or(0);
@@ -76,7 +76,7 @@ fn group_lag_is_known_unless_unread_range_has_deletions() {
         "XADD s 4-0 x d",
         "XADD s 5-0 x e",
     ] {
-        node.run_line(command, NOW);
+        node.send(command, NOW);
     }
     // The replies of Redis 8.8. `$-1` is null: the value is unknown.
     for (command, read, lag) in [
@@ -93,12 +93,8 @@ fn group_lag_is_known_unless_unread_range_has_deletions() {
         // After the trim, the deleted entry precedes the first one, so the lag is known again.
         ("XTRIM s MINID 5-0", "$-1", ":2"),
     ] {
-        node.run_line(command, NOW);
-        assert_eq!(
-            group_progress(&mut node),
-            (read.into(), lag.into()),
-            "{command}"
-        );
+        node.send(command, NOW);
+        assert_eq!(read_lag(&mut node), (read.into(), lag.into()), "{command}");
     }
 }
 
@@ -114,19 +110,15 @@ fn lag_after_removal_of_unread_entries_returns_to_zero() {
     ] {
         let mut node = node();
         for id in 1..=10 {
-            node.run_line(&format!("XADD s {id} f v"), NOW);
+            node.send(&format!("XADD s {id} f v"), NOW);
         }
-        node.run_line("XGROUP CREATE s g 0", NOW);
-        node.run_line("XREADGROUP GROUP g c COUNT 2 STREAMS s >", NOW);
-        node.run_line(removal, NOW);
+        node.send("XGROUP CREATE s g 0", NOW);
+        node.send("XREADGROUP GROUP g c COUNT 2 STREAMS s >", NOW);
+        node.send(removal, NOW);
+        assert_eq!(read_lag(&mut node), (":2".into(), lag.into()), "{removal}");
+        node.send("XREADGROUP GROUP g c STREAMS s >", NOW);
         assert_eq!(
-            group_progress(&mut node),
-            (":2".into(), lag.into()),
-            "{removal}"
-        );
-        node.run_line("XREADGROUP GROUP g c STREAMS s >", NOW);
-        assert_eq!(
-            group_progress(&mut node),
+            read_lag(&mut node),
             (":10".into(), ":0".into()),
             "{removal}"
         );
@@ -136,24 +128,21 @@ fn lag_after_removal_of_unread_entries_returns_to_zero() {
 #[test]
 fn entries_read_beyond_signed_range_becomes_unknown() {
     let mut node = node();
-    node.run_line("XADD s 1 f v", NOW);
-    node.run_line("XADD s 2 f v", NOW);
-    node.run_line("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
-    node.run_line("XREADGROUP GROUP g c STREAMS s >", NOW);
-    assert_eq!(group_progress(&mut node), ("$-1".into(), ":0".into()));
+    node.send("XADD s 1 f v", NOW);
+    node.send("XADD s 2 f v", NOW);
+    node.send("XGROUP CREATE s g 1 ENTRIESREAD 9223372036854775807", NOW);
+    node.send("XREADGROUP GROUP g c STREAMS s >", NOW);
+    assert_eq!(read_lag(&mut node), ("$-1".into(), ":0".into()));
 }
 
 #[test]
 fn emptied_stream_keeps_key_and_last_id() {
     let mut node = node();
-    node.run_line("XADD s 7-0 f v", NOW);
-    assert_eq!(node.run_line("XDEL s 7-0", NOW), ":1\r\n");
-    assert_eq!(node.run_line("EXISTS s", NOW), ":1\r\n");
-    assert_eq!(id(&node.run_line("XADD s 7-* f v", NOW)), "7-1");
-    assert_eq!(
-        id(&node.run_line("XADD s MAXLEN 0 * f v", NOW)),
-        "1000000-0"
-    );
-    assert_eq!(node.run_line("XLEN s", NOW), ":0\r\n");
-    assert_eq!(node.run_line("TYPE s", NOW), "+stream\r\n");
+    node.send("XADD s 7-0 f v", NOW);
+    assert_eq!(node.send("XDEL s 7-0", NOW), ":1\r\n");
+    assert_eq!(node.send("EXISTS s", NOW), ":1\r\n");
+    assert_eq!(id(&node.send("XADD s 7-* f v", NOW)), "7-1");
+    assert_eq!(id(&node.send("XADD s MAXLEN 0 * f v", NOW)), "1000000-0");
+    assert_eq!(node.send("XLEN s", NOW), ":0\r\n");
+    assert_eq!(node.send("TYPE s", NOW), "+stream\r\n");
 }

@@ -44,11 +44,11 @@ fn command_snapshot_of_captured_files_replays_to_same_data() {
 fn command_snapshot_splits_collections_at_64_elements() {
     let mut node = Node::new(keyspace());
     for n in 0..130 {
-        node.run_line(&format!("RPUSH list {n}"), NOW.0);
-        node.run_line(&format!("HSET hash f{n} {n}"), NOW.0);
-        node.run_line(&format!("ZADD zset {n} m{n}"), NOW.0);
+        node.send(&format!("RPUSH list {n}"), NOW.0);
+        node.send(&format!("HSET hash f{n} {n}"), NOW.0);
+        node.send(&format!("ZADD zset {n} m{n}"), NOW.0);
     }
-    node.run_line("PEXPIREAT list 9999999999999", NOW.0);
+    node.send("PEXPIREAT list 9999999999999", NOW.0);
     let commands = split(&commands_of(&mut node.keyspace));
     let of = |name: &str| {
         let all = commands.iter().filter(|words| words[0] == name.as_bytes());

@@ -50,7 +50,7 @@ impl World {
     fn command(&mut self) {
         self.node.db = self.below(self.databases()) as usize;
         let words = command(&mut self.rng);
-        self.node.run_line(&words, self.now);
+        self.node.send(&words, self.now);
     }
 
     /// Adds many small keys, so that a table grows.
@@ -59,7 +59,7 @@ impl World {
         let first = self.below(1000);
         for n in first..first + keys {
             self.node
-                .run_line(&format!("SET {{tag{tag}}}small{n} {n}"), self.now);
+                .send(&format!("SET {{tag{tag}}}small{n} {n}"), self.now);
         }
     }
 
@@ -68,7 +68,7 @@ impl World {
         let tag = self.below(3);
         for n in 0..1400 {
             self.node
-                .run_line(&format!("DEL {{tag{tag}}}small{n}"), self.now);
+                .send(&format!("DEL {{tag{tag}}}small{n}"), self.now);
         }
     }
 
@@ -83,7 +83,7 @@ impl World {
             "RPUSH K V V V V",
             "XADD K * F V F V F V",
         ][self.below(5) as usize];
-        self.node.run_line(&format!("DEL {key}"), self.now);
+        self.node.send(&format!("DEL {key}"), self.now);
         for n in 0..600 {
             let fill_in = |word| match word {
                 "K" => key.clone(),
@@ -93,12 +93,12 @@ impl World {
                 word => word.to_owned(),
             };
             let words: Vec<_> = pattern.split(' ').map(fill_in).collect();
-            self.node.run_line(&words.join(" "), self.now);
+            self.node.send(&words.join(" "), self.now);
         }
         let (members, now) = ("XGROUP CREATE K g 0 MKSTREAM", self.now);
-        self.node.run_line(&members.replace('K', &key), now);
+        self.node.send(&members.replace('K', &key), now);
         let read = format!("XREADGROUP GROUP g c COUNT 99 STREAMS {key} >");
-        self.node.run_line(&read, now);
+        self.node.send(&read, now);
     }
 
     /// Performs one random operation, usually a command.
@@ -106,8 +106,8 @@ impl World {
         match self.below(400) {
             0..3 => self.fill(600),
             3..6 => self.thin_out(),
-            6 => drop(self.node.run_line("FLUSHALL", self.now)),
-            7..9 => drop(self.node.run_line("FLUSHDB", self.now)),
+            6 => drop(self.node.send("FLUSHALL", self.now)),
+            7..9 => drop(self.node.send("FLUSHDB", self.now)),
             9..14 => self.swap(),
             14..18 => self.drop_slot(),
             18 => self.node.keyspace.reload(UnixMillis(self.now)).unwrap(),
@@ -121,7 +121,7 @@ impl World {
 
     fn swap(&mut self) {
         let (a, b) = (self.below(self.databases()), self.below(self.databases()));
-        self.node.run_line(&format!("SWAPDB {a} {b}"), self.now);
+        self.node.send(&format!("SWAPDB {a} {b}"), self.now);
     }
 
     fn drop_slot(&mut self) {
@@ -178,8 +178,7 @@ impl World {
         self.node.keyspace.finish_snapshot().unwrap()
     }
 
-    /// Takes a snapshot with concurrent random operations. Returns `None` if it was randomly
-    /// aborted.
+    /// Takes a snapshot during random operations. Returns `None` if it was randomly aborted.
     fn snapshot(&mut self, format: Format) -> Option<Vec<u8>> {
         self.begin(format);
         let abort_step = self.below(400);
@@ -253,8 +252,7 @@ fn multi_database_snapshot_during_writes_is_point_in_time() {
 #[test]
 fn snapshot_after_aborted_snapshots_contains_every_key() {
     let mut world = World::new(&KeyspaceConfig::standalone(4), 1);
-    let set =
-        |world: &mut World, n: u32| world.node.run_line(&format!("SET old{n} {n}"), world.now);
+    let set = |world: &mut World, n: u32| world.node.send(&format!("SET old{n} {n}"), world.now);
     (0..600).for_each(|n| drop(set(&mut world, n)));
     for n in 0..600 {
         world.begin(Format::Rdb);

@@ -106,9 +106,7 @@ fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
     let changed = ctx.keyspace.edit(place, |entry| {
         let results = steps.iter().map(|step| run(entry, step, reply));
         results
-            .filter(|result| {
-                *result == StepResult::Changed || (grown && *result == StepResult::Unchanged)
-            })
+            .filter(|result| *result == Effect::Changed || (grown && *result == Effect::Unchanged))
             .count()
     });
     ctx.keyspace.use_entry(place, access.now);
@@ -141,7 +139,7 @@ fn ensure_len(
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum StepResult {
+enum Effect {
     Read,
     /// The step wrote the value that the field already had.
     Unchanged,
@@ -150,18 +148,18 @@ enum StepResult {
 }
 
 /// Executes a step and writes its reply. The string must already be long enough.
-fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> StepResult {
+fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> Effect {
     let field = step.field;
     let mut digits = itoa::Buffer::new();
     let text = entry.string(&mut digits).unwrap_or_default();
     let old = field.read(text);
     let Some(change) = step.change else {
         reply.integer(old);
-        return StepResult::Read;
+        return Effect::Read;
     };
     let Some(new) = field.changed(old, change, step.overflow) else {
         reply.null();
-        return StepResult::Read;
+        return Effect::Read;
     };
     reply.integer(if matches!(change, Change::Set(_)) {
         old
@@ -172,8 +170,8 @@ fn run(entry: &mut Entry, step: &Step, reply: &mut ReplyWriter<'_>) -> StepResul
     let len = text.len();
     entry.edit_string(len, at, bytes.as_slice());
     if old == new {
-        StepResult::Unchanged
+        Effect::Unchanged
     } else {
-        StepResult::Changed
+        Effect::Changed
     }
 }

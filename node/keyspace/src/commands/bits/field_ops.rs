@@ -1,5 +1,4 @@
-//! Reading, writing and incrementing BITFIELD integers, which are stored most significant bit
-//! first.
+//! Access to BITFIELD integers, which are stored most significant bit first.
 
 use crate::commands::is_word;
 use crate::numbers::parse_int;
@@ -99,8 +98,7 @@ impl Field {
         u128::BITS - (self.at % 8) as u32 - self.width
     }
 
-    /// Returns the string from `first_byte` on as a left-aligned big-endian integer. Bytes past the
-    /// end of the string are zero.
+    /// Returns the zero-padded string from `first_byte` on as a left-aligned big-endian integer.
     fn window(&self, text: &[u8]) -> u128 {
         let text = text.get(self.first_byte()..).unwrap_or_default();
         let mut bytes = [0; 16];

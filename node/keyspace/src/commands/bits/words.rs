@@ -24,8 +24,7 @@ fn popcount(bytes: &[u8]) -> u64 {
     words.map(|word| u64::from(word.count_ones())).sum::<u64>() + rest.sum::<u64>()
 }
 
-/// Returns the offset of the first bit in `first..=last` that equals `set`, ignoring offsets past
-/// the end of `bytes`.
+/// Returns the offset of the first bit of `bytes` within `first..=last` that equals `set`.
 pub(super) fn find(bytes: &[u8], set: bool, first: u64, last: u64) -> Option<u64> {
     let from = first as usize / 8;
     let (&head, rest) = bytes.get(from..)?.split_first()?;

@@ -85,8 +85,7 @@ fn bounds(center: Point, shape: Shape) -> Area {
     }
 }
 
-/// Estimates the precision, in bits per coordinate, at which a cell and its neighbors cover
-/// `shape`.
+/// Estimates the bits per coordinate at which a cell and its neighbors cover `shape`.
 fn steps_for(shape: Shape, latitude: f64) -> u32 {
     let mut reach = match shape {
         Shape::Circle { radius } => radius,

@@ -41,8 +41,7 @@ pub(super) enum Shape {
 }
 
 impl Shape {
-    /// Returns the distance in meters from `center` to `point`, or `None` if `point` is outside the
-    /// shape.
+    /// Returns the distance in meters from `center` to `point`, if `point` is inside the shape.
     pub(super) fn distance(self, center: Point, point: Point) -> Option<f64> {
         match self {
             Self::Circle { radius } => Some(between(center, point)).filter(|&far| far <= radius),
@@ -50,8 +49,7 @@ impl Shape {
                 if along_meridian(point.latitude, center.latitude) > height / 2.0 {
                     return None;
                 }
-                // Measure the width at the point's own latitude, because the box's sides are
-                // curved.
+                // The box's sides are curved, so measure its width at the point's latitude.
                 let same_row = Point {
                     longitude: center.longitude,
                     latitude: point.latitude,

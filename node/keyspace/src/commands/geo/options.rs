@@ -67,7 +67,7 @@ pub(super) struct Target<'a> {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SearchArea {
+pub(super) struct Region {
     /// After a successful parse, `None` only if the source key does not exist.
     pub(super) center: Option<Point>,
     pub(super) shape: Option<Shape>,
@@ -77,7 +77,7 @@ pub(super) struct SearchArea {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Options<'a> {
-    pub(super) search_area: SearchArea,
+    pub(super) region: Region,
     pub(super) order: Order,
     /// Maximum number of results (COUNT), or 0 for no limit.
     pub(super) count: usize,
@@ -92,8 +92,7 @@ pub(super) struct Options<'a> {
 }
 
 impl<'a> Options<'a> {
-    /// Parses the arguments. The caller looks up the key first, because WRONGTYPE takes precedence
-    /// over argument errors.
+    /// Parses the arguments. Call it after the key lookup, so that WRONGTYPE takes precedence.
     pub(super) fn parse(ctx: &Ctx<'a>, form: Form, place: Place) -> Result<Self, Refusal> {
         let reader = Reader {
             ctx,
@@ -102,7 +101,7 @@ impl<'a> Options<'a> {
             at: form.options_at(),
         };
         let mut options = Self {
-            search_area: reader.search_area()?,
+            region: reader.region()?,
             order: Order::Any,
             count: 0,
             any: false,
@@ -134,7 +133,7 @@ impl<'a> Options<'a> {
             let text = "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ";
             return Err(quoting(text, ctx.arg(0)));
         }
-        if form.is_search() && self.search_area.shape.is_none() {
+        if form.is_search() && self.region.shape.is_none() {
             let text = "ERR exactly one of BYRADIUS and BYBOX can be specified for ";
             return Err(quoting(text, ctx.arg(0)));
         }

@@ -2,7 +2,7 @@
 
 use super::distance::Shape;
 use super::geohash::Point;
-use super::options::{Form, Options, Order, SearchArea, Target};
+use super::options::{Form, Options, Order, Region, Target};
 use super::{point_arg, unit_arg};
 use crate::commands::zsets::zset_at;
 use crate::commands::{int_of, is_word};
@@ -26,15 +26,15 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses the center and radius that GEORADIUS and GEORADIUSBYMEMBER take before their options.
-    pub(super) fn search_area(&self) -> Result<SearchArea, Refusal> {
-        let nothing = SearchArea {
+    pub(super) fn region(&self) -> Result<Region, Refusal> {
+        let nothing = Region {
             center: None,
             shape: None,
             unit: 1.0,
         };
         let around = |center, at| {
             let (shape, unit) = self.circle(at)?;
-            Ok(SearchArea {
+            Ok(Region {
                 center: Some(center),
                 shape: Some(shape),
                 unit,
@@ -177,24 +177,24 @@ impl<'a> Reader<'_, 'a> {
 
     /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX. Returns whether `word` was accepted.
     fn area(&mut self, options: &mut Options<'_>, word: &[u8]) -> Result<bool, Refusal> {
-        let search_area = &mut options.search_area;
-        let is_box = matches!(search_area.shape, Some(Shape::Box { .. }));
-        let is_circle = matches!(search_area.shape, Some(Shape::Circle { .. }));
+        let region = &mut options.region;
+        let is_box = matches!(region.shape, Some(Shape::Box { .. }));
+        let is_circle = matches!(region.shape, Some(Shape::Circle { .. }));
         if is_word(word, "FROMMEMBER") && self.has(1) && !options.from_point {
-            search_area.center = self.member(self.at)?;
+            region.center = self.member(self.at)?;
             options.from_member = true;
             self.at += 1;
         } else if is_word(word, "FROMLONLAT") && self.has(2) && !options.from_member {
-            search_area.center = Some(point_arg(self.ctx, self.at)?);
+            region.center = Some(point_arg(self.ctx, self.at)?);
             options.from_point = true;
             self.at += 2;
         } else if is_word(word, "BYRADIUS") && self.has(2) && !is_box {
             let (shape, unit) = self.circle(self.at)?;
-            (search_area.shape, search_area.unit) = (Some(shape), unit);
+            (region.shape, region.unit) = (Some(shape), unit);
             self.at += 2;
         } else if is_word(word, "BYBOX") && self.has(3) && !is_circle {
             let (shape, unit) = self.rectangle(self.at)?;
-            (search_area.shape, search_area.unit) = (Some(shape), unit);
+            (region.shape, region.unit) = (Some(shape), unit);
             self.at += 3;
         } else {
             return Ok(false);

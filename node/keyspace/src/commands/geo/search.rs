@@ -83,8 +83,7 @@ fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
 
 /// Returns the members inside the search area, sorted and truncated according to `options`.
 fn find<'z>(zset: ZsetRef<'z>, options: &Options<'_>) -> Vec<Found<'z>> {
-    let (Some(center), Some(shape)) = (options.search_area.center, options.search_area.shape)
-    else {
+    let (Some(center), Some(shape)) = (options.region.center, options.region.shape) else {
         return Vec::new();
     };
     let limit = match options.count {
@@ -141,9 +140,7 @@ fn reply(reply: &mut ReplyWriter<'_>, found: &[Found<'_>], options: &Options<'_>
         }
         bulk_item(reply, found.member);
         if options.with_distance {
-            reply.bulk(&double::four_places(
-                found.distance / options.search_area.unit,
-            ));
+            reply.bulk(&double::four_places(found.distance / options.region.unit));
         }
         if options.with_hash {
             reply.integer(found.score as i64);
@@ -163,7 +160,7 @@ fn to_store(
     let (mut result, mut digits) = (Zset::default(), itoa::Buffer::new());
     for found in found {
         let score = if target.distances {
-            found.distance / options.search_area.unit
+            found.distance / options.region.unit
         } else {
             found.score
         };

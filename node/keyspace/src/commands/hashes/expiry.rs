@@ -150,8 +150,7 @@ fn reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) {
 }
 
 fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
-    // The read commands report every malformed FIELDS clause, except for a non-integer count, as a
-    // plain syntax error.
+    // Unlike the write commands, these report a `numfields` mismatch as a plain syntax error.
     let fields = parse_fields(ctx.args.slice(2..)).map_err(|error| match error {
         Refusal::NotInteger => error,
         _ => Refusal::Syntax,

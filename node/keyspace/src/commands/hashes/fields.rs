@@ -5,7 +5,7 @@ use shoal_resp::Args;
 use crate::commands::{int_of, is_word};
 use crate::refusal::Refusal;
 
-const NUMFIELDS_MISMATCH: Refusal =
+const BAD_NUMFIELDS: Refusal =
     Refusal::Text("ERR numfields should be greater than 0 and match the provided number of fields");
 
 /// Splits `args` into the fields, of `width` arguments each, and the parsed options. The options
@@ -16,15 +16,15 @@ pub(super) fn fields_and_options<'a, T>(
     options: impl Fn(Args<'a>) -> Result<T, Refusal>,
 ) -> Result<(Args<'a>, T), Refusal> {
     let at = args.iter().position(|word| is_word(word, "FIELDS"));
-    let at = at.ok_or(NUMFIELDS_MISMATCH)?;
-    let number = args.get(at + 1).ok_or(NUMFIELDS_MISMATCH)?;
+    let at = at.ok_or(BAD_NUMFIELDS)?;
+    let number = args.get(at + 1).ok_or(BAD_NUMFIELDS)?;
     let before = options(args.slice(..at))?;
     let (fields, after) = split_fields(args.slice(at + 2..), int_of(number)?, width)?;
     match (at, after.is_empty()) {
         (_, true) => Ok((fields, before)),
         // An invalid option after the fields is reported as a `numfields` mismatch.
-        (0, false) => Ok((fields, options(after).map_err(|_| NUMFIELDS_MISMATCH)?)),
-        (_, false) => Err(NUMFIELDS_MISMATCH),
+        (0, false) => Ok((fields, options(after).map_err(|_| BAD_NUMFIELDS)?)),
+        (_, false) => Err(BAD_NUMFIELDS),
     }
 }
 
@@ -37,7 +37,7 @@ pub(super) fn parse_fields(args: Args<'_>) -> Result<Args<'_>, Refusal> {
     if after.is_empty() {
         Ok(fields)
     } else {
-        Err(NUMFIELDS_MISMATCH)
+        Err(BAD_NUMFIELDS)
     }
 }
 
@@ -49,8 +49,6 @@ fn split_fields(
 ) -> Result<(Args<'_>, Args<'_>), Refusal> {
     let number = usize::try_from(number).ok().filter(|number| *number > 0);
     let len = number.and_then(|number| number.checked_mul(width));
-    let len = len
-        .filter(|len| *len <= args.len())
-        .ok_or(NUMFIELDS_MISMATCH)?;
+    let len = len.filter(|len| *len <= args.len()).ok_or(BAD_NUMFIELDS)?;
     Ok((args.slice(..len), args.slice(len..)))
 }

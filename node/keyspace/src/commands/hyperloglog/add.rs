@@ -29,8 +29,7 @@ fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
         }
         Ok(())
     });
-    // Count the changes before checking for corruption, so that the elements added before the error
-    // also reach the replicas.
+    // Count the changes first, so that elements added before a corruption error are propagated.
     ctx.effects.changed(raised);
     added.map_err(Refusal::from)?;
     if raised > 0 {

@@ -37,10 +37,8 @@ fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
     ))
 }
 
-/// Applies `change` to the HyperLogLog at `place`, and records an access to the key.
-///
-/// Creates an empty HyperLogLog under `key` first if none exists. The caller must have checked the
-/// type of an existing value.
+/// Applies `change` to the HyperLogLog at `place`, creating it under `key` if it is missing, and
+/// records an access. The caller must have checked the type of an existing value.
 fn change<R>(
     ctx: &mut Ctx<'_>,
     key: &[u8],
@@ -63,8 +61,7 @@ fn change<R>(
     result
 }
 
-/// Converts the string at `place` to the `raw` encoding, as Redis does before it accesses the
-/// registers.
+/// Converts the string at `place` to the `raw` encoding, as Redis does before reading registers.
 fn make_raw(ctx: &mut Ctx<'_>, place: Place) {
     ctx.keyspace
         .edit(place, |entry| entry.edit_string(0, 0, b""));

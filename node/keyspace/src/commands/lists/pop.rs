@@ -159,8 +159,7 @@ pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End) {
     note_popped(ctx, key, end, 1, popped.emptied);
 }
 
-/// Pops up to `count` elements from the list at `place` and replies with them. Returns their
-/// number.
+/// Pops up to `count` elements from the list at `place` into the reply. Returns their number.
 fn pop_range_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End, count: usize) -> usize {
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx

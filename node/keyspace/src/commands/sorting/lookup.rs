@@ -40,8 +40,7 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// Returns the value for `element`, or `None` if the key or field is missing or has the wrong
-    /// type.
+    /// Returns the value for `element`, or `None` if it is missing or its key has another type.
     pub(super) fn value(&self, ctx: &mut Ctx<'_>, element: &[u8]) -> Option<Vec<u8>> {
         let (prefix, suffix) = match *self {
             Self::Element => return Some(element.to_vec()),

@@ -51,8 +51,7 @@ fn weigh(ctx: &mut Ctx<'_>, request: &Request<'_>, texts: &Texts) -> Result<Weig
     match (request.by, request.alpha) {
         (None, true) => Ok(Weights::Texts),
         (Some(by), true) => {
-            // Share long weights: a list can repeat an element, and one copy of the weight per
-            // occurrence could exhaust memory.
+            // Share long weights: one copy per repeated list element could exhaust memory.
             let mut shared = BTreeMap::new();
             let weight = |text| {
                 let value = by.value(ctx, text)?;

@@ -98,14 +98,14 @@ fn append(ctx: &mut Ctx<'_>, place: Place, id: StreamId, options: &AddOrTrim) ->
     if trimmed.as_ref().is_some_and(|trimmed| trimmed.deleted > 0) {
         ctx.notify(EventClass::STREAM, "xtrim", key);
     }
-    if let Some(deletions) = trimmed
+    if let Some(removed) = trimmed
         .as_ref()
-        .and_then(|trimmed| trimmed.deletions.as_ref())
+        .and_then(|trimmed| trimmed.removed.as_ref())
     {
         let added = args.slice(options.end + 1..);
         let command = [b"XADD", key, text.as_bytes()].into_iter().chain(added);
         ctx.effects.instead(&command.collect::<Vec<_>>());
-        deletions.propagate(ctx, key);
+        removed.propagate(ctx, key);
         ctx.signal(key);
         return Ok(());
     }

@@ -1,8 +1,8 @@
 //! XAUTOCLAIM.
 
 use super::args::start_of_range;
-use super::claim::{PelChange, propagate_change, remove_deleted, write_claimed};
-use super::propagate::{GroupName, propagate_consumer, suppress_verbatim_propagation};
+use super::claim::{PelChange, propagate_pel, remove_deleted, write_claimed};
+use super::propagate::{GroupName, propagate_consumer, suppress_verbatim};
 use super::reply::write_id;
 use super::{check_group, touch_consumer};
 use crate::commands::{Outcome, is_word};
@@ -54,13 +54,13 @@ fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     });
     let found = changed.unwrap_or_default();
     write_reply(ctx, &found, search.just_id);
-    suppress_verbatim_propagation(ctx);
+    suppress_verbatim(ctx);
     let target = GroupName { key, group: name };
     if owner.new && found.changes.iter().all(|(_, change)| !change.is_claim()) {
         propagate_consumer(ctx, target, consumer);
     }
     for (id, change) in &found.changes {
-        propagate_change(
+        propagate_pel(
             ctx,
             target,
             consumer,

@@ -2,8 +2,7 @@
 
 use super::args::strict_id;
 use super::propagate::{
-    GroupName, propagate_claim, propagate_consumer, propagate_position,
-    suppress_verbatim_propagation,
+    GroupName, propagate_claim, propagate_consumer, propagate_position, suppress_verbatim,
 };
 use super::reply::{write_entry, write_id};
 use super::{group_place, touch_consumer};
@@ -39,8 +38,7 @@ struct Claim {
 pub(super) enum PelChange {
     /// The entry was assigned to the claiming consumer.
     Claimed(Pending),
-    /// The stream entry no longer exists, so it was removed from the PEL. Includes the name of the
-    /// previous owner.
+    /// A deleted stream entry was removed from the PEL. Includes the previous owner's name.
     Deleted(Pending, std::sync::Arc<[u8]>),
 }
 
@@ -92,7 +90,7 @@ fn write_reply(ctx: &mut Ctx<'_>, claim: &Claim, changes: &[Option<PelChange>]) 
 fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_consumer: bool) {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     let target = GroupName { key, group: name };
-    suppress_verbatim_propagation(ctx);
+    suppress_verbatim(ctx);
     if new_consumer && !changes.iter().flatten().any(PelChange::is_claim) {
         propagate_consumer(ctx, target, consumer);
     }
@@ -107,7 +105,7 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
     let ids = ctx.args.iter().skip(5);
     for (id, change) in ids.zip(changes) {
         if let Some(change) = change {
-            propagate_change(ctx, target, consumer, id, change, last_id);
+            propagate_pel(ctx, target, consumer, id, change, last_id);
         }
     }
     // A propagated XCLAIM carries LASTID, so SETID is only needed if there was none.
@@ -135,7 +133,7 @@ pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], jus
 }
 
 /// Counts a change to the PEL and propagates it as an XCLAIM.
-pub(super) fn propagate_change(
+pub(super) fn propagate_pel(
     ctx: &mut Ctx<'_>,
     target: GroupName<'_>,
     consumer: &[u8],
@@ -166,8 +164,7 @@ pub(super) fn remove_deleted(
 }
 
 impl Claim {
-    /// Claims `id` if the entry exists and either has been idle long enough or, with FORCE, is not
-    /// yet pending.
+    /// Claims `id` if it exists and has been idle long enough or, with FORCE, is not pending.
     fn claim_one(
         &self,
         id: StreamId,

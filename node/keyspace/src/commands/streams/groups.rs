@@ -1,7 +1,7 @@
 //! XGROUP.
 
 use super::args::{any_id, strict_id};
-use super::{no_group_of_key, subcommand_syntax_error};
+use super::{no_group_of_key, usage_error};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
@@ -51,7 +51,7 @@ fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
         return Err(NO_KEY);
     }
     if ctx.args.len() > 8 {
-        return Err(subcommand_syntax_error(ctx));
+        return Err(usage_error(ctx));
     }
     let id = id_arg(ctx, place, strict_id)?;
     let group = Group::new(id, options.entries_read);
@@ -84,7 +84,7 @@ fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
     let place = existing_group(ctx)?;
     if ctx.args.len() > 7 {
-        return Err(subcommand_syntax_error(ctx));
+        return Err(usage_error(ctx));
     }
     let id = id_arg(ctx, place, |text| any_id(text, 0))?;
     ctx.keyspace.tend(place, |stream: &mut Stream| {
@@ -221,7 +221,7 @@ impl Options {
                 };
                 at += 2;
             } else {
-                return Err(subcommand_syntax_error(ctx));
+                return Err(usage_error(ctx));
             }
         }
         Ok(options)

@@ -101,8 +101,7 @@ pub(super) fn write_numbers(reply: &mut ReplyWriter<'_>, stream: &Stream) {
     reply.integer(numbers.length.cast_signed());
     reply.bulk(b"radix-tree-keys");
     reply.integer(nodes);
-    // Streams are not stored in a radix tree. Report the minimum for one: a root and a node per
-    // key.
+    // There is no radix tree, so report the minimum for one: a root and one node per key.
     reply.bulk(b"radix-tree-nodes");
     reply.integer(nodes + 1);
     reply.bulk(b"last-generated-id");

@@ -4,7 +4,7 @@ use shoal_resp::ReplyWriter;
 
 use super::info::{write_numbers, write_position};
 use super::reply::{write_entries, write_id};
-use super::subcommand_syntax_error;
+use super::usage_error;
 use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
@@ -24,7 +24,7 @@ pub(super) fn parse(ctx: &Ctx<'_>) -> Result<Option<usize>, Refusal> {
         && is_word(ctx.arg(3), "FULL")
         && (given == 4 || is_word(ctx.arg(4), "COUNT"));
     if !known {
-        return Err(subcommand_syntax_error(ctx));
+        return Err(usage_error(ctx));
     }
     if given == 4 {
         return Ok(Some(COUNT));

@@ -76,7 +76,7 @@ fn check_group(ctx: &Ctx<'_>, place: Place, key: &[u8], group: &[u8]) -> Outcome
 }
 
 /// Returns the error for a known subcommand with invalid arguments.
-fn subcommand_syntax_error(ctx: &Ctx<'_>) -> Refusal {
+fn usage_error(ctx: &Ctx<'_>) -> Refusal {
     let shown = until_nul(ctx.arg(1));
     let container = ctx.arg(0).to_ascii_uppercase();
     let text = [
@@ -96,7 +96,7 @@ fn touch_consumer(
     place: Place,
     group: &[u8],
     name: &[u8],
-) -> Option<TouchedConsumer> {
+) -> Option<ConsumerRef> {
     let now = ctx.now.0;
     let consumer = ctx.keyspace.tend(place, |stream: &mut Stream| {
         stream.edit_group(group, |group, _, _| find_or_add_consumer(group, name, now))
@@ -115,17 +115,17 @@ fn stream_in(entry: &Entry) -> Option<&Stream> {
 
 /// A consumer that was found or created for the current command.
 #[derive(Clone, Copy, Debug)]
-struct TouchedConsumer {
+struct ConsumerRef {
     key: ConsumerKey,
     /// Whether the consumer was created.
     new: bool,
 }
 
-fn find_or_add_consumer(group: &mut Group, name: &[u8], now: i64) -> Option<TouchedConsumer> {
+fn find_or_add_consumer(group: &mut Group, name: &[u8], now: i64) -> Option<ConsumerRef> {
     let known = group.find_consumer(name);
     let key = known.or_else(|| group.add_consumer(name, now))?;
     group.consumer_mut(key)?.seen = now;
-    Some(TouchedConsumer {
+    Some(ConsumerRef {
         key,
         new: known.is_none(),
     })

@@ -14,7 +14,7 @@ pub(super) struct GroupName<'a> {
 }
 
 /// Disables verbatim propagation of the command. The caller propagates any effects explicitly.
-pub(super) fn suppress_verbatim_propagation(ctx: &mut Ctx<'_>) {
+pub(super) fn suppress_verbatim(ctx: &mut Ctx<'_>) {
     if ctx.effects.propagation == Propagation::Verbatim {
         ctx.effects.propagation = Propagation::Nothing;
     }

@@ -5,7 +5,7 @@ use core::time::Duration;
 use shoal_resp::Version;
 
 use super::args::strict_id;
-use super::propagate::suppress_verbatim_propagation;
+use super::propagate::suppress_verbatim;
 use super::read_group::ReadGroup;
 use super::reply::write_entries;
 use super::{no_group, stream_in, stream_place};
@@ -25,7 +25,7 @@ pub(crate) fn xread(ctx: &mut Ctx<'_>) {
 /// XREADGROUP GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key
 /// [key ...] id [id ...]
 pub(crate) fn xreadgroup(ctx: &mut Ctx<'_>) {
-    suppress_verbatim_propagation(ctx);
+    suppress_verbatim(ctx);
     let outcome = Options::parse(ctx, true).and_then(|options| read(ctx, &options));
     ctx.conclude(outcome);
 }

@@ -4,7 +4,7 @@ use shoal_resp::Version;
 
 use super::propagate::{GroupName, propagate_claim, propagate_consumer, propagate_position};
 use super::reply::{write_entry, write_id};
-use super::{TouchedConsumer, read::From, stream_in, touch_consumer};
+use super::{ConsumerRef, read::From, stream_in, touch_consumer};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
 use crate::encodings::stream::{Pending, Stream, StreamId};
@@ -76,7 +76,7 @@ impl<'a> ReadGroup<'a> {
     }
 
     /// Writes the entries after `after` and, unless NOACK was given, marks them as pending.
-    fn deliver(&self, ctx: &mut Ctx<'_>, reader: TouchedConsumer, after: StreamId) {
+    fn deliver(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef, after: StreamId) {
         let place = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.keyspace.entry(place).and_then(stream_in);
         let (mark, mut ids) = (ctx.reply.mark(), Vec::new());
@@ -123,7 +123,7 @@ impl<'a> ReadGroup<'a> {
     }
 
     /// Writes the consumer's pending entries after `after`, and records their redelivery.
-    fn redeliver_pending(&self, ctx: &mut Ctx<'_>, reader: TouchedConsumer, after: StreamId) {
+    fn redeliver_pending(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef, after: StreamId) {
         let place = ctx.keyspace.locate(ctx.access(), self.key);
         let stream = ctx.keyspace.entry(place).and_then(stream_in);
         let (mark, mut count, mut redelivered) = (ctx.reply.mark(), 0, Vec::new());

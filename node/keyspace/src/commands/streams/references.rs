@@ -62,21 +62,21 @@ fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
     let ids = ids.map(|at| strict_id(ctx.arg(at)));
     let ids = ids.collect::<Result<Vec<_>, _>>()?;
     let updated = ctx.update::<Stream, _>(key, place, |stream, _| {
-        let mut deletions = Deletions::default();
+        let mut removed = Deletions::default();
         let delete = |id: &StreamId| match group {
-            Some(group) if !deletions.acknowledge(stream, group, *id) => -1,
-            Some(_) => deletions.delete(stream, *id, references).max(1),
-            None => deletions.delete(stream, *id, references),
+            Some(group) if !removed.acknowledge(stream, group, *id) => -1,
+            Some(_) => removed.delete(stream, *id, references).max(1),
+            None => removed.delete(stream, *id, references),
         };
-        (ids.iter().map(delete).collect::<Vec<_>>(), deletions)
+        (ids.iter().map(delete).collect::<Vec<_>>(), removed)
     });
-    let (codes, deletions) = updated.result;
+    let (codes, removed) = updated.result;
     ctx.reply.array(codes.len());
     codes.into_iter().for_each(|code| ctx.reply.integer(code));
-    if !deletions.entries.is_empty() {
+    if !removed.entries.is_empty() {
         ctx.notify(EventClass::STREAM, "xdel", key);
     }
-    deletions.propagate(ctx, key);
+    removed.propagate(ctx, key);
     Ok(())
 }
 
@@ -126,8 +126,7 @@ pub(super) struct Deletions {
 }
 
 impl Deletions {
-    /// Deletes an entry. Returns the reply code: 1 if deleted, -1 if missing, or 2 if kept by
-    /// ACKED.
+    /// Deletes an entry. Returns 1 if it was deleted, -1 if missing, or 2 if kept by ACKED.
     fn delete(&mut self, stream: &mut Stream, id: StreamId, references: References) -> i64 {
         match references {
             References::Acknowledged if stream.is_awaited(id) => return 2,

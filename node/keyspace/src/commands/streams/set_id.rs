@@ -63,8 +63,7 @@ fn parse(ctx: &Ctx<'_>) -> Result<Request, Refusal> {
 }
 
 impl Request {
-    /// Returns the stream's metadata with the requested values, or an error if they are
-    /// inconsistent with the stream.
+    /// Validates the requested values against `stream`, and returns its updated metadata.
     fn applied_to(&self, stream: &Stream) -> Result<Numbers, Refusal> {
         let mut numbers = *stream.numbers();
         if self.last_id < numbers.max_deleted_id {

@@ -29,8 +29,8 @@ fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
     let trimmed = updated.result.unwrap_or_default();
     if trimmed.deleted > 0 {
         ctx.notify(EventClass::STREAM, "xtrim", key);
-        if let Some(deletions) = &trimmed.deletions {
-            deletions.propagate(ctx, key);
+        if let Some(removed) = &trimmed.removed {
+            removed.propagate(ctx, key);
         } else {
             options.propagate(ctx, None, &trimmed.left);
         }
@@ -65,11 +65,10 @@ pub(super) struct ParsedTrim {
 #[derive(Debug, Default)]
 pub(super) struct Trimmed {
     pub(super) deleted: u64,
-    /// For an approximate trim, the exact threshold that has the same result with any node layout.
-    /// Empty otherwise.
+    /// For an approximate trim only, the exact threshold that reproduces it on any node layout.
     pub(super) left: Vec<u8>,
     /// The deletions to propagate, if DELREF or ACKED was given.
-    pub(super) deletions: Option<Deletions>,
+    pub(super) removed: Option<Deletions>,
 }
 
 impl AddOrTrim {
@@ -179,8 +178,7 @@ impl AddOrTrim {
     }
 }
 
-/// Returns the default LIMIT of an approximate trim: 100 nodes' worth of entries, at most
-/// 1,000,000.
+/// Returns the default LIMIT for `~`: the entries of 100 nodes, but at most 1,000,000.
 fn default_limit(ctx: &Ctx<'_>) -> u64 {
     match ctx.keyspace.options.stream_node_max_entries {
         0 => 10_000,
@@ -215,11 +213,11 @@ impl ParsedTrim {
 
     pub(super) fn apply(&self, stream: &mut Stream, references: Option<References>) -> Trimmed {
         if let Some(references @ (References::Delete | References::Acknowledged)) = references {
-            let mut deletions = Deletions::default();
+            let mut removed = Deletions::default();
             return Trimmed {
-                deleted: deletions.trim(stream, self.trim, references),
+                deleted: removed.trim(stream, self.trim, references),
                 left: Vec::new(),
-                deletions: Some(deletions),
+                removed: Some(removed),
             };
         }
         let deleted = stream.trim(self.trim);
@@ -231,7 +229,7 @@ impl ParsedTrim {
         Trimmed {
             deleted,
             left,
-            deletions: None,
+            removed: None,
         }
     }
 }

@@ -36,8 +36,7 @@ fn try_lcs(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-/// Returns the string at the key in argument `index`: empty for a missing key, `None` for another
-/// type.
+/// Returns the string named by argument `index`: empty if missing, `None` for another type.
 fn text_at(ctx: &mut Ctx<'_>, index: usize) -> Option<Vec<u8>> {
     let (access, key) = (ctx.access(), ctx.arg(index));
     let Some(entry) = ctx.keyspace.read(access, key, ctx.effects) else {
@@ -168,8 +167,7 @@ impl Paths {
             .is_some_and(|word| word >> (cell % 64) & 1 == 1)
     }
 
-    /// Calls `common` with the offsets in `a` and `b` of each byte of the subsequence, last to
-    /// first.
+    /// Calls `common` with the offsets in `a` and `b` of each subsequence byte, last to first.
     fn walk(&self, a: &[u8], b: &[u8], mut common: impl FnMut(usize, usize)) {
         let (mut i, mut j) = (a.len(), b.len());
         while i > 0 && j > 0 {

@@ -93,8 +93,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Parses the arguments. Looks up the keys before parsing the options, because WRONGTYPE takes
-    /// precedence over option errors.
+    /// Parses the arguments. Keys are looked up first, so that WRONGTYPE precedes option errors.
     pub(super) fn parse(ctx: &mut Ctx<'_>, form: Form) -> Result<Self, Refusal> {
         let count = ctx.int_arg(form.numkeys_at)?;
         let Some(count) = usize::try_from(count).ok().filter(|&count| count > 0) else {
