@@ -1,9 +1,9 @@
-//! Looking at keys before their commands run.
+//! Prefetches keys before their commands run.
 //!
-//! With many keys in memory a lookup is mostly waiting: for the table of the slot, for the cells in it, and for the
-//! entry, each of which tells where the next one is. A pipeline says early which keys it will ask for, so all
-//! of them are sent for in rounds: in each round the memory of all keys is on its way at the same time.
-//! Nothing here changes anything, and commands run correctly without it.
+//! In a large dataset, a lookup is dominated by three dependent cache misses: the table of the
+//! slot, the cells within the table, and the entry. The keys of a pipeline are known in advance, so
+//! they are prefetched in rounds, in which the cache misses of all keys overlap. Prefetching
+//! changes no state and is not needed for correctness.
 
 mod value;
 
@@ -17,13 +17,14 @@ use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace};
 use crate::table::Table;
 
-/// How many keys of a pipeline are looked at together.
-const IN_PIPELINE: usize = 64;
+/// Number of keys of a pipeline that are prefetched together.
+const PIPELINE_BATCH: usize = 64;
 
-/// How many keys of one command are looked at together: enough to hide the wait, and few enough to stay in the cache.
-const TOGETHER: usize = 16;
+/// Number of keys of one command that are prefetched together: enough to hide the memory latency,
+/// and few enough to stay in the cache.
+const COMMAND_BATCH: usize = 16;
 
-/// What is known of a key without looking into the keyspace.
+/// The precomputed slot and hash of a key.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KnownKey {
     slot: Option<Slot>,
@@ -31,14 +32,14 @@ pub struct KnownKey {
 }
 
 impl KnownKey {
-    /// The slot; outside of a cluster there is none.
+    /// Returns the key's slot, or `None` outside of cluster mode.
     #[inline]
     #[must_use]
     pub const fn slot(&self) -> Option<Slot> {
         self.slot
     }
 
-    /// The hash, for [`Ctx::hash`](crate::Ctx::hash) of the same keyspace.
+    /// Returns the key's hash, for use as [`Ctx::hash`](crate::Ctx::hash) with the same keyspace.
     #[inline]
     #[must_use]
     pub const fn hash(&self) -> u64 {
@@ -46,17 +47,17 @@ impl KnownKey {
     }
 }
 
-/// What a command that comes will look at.
+/// The key of an upcoming command, as input for [`Keyspace::prefetch`].
 #[derive(Clone, Copy, Debug)]
 pub struct KeyAhead {
     db: usize,
     key: KnownKey,
-    /// The hash of the element that the command is about, if it is one on a collection.
+    /// For a command on a collection, the hash of the element that the command accesses.
     element: Option<u64>,
 }
 
 impl Keyspace {
-    /// What there is to know of a key.
+    /// Computes the slot and the hash of `key`.
     #[inline(always)]
     #[must_use]
     pub fn know(&self, key: &[u8]) -> KnownKey {
@@ -71,7 +72,7 @@ impl Keyspace {
         self.cluster.then(|| Slot::of_key(key))
     }
 
-    /// First round: sends for the table that a key belongs to.
+    /// Prefetches the table that `key` belongs to. This is the first round of prefetching.
     #[inline]
     pub fn prefetch_table(&self, db: usize, key: KnownKey) {
         if let Some(table) = self.table_of(db, key) {
@@ -79,7 +80,7 @@ impl Keyspace {
         }
     }
 
-    /// Second round: sends for the cells where the key should be.
+    /// Prefetches the table cells that may hold `key`. This is the second round of prefetching.
     #[inline]
     pub fn prefetch_cells(&self, db: usize, key: KnownKey) {
         if let Some(table) = self.table_of(db, key) {
@@ -87,7 +88,7 @@ impl Keyspace {
         }
     }
 
-    /// What a command will look at whose only key is known.
+    /// Returns the input of [`Self::prefetch`] for a command whose only key is `key`.
     #[inline(always)]
     #[must_use]
     pub fn foresee(
@@ -107,23 +108,23 @@ impl Keyspace {
         KeyAhead { db, key, element }
     }
 
-    /// Sends for all that commands will look at, round by round.
+    /// Prefetches the tables, entries and collection elements that upcoming commands will access.
     pub fn prefetch(&self, keys: &[KeyAhead]) {
-        for keys in keys.chunks(IN_PIPELINE) {
+        for keys in keys.chunks(PIPELINE_BATCH) {
             for ahead in keys {
                 self.prefetch_table(ahead.db, ahead.key);
             }
             for ahead in keys {
                 self.prefetch_cells(ahead.db, ahead.key);
             }
-            let mut collections = [None; IN_PIPELINE];
+            let mut collections = [None; PIPELINE_BATCH];
             let mut count = 0;
             for ahead in keys {
                 let entry = self.prefetch_entry(ahead.db, ahead.key);
                 if let Some(collection) = entry.zip(ahead.element)
-                    && let Some(place) = collections.get_mut(count)
+                    && let Some(target) = collections.get_mut(count)
                 {
-                    *place = Some(collection);
+                    *target = Some(collection);
                     count += 1;
                 }
             }
@@ -131,7 +132,7 @@ impl Keyspace {
         }
     }
 
-    /// Third round: sends for the entry that is likely the key's.
+    /// Prefetches the entry that probably holds `key`. This is the third round of prefetching.
     #[inline]
     fn prefetch_entry(&self, db: usize, key: KnownKey) -> Option<&Entry> {
         self.table_of(db, key)?.prefetch_entry(key.hash)
@@ -144,25 +145,26 @@ impl Keyspace {
     }
 }
 
-/// The rounds behind the third: for the elements of collections, of each of which one is given by its hash.
+/// Prefetches one element of each collection, given as its entry and the hash of the element.
 fn prefetch_collections(collections: &[Option<(&Entry, u64)>]) {
-    let mut values = [None; IN_PIPELINE];
+    let mut values = [None; PIPELINE_BATCH];
     let values = values.get_mut(..collections.len()).unwrap_or_default();
-    for (place, &(entry, element)) in values.iter_mut().zip(collections.iter().flatten()) {
-        *place = value::prefetch_value(entry).map(|value| (value, element));
+    for (target, &(entry, element)) in values.iter_mut().zip(collections.iter().flatten()) {
+        *target = value::prefetch_value(entry).map(|value| (value, element));
     }
     let mut step = 0;
     while values.iter().any(Option::is_some) {
-        for place in &mut *values {
-            *place = place.filter(|&(value, element)| value::prefetch_step(value, element, step));
+        for target in &mut *values {
+            *target = target.filter(|&(value, element)| value::prefetch_step(value, element, step));
         }
         step += 1;
     }
 }
 
 impl Ctx<'_> {
-    /// Executes a command of many keys: runs `each` for every `step`-th argument from `first` on, which is a key, with
-    /// its index and with what is known about it. The next keys' memory is on its way meanwhile.
+    /// Calls `each` for the keys of a multi-key command, which are every `step`-th argument
+    /// starting at `first`. Passes the lookup context and the argument index. Keys are prefetched
+    /// in groups.
     #[inline]
     pub(crate) fn for_keys(
         &mut self,
@@ -175,29 +177,29 @@ impl Ctx<'_> {
             let access = self.access();
             return each(self, access, first);
         }
-        let mut group = [self.access(); TOGETHER];
+        let mut group = [self.access(); COMMAND_BATCH];
         let mut next = first;
         while next < end {
-            let indexes = (next..end).step_by(step).take(TOGETHER);
-            let known = self.look_at(indexes.clone(), &mut group);
+            let indexes = (next..end).step_by(step).take(COMMAND_BATCH);
+            let known = self.prefetch_keys(indexes.clone(), &mut group);
             for (index, access) in indexes.zip(known) {
                 each(self, *access, index);
             }
-            next += step * TOGETHER;
+            next += step * COMMAND_BATCH;
         }
     }
 
-    /// Hashes keys and sends for their memory.
-    fn look_at<'g>(
+    /// Hashes and prefetches the keys at the given argument indexes.
+    fn prefetch_keys<'g>(
         &self,
         indexes: impl Iterator<Item = usize>,
-        group: &'g mut [Access; TOGETHER],
+        group: &'g mut [Access; COMMAND_BATCH],
     ) -> &'g [Access] {
-        let mut known = [KnownKey::default(); TOGETHER];
+        let mut known = [KnownKey::default(); COMMAND_BATCH];
         let mut count = 0;
         for ((known, access), index) in known.iter_mut().zip(&mut *group).zip(indexes) {
             let key = self.arg(index);
-            // All keys of a command are in one slot of a cluster, which routing has computed.
+            // In cluster mode, all keys of a command share one slot, which routing has computed.
             known.slot = self.slot.or_else(|| self.keyspace.slot_of(key));
             known.hash = self.keyspace.hasher.hash(key);
             (access.slot, access.hash) = (known.slot, Some(known.hash));

@@ -1,4 +1,4 @@
-//! The keys that clients wait for or watch: one table, looked into when such a key is touched.
+//! The table of keys that clients are blocked on or watch. It is checked when a key is modified.
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -6,21 +6,21 @@ use hashbrown::hash_table::Entry;
 use crate::hashing::KeyHasher;
 use crate::signals::{Interest, KeyName};
 
-/// A key that matters to a client.
+/// A key that at least one client is blocked on or watches.
 #[derive(Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct KeyInterest {
     hash: u64,
     db: usize,
     key: Box<[u8]>,
-    /// How many clients are blocked on it.
+    /// Number of clients that are blocked on the key.
     blocked: u32,
-    /// How many watch it.
+    /// Number of clients that watch the key.
     watched: u32,
-    /// Those who are blocked on it are about to hear that it may have something for them.
+    /// Whether the key is already in the queue of ready keys.
     pub(crate) is_ready: bool,
 }
 
-impl Wanted {
+impl KeyInterest {
     fn new(hash: u64, db: usize, key: &[u8]) -> Self {
         Self {
             hash,
@@ -43,12 +43,12 @@ impl Wanted {
         }
     }
 
-    /// Whether it matters to no client any more.
+    /// Returns `true` if no client is blocked on the key or watches it.
     const fn is_idle(&self) -> bool {
         self.blocked == 0 && self.watched == 0
     }
 
-    pub(crate) const fn is_awaited(&self) -> bool {
+    pub(crate) const fn has_blocked_clients(&self) -> bool {
         self.blocked > 0
     }
 
@@ -64,56 +64,61 @@ impl Wanted {
     }
 }
 
-/// See the module.
+/// The keys that clients are blocked on or watch, with reference counts.
 #[derive(Debug, Default)]
-pub(crate) struct Attention {
-    wanted: HashTable<Wanted>,
+pub(crate) struct InterestTable {
+    record: HashTable<KeyInterest>,
 }
 
-impl Attention {
+impl InterestTable {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
-        self.wanted.is_empty()
+        self.record.is_empty()
     }
 
-    pub(crate) fn find(&self, hash: u64, db: usize, key: &[u8]) -> Option<&Wanted> {
-        self.wanted.find(hash, |wanted| wanted.is(db, key))
+    pub(crate) fn find(&self, hash: u64, db: usize, key: &[u8]) -> Option<&KeyInterest> {
+        self.record.find(hash, |record| record.is(db, key))
     }
 
-    pub(crate) fn find_mut(&mut self, hash: u64, db: usize, key: &[u8]) -> Option<&mut Wanted> {
-        self.wanted.find_mut(hash, |wanted| wanted.is(db, key))
+    pub(crate) fn find_mut(
+        &mut self,
+        hash: u64,
+        db: usize,
+        key: &[u8],
+    ) -> Option<&mut KeyInterest> {
+        self.record.find_mut(hash, |record| record.is(db, key))
     }
 
-    fn find_or_add(&mut self, hash: u64, db: usize, key: &[u8]) -> &mut Wanted {
+    fn find_or_add(&mut self, hash: u64, db: usize, key: &[u8]) -> &mut KeyInterest {
         let found = self
-            .wanted
-            .entry(hash, |wanted| wanted.is(db, key), |wanted| wanted.hash);
+            .record
+            .entry(hash, |record| record.is(db, key), |record| record.hash);
         match found {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Wanted::new(hash, db, key)).into_mut(),
+            Entry::Vacant(entry) => entry.insert(KeyInterest::new(hash, db, key)).into_mut(),
         }
     }
 
-    pub(crate) fn attend(&mut self, hash: u64, db: usize, key: &[u8], interest: Interest) {
+    pub(crate) fn register(&mut self, hash: u64, db: usize, key: &[u8], interest: Interest) {
         *self.find_or_add(hash, db, key).count(interest) += 1;
     }
 
-    pub(crate) fn neglect(&mut self, hash: u64, db: usize, key: &[u8], interest: Interest) {
-        self.change(hash, db, key, |wanted| {
-            let count = wanted.count(interest);
+    pub(crate) fn unregister(&mut self, hash: u64, db: usize, key: &[u8], interest: Interest) {
+        self.change(hash, db, key, |record| {
+            let count = record.count(interest);
             *count = count.saturating_sub(1);
         });
     }
 
-    /// Changes what is remembered of a key, and forgets the key if that was all.
+    /// Applies `change` to the record of a key, and removes the record if both counts are zero.
     fn change<R: Default>(
         &mut self,
         hash: u64,
         db: usize,
         key: &[u8],
-        change: impl FnOnce(&mut Wanted) -> R,
+        change: impl FnOnce(&mut KeyInterest) -> R,
     ) -> R {
-        let found = self.wanted.find_entry(hash, |wanted| wanted.is(db, key));
+        let found = self.record.find_entry(hash, |record| record.is(db, key));
         let Ok(mut entry) = found else {
             return R::default();
         };
@@ -124,22 +129,22 @@ impl Attention {
         result
     }
 
-    /// Some of the keys, in order.
-    pub(crate) fn names(&self, among: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
-        let all = self.wanted.iter();
-        let chosen = all.filter(|wanted| among(wanted.db, &wanted.key));
-        let mut names: Vec<_> = chosen.map(Wanted::name).collect();
+    /// Returns the keys that match the predicate, sorted.
+    pub(crate) fn names(&self, filter: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
+        let all = self.record.iter();
+        let chosen = all.filter(|record| filter(record.db, &record.key));
+        let mut names: Vec<_> = chosen.map(KeyInterest::name).collect();
         names.sort_unstable();
         names
     }
 
-    /// The same for a keyspace that hashes otherwise.
+    /// Rebuilds the table for a keyspace with a different hasher.
     pub(crate) fn rehashed(self, hasher: &KeyHasher) -> Self {
-        let mut wanted = HashTable::with_capacity(self.wanted.len());
-        for one in self.wanted {
+        let mut record = HashTable::with_capacity(self.record.len());
+        for one in self.record {
             let hash = hasher.hash(&one.key);
-            wanted.insert_unique(hash, Wanted { hash, ..one }, |wanted| wanted.hash);
+            record.insert_unique(hash, KeyInterest { hash, ..one }, |record| record.hash);
         }
-        Self { wanted }
+        Self { record }
     }
 }

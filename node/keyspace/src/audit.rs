@@ -1,4 +1,4 @@
-//! Counting everything again: what the books say must be what is there. For fuzzing and tests; it looks at every key.
+//! Verifies the key counts and the memory accounting by scanning every key. For fuzzing and tests.
 
 use shoal_slots::Slot;
 
@@ -6,24 +6,24 @@ use crate::database::Database;
 use crate::keyspace::Keyspace;
 use crate::table::Table;
 
-/// What was counted in a database.
+/// The key counts and the memory usage of a database.
 #[derive(Debug, Default, Eq, PartialEq)]
-struct Books {
+struct Totals {
     keys: usize,
     expiring: usize,
     memory: usize,
 }
 
 impl Keyspace {
-    /// Compares the books with the keys, and says where they differ.
+    /// Recounts all keys and their memory, and compares the results with the running totals.
     ///
     /// # Errors
     ///
-    /// What is wrong, for a caller that looks for the reason.
+    /// Returns a description of the first inconsistency.
     #[doc(hidden)]
     pub fn audit(&self) -> Result<(), String> {
         for (number, database) in self.databases.iter().enumerate() {
-            let booked = Books {
+            let booked = Totals {
                 keys: database.len(),
                 expiring: database.expiring(),
                 memory: database.memory(),
@@ -38,16 +38,16 @@ impl Keyspace {
         Ok(())
     }
 
-    fn count(&self, database: &Database) -> Result<Books, String> {
-        let mut books = Books::default();
+    fn count(&self, database: &Database) -> Result<Totals, String> {
+        let mut totals = Totals::default();
         let tables = (0..).map_while(|index| database.table(index));
         for (index, table) in tables.enumerate() {
-            let before = (books.keys, books.expiring);
-            books.memory += size_of::<Table>() + table.bytes();
+            let before = (totals.keys, totals.expiring);
+            totals.memory += size_of::<Table>() + table.bytes();
             for entry in table.iter() {
-                books.keys += 1;
-                books.expiring += usize::from(entry.has_expiry());
-                books.memory += entry.memory();
+                totals.keys += 1;
+                totals.expiring += usize::from(entry.has_expiry());
+                totals.memory += entry.memory();
                 if entry.mark() != 0 && !self.databases.may_have_marks() {
                     let key = entry.key().escape_ascii();
                     return Err(format!("{key} is marked, and there is no snapshot"));
@@ -59,11 +59,11 @@ impl Keyspace {
                     return Err(format!("no lookup finds {key} in table {index}"));
                 }
             }
-            let counted = (books.keys - before.0, books.expiring - before.1);
+            let counted = (totals.keys - before.0, totals.expiring - before.1);
             if counted != (table.len(), table.expiring()) {
                 return Err(format!("table {index}: counted {counted:?} keys"));
             }
         }
-        Ok(books)
+        Ok(totals)
     }
 }

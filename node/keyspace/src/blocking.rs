@@ -1,49 +1,48 @@
-//! Commands that wait for data, as far as the keyspace knows of them.
+//! The keyspace's part of blocking commands such as `BLPOP`.
 //!
-//! A handler that finds nothing to do says on which keys it wants to wait, and returns without a reply. Who executes
-//! commands keeps the request and executes it again when one of the keys is signalled; so a handler never knows
-//! whether it is the first attempt. Where a command may not block (in a transaction, from the primary), its time is
-//! over at once.
+//! A handler that finds no data records the keys to block on and returns without a reply. The
+//! caller keeps the request and executes it again when one of the keys is signaled, so a handler
+//! cannot distinguish a retry from the first attempt. Where blocking is not allowed (in a
+//! transaction, or in a command from the primary), the command times out immediately.
 
 use core::time::Duration;
 
 use crate::entry::Entry;
 use crate::value::Kind;
 
-/// Whether the command at hand may block, and whether it wants to.
+/// Whether the current command may block (set by the caller) or has blocked (set by the handler).
 #[derive(Debug, Default)]
 pub enum Blocking {
-    /// It may not: it answers as if its time were over.
+    /// The command must not block, and replies as if it had timed out.
     #[default]
     Forbidden,
-    /// It may not, because a script calls it: some commands do not even want to be asked then.
+    /// The command must not block because a script called it. Some commands return an error.
     Scripted,
-    /// It may.
+    /// The command may block.
     Allowed,
-    /// It does: there is no reply yet.
+    /// The command has blocked and has written no reply.
     Wanted(Box<BlockOn>),
 }
 
-/// What a command waits for.
+/// The condition that a blocked command waits for.
 #[derive(Clone, Debug)]
 pub struct BlockOn {
-    /// The keys.
+    /// The keys to block on.
     pub keys: Vec<Vec<u8>>,
-    /// What has to stand at one of them.
+    /// The type of value that unblocks the command.
     pub awaited: Awaited,
-    /// How long it waits; `None` means for ever.
+    /// The timeout, or `None` to block indefinitely.
     pub timeout: Option<Duration>,
-    /// The reply where it may not block. (When its time is over after waiting, every command answers with the null
-    /// array.)
+    /// The reply if blocking is not allowed. An actual timeout always yields a null array.
     pub when_forbidden: NullReply,
-    /// It is also executed again when a key was deleted or replaced: its consumer group may be gone.
+    /// Whether to also retry when a key is deleted or replaced, which may remove a consumer group.
     pub even_if_deleted: bool,
-    /// The arguments of the next attempt, if they are not those of this one: `$` is resolved once.
+    /// The arguments for the retry, if they differ. For example, `$` must be resolved only once.
     pub rewritten: Option<Vec<Vec<u8>>>,
 }
 
 impl BlockOn {
-    /// A command that pops from the first of some keys that holds anything.
+    /// Creates the condition for a command that pops from the first non-empty key of `keys`.
     pub(crate) fn new<'k>(
         awaited: Awaited,
         keys: impl IntoIterator<Item = &'k [u8]>,
@@ -72,7 +71,7 @@ pub enum Awaited {
 }
 
 impl Awaited {
-    /// What an entry is good for.
+    /// Returns the type of `entry`, or `None` if no command blocks on that type.
     pub(crate) fn of(entry: &Entry) -> Option<Self> {
         match entry.kind() {
             Kind::List => Some(Self::List),
@@ -83,7 +82,7 @@ impl Awaited {
     }
 }
 
-/// The two ways to say "nothing" in RESP2.
+/// The two null replies of RESP2.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum NullReply {
     /// `*-1`.

@@ -1,7 +1,8 @@
-//! How many keys a database has, and how many of them have an expiry, summed up over neighbouring tables.
+//! Key counts of a database, aggregated over ranges of adjacent tables.
 //!
-//! Sixteen thousand tables cannot be asked one by one when a random key is wanted, or the next table with keys.
-//! Two levels of sums answer both within a handful of cache lines, and cost two additions per inserted key.
+//! Checking 16384 tables one by one is too slow for picking a random key or finding the next
+//! non-empty table. Two levels of sums answer both queries within a few cache lines, and cost two
+//! additions per inserted key.
 
 use crate::entry::Entry;
 
@@ -10,18 +11,17 @@ pub(crate) const GROUP: usize = 8;
 /// Tables per block, the upper level.
 pub(crate) const BLOCK: usize = 128;
 
-/// Which keys are meant.
+/// Selects the keys that a count or a scan covers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Among {
-    /// All of them.
+pub(crate) enum KeyFilter {
     All,
-    /// Those with an expiry.
+    /// Keys with a TTL.
     Expiring,
-    /// Hashes in which a field has one.
+    /// Hashes with field TTLs.
     Timed,
 }
 
-impl Among {
+impl KeyFilter {
     /// Returns whether the entry is of this kind. Reads only the tagged pointer.
     #[inline]
     pub(crate) fn includes(self, entry: &Entry) -> bool {
@@ -41,11 +41,11 @@ struct Count {
 }
 
 impl Count {
-    const fn of(self, among: Among) -> usize {
-        match among {
-            Among::All => self.keys as usize,
-            Among::Expiring => self.expiring as usize,
-            Among::Timed => self.timed as usize,
+    const fn of(self, filter: KeyFilter) -> usize {
+        match filter {
+            KeyFilter::All => self.keys as usize,
+            KeyFilter::Expiring => self.expiring as usize,
+            KeyFilter::Timed => self.timed as usize,
         }
     }
 
@@ -55,15 +55,15 @@ impl Count {
     }
 }
 
-/// The sums.
+/// Key counts per group of tables, per block of tables, and in total.
 #[derive(Debug)]
-pub(crate) struct Census {
+pub(crate) struct KeyCounts {
     blocks: Box<[Count]>,
     groups: Box<[Count]>,
     total: Count,
 }
 
-impl Census {
+impl KeyCounts {
     pub(crate) fn new(tables: usize) -> Self {
         Self {
             blocks: vec![Count::default(); tables.div_ceil(BLOCK)].into(),
@@ -72,12 +72,11 @@ impl Census {
         }
     }
 
-    /// The sum over all tables.
-    pub(crate) const fn total(&self, among: Among) -> usize {
-        self.total.of(among)
+    pub(crate) const fn total(&self, filter: KeyFilter) -> usize {
+        self.total.of(filter)
     }
 
-    /// A table has so many more (or fewer) keys, and keys with an expiry.
+    /// Adds signed deltas to a table's number of keys and number of keys with a TTL.
     #[inline]
     pub(crate) fn change(&mut self, table: usize, keys: i32, expiring: i32) {
         self.total.change(keys, expiring);
@@ -89,7 +88,7 @@ impl Census {
         }
     }
 
-    /// A table has so many more (or fewer) hashes with a field that has a time to live. Few datasets have any.
+    /// Adds a signed delta to a table's number of hashes with field TTLs. Few datasets have any.
     #[cold]
     pub(crate) fn change_timed(&mut self, table: usize, timed: i32) {
         let (block, group) = (table / BLOCK, table / GROUP);
@@ -103,38 +102,39 @@ impl Census {
         }
     }
 
-    /// The first table of the first group from `table` on that may have such keys; `table` itself if that is in
-    /// such a group.
-    pub(crate) fn skip_empty(&self, table: usize, among: Among) -> Option<usize> {
+    /// Returns `table` if its group has matching keys, or else the first table of the next group
+    /// that has any.
+    pub(crate) fn skip_empty(&self, table: usize, filter: KeyFilter) -> Option<usize> {
         let mut table = table;
         loop {
             let block = self.blocks.get(table / BLOCK)?;
-            if block.of(among) == 0 {
+            if block.of(filter) == 0 {
                 table = (table / BLOCK + 1) * BLOCK;
                 continue;
             }
             let group = self.groups.get(table / GROUP)?;
-            if group.of(among) > 0 {
+            if group.of(filter) > 0 {
                 return Some(table);
             }
             table = (table / GROUP + 1) * GROUP;
         }
     }
 
-    /// The first table of the group that holds the `nth` such key, and how many of that group's go before it.
-    pub(crate) fn group_of_nth(&self, nth: usize, among: Among) -> Option<(usize, usize)> {
-        let (block, left) = walk(&self.blocks, nth, among)?;
+    /// Returns the first table of the group that holds the `nth` matching key, and the rank of the
+    /// key within that group.
+    pub(crate) fn group_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
+        let (block, left) = walk(&self.blocks, nth, filter)?;
         let first = block * (BLOCK / GROUP);
-        let (group, left) = walk(self.groups.get(first..)?, left, among)?;
+        let (group, left) = walk(self.groups.get(first..)?, left, filter)?;
         Some(((first + group) * GROUP, left))
     }
 }
 
-/// Which of these counts the `nth` key falls in, and how many of it go before the key.
-fn walk(counts: &[Count], nth: usize, among: Among) -> Option<(usize, usize)> {
+/// Returns the index of the count that contains the `nth` key, and the key's rank in it.
+fn walk(counts: &[Count], nth: usize, filter: KeyFilter) -> Option<(usize, usize)> {
     let mut left = nth;
     for (at, count) in counts.iter().enumerate() {
-        let here = count.of(among);
+        let here = count.of(filter);
         if left < here {
             return Some((at, left));
         }
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_key_is_found_in_its_group() {
+    fn group_of_nth_finds_group_of_every_key() {
         let keys = [
             (3, 2, 1),
             (7, 1, 0),
@@ -157,34 +157,38 @@ mod tests {
             (128, 2, 1),
             (16383, 3, 2),
         ];
-        let mut census = Census::new(16384);
+        let mut counts = KeyCounts::new(16384);
         for (table, keys, expiring) in keys {
-            census.change(table, keys, expiring);
+            counts.change(table, keys, expiring);
         }
-        for among in [Among::All, Among::Expiring] {
+        for filter in [KeyFilter::All, KeyFilter::Expiring] {
             let mut nth = 0;
             for (table, keys, expiring) in keys {
-                let here = if among == Among::All { keys } else { expiring };
+                let here = if filter == KeyFilter::All {
+                    keys
+                } else {
+                    expiring
+                };
                 for _ in 0..here {
-                    let (group, _) = census.group_of_nth(nth, among).unwrap();
-                    assert_eq!(group, table / GROUP * GROUP, "key {nth} of {among:?}");
+                    let (group, _) = counts.group_of_nth(nth, filter).unwrap();
+                    assert_eq!(group, table / GROUP * GROUP, "key {nth} of {filter:?}");
                     nth += 1;
                 }
             }
-            assert_eq!(census.total(among), nth);
-            assert_eq!(census.group_of_nth(nth, among), None);
+            assert_eq!(counts.total(filter), nth);
+            assert_eq!(counts.group_of_nth(nth, filter), None);
         }
     }
 
     #[test]
-    fn empty_groups_are_skipped() {
-        let mut census = Census::new(16384);
-        census.change(300, 1, 0);
-        assert_eq!(census.skip_empty(0, Among::All), Some(296));
-        assert_eq!(census.skip_empty(301, Among::All), Some(301));
-        assert_eq!(census.skip_empty(304, Among::All), None);
-        assert_eq!(census.skip_empty(0, Among::Expiring), None);
-        census.change(300, -1, 0);
-        assert_eq!(census.skip_empty(0, Among::All), None);
+    fn skip_empty_skips_groups_without_keys() {
+        let mut counts = KeyCounts::new(16384);
+        counts.change(300, 1, 0);
+        assert_eq!(counts.skip_empty(0, KeyFilter::All), Some(296));
+        assert_eq!(counts.skip_empty(301, KeyFilter::All), Some(301));
+        assert_eq!(counts.skip_empty(304, KeyFilter::All), None);
+        assert_eq!(counts.skip_empty(0, KeyFilter::Expiring), None);
+        counts.change(300, -1, 0);
+        assert_eq!(counts.skip_empty(0, KeyFilter::All), None);
     }
 }

@@ -1,35 +1,36 @@
-//! Closing the gaps that growing tables leave in memory.
+//! Defragments the memory of hash tables after they have grown.
 //!
-//! A table that grows gives its old cells back. In a cluster thousands of small tables do so, each at another time: what
-//! they give back lies between cells that stay, and the allocator gets no page free. That is half as much again as the
-//! cells take. Cells that move to memory asked for anew fill the first gaps, and leave whole pages free behind them.
+//! A table that grows frees its old cell array. In cluster mode, thousands of small tables do so at
+//! different times, so freed arrays are interleaved with live ones and the allocator cannot release
+//! any page. This wastes about 50% on top of the live arrays. Reallocating the live arrays fills
+//! the first gaps and frees whole pages.
 
 use crate::table::{Cells, Table};
 
-/// Less than this is not worth a pass, in bytes.
-const WORTHWHILE: usize = 1 << 20;
-/// What passing a table costs besides its cells, counted as so many bytes of them.
+/// Minimum total size of the cell arrays, in bytes, for which a pass runs.
+const MIN_BYTES: usize = 1 << 20;
+/// Fixed cost of visiting a table, in bytes of the budget.
 const PER_TABLE: usize = 64;
 
-/// Passes over all tables of a database, each a piece at a time.
+/// The state of an incremental compaction pass over all tables of a database.
 #[derive(Debug, Default)]
 pub(crate) struct Compaction {
-    /// The table and the segment of it to go on with, while a pass is under way.
+    /// The table and the segment at which to resume, if a pass is in progress.
     next: Option<(usize, usize)>,
-    /// What all cells took when the last pass began, in bytes.
+    /// Total size of the cell arrays at the start of the last pass, in bytes.
     bytes_before: usize,
 }
 
 impl Compaction {
-    /// Moves about `budget` bytes of cells, if tables have grown or shrunk since the last pass. `cell_bytes` is what all
-    /// cells take. Returns the memory left behind, to be freed.
+    /// Reallocates about `budget` bytes of cell arrays if their total size, `cell_bytes`, has
+    /// changed enough since the last pass. Returns the old arrays for the caller to free.
     pub(crate) fn advance(
         &mut self,
         tables: &mut [Table],
         cell_bytes: usize,
         budget: usize,
     ) -> Vec<Cells> {
-        let mut left_behind = Vec::new();
+        let mut old_cells = Vec::new();
         if self.next.is_none() && self.is_due(cell_bytes) {
             self.bytes_before = cell_bytes;
             self.next = Some((0, 0));
@@ -39,23 +40,23 @@ impl Compaction {
             && let Some((index, segment)) = self.next
         {
             self.next = tables.get_mut(index).map(|table| {
-                let known = left_behind.len();
-                let next = table.relocate_some(segment, budget - moved, &mut left_behind);
-                let new = left_behind.get(known..).unwrap_or_default();
+                let known = old_cells.len();
+                let next = table.relocate_some(segment, budget - moved, &mut old_cells);
+                let new = old_cells.get(known..).unwrap_or_default();
                 moved += PER_TABLE + bytes_of(new);
                 next.map_or((index + 1, 0), |segment| (index, segment))
             });
         }
-        left_behind
+        old_cells
     }
 
-    /// Whether the cells take a sixteenth more or less than at the beginning of the last pass.
+    /// Returns `true` if the total size has changed by more than 1/16 since the last pass started.
     const fn is_due(&self, cell_bytes: usize) -> bool {
-        cell_bytes >= WORTHWHILE && cell_bytes.abs_diff(self.bytes_before) > cell_bytes / 16
+        cell_bytes >= MIN_BYTES && cell_bytes.abs_diff(self.bytes_before) > cell_bytes / 16
     }
 }
 
-/// The memory of these cells.
+/// Returns the total size of the cell arrays in bytes.
 pub(crate) fn bytes_of(cells: &[Cells]) -> usize {
     cells.iter().map(|cells| size_of_val(&**cells)).sum()
 }
@@ -69,7 +70,7 @@ mod tests {
 
     const BUDGET: usize = 64 << 10;
 
-    /// Adds keys to a database of so many tables, up to `keys` in all.
+    /// Fills a database of `tables` tables until it has `keys` keys.
     fn fill(database: &mut Database, tables: usize, keys: usize, hasher: &KeyHasher) {
         for n in database.len()..keys {
             let key = n.to_string();
@@ -78,22 +79,22 @@ mod tests {
         }
     }
 
-    /// Where every key is.
-    fn places(
+    /// Returns the table position and the memory address of every key.
+    fn positions(
         database: &Database,
         tables: usize,
         hasher: &KeyHasher,
     ) -> Vec<(Position, *const u8)> {
-        let place = |n: usize| {
+        let position_of = |n: usize| {
             let key = n.to_string();
             let table = database.table(n % tables)?;
             let position = table.find(hasher.hash(key.as_bytes()), key.as_bytes())?;
             Some((position, table.at(position)?.key().as_ptr()))
         };
-        (0..database.len()).filter_map(place).collect()
+        (0..database.len()).filter_map(position_of).collect()
     }
 
-    /// Goes on until nothing is due. Returns how many bytes were moved.
+    /// Runs compaction to completion and returns the number of bytes moved.
     fn compact(database: &mut Database) -> usize {
         let moved = || Some(database.compact(BUDGET)).filter(|cells| !cells.is_empty());
         std::iter::from_fn(moved)
@@ -106,25 +107,25 @@ mod tests {
     }
 
     #[test]
-    fn every_cell_moves_once_and_every_key_stays_where_it_is() {
+    fn compaction_moves_cells_once_and_preserves_positions() {
         let hasher = KeyHasher::new(7);
         for tables in [1, 1000] {
             let mut database = Database::new(tables);
             fill(&mut database, tables, 200_000, &hasher);
-            let (before, memory) = (places(&database, tables, &hasher), database.memory());
+            let (before, memory) = (positions(&database, tables, &hasher), database.memory());
             assert_eq!(before.len(), 200_000);
             let moved = compact(&mut database);
             assert!(
                 (1_600_000..=database.overhead()).contains(&moved),
                 "{moved}"
             );
-            assert!(before == places(&database, tables, &hasher));
+            assert!(before == positions(&database, tables, &hasher));
             assert_eq!(database.memory(), memory);
         }
     }
 
     #[test]
-    fn there_is_a_pass_after_growth_and_rest_without() {
+    fn compaction_runs_only_after_significant_growth() {
         let hasher = KeyHasher::new(7);
         let mut database = Database::new(1000);
         fill(&mut database, 1000, 50_000, &hasher);

@@ -5,7 +5,7 @@ use shoal_slots::Slot;
 use crate::Keyspace;
 
 impl Keyspace {
-    /// Some keys of a slot in the first database, at most `max` (cluster mode).
+    /// Returns up to `max` keys of a slot in database 0 (cluster mode).
     #[deprecated(note = "a slot has keys in every database: `keys_of`")]
     #[must_use]
     pub fn keys_in_slot(&self, slot: Slot, max: usize) -> Vec<Vec<u8>> {

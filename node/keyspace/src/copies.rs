@@ -1,30 +1,32 @@
-//! Who has a copy of which key outside: what the keyspace remembers for client-side caching.
+//! The tracking table for client-side caching (`CLIENT TRACKING`).
 //!
-//! A client that reads a key is remembered with it until it changes. The keyspace knows readers only by numbers that its user gives them.
+//! The table records which clients have read a key, until the key changes. Such a client is called
+//! a *reader*, and is identified by an ID that the caller assigns.
 
 use std::collections::BTreeSet;
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use crate::graveyard::Remains;
+use crate::graveyard::LazyFree;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Keyspace;
 use crate::signals::KeyName;
 
-/// Who has copies of one key, in ascending order. One reader, as most keys have, needs no memory of its own.
+/// The IDs of the clients that have cached a key, in ascending order. The common case of a single
+/// client needs no allocation.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Readers {
-    /// The smallest number.
+    /// The smallest ID.
     first: Option<u64>,
     others: Others,
 }
 
-/// All readers of a key but the first. There may be a million keys, and most have none.
+/// All IDs but the smallest. Boxed, because there may be a million keys and most have one reader.
 type Others = Option<Box<BTreeSet<u64>>>;
 
 impl Readers {
-    /// Adds a reader; `false` if it was there.
+    /// Adds a reader. Returns `false` if it was already present.
     pub(crate) fn insert(&mut self, reader: u64) -> bool {
         match self.first {
             None => self.first = Some(reader),
@@ -40,7 +42,7 @@ impl Readers {
         true
     }
 
-    /// Removes those who are not there any more. Returns how many are left.
+    /// Removes the readers for which `is_there` returns `false`. Returns the number that remain.
     fn retain(&mut self, is_there: impl Fn(u64) -> bool) -> usize {
         if let Some(others) = &mut self.others {
             others.retain(|reader| is_there(*reader));
@@ -54,37 +56,37 @@ impl Readers {
         self.len()
     }
 
-    /// How many there are.
+    /// Returns the number of readers.
     #[must_use]
     pub fn len(&self) -> usize {
         usize::from(self.first.is_some()) + self.others.as_ref().map_or(0, |others| others.len())
     }
 
-    /// Whether there is none.
+    /// Returns `true` if there are no readers.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.first.is_none()
     }
 
-    /// The numbers, smallest first.
+    /// Returns the IDs in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u64> {
         let others = self.others.iter().flat_map(|others| others.iter().copied());
         self.first.into_iter().chain(others)
     }
 }
 
-/// A key that clients have copies of.
+/// A key that clients have cached.
 #[derive(Debug)]
-struct Copied {
-    /// The number of its database in four bytes, and its name.
+struct TrackedKey {
+    /// The database index (four bytes, little-endian), followed by the key.
     name: Box<[u8]>,
     readers: Readers,
 }
 
-/// How long the number of a database is in a name.
+/// Length of the database index in `name`, in bytes.
 const DB: usize = 4;
 
-impl Copied {
+impl TrackedKey {
     fn new(db: usize, key: &[u8]) -> Self {
         Self {
             name: [&Self::number(db)[..], key].concat().into(),
@@ -117,78 +119,78 @@ impl Copied {
     }
 }
 
-/// All keys that clients have copies of.
+/// The table of all keys that clients have cached.
 #[derive(Debug, Default)]
-pub(crate) struct Copies {
-    table: HashTable<Copied>,
+pub(crate) struct TrackingTable {
+    table: HashTable<TrackedKey>,
     counts: CopyCounts,
-    /// Where in the table the next key is looked for.
+    /// The bucket at which the search for the next key resumes.
     cursor: usize,
     sweep: Sweep,
 }
 
-/// A walk through the table in search of readers who are gone.
+/// The state of an incremental scan that removes disconnected readers.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sweep {
     next: usize,
-    /// How many places the table had when it began.
-    places: usize,
+    /// Number of buckets at the start of the scan.
+    buckets: usize,
 }
 
-impl Copies {
+impl TrackingTable {
     #[inline]
     pub(crate) fn is_empty(&self) -> bool {
         self.table.is_empty()
     }
 
     pub(crate) fn contains(&self, hash: u64, db: usize, key: &[u8]) -> bool {
-        let found = self.table.find(hash, |copied| copied.is(db, key));
+        let found = self.table.find(hash, |tracked| tracked.is(db, key));
         found.is_some()
     }
 
     fn remember(&mut self, db: usize, key: &[u8], reader: u64, hasher: &KeyHasher) {
         let found = self.table.entry(
             hasher.hash(key),
-            |copied| copied.is(db, key),
-            |copied| hasher.hash(copied.key()),
+            |tracked| tracked.is(db, key),
+            |tracked| hasher.hash(tracked.key()),
         );
-        let copied = match found {
+        let tracked = match found {
             Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(Copied::new(db, key)).into_mut(),
+            Entry::Vacant(entry) => entry.insert(TrackedKey::new(db, key)).into_mut(),
         };
-        let is_first = copied.readers.is_empty();
-        let is_new = copied.readers.insert(reader);
+        let is_first = tracked.readers.is_empty();
+        let is_new = tracked.readers.insert(reader);
         self.counts.keys += usize::from(is_first);
         self.counts.readers += usize::from(is_new);
     }
 
     fn forget(&mut self, hash: u64, db: usize, key: &[u8]) -> Readers {
-        let found = self.table.find_entry(hash, |copied| copied.is(db, key));
+        let found = self.table.find_entry(hash, |tracked| tracked.is(db, key));
         let readers = found.map_or_else(|_| Readers::default(), |entry| entry.remove().0.readers);
         self.counts.keys -= usize::from(!readers.is_empty());
         self.counts.readers -= readers.len();
         readers
     }
 
-    /// The next key from where the last one was found, so that those who ask again and again do not go through the same empty
-    /// places each time.
+    /// Returns the next tracked key. Resumes after the previous result, so that repeated calls do
+    /// not rescan the same empty buckets.
     fn next(&mut self) -> Option<KeyName> {
-        let places = self.table.num_buckets();
-        let after = self.cursor..places;
-        let mut ways = after.chain(0..self.cursor.min(places));
-        let index = ways.find(|&index| self.table.get_bucket(index).is_some())?;
+        let buckets = self.table.num_buckets();
+        let after = self.cursor..buckets;
+        let mut indexes = after.chain(0..self.cursor.min(buckets));
+        let index = indexes.find(|&index| self.table.get_bucket(index).is_some())?;
         self.cursor = index + 1;
-        self.table.get_bucket(index).map(Copied::to_name)
+        self.table.get_bucket(index).map(TrackedKey::to_name)
     }
 
-    /// Looks at about `budget` places, and forgets readers who are gone. Returns whether there are more to look at.
-    fn forget_gone(&mut self, budget: usize, is_there: impl Fn(u64) -> bool) -> bool {
-        let places = self.table.num_buckets();
-        if self.sweep.places != places {
-            // It has grown meanwhile, and everything stands elsewhere.
-            self.sweep = Sweep { next: 0, places };
+    /// Removes disconnected readers from about `budget` buckets. Returns `true` if buckets remain.
+    fn remove_disconnected(&mut self, budget: usize, is_there: impl Fn(u64) -> bool) -> bool {
+        let buckets = self.table.num_buckets();
+        if self.sweep.buckets != buckets {
+            // The table was resized and its entries have moved, so restart the scan.
+            self.sweep = Sweep { next: 0, buckets };
         }
-        let end = places.min(self.sweep.next.saturating_add(budget));
+        let end = buckets.min(self.sweep.next.saturating_add(budget));
         for index in self.sweep.next..end {
             let Ok(mut entry) = self.table.get_bucket_entry(index) else {
                 continue;
@@ -202,24 +204,24 @@ impl Copies {
             }
         }
         self.sweep.next = end;
-        if end == places {
+        if end == buckets {
             self.sweep = Sweep::default();
         }
-        end < places
+        end < buckets
     }
 
-    /// Some of the keys, in order.
-    pub(crate) fn names(&self, among: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
+    /// Returns the keys that match the predicate, sorted.
+    pub(crate) fn names(&self, filter: impl Fn(usize, &[u8]) -> bool) -> Vec<KeyName> {
         let all = self.table.iter();
-        let chosen = all.filter(|copied| among(copied.db(), copied.key()));
-        let mut names: Vec<_> = chosen.map(Copied::to_name).collect();
+        let chosen = all.filter(|tracked| filter(tracked.db(), tracked.key()));
+        let mut names: Vec<_> = chosen.map(TrackedKey::to_name).collect();
         names.sort_unstable();
         names
     }
 }
 
-/// A table that is dropped as a whole.
-impl Remains for Copies {
+/// Frees a discarded tracking table incrementally.
+impl LazyFree for TrackingTable {
     fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.cursor < self.table.num_buckets() {
@@ -237,17 +239,18 @@ impl Remains for Copies {
     }
 }
 
-/// How much is remembered.
+/// The size of the tracking table for client-side caching.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct CopyCounts {
-    /// Keys that a client has copies of.
+    /// Number of tracked keys.
     pub keys: usize,
-    /// The readers of all these keys, each one counted with every key.
+    /// Number of pairs of a key and a client that has cached it.
     pub readers: usize,
 }
 
 impl Keyspace {
-    /// A client read a key and keeps what it was. From now on, tells when it changes.
+    /// Records that the client `reader` has cached `key`. [`Self::take_touched`] then reports
+    /// changes of the key.
     ///
     /// ```
     /// use shoal_keyspace::{Keyspace, KeyspaceConfig};
@@ -265,32 +268,33 @@ impl Keyspace {
         copies.remember(db, key, reader, &self.hasher);
     }
 
-    /// No reader is remembered with this key any more; returns those that were.
+    /// Stops tracking `key`, and returns the clients that had cached it.
     pub fn forget_copies(&mut self, db: usize, key: &[u8]) -> Readers {
         let hash = self.hasher.hash(key);
         self.signals.copies.forget(hash, db, key)
     }
 
-    /// No client is remembered with any key any more. The memory waits in the [graveyard](Self::graveyard).
+    /// Clears the tracking table. Its memory goes to the [lazy-free queue](Self::graveyard).
     pub fn forget_all_copies(&mut self) {
         let copies = core::mem::take(&mut self.signals.copies);
-        self.graveyard.bury_copies(Copies {
+        self.graveyard.lazy_free_tracking(TrackingTable {
             cursor: 0,
             ..copies
         });
     }
 
-    /// Looks at some keys, and forgets readers who are gone. Returns whether there are more keys to look at.
+    /// Scans about `budget` buckets of the tracking table and removes the clients for which
+    /// `is_there` returns `false`. Returns `true` if the scan is incomplete.
     pub fn forget_gone_readers(&mut self, budget: usize, is_there: impl Fn(u64) -> bool) -> bool {
-        self.signals.copies.forget_gone(budget, is_there)
+        self.signals.copies.remove_disconnected(budget, is_there)
     }
 
-    /// One of the keys that a client has copies of: another one each time, as long as there are others.
+    /// Returns a tracked key. Successive calls cycle through all tracked keys.
     pub fn next_copied(&mut self) -> Option<KeyName> {
         self.signals.copies.next()
     }
 
-    /// How much is remembered.
+    /// Returns the size of the tracking table.
     #[must_use]
     pub const fn copy_counts(&self) -> CopyCounts {
         self.signals.copies.counts
@@ -302,7 +306,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn readers_are_in_order_and_count_once() {
+    fn readers_are_sorted_and_deduplicated() {
         let mut readers = Readers::default();
         assert!(readers.is_empty());
         for (reader, new) in [

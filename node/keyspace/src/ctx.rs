@@ -1,4 +1,4 @@
-//! What a command handler gets to work with.
+//! The context that is passed to a command handler.
 
 use core::time::Duration;
 
@@ -15,47 +15,46 @@ use crate::keyspace::{Access, Keyspace, Place};
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// The longest string that a primary makes us store, whatever our own limit is: it had its own.
+/// Maximum string length in a command from the primary, which has already applied its own limit.
 const LEN_MAX_FROM_PRIMARY: usize = 4 << 30;
 
-/// One command being executed.
+/// The execution context of one command.
 ///
 /// The caller has looked the command up and checked its arity, permissions and routing.
 #[derive(Debug)]
 pub struct Ctx<'a> {
-    /// The data.
+    /// The keyspace that the command operates on.
     pub keyspace: &'a mut Keyspace,
     /// The arguments, the command's name first.
     pub args: Args<'a>,
-    /// Where the reply goes.
+    /// The writer for the reply.
     pub reply: ReplyWriter<'a>,
     /// The database that the client has selected.
     pub db: usize,
-    /// The slot of all keys of this command, if routing has computed it; saves computing it again.
+    /// The slot of the command's keys, if routing has already computed it.
     pub slot: Option<Slot>,
-    /// The [`hash`](crate::KnownKey::hash) of the key, if this command has a single one and the caller looked
-    /// at it before; saves computing it again.
+    /// The precomputed [`hash`](crate::KnownKey::hash) of the command's only key, if available.
     pub hash: Option<u64>,
-    /// The wall clock.
+    /// The current wall-clock time.
     pub now: UnixMillis,
-    /// The command comes from our primary (or an AOF): keys that are past their time are still there.
+    /// Whether the command comes from the primary or the AOF. If so, expired keys remain visible.
     pub from_primary: bool,
-    /// Whether the client may read keys that the command does not name: SORT finds some by patterns.
+    /// Whether the client may read keys that the command does not name, as `SORT` patterns do.
     pub all_keys: bool,
-    /// Whether the command may wait for data, and whether it wants to.
+    /// Whether the command may block. A handler that blocks sets this to [`Blocking::Wanted`].
     pub blocking: Blocking,
-    /// What the command changed.
+    /// Collects the changes that the command makes.
     pub effects: &'a mut Effects,
 }
 
 impl<'a> Ctx<'a> {
-    /// An argument; empty if there are not so many.
+    /// Returns the argument at `index`, or an empty slice if there is none.
     #[inline]
     pub(crate) fn arg(&self, index: usize) -> &'a [u8] {
         self.args.get(index).unwrap_or_default()
     }
 
-    /// How to look at keys on behalf of this command.
+    /// Returns the context for key lookups by this command.
     #[inline]
     pub(crate) const fn access(&self) -> Access {
         Access {
@@ -67,7 +66,7 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// Adds an entry whose key is not there, at the place where it was not found, and tells of the new key.
+    /// Inserts a new key at the location of a failed lookup, and emits the `new` event.
     #[inline(always)]
     pub(crate) fn insert(&mut self, place: Place, key: &[u8], entry: Entry) {
         let access = self.access();
@@ -75,13 +74,13 @@ impl<'a> Ctx<'a> {
         self.notify(EventClass::NEW, "new", key);
     }
 
-    /// Notes an event for a key of the client's database, if a client wants to know.
+    /// Records a keyspace event in the selected database, if its class is enabled.
     #[inline]
     pub(crate) fn notify(&mut self, class: EventClass, name: &'static str, key: &[u8]) {
         self.effects.event(class, name, self.db, key);
     }
 
-    /// How long strings may become.
+    /// Returns the maximum string length in bytes.
     pub(crate) fn string_len_max(&self) -> usize {
         let limit = self.keyspace.options.string_len_max;
         if self.from_primary {
@@ -91,7 +90,6 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// Writes the error reply if the command was refused.
     #[inline]
     pub(crate) fn conclude(&mut self, outcome: Outcome) {
         if let Err(refusal) = outcome {
@@ -103,7 +101,7 @@ impl<'a> Ctx<'a> {
     pub(crate) fn refuse(&mut self, refusal: &Refusal) {
         match refusal {
             Refusal::Quoting(text) => {
-                // Line ends inside become blanks, those at the end do not show.
+                // Trim trailing newlines. The writer replaces the other ones with spaces.
                 let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
                 let end = text.iter().rposition(|byte| !line_end(byte));
                 let shown = text.get(..end.map_or(0, |last| last + 1));
@@ -113,19 +111,19 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// An argument that must be an integer.
     pub(crate) fn int_arg(&self, index: usize) -> Result<i64, Refusal> {
         int_of(self.arg(index))
     }
 
-    /// A count that must not be negative. What is no number at all is refused in the same words.
+    /// Parses a non-negative count. A non-integer yields the same error as a negative value.
     pub(crate) fn positive_arg(&self, index: usize) -> Result<u64, Refusal> {
         parse_int(self.arg(index))
             .and_then(|count| u64::try_from(count).ok())
             .ok_or(Refusal::NotPositive)
     }
 
-    /// How many elements to choose at random; negative: each of them out of all. It can be negated.
+    /// Parses the count of a command such as `SRANDMEMBER`, where a negative value allows
+    /// repetition. Rejects `i64::MIN`, so the result can be negated.
     pub(crate) fn choice_arg(&self, index: usize) -> Result<i64, Refusal> {
         let count = self.int_arg(index)?;
         if count == i64::MIN {
@@ -134,7 +132,7 @@ impl<'a> Ctx<'a> {
         Ok(count)
     }
 
-    /// Waits, if that is allowed; else answers that there is nothing.
+    /// Blocks the command if that is allowed, and otherwise writes a null reply.
     pub(crate) fn block(&mut self, on: BlockOn) {
         if self.may_block() {
             self.blocking = Blocking::Wanted(Box::new(on));
@@ -146,17 +144,15 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// Whether this command may wait.
     pub(crate) const fn may_block(&self) -> bool {
         !matches!(self.blocking, Blocking::Forbidden | Blocking::Scripted)
     }
 
-    /// Whether a script calls this command.
     pub(crate) const fn is_scripted(&self) -> bool {
         matches!(self.blocking, Blocking::Scripted)
     }
 
-    /// There is something new at a key that was there before: for those who are blocked on it.
+    /// Wakes the clients that are blocked on an existing key, which has received new data.
     pub(crate) fn signal(&mut self, key: &[u8]) {
         if self.keyspace.is_attended() {
             let hash = self.keyspace.hasher.hash(key);
@@ -164,7 +160,7 @@ impl<'a> Ctx<'a> {
         }
     }
 
-    /// A timeout in seconds, perhaps a fraction. Zero means for ever.
+    /// Parses a timeout in seconds, which may be fractional. Returns `None` for zero (no timeout).
     pub(crate) fn timeout_arg(&self, index: usize) -> Result<Option<Duration>, Refusal> {
         let text = self.arg(index);
         let number = Extended::parse(text)
@@ -172,7 +168,7 @@ impl<'a> Ctx<'a> {
         self.timeout_of(number.ceil_thousandfold())
     }
 
-    /// A timeout in milliseconds. Zero means for ever.
+    /// Parses a timeout in milliseconds. Returns `None` for zero (no timeout).
     pub(crate) fn timeout_millis_arg(&self, index: usize) -> Result<Option<Duration>, Refusal> {
         let millis = parse_int(self.arg(index)).ok_or(Refusal::Text(
             "ERR timeout is not an integer or out of range",

@@ -2,7 +2,7 @@
 
 use shoal_slots::Slot;
 
-use crate::census::{Among, Census, GROUP};
+use crate::census::{GROUP, KeyCounts, KeyFilter};
 use crate::compaction::Compaction;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
@@ -11,12 +11,12 @@ use crate::table::{Cells, Position, Table};
 #[derive(Debug)]
 pub(crate) struct Database {
     tables: Box<[Table]>,
-    census: Census,
-    /// Memory of the entries.
+    key_counts: KeyCounts,
+    /// Memory usage of the entries, in bytes.
     entry_bytes: usize,
-    /// Memory of the tables' cells.
+    /// Memory usage of the tables' cell arrays, in bytes.
     table_bytes: usize,
-    /// How long keys with an expiry have left, in milliseconds, as the expiry cycle estimates it.
+    /// Average TTL in milliseconds, as estimated by active expiry.
     average_ttl: i64,
     compaction: Compaction,
 }
@@ -25,7 +25,7 @@ impl Database {
     pub(crate) fn new(tables: usize) -> Self {
         Self {
             tables: (0..tables).map(|_| Table::default()).collect(),
-            census: Census::new(tables),
+            key_counts: KeyCounts::new(tables),
             entry_bytes: 0,
             table_bytes: 0,
             average_ttl: 0,
@@ -34,23 +34,23 @@ impl Database {
     }
 
     pub(crate) const fn len(&self) -> usize {
-        self.census.total(Among::All)
+        self.key_counts.total(KeyFilter::All)
     }
 
     pub(crate) const fn expiring(&self) -> usize {
-        self.census.total(Among::Expiring)
+        self.key_counts.total(KeyFilter::Expiring)
     }
 
-    pub(crate) const fn count(&self, among: Among) -> usize {
-        self.census.total(among)
+    pub(crate) const fn count(&self, filter: KeyFilter) -> usize {
+        self.key_counts.total(filter)
     }
 
-    /// The memory of keys and values, in constant time.
+    /// Returns the total memory usage in bytes, in constant time.
     pub(crate) const fn memory(&self) -> usize {
         self.entry_bytes + self.overhead()
     }
 
-    /// The part of the memory that is neither keys nor values.
+    /// Returns the memory usage in bytes, excluding keys and values.
     pub(crate) const fn overhead(&self) -> usize {
         self.table_bytes + size_of_val::<[Table]>(&self.tables)
     }
@@ -60,7 +60,6 @@ impl Database {
         self.tables.get(index)
     }
 
-    /// All entries, table by table.
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
         let mut next = 0;
         let tables = core::iter::from_fn(move || {
@@ -71,33 +70,33 @@ impl Database {
         tables.flat_map(Table::iter)
     }
 
-    /// The next table from `index` on that has entries.
+    /// Returns the index of the first non-empty table at or after `index`.
     pub(crate) fn next_occupied(&self, index: usize) -> Option<usize> {
-        self.next_with(index, Among::All)
+        self.next_with(index, KeyFilter::All)
     }
 
-    /// The next table from `index` on that has such entries.
-    pub(crate) fn next_with(&self, index: usize, among: Among) -> Option<usize> {
+    /// Returns the index of the first table at or after `index` that has matching entries.
+    pub(crate) fn next_with(&self, index: usize, filter: KeyFilter) -> Option<usize> {
         let mut index = index;
         loop {
-            index = self.census.skip_empty(index, among)?;
-            if self.tables.get(index)?.count(among) > 0 {
+            index = self.key_counts.skip_empty(index, filter)?;
+            if self.tables.get(index)?.count(filter) > 0 {
                 return Some(index);
             }
             index += 1;
         }
     }
 
-    /// The table that holds the `nth` key, counting through all tables.
+    /// Returns the table that holds the `nth` key of the database.
     pub(crate) fn table_of_nth(&self, nth: usize) -> Option<&Table> {
-        self.tables.get(self.index_of_nth(nth, Among::All)?)
+        self.tables.get(self.index_of_nth(nth, KeyFilter::All)?)
     }
 
-    /// The number of the table that holds the `nth` such key, counting through all tables.
-    pub(crate) fn index_of_nth(&self, nth: usize, among: Among) -> Option<usize> {
-        let (first, mut left) = self.census.group_of_nth(nth, among)?;
+    /// Returns the index of the table that holds the `nth` matching key of the database.
+    pub(crate) fn index_of_nth(&self, nth: usize, filter: KeyFilter) -> Option<usize> {
+        let (first, mut left) = self.key_counts.group_of_nth(nth, filter)?;
         for (at, table) in self.tables.get(first..)?.iter().take(GROUP).enumerate() {
-            let here = table.count(among);
+            let here = table.count(filter);
             if left < here {
                 return Some(first + at);
             }
@@ -107,20 +106,20 @@ impl Database {
     }
 
     pub(crate) fn insert(&mut self, table: usize, hash: u64, entry: Entry, hasher: &KeyHasher) {
-        let Some(place) = self.tables.get_mut(table) else {
+        let Some(target) = self.tables.get_mut(table) else {
             return;
         };
-        self.census.change(table, 1, entry.has_expiry().into());
+        self.key_counts.change(table, 1, entry.has_expiry().into());
         self.entry_bytes += entry.memory();
-        let (before, timed) = (place.bytes(), place.timed());
-        place.insert(hash, entry, hasher);
-        self.table_bytes = self.table_bytes + place.bytes() - before;
-        if place.timed() != timed {
-            self.census.change_timed(table, 1);
+        let (before, timed) = (target.bytes(), target.timed());
+        target.insert(hash, entry, hasher);
+        self.table_bytes = self.table_bytes + target.bytes() - before;
+        if target.timed() != timed {
+            self.key_counts.change_timed(table, 1);
         }
     }
 
-    /// Prepares for so many keys to come, if there is a single table and it is empty.
+    /// Reserves capacity for `keys` keys, if the database has a single, empty table.
     pub(crate) fn expect(&mut self, keys: usize) {
         if let [table] = &mut *self.tables {
             let before = table.bytes();
@@ -130,20 +129,20 @@ impl Database {
     }
 
     pub(crate) fn remove(&mut self, table: usize, position: Position) -> Option<Entry> {
-        let place = self.tables.get_mut(table)?;
-        let before = place.bytes();
-        let entry = place.remove_at(position)?;
-        self.table_bytes = self.table_bytes + place.bytes() - before;
-        self.census
+        let target = self.tables.get_mut(table)?;
+        let before = target.bytes();
+        let entry = target.remove_at(position)?;
+        self.table_bytes = self.table_bytes + target.bytes() - before;
+        self.key_counts
             .change(table, -1, -i32::from(entry.has_expiry()));
         if entry.has_timed_fields() {
-            self.census.change_timed(table, -1);
+            self.key_counts.change_timed(table, -1);
         }
         self.entry_bytes = self.entry_bytes.saturating_sub(entry.memory());
         Some(entry)
     }
 
-    /// Changes an entry and keeps the books: memory, and how many keys have an expiry.
+    /// Modifies an entry, and updates the memory accounting and the key counts.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
@@ -151,40 +150,40 @@ impl Database {
         position: Position,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> Option<R> {
-        let place = self.tables.get_mut(table)?;
-        let (memory, expiring) = (place.entry_bytes(), place.expiring());
-        let timed = place.timed();
-        let result = place.edit(position, change)?;
-        self.entry_bytes = (self.entry_bytes + place.entry_bytes()).saturating_sub(memory);
-        if place.expiring() != expiring {
-            let more = if place.expiring() > expiring { 1 } else { -1 };
-            self.census.change(table, 0, more);
+        let target = self.tables.get_mut(table)?;
+        let (memory, expiring) = (target.entry_bytes(), target.expiring());
+        let timed = target.timed();
+        let result = target.edit(position, change)?;
+        self.entry_bytes = (self.entry_bytes + target.entry_bytes()).saturating_sub(memory);
+        if target.expiring() != expiring {
+            let more = if target.expiring() > expiring { 1 } else { -1 };
+            self.key_counts.change(table, 0, more);
         }
-        if place.timed() != timed {
-            let more = if place.timed() > timed { 1 } else { -1 };
-            self.census.change_timed(table, more);
+        if target.timed() != timed {
+            let more = if target.timed() > timed { 1 } else { -1 };
+            self.key_counts.change_timed(table, more);
         }
         Some(result)
     }
 
-    /// Takes the whole table of a slot off in constant time.
+    /// Detaches the table of a slot in constant time, leaving an empty one.
     pub(crate) fn detach(&mut self, index: usize) -> Table {
-        let Some(place) = self.tables.get_mut(index) else {
+        let Some(target) = self.tables.get_mut(index) else {
             return Table::default();
         };
-        let table = core::mem::take(place);
+        let table = core::mem::take(target);
         let fewer = |count: usize| -i32::try_from(count).unwrap_or(i32::MAX);
-        self.census
+        self.key_counts
             .change(index, fewer(table.len()), fewer(table.expiring()));
         if table.timed() > 0 {
-            self.census.change_timed(index, fewer(table.timed()));
+            self.key_counts.change_timed(index, fewer(table.timed()));
         }
         self.entry_bytes = self.entry_bytes.saturating_sub(table.entry_bytes());
         self.table_bytes = self.table_bytes.saturating_sub(table.bytes());
         table
     }
 
-    /// Moves about `budget` bytes of cells closer together, if that is due. Returns what they leave behind.
+    /// Compacts about `budget` bytes of cell arrays if necessary. Returns the old arrays.
     pub(crate) fn compact(&mut self, budget: usize) -> Vec<Cells> {
         self.compaction
             .advance(&mut self.tables, self.table_bytes, budget)
@@ -194,7 +193,7 @@ impl Database {
         self.average_ttl
     }
 
-    /// A running average, in which what is new counts for a fiftieth, as in the reference server.
+    /// Updates the moving average of the TTL. As in Redis, a new sample has a weight of 1/50.
     pub(crate) const fn note_average_ttl(&mut self, average: i64) {
         if self.average_ttl == 0 {
             self.average_ttl = average;
@@ -202,7 +201,7 @@ impl Database {
         self.average_ttl = self.average_ttl / 50 * 49 + average / 50;
     }
 
-    /// The keys of one slot, at most `max`.
+    /// Returns up to `max` keys of a slot.
     pub(crate) fn keys_in(&self, slot: Slot, max: usize) -> Vec<Vec<u8>> {
         self.tables
             .get(slot.index())

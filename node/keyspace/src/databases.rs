@@ -1,7 +1,7 @@
-//! All databases of a keyspace, and the only door through which their entries are changed.
+//! The databases of a keyspace. All modifications of entries go through this module.
 //!
-//! A running snapshot has to see an entry before it is changed. So no caller gets at a database to change it: what
-//! there is to do with an entry or a table is done here, where no command can forget the snapshot.
+//! A snapshot in progress must save an entry before the entry changes. Callers therefore get no
+//! mutable access to a database, so that no command can bypass the snapshot.
 
 use core::ops::Deref;
 
@@ -12,11 +12,11 @@ use crate::hashing::KeyHasher;
 use crate::keyspace::Place;
 use crate::snapshot::{Marks, Snapshot};
 
-/// The databases. To be read, they are a slice.
+/// All databases. Dereferences to a slice for read access.
 #[derive(Debug)]
 pub(crate) struct Databases {
     all: Vec<Database>,
-    /// The snapshot that is being made.
+    /// The snapshot in progress.
     snapshot: Option<Box<Snapshot>>,
     marks: Marks,
 }
@@ -31,7 +31,7 @@ impl Deref for Databases {
 }
 
 impl Databases {
-    /// So many databases of so many tables.
+    /// Creates `databases` databases with `tables` tables each.
     pub(crate) fn new(databases: u16, tables: usize) -> Self {
         Self {
             all: (0..databases).map(|_| Database::new(tables)).collect(),
@@ -40,7 +40,6 @@ impl Databases {
         }
     }
 
-    /// The entry at a place.
     #[inline]
     pub(crate) fn entry(&self, place: Place) -> Option<&Entry> {
         self.all
@@ -49,7 +48,7 @@ impl Databases {
             .at(place.position?)
     }
 
-    /// Adds an entry whose key is not there, at the place where it was not found.
+    /// Inserts a new key at the location of a failed lookup.
     #[inline(always)]
     pub(crate) fn insert(&mut self, place: Place, entry: Entry, hasher: &KeyHasher) {
         if self.snapshot.is_some() {
@@ -60,14 +59,13 @@ impl Databases {
         }
     }
 
-    /// Prepares a database for so many keys to come.
+    /// Reserves capacity for `keys` keys in a database.
     pub(crate) fn expect(&mut self, db: usize, keys: usize) {
         if let Some(db) = self.all.get_mut(db) {
             db.expect(keys);
         }
     }
 
-    /// Changes the entry at a place.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
@@ -81,7 +79,6 @@ impl Databases {
         db.edit(place.table, place.position?, change)
     }
 
-    /// Takes the entry at a place out.
     pub(crate) fn remove(&mut self, place: Place) -> Option<Entry> {
         if self.snapshot.is_some() {
             self.save_early(&place);
@@ -90,7 +87,7 @@ impl Databases {
         db.remove(place.table, place.position?)
     }
 
-    /// The snapshot need not write an entry that is new, but may meet it.
+    /// Marks a new entry so that the snapshot skips it.
     #[cold]
     #[inline(never)]
     fn mark_new(&self, place: &Place, entry: &Entry) {
@@ -99,7 +96,7 @@ impl Databases {
         }
     }
 
-    /// The snapshot gets an entry before it is changed, if it still needs it.
+    /// Writes an entry to the snapshot before the entry changes, unless it is already written.
     #[cold]
     #[inline(never)]
     fn save_early(&mut self, place: &Place) {
@@ -112,19 +109,19 @@ impl Databases {
         }
     }
 
-    /// The snapshot writes the entry at a place next, if it is a huge one that it still needs.
-    pub(crate) fn hurry(&mut self, place: Place) {
+    /// Makes the snapshot write this entry next, if the entry is huge and not yet written.
+    pub(crate) fn prioritize(&mut self, place: Place) {
         let entry = place.position.and_then(|position| {
             let table = self.all.get(place.db)?.table(place.table)?;
             table.at(position)
         });
         if let (Some(entry), Some(snapshot)) = (entry, &mut self.snapshot) {
-            snapshot.hurry(&place, entry);
+            snapshot.prioritize(&place, entry);
         }
     }
 
-    /// Removes a whole table in constant time, and returns how many keys it had. What the snapshot still needs
-    /// of it is freed later.
+    /// Removes a whole table in constant time and returns its number of keys. If the snapshot still
+    /// needs the table, freeing it is deferred.
     pub(crate) fn detach(&mut self, db: usize, table: usize, graveyard: &mut Graveyard) -> usize {
         let Some(database) = self.all.get_mut(db) else {
             return 0;
@@ -136,12 +133,12 @@ impl Databases {
             None => Some(detached),
         };
         if let Some(unneeded) = unneeded {
-            graveyard.bury_table(unneeded);
+            graveyard.lazy_free_table(unneeded);
         }
         keys
     }
 
-    /// Removes all tables of a database, and returns how many keys they had.
+    /// Removes all tables of a database and returns their total number of keys.
     pub(crate) fn clear(&mut self, db: usize, graveyard: &mut Graveyard) -> usize {
         let (mut keys, mut next) = (0, 0);
         while let Some(table) = self.all.get(db).and_then(|db| db.next_occupied(next)) {
@@ -151,15 +148,15 @@ impl Databases {
         keys
     }
 
-    /// Moves about `budget` bytes of each database's cells closer together, where that is due.
+    /// Compacts about `budget` bytes of cell arrays in each database that needs it.
     pub(crate) fn compact(&mut self, budget: usize, graveyard: &mut Graveyard) {
-        // Entries stay as they are and where positions say, so the snapshot need not know.
+        // Compaction changes neither entries nor their positions, so the snapshot is unaffected.
         for db in &mut self.all {
-            graveyard.bury_cells(db.compact(budget));
+            graveyard.lazy_free_cells(db.compact(budget));
         }
     }
 
-    /// Exchanges two databases. False if there is no such database.
+    /// Swaps two databases. Returns `false` if either index is out of range.
     pub(crate) fn swap(&mut self, a: usize, b: usize) -> bool {
         let exist = a < self.all.len() && b < self.all.len();
         if exist {
@@ -171,7 +168,8 @@ impl Databases {
         exist
     }
 
-    /// Takes the place of databases that were cleared. Their snapshot goes on with what it kept of them.
+    /// Takes over the snapshot of `old`, which must have been cleared. The snapshot continues with
+    /// the tables that it retained.
     pub(crate) fn succeed(&mut self, old: &mut Self) {
         self.snapshot = old.snapshot.take();
         if let Some(snapshot) = &mut self.snapshot {
@@ -179,38 +177,37 @@ impl Databases {
         }
     }
 
-    /// Notes how long keys with an expiry have left, on average.
+    /// Adds a sample to the average TTL of a database.
     pub(crate) fn note_average_ttl(&mut self, db: usize, average: i64) {
         if let Some(db) = self.all.get_mut(db) {
             db.note_average_ttl(average);
         }
     }
 
-    /// The snapshot that is being made.
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.as_deref()
     }
 
-    /// The snapshot that is being made, and what it is made of.
+    /// Returns the snapshot in progress, and the databases that it reads.
     pub(crate) fn snapshot_mut(&mut self) -> Option<(&mut Snapshot, &[Database])> {
         let snapshot = self.snapshot.as_deref_mut()?;
         Some((snapshot, &self.all))
     }
 
-    /// From now on changes are shown to this snapshot. It has to use a mark of its own.
+    /// Starts a snapshot. The closure creates it from the databases and an unused entry mark.
     pub(crate) fn begin(&mut self, snapshot: impl FnOnce(&[Database], u8) -> Snapshot) {
         let mark = self.marks.begin(&self.all);
         self.snapshot = Some(Box::new(snapshot(&self.all, mark)));
     }
 
-    /// The snapshot ends here, whether it is complete or not.
+    /// Removes and returns the snapshot, whether or not it is complete.
     pub(crate) fn end(&mut self) -> Option<Snapshot> {
         let snapshot = *self.snapshot.take()?;
         self.marks.end(snapshot.is_complete());
         Some(snapshot)
     }
 
-    /// Whether an entry may be marked: a snapshot is being made, or was given up.
+    /// Returns `true` if entries may be marked, because a snapshot is in progress or was aborted.
     pub(crate) const fn may_have_marks(&self) -> bool {
         self.marks.may_be_left()
     }

@@ -1,7 +1,7 @@
-//! DEBUG DIGEST: a number that two servers with the same data have in common, whatever the order of their tables.
+//! `DEBUG DIGEST`: a hash of the dataset that does not depend on the iteration order of tables.
 //!
-//! A digest starts as twenty zeros. Where order does not matter, the SHA-1 of a thing is combined with it by
-//! exclusive or; where it does, the SHA-1 of the result takes its place after each thing.
+//! A digest starts as 20 zero bytes. An unordered item is added by XORing its SHA-1 into the
+//! digest. After an ordered item, the digest is also replaced by its own SHA-1.
 
 use sha1::{Digest as _, Sha1};
 use shoal_rdb::listpack::Element;
@@ -19,15 +19,14 @@ use crate::keyspace::{Access, Keyspace};
 use crate::options::Options;
 use crate::value::Kind;
 
-/// What is mixed in for a key that expires; when it does is not.
+/// Marker that is added for a key with a TTL. The expiry time is not part of the digest.
 const EXPIRES: &[u8] = b"!!expire!!";
 
-/// A digest that is being made.
 #[derive(Clone, Copy, Debug, Default)]
 struct Digest([u8; 20]);
 
 impl Digest {
-    /// Adds something whose place does not matter.
+    /// Adds an item whose order does not affect the digest.
     fn xor(&mut self, bytes: &[u8]) {
         let sum: [u8; 20] = Sha1::digest(bytes).into();
         for (byte, other) in self.0.iter_mut().zip(sum) {
@@ -35,7 +34,7 @@ impl Digest {
         }
     }
 
-    /// Adds something whose place matters.
+    /// Adds an item whose order affects the digest.
     fn mix(&mut self, bytes: &[u8]) {
         self.xor(bytes);
         self.0 = Sha1::digest(self.0).into();
@@ -55,7 +54,7 @@ impl Digest {
 }
 
 impl Keyspace {
-    /// The digest of all databases (DEBUG DIGEST): all zeros if they are empty.
+    /// Returns the digest of all databases (`DEBUG DIGEST`), which is all zeros if they are empty.
     #[must_use]
     pub fn digest(&self) -> [u8; 20] {
         let mut whole = Digest::default();
@@ -84,7 +83,8 @@ impl Keyspace {
         whole.0
     }
 
-    /// The digest of the value of a key, expired or not (DEBUG DIGEST-VALUE): all zeros if there is none.
+    /// Returns the digest of a key's value (`DEBUG DIGEST-VALUE`), even if the key has expired. The
+    /// digest of a missing key is all zeros.
     #[must_use]
     pub fn digest_value(&self, db: usize, key: &[u8]) -> [u8; 20] {
         let access = Access {
@@ -98,7 +98,7 @@ impl Keyspace {
         entry.map_or([0; 20], |entry| self.digest_of(entry))
     }
 
-    /// The digest of a value, without its key.
+    /// Returns the digest of a value, without its key.
     pub(crate) fn digest_of(&self, entry: &Entry) -> [u8; 20] {
         let mut digest = Digest::default();
         self.mix_value(entry, &mut digest);
@@ -125,7 +125,7 @@ impl Keyspace {
     }
 }
 
-/// The numbers of the types inside the reference servers.
+/// Returns the number that Redis uses internally for a value type.
 const fn type_number(kind: Kind) -> u32 {
     match kind {
         Kind::String => 0,
@@ -159,7 +159,7 @@ fn mix_set(entry: &Entry, digest: &mut Digest) {
     }
 }
 
-/// Groups are not looked at.
+/// Adds the entries of a stream. Consumer groups are not part of the digest.
 fn mix_stream(entry: &Entry, digest: &mut Digest) {
     let entries = Stream::view(entry).map(|stream| stream.entries().range(id::MIN, id::MAX));
     for entry in entries.into_iter().flatten() {
@@ -178,7 +178,7 @@ fn mix_zset(entry: &Entry, options: &Options, digest: &mut Digest) {
     }
 }
 
-/// The text of a score, which versions print differently.
+/// Formats a score as the emulated Redis version does.
 fn score_text(score: f64, options: &Options) -> Vec<u8> {
     if options.encodings_of_7_0 && score.is_finite() {
         return shoal_resp::seventeen_digits(score);

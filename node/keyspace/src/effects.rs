@@ -1,59 +1,61 @@
-//! What a command did to the keyspace, for those who have to repeat it: replicas, the AOF, watchers.
+//! The changes that a command made, for replicas, the AOF and keyspace notifications.
 //!
-//! Commands are repeated verbatim unless repeating them would not give the same result: relative times,
-//! floating point, random choices. Such a command says what to send instead.
+//! A command is propagated verbatim unless it is nondeterministic because of relative times,
+//! floating-point arithmetic or random choices. Such a command supplies a replacement.
 
 use shoal_rdb::DamagedValue;
 
 use crate::events::{EventClass, KeyEvent};
 
-/// What to send in place of the command that was executed.
+/// The form in which a command is propagated to replicas and the AOF.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub enum Propagation {
     /// The command as the client sent it.
     #[default]
     Verbatim,
-    /// Nothing, though something changed.
+    /// Nothing is propagated, although the dataset changed.
     Nothing,
-    /// These commands, each a list of arguments.
+    /// Replacement commands, each as a list of arguments.
     Instead(Vec<Vec<Vec<u8>>>),
 }
 
-/// A key that was deleted because its time had come.
+/// A key that was deleted because it had expired.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ExpiredKey {
-    /// The database it was in.
+    /// The database index.
     pub db: usize,
     /// The key.
     pub key: Vec<u8>,
 }
 
-/// Collects what one command (or one expiry cycle) changed.
+/// Collects the changes made by one command or one expiry cycle.
 ///
-/// After a command: send a `DEL` for each of `expired` first; then, only if `dirty` is not zero, what
-/// `propagation` says. Call [`Effects::clear`] before the next command.
+/// After a command, first propagate a `DEL` for each key in `expired`. Then, if `dirty` is not
+/// zero, propagate the command as specified by `propagation`. Call [`Effects::clear`] before the
+/// next command.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
-    /// Whether a replica or the log listens. If not, only `dirty` is kept up, and nothing is allocated.
+    /// Whether a replica or the AOF needs the changes. If not, they are only counted in `dirty`,
+    /// without allocating.
     pub enabled: bool,
-    /// How many changes were made. Zero: there is nothing to propagate but `expired`.
+    /// Number of changes. If zero, only `expired` needs to be propagated.
     pub dirty: u64,
-    /// What to send.
+    /// The form in which to propagate the command.
     pub propagation: Propagation,
-    /// All databases were emptied.
+    /// Whether all databases were flushed.
     pub flushed_all: bool,
-    /// Keys found expired and deleted.
+    /// The keys that were deleted because they had expired.
     pub expired: Vec<ExpiredKey>,
-    /// The classes of events that a client wants to know of.
+    /// The classes of keyspace events to record.
     pub wanted_events: EventClass,
-    /// What happened to keys, of the wanted classes.
+    /// The recorded keyspace events.
     pub events: Vec<KeyEvent>,
-    /// A value that was refused because it is damaged. `propagation` is not `Verbatim` then.
+    /// A value that was rejected as corrupt. If set, `propagation` is not `Verbatim`.
     pub damaged: Option<DamagedValue>,
 }
 
 impl Effects {
-    /// Nothing happened yet.
+    /// Creates an empty set of effects.
     #[must_use]
     pub fn new(enabled: bool) -> Self {
         Self {
@@ -62,7 +64,7 @@ impl Effects {
         }
     }
 
-    /// Forgets the effects of the last command.
+    /// Clears the effects of the last command.
     #[inline]
     pub fn clear(&mut self) {
         self.dirty = 0;
@@ -74,19 +76,18 @@ impl Effects {
         }
     }
 
-    /// Counts changes.
     #[inline]
     pub(crate) const fn changed(&mut self, count: u64) {
         self.dirty += count;
     }
 
-    /// Notes that a value is damaged.
+    /// Records a corrupt value and suppresses propagation.
     pub(crate) fn damaged(&mut self, damage: Option<DamagedValue>) {
         self.damaged = damage;
         self.propagation = Propagation::Nothing;
     }
 
-    /// Adds a command to those that are sent instead of the executed one.
+    /// Appends a command to propagate instead of the executed one.
     pub(crate) fn instead(&mut self, args: &[&[u8]]) {
         if !self.enabled {
             return;
@@ -98,13 +99,12 @@ impl Effects {
         }
     }
 
-    /// The command deleted this key in the end, and that is all that others need to know. `lazily` is what an option
-    /// says of such deletions.
+    /// Propagates the command as a deletion of `key`: `UNLINK` if `lazily` is set, or else `DEL`.
     pub(crate) fn deleted_instead(&mut self, lazily: bool, key: &[u8]) {
         self.instead(&[if lazily { b"UNLINK" } else { b"DEL" }, key]);
     }
 
-    /// Notes an event, if any client wants to know.
+    /// Records a keyspace event if its class is enabled.
     #[inline]
     pub(crate) fn event(&mut self, class: EventClass, name: &'static str, db: usize, key: &[u8]) {
         if self.wanted_events.intersects(class) {
@@ -117,7 +117,7 @@ impl Effects {
         }
     }
 
-    /// Notes a key that expired.
+    /// Records an expired key for propagation.
     pub(crate) fn expired(&mut self, db: usize, key: &[u8]) {
         if self.enabled {
             self.expired.push(ExpiredKey {

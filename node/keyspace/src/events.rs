@@ -1,4 +1,4 @@
-//! Keyspace events: what subscribers of `__keyspace@…__` and `__keyevent@…__` are told.
+//! Keyspace events, which are published on the `__keyspace@…__` and `__keyevent@…__` channels.
 
 use bitflags::bitflags;
 
@@ -18,25 +18,25 @@ bitflags! {
         const HASH = 1 << 4;
         /// `z`: sorted sets.
         const ZSET = 1 << 5;
-        /// `x`: keys whose time had come.
+        /// `x`: expired keys.
         const EXPIRED = 1 << 6;
         /// `e`: keys evicted for lack of memory.
         const EVICTED = 1 << 7;
         /// `t`: streams.
         const STREAM = 1 << 8;
-        /// `m`: keys that were looked for and missing.
+        /// `m`: lookups of missing keys.
         const KEY_MISS = 1 << 9;
         /// `n`: new keys.
         const NEW = 1 << 10;
     }
 }
 
-/// Something that happened to a key.
+/// A keyspace notification.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct KeyEvent {
-    /// Its class.
+    /// The class of the event.
     pub class: EventClass,
-    /// Its name.
+    /// The name of the event, such as `del`.
     pub name: &'static str,
     /// The database of the key.
     pub db: usize,

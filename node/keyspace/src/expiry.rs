@@ -1,19 +1,18 @@
-//! Expiry: keys go when a command looks at them after their time (see `Keyspace::find`), or when the cycle
-//! below comes across them.
+//! Active expiry of keys. Lazy expiry happens on lookup, in `Keyspace::find`.
 
 use shoal_slots::UnixMillis;
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Place, is_expired};
 use crate::table::END;
 
-/// What deleting a key costs, in keys looked at.
+/// Cost of deleting a key, relative to the cost of checking one.
 const DELETION: usize = 4;
 
-/// Where the cycle goes on.
+/// The position at which the expiry cycle resumes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct CyclePosition {
     db: usize,
@@ -21,31 +20,32 @@ pub(crate) struct CyclePosition {
     position: u64,
 }
 
-/// What a piece of the expiry cycle found.
+/// The result of one call of [`Keyspace::expire_cycle`].
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct CycleReport {
-    /// Keys with an expiry that were looked at.
+    /// Number of keys with a TTL that were checked.
     pub checked: usize,
-    /// Those of them that were past their time and are now deleted.
+    /// Number of checked keys that had expired and were deleted.
     pub expired: usize,
 }
 
 impl CycleReport {
-    /// Whether more than `percent` of the keys were past their time, so that another piece should follow soon.
+    /// Returns `true` if more than `percent` percent of the checked keys had expired, in which case
+    /// the cycle should run again soon.
     #[must_use]
     pub const fn is_behind(&self, percent: usize) -> bool {
         self.expired * 100 > self.checked * percent
     }
 }
 
-/// How long keys with an expiry live on, as far as the cycle has seen them.
+/// The remaining TTLs that the cycle has sampled, in milliseconds, for computing their average.
 #[derive(Clone, Copy, Debug, Default)]
-struct Lifetimes {
+struct TtlSamples {
     sum: i64,
     keys: i64,
 }
 
-impl Lifetimes {
+impl TtlSamples {
     const fn add(&mut self, millis: i64) {
         if millis > 0 {
             self.sum = self.sum.saturating_add(millis);
@@ -60,7 +60,7 @@ impl Keyspace {
     /// One unit of `budget` pays for checking one key with a TTL or for one step of the scan. Keys
     /// without a TTL are skipped, so the cost of a full pass does not depend on their number.
     ///
-    /// The deleted keys stand in `effects.expired`, if a replica or the log listens.
+    /// If `effects` is enabled, the deleted keys are added to `effects.expired`.
     pub fn expire_cycle(
         &mut self,
         now: UnixMillis,
@@ -72,35 +72,35 @@ impl Keyspace {
             return report;
         }
         let mut left = budget;
-        let mut lifetimes = Lifetimes::default();
-        // Going round once is enough, even if the budget would allow more.
+        let mut ttls = TtlSamples::default();
+        // Stop after one pass over all databases, even if budget remains.
         let mut rounds = 0;
         let snapshot_limit = self.snapshot_batch_limit();
         while left > 0 && rounds <= self.databases.len() && self.snapshot_memory() <= snapshot_limit
         {
             let Some(table) = self.next_expiring_table() else {
                 rounds += 1;
-                self.end_of_database(&mut lifetimes);
+                self.end_of_database(&mut ttls);
                 continue;
             };
-            let piece = self.look_at_place(table, now, &mut lifetimes, effects);
-            left = left.saturating_sub(1 + piece.checked + DELETION * piece.expired);
-            report.checked += piece.checked;
-            report.expired += piece.expired;
+            let step = self.expire_step(table, now, &mut ttls, effects);
+            left = left.saturating_sub(1 + step.checked + DELETION * step.expired);
+            report.checked += step.checked;
+            report.expired += step.expired;
         }
-        self.note_lifetimes(lifetimes);
+        self.record_ttls(ttls);
         report
     }
 
-    /// Whether this key has a time at which it is over, be that past or not.
+    /// Returns `true` if `key` has an expiry time, even one in the past.
     #[must_use]
     pub fn has_expiry(&self, db: usize, key: &[u8]) -> bool {
         let place = self.locate(Access::plain(db, UnixMillis(0)), key);
         self.entry(place).is_some_and(Entry::has_expiry)
     }
 
-    /// Deletes this key if its time is over, also on a replica. `None`: it has no time at which it is over, or is not
-    /// there at all.
+    /// Deletes `key` if it has expired, even on a replica. Returns whether the key was deleted, or
+    /// `None` if it does not exist or has no TTL.
     pub fn expire_key(
         &mut self,
         db: usize,
@@ -110,14 +110,14 @@ impl Keyspace {
     ) -> Option<bool> {
         let place = self.locate(Access::plain(db, now), key);
         let entry = self.entry(place).filter(|entry| entry.has_expiry())?;
-        let over = is_expired(entry, now);
-        if over {
+        let expired = is_expired(entry, now);
+        if expired {
             self.delete_expired(place, key, effects);
         }
-        Some(over)
+        Some(expired)
     }
 
-    /// The average time that keys of a database with an expiry have left, in milliseconds, estimated by the cycle.
+    /// Returns the average TTL in a database, in milliseconds, as estimated by the expiry cycle.
     #[must_use]
     pub fn average_ttl(&self, db: usize) -> i64 {
         self.databases
@@ -126,12 +126,12 @@ impl Keyspace {
             .map_or(0, Database::average_ttl)
     }
 
-    /// Looks at one place of a table, deletes what is past its time, and moves the cycle on.
-    fn look_at_place(
+    /// Scans one step of a table, deletes the expired keys, and advances the cycle.
+    fn expire_step(
         &mut self,
         table: usize,
         now: UnixMillis,
-        lifetimes: &mut Lifetimes,
+        ttls: &mut TtlSamples,
         effects: &mut Effects,
     ) -> CycleReport {
         let cycle = self.cycle;
@@ -139,12 +139,12 @@ impl Keyspace {
         let mut expired = Vec::new();
         let entries = self.databases.get(cycle.db).and_then(|db| db.table(table));
         let next = entries.map_or(END, |table| {
-            table.scan_among(cycle.position, Among::Expiring, &mut |entry| {
+            table.scan_filtered(cycle.position, KeyFilter::Expiring, &mut |entry| {
                 let Some(when) = entry.expiry() else {
                     return;
                 };
                 checked += 1;
-                lifetimes.add(when.saturating_sub(now.0));
+                ttls.add(when.saturating_sub(now.0));
                 if is_expired(entry, now) {
                     expired.push(entry.key().to_vec());
                 }
@@ -167,10 +167,10 @@ impl Keyspace {
         }
     }
 
-    /// The table of the cycle's database to go on with; leaves its number in the cycle's position.
+    /// Advances the cycle to the next table of its database that has keys with a TTL.
     fn next_expiring_table(&mut self) -> Option<usize> {
         let db = self.databases.get(self.cycle.db)?;
-        let table = db.next_with(self.cycle.table, Among::Expiring)?;
+        let table = db.next_with(self.cycle.table, KeyFilter::Expiring)?;
         if table != self.cycle.table {
             self.cycle.table = table;
             self.cycle.position = 0;
@@ -178,9 +178,9 @@ impl Keyspace {
         Some(table)
     }
 
-    /// The cycle goes on with the next database.
-    fn end_of_database(&mut self, lifetimes: &mut Lifetimes) {
-        self.note_lifetimes(core::mem::take(lifetimes));
+    /// Advances the cycle to the next database.
+    fn end_of_database(&mut self, ttls: &mut TtlSamples) {
+        self.record_ttls(core::mem::take(ttls));
         self.cycle = CyclePosition {
             db: (self.cycle.db + 1) % self.databases.len(),
             table: 0,
@@ -188,7 +188,7 @@ impl Keyspace {
         };
     }
 
-    fn note_lifetimes(&mut self, seen: Lifetimes) {
+    fn record_ttls(&mut self, seen: TtlSamples) {
         if seen.keys > 0 {
             let average = seen.sum / seen.keys;
             self.databases.note_average_ttl(self.cycle.db, average);

@@ -1,10 +1,11 @@
-//! Fields of hashes go when their time is over. No command finds them then; a cycle takes them away, bit by bit.
+//! Active expiry of hash fields.
 //!
-//! Reads leave them where they are, as in Valkey: a command that only reads changes nothing.
+//! An expired field is invisible to commands, and an incremental cycle removes it. As in Valkey,
+//! reads do not remove expired fields, so a read-only command changes nothing.
 
 use shoal_slots::UnixMillis;
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::effects::Effects;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Hash, HashRef, field_of};
@@ -12,36 +13,39 @@ use crate::events::EventClass;
 use crate::keyspace::{Access, Keyspace};
 use crate::table::END;
 
-/// How many fields of a large hash are removed in one go.
-const AT_ONCE: usize = 64;
+/// Approximate number of fields of a large hash that are checked in one step.
+const FIELDS_PER_STEP: usize = 64;
 /// Number of fields without a TTL that a listpack can be read past for one unit of the budget.
 const SKIPPED_PER_UNIT: usize = 32;
 
-/// Where the cycle goes on.
+/// The position at which the field expiry cycle resumes.
 #[derive(Debug, Default)]
 pub(crate) struct FieldCycle {
     db: usize,
     table: usize,
     position: u64,
-    /// Hashes of the last place of the table that are still to be gone through, and how far the last one of them is.
+    /// Keys of the hashes that the last scan step found and that remain to be processed. `inside`
+    /// is the scan position within the last of these hashes.
     hashes: Vec<Vec<u8>>,
     inside: u64,
 }
 
-/// What a piece of the cycle found. It stays in one database, so that its effects can be repeated there.
+/// The result of one call of [`Keyspace::expire_fields`]. A call covers a single database, so that
+/// its effects can be propagated to that database.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct FieldCycleReport {
-    /// The database.
+    /// The database index.
     pub db: usize,
-    /// How much work it was, in fields or hashes looked at.
+    /// The work done, as the number of fields and hashes checked.
     pub checked: usize,
-    /// How many fields were removed.
+    /// Number of fields that were removed.
     pub expired: usize,
 }
 
 impl FieldCycleReport {
-    /// Whether more than `percent` of what was looked at was over, so that another piece should follow soon.
+    /// Returns `true` if `expired` exceeds `percent` percent of `checked`, in which case the cycle
+    /// should run again soon.
     #[must_use]
     pub const fn is_behind(&self, percent: usize) -> bool {
         self.expired * 100 > self.checked * percent
@@ -49,22 +53,24 @@ impl FieldCycleReport {
 }
 
 impl Keyspace {
-    /// How many hashes have fields with a time to live.
+    /// Returns the number of hashes with field TTLs in a database.
     #[must_use]
     pub fn timed_hashes(&self, db: usize) -> usize {
         self.databases
             .get(db)
-            .map_or(0, |db| db.count(Among::Timed))
+            .map_or(0, |db| db.count(KeyFilter::Timed))
     }
 
-    /// Whether any field of a hash has a time to live.
+    /// Returns `true` if any hash in any database has a field with a TTL.
     #[must_use]
     pub fn has_timed_fields(&self) -> bool {
         (0..self.databases.len()).any(|db| self.timed_hashes(db) > 0)
     }
 
-    /// Removes fields whose time is over, going round all hashes that have such fields, piece by piece. A replica does nothing:
-    /// its primary tells it. What the effects hold is to be repeated in the database of the report.
+    /// Removes expired hash fields, resuming a scan over all hashes with field TTLs. Propagate
+    /// `effects` in the database that the report names.
+    ///
+    /// Does nothing on a replica, which receives the deletions from its primary.
     pub fn expire_fields(
         &mut self,
         now: UnixMillis,
@@ -98,11 +104,11 @@ impl Keyspace {
         report
     }
 
-    /// Looks at the next place of a table with timed hashes. False behind the last one of the database.
+    /// Collects the next few hashes with field TTLs. Returns `false` at the end of the database.
     fn find_timed_hashes(&mut self) -> bool {
         let cycle = &mut self.field_cycle;
         let db = self.databases.get(cycle.db);
-        let next = db.and_then(|db| Some((db, db.next_with(cycle.table, Among::Timed)?)));
+        let next = db.and_then(|db| Some((db, db.next_with(cycle.table, KeyFilter::Timed)?)));
         let Some((db, table)) = next else {
             *cycle = FieldCycle {
                 db: (cycle.db + 1) % self.databases.len(),
@@ -115,7 +121,7 @@ impl Keyspace {
         }
         let hashes = &mut cycle.hashes;
         let next = db.table(table).map_or(END, |table| {
-            table.scan_among(cycle.position, Among::Timed, &mut |entry| {
+            table.scan_filtered(cycle.position, KeyFilter::Timed, &mut |entry| {
                 hashes.push(entry.key().to_vec());
             })
         });
@@ -126,8 +132,8 @@ impl Keyspace {
         true
     }
 
-    /// Removes what is over from a hash, or from a part of a large one, which then is looked at again. Returns how many fields
-    /// were looked at and removed.
+    /// Removes the expired fields of a hash. A large hash is processed in part and queued again.
+    /// Returns the numbers of checked and of removed fields.
     fn expire_fields_of(
         &mut self,
         key: Vec<u8>,
@@ -135,25 +141,27 @@ impl Keyspace {
         effects: &mut Effects,
     ) -> (usize, usize) {
         let access = Access {
-            // Only so the fields are there to be removed.
+            // Makes expired fields visible, so that they can be removed.
             from_primary: true,
             ..Access::plain(self.field_cycle.db, now)
         };
         let place = self.locate(access, &key);
         let mut at = core::mem::take(&mut self.field_cycle.inside);
-        let (mut checked, mut over) = (0, Vec::new());
+        let (mut checked, mut expired) = (0, Vec::new());
         match self.entry(place).and_then(Hash::view) {
             None => return (1, 0),
             Some(HashRef::Table(table)) => {
-                while checked < AT_ONCE && at != END {
+                while checked < FIELDS_PER_STEP && at != END {
                     let before = checked;
-                    at = table.table().scan_among(at, Among::Expiring, &mut |entry| {
-                        checked += 1;
-                        if field_of(entry).is_some_and(|it| !it.is_alive(now)) {
-                            over.push(entry.key().to_vec());
-                        }
-                    });
-                    // A step that finds nothing is work too.
+                    at = table
+                        .table()
+                        .scan_filtered(at, KeyFilter::Expiring, &mut |entry| {
+                            checked += 1;
+                            if field_of(entry).is_some_and(|it| !it.is_alive(now)) {
+                                expired.push(entry.key().to_vec());
+                            }
+                        });
+                    // A step that finds nothing also consumes budget.
                     checked = checked.max(before + 1);
                 }
             }
@@ -166,24 +174,24 @@ impl Keyspace {
                         skipped += 1;
                     }
                     if !field.is_alive(now) {
-                        over.push(name.to_vec());
+                        expired.push(name.to_vec());
                     }
                 });
                 checked += skipped / SKIPPED_PER_UNIT;
                 at = END;
             }
         }
-        if !over.is_empty() {
+        if !expired.is_empty() {
             let updated = self.update(access, &key, place, |hash: &mut Hash, tools| {
-                hash.remove_all(over.iter().map(Vec::as_slice), tools)
+                hash.remove_all(expired.iter().map(Vec::as_slice), tools)
             });
-            self.note_expired_fields(access.db, &key, &over, updated.emptied, effects);
+            self.note_expired_fields(access.db, &key, &expired, updated.emptied, effects);
         }
         if at != END {
             self.field_cycle.hashes.push(key);
             self.field_cycle.inside = at;
         }
-        (checked, over.len())
+        (checked, expired.len())
     }
 
     fn note_expired_fields(

@@ -1,7 +1,8 @@
-//! Where detached tables and large values wait until their memory is freed.
+//! The lazy-free queue, which holds detached tables and large values until they are freed.
 //!
-//! Freeing ten million entries takes seconds, so nothing large is freed where it is deleted. It can be freed here, a
-//! piece at a time, or be handed to another thread as a whole; how much waits stays known in either case.
+//! Freeing ten million entries takes seconds, so large objects are not freed when they are deleted.
+//! The queue is either freed incrementally or handed to another thread. The pending amount is
+//! tracked in both cases.
 
 use core::fmt::Debug;
 use std::collections::VecDeque;
@@ -9,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::compaction::bytes_of;
-use crate::copies::Copies;
+use crate::copies::TrackingTable;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::Node;
 use crate::encodings::set::Set;
@@ -19,40 +20,40 @@ use crate::entry::Entry;
 use crate::table::{Cells, Table};
 use crate::value::Value;
 
-/// Things to be freed. Dropping it frees them.
+/// A queue of deleted tables and values that are freed lazily. Dropping the queue frees them all.
 #[derive(Debug, Default)]
 pub struct Graveyard {
-    graves: Vec<Grave>,
-    ledger: Arc<Ledger>,
+    jobs: Vec<Job>,
+    counters: Arc<Counters>,
 }
 
-/// What is left of a large value.
-pub(crate) trait Remains: Debug + Send {
-    /// Frees about `budget` elements, and returns how much of the budget is left: something only if nothing of the
-    /// value is.
+/// A large value that can be freed incrementally.
+pub(crate) trait LazyFree: Debug + Send {
+    /// Frees about `budget` elements. Returns the unused budget, which is nonzero only if the value
+    /// is completely freed.
     fn free_some(&mut self, budget: usize) -> usize;
 
-    /// How many elements are left.
+    /// Returns the number of elements that remain to be freed.
     fn count(&self) -> usize;
 }
 
 impl Graveyard {
-    /// Whether nothing waits.
+    /// Returns `true` if the queue is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.graves.is_empty()
+        self.jobs.is_empty()
     }
 
-    /// Frees about `budget` keys or elements. Returns whether more is left.
+    /// Frees about `budget` keys or elements. Returns `true` if more remain.
     pub fn free_some(&mut self, budget: usize) -> bool {
         let mut left = budget;
         while left > 0
-            && let Some(mut grave) = self.graves.pop()
+            && let Some(mut job) = self.jobs.pop()
         {
             let mut large = Vec::new();
-            left = grave.free_some(left, &self.ledger, &mut large);
+            left = job.free_some(left, &self.counters, &mut large);
             if left == 0 {
-                self.graves.push(grave);
+                self.jobs.push(job);
             }
             for value in large {
                 self.bury_value(value);
@@ -61,157 +62,160 @@ impl Graveyard {
         !self.is_empty()
     }
 
-    /// Keys and values that wait to be freed: here and in everything that was [taken](Self::take) from here.
+    /// Returns the number of keys and values that are not yet freed, including those in queues that
+    /// were split off with [`take`](Self::take).
     #[must_use]
     pub fn pending_objects(&self) -> u64 {
-        self.ledger.objects.load(ORDER)
+        self.counters.objects.load(ORDER)
     }
 
-    /// The memory of all that, in bytes.
+    /// Returns the memory usage of the [pending objects](Self::pending_objects) in bytes.
     #[must_use]
     pub fn pending_bytes(&self) -> u64 {
-        self.ledger.bytes.load(ORDER)
+        self.counters.bytes.load(ORDER)
     }
 
-    /// Keys and values that were freed so far.
+    /// Returns the number of keys and values freed so far.
     #[must_use]
     pub fn freed_objects(&self) -> u64 {
-        self.ledger.freed_objects.load(ORDER)
+        self.counters.freed_objects.load(ORDER)
     }
 
-    /// Starts counting anew (`CONFIG RESETSTAT`).
+    /// Resets the counter of freed objects (`CONFIG RESETSTAT`).
     pub fn reset_freed(&self) {
-        self.ledger.freed_objects.store(0, ORDER);
+        self.counters.freed_objects.store(0, ORDER);
     }
 
-    /// Everything that waits, to be freed elsewhere. What is pending there stays known here.
+    /// Moves all objects to a new queue, for example to free them on another thread. Both queues
+    /// share their counters.
     #[must_use]
     pub fn take(&mut self) -> Self {
         Self {
-            graves: core::mem::take(&mut self.graves),
-            ledger: self.ledger.clone(),
+            jobs: core::mem::take(&mut self.jobs),
+            counters: self.counters.clone(),
         }
     }
 
-    /// Takes over what waits in another graveyard.
+    /// Moves all objects of `other` into this queue.
     pub fn adopt(&mut self, mut other: Self) {
-        for grave in other.graves.drain(..) {
-            other.ledger.forget(grave.amount);
-            self.bury(grave.what, grave.amount);
+        for job in other.jobs.drain(..) {
+            other.counters.remove_pending(job.amount);
+            self.enqueue(job.object, job.amount);
         }
     }
 
-    pub(crate) fn bury_table(&mut self, table: Table) {
+    pub(crate) fn lazy_free_table(&mut self, table: Table) {
         if !table.is_empty() {
             let amount = Amount {
                 objects: table.len() as u64,
                 bytes: table.memory() as u64,
             };
-            self.bury(What::Keys(table), amount);
+            self.enqueue(Object::Keys(table), amount);
         }
     }
 
-    /// Frees a value now if it is small, and later if not.
+    /// Frees a small value immediately, and queues a large one.
     pub(crate) fn bury_value(&mut self, value: Value) {
         let bytes = value.heap_bytes();
         match value {
-            Value::Hash(Hash::Table(table)) => self.bury_remains(table.into_table(), bytes),
-            Value::List(list) if list.is_large() => self.bury_remains(list.into_nodes(), bytes),
-            Value::Set(Set::Table(table)) => self.bury_remains(table.into_table(), bytes),
-            Value::Zset(Zset::Tree(tree)) => self.bury_remains(*tree, bytes),
-            Value::Stream(stream) => self.bury_remains(*stream, bytes),
+            Value::Hash(Hash::Table(table)) => self.enqueue_if_large(table.into_table(), bytes),
+            Value::List(list) if list.is_large() => self.enqueue_if_large(list.into_nodes(), bytes),
+            Value::Set(Set::Table(table)) => self.enqueue_if_large(table.into_table(), bytes),
+            Value::Zset(Zset::Tree(tree)) => self.enqueue_if_large(*tree, bytes),
+            Value::Stream(stream) => self.enqueue_if_large(*stream, bytes),
             _ => {}
         }
     }
 
-    /// Frees a group of a stream.
+    /// Frees a small consumer group immediately, and queues a large one.
     pub(crate) fn bury_group(&mut self, group: Group) {
         let bytes = group.heap_bytes();
-        self.bury_remains(group, bytes);
+        self.enqueue_if_large(group, bytes);
     }
 
-    /// Frees the memory of cells that nothing is in any more.
-    pub(crate) fn bury_cells(&mut self, cells: Vec<Cells>) {
+    /// Queues empty cell arrays.
+    pub(crate) fn lazy_free_cells(&mut self, cells: Vec<Cells>) {
         if !cells.is_empty() {
             let amount = Amount {
                 objects: 0,
                 bytes: bytes_of(&cells) as u64,
             };
-            self.bury(What::Value(Box::new(cells)), amount);
+            self.enqueue(Object::Value(Box::new(cells)), amount);
         }
     }
 
-    /// Frees what is known of copies. That is no data: it counts neither as an object nor as memory of the data.
-    pub(crate) fn bury_copies(&mut self, copies: Copies) {
+    /// Frees or queues a tracking table. It is not part of the dataset, so it is not counted in the
+    /// pending objects or bytes.
+    pub(crate) fn lazy_free_tracking(&mut self, copies: TrackingTable) {
         if copies.count() > LARGE {
-            self.bury(What::Value(Box::new(copies)), Amount::default());
+            self.enqueue(Object::Value(Box::new(copies)), Amount::default());
         }
     }
 
-    /// Frees an entry, its value later if that is large.
+    /// Frees an entry, and queues its value if the value is large.
     pub(crate) fn bury_entry(&mut self, mut entry: Entry) {
         if let Some(value) = entry.take_boxed() {
             self.bury_value(*value);
         }
     }
 
-    /// Frees what is left of a large value step by step. What is not large is not worth it.
-    fn bury_remains(&mut self, remains: impl Remains + 'static, bytes: usize) {
-        if remains.count() > LARGE {
+    /// Queues a value if it has more than [`LARGE`] elements, and otherwise frees it immediately.
+    fn enqueue_if_large(&mut self, value: impl LazyFree + 'static, bytes: usize) {
+        if value.count() > LARGE {
             let amount = Amount {
                 objects: 1,
                 bytes: bytes as u64,
             };
-            self.bury(What::Value(Box::new(remains)), amount);
+            self.enqueue(Object::Value(Box::new(value)), amount);
         }
     }
 
-    fn bury(&mut self, what: What, amount: Amount) {
-        self.ledger.note(amount);
-        self.graves.push(Grave { what, amount });
+    fn enqueue(&mut self, object: Object, amount: Amount) {
+        self.counters.add_pending(amount);
+        self.jobs.push(Job { object, amount });
     }
 }
 
 impl Drop for Graveyard {
     fn drop(&mut self) {
-        const PIECE: usize = 4096;
-        while self.free_some(PIECE) {}
+        const BUDGET: usize = 4096;
+        while self.free_some(BUDGET) {}
     }
 }
 
-/// What has more elements is freed step by step.
+/// A value with more elements than this is freed incrementally.
 const LARGE: usize = 64;
 
-/// Something to be freed.
+/// One object in the lazy-free queue.
 #[derive(Debug)]
-struct Grave {
-    what: What,
-    /// What is left of it.
+struct Job {
+    object: Object,
+    /// The amount that remains to be freed.
     amount: Amount,
 }
 
 #[derive(Debug)]
-enum What {
-    /// Keys, whose values may be large, too.
+enum Object {
+    /// A table of keys, whose values may themselves be large.
     Keys(Table),
-    Value(Box<dyn Remains>),
+    Value(Box<dyn LazyFree>),
 }
 
-impl Grave {
-    /// Frees about `budget` keys or elements, and returns how much of the budget is left: something only if nothing
-    /// is left here. Large values that come to light are not freed but handed out.
-    fn free_some(&mut self, budget: usize, ledger: &Ledger, large: &mut Vec<Value>) -> usize {
+impl Job {
+    /// Frees about `budget` keys or elements. Returns the unused budget, which is nonzero only if
+    /// the job is complete. Large values in a table are moved to `large` instead of being freed.
+    fn free_some(&mut self, budget: usize, counters: &Counters, large: &mut Vec<Value>) -> usize {
         let mut freed = Amount::default();
-        let left = match &mut self.what {
-            What::Keys(table) => table.free_some(budget, |mut entry| {
+        let left = match &mut self.object {
+            Object::Keys(table) => table.free_some(budget, |mut entry| {
                 freed.objects += 1;
                 freed.bytes += entry.memory() as u64;
                 large.extend(take_large(&mut entry));
                 1
             }),
-            What::Value(remains) => {
-                let before = remains.count().max(1) as u64;
-                let left = remains.free_some(budget);
+            Object::Value(value) => {
+                let before = value.count().max(1) as u64;
+                let left = value.free_some(budget);
                 freed.bytes = self.amount.bytes / before * (budget - left) as u64;
                 left
             }
@@ -223,7 +227,7 @@ impl Grave {
         };
         self.amount.objects -= freed.objects;
         self.amount.bytes -= freed.bytes;
-        ledger.settle(freed);
+        counters.record_freed(freed);
         left
     }
 }
@@ -233,7 +237,6 @@ fn take_large(entry: &mut Entry) -> Option<Value> {
     Some(*value)
 }
 
-/// How much there is to free.
 #[derive(Clone, Copy, Debug, Default)]
 struct Amount {
     objects: u64,
@@ -249,37 +252,37 @@ impl Amount {
     }
 }
 
-/// How much waits to be freed, wherever that is done, and how much was.
+/// The pending and freed totals, shared with the queues that were split off.
 #[derive(Debug, Default)]
-struct Ledger {
+struct Counters {
     objects: AtomicU64,
     bytes: AtomicU64,
     freed_objects: AtomicU64,
 }
 
-// The numbers are only shown and compared with limits: no memory is read on their account.
+// The counters are only reported and compared with limits. They do not synchronize other memory.
 const ORDER: Ordering = Ordering::Relaxed;
 
-impl Ledger {
-    fn note(&self, amount: Amount) {
+impl Counters {
+    fn add_pending(&self, amount: Amount) {
         self.objects.fetch_add(amount.objects, ORDER);
         self.bytes.fetch_add(amount.bytes, ORDER);
     }
 
-    fn forget(&self, amount: Amount) {
+    fn remove_pending(&self, amount: Amount) {
         self.objects.fetch_sub(amount.objects, ORDER);
         self.bytes.fetch_sub(amount.bytes, ORDER);
     }
 
-    /// So much is freed.
-    fn settle(&self, freed: Amount) {
-        self.forget(freed);
+    /// Moves an amount from the pending totals to the freed total.
+    fn record_freed(&self, freed: Amount) {
+        self.remove_pending(freed);
         self.freed_objects.fetch_add(freed.objects, ORDER);
     }
 }
 
 /// A hash or a set.
-impl Remains for Table {
+impl LazyFree for Table {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget, |entry| {
             drop(entry);
@@ -292,8 +295,8 @@ impl Remains for Table {
     }
 }
 
-/// What tables left behind when they moved.
-impl Remains for Vec<Cells> {
+/// The old cell arrays that remain after compaction.
+impl LazyFree for Vec<Cells> {
     fn free_some(&mut self, budget: usize) -> usize {
         let freed = budget.min(self.len());
         self.truncate(self.len() - freed);
@@ -305,8 +308,8 @@ impl Remains for Vec<Cells> {
     }
 }
 
-/// A list. A node is one piece of memory, however many elements it has.
-impl Remains for VecDeque<Node> {
+/// A list. The unit of work is a node, which is one allocation.
+impl LazyFree for VecDeque<Node> {
     fn free_some(&mut self, budget: usize) -> usize {
         let freed = budget.min(self.len());
         self.drain(..freed);
@@ -318,36 +321,35 @@ impl Remains for VecDeque<Node> {
     }
 }
 
-/// A sorted set. What counts is pieces of memory, each of which has many members.
-impl Remains for ZsetTree {
+/// A sorted set. The unit of work is an allocation, which holds many members.
+impl LazyFree for ZsetTree {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget)
     }
 
     fn count(&self) -> usize {
-        self.pieces()
+        self.free_cost()
     }
 }
 
-/// A stream: its nodes, and what is pending in its groups.
-impl Remains for Stream {
+/// A stream, including the pending entries of its consumer groups.
+impl LazyFree for Stream {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget)
     }
 
     fn count(&self) -> usize {
-        self.piece_count()
+        self.free_cost()
     }
 }
 
-/// A group of a stream.
-impl Remains for Group {
+impl LazyFree for Group {
     fn free_some(&mut self, budget: usize) -> usize {
         Self::free_some(self, budget)
     }
 
     fn count(&self) -> usize {
-        self.piece_count()
+        self.free_cost()
     }
 }
 
@@ -379,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_list_is_freed_node_by_node() {
+    fn long_list_is_freed_incrementally() {
         let mut graveyard = Graveyard::default();
         graveyard.bury_value(long_list());
         let mut calls = 1;
@@ -392,9 +394,9 @@ mod tests {
     }
 
     #[test]
-    fn what_waits_is_known_until_it_is_freed() {
+    fn pending_counters_decrease_to_zero_while_freeing() {
         let mut graveyard = Graveyard::default();
-        graveyard.bury_table(table(1000));
+        graveyard.lazy_free_table(table(1000));
         graveyard.bury_value(long_list());
         assert_eq!(graveyard.pending_objects(), 1001);
         let mut before = graveyard.pending_bytes();
@@ -411,13 +413,13 @@ mod tests {
     }
 
     #[test]
-    fn a_large_value_among_keys_is_not_freed_at_once() {
+    fn large_value_in_table_is_freed_incrementally() {
         let hasher = KeyHasher::new(1);
         let mut keys = table(10);
         let entry = Entry::new(b"list", Payload::Boxed(Box::new(long_list())), None);
         keys.insert(hasher.hash(b"list"), entry, &hasher);
         let mut graveyard = Graveyard::default();
-        graveyard.bury_table(keys);
+        graveyard.lazy_free_table(keys);
         assert!(graveyard.free_some(11), "the list is left");
         assert_eq!(graveyard.pending_objects(), 1);
         while graveyard.free_some(10) {}
@@ -425,14 +427,14 @@ mod tests {
     }
 
     #[test]
-    fn what_is_freed_elsewhere_is_still_counted_here() {
+    fn taken_queue_shares_counters_with_original() {
         let mut graveyard = Graveyard::default();
-        graveyard.bury_table(table(300));
+        graveyard.lazy_free_table(table(300));
         let taken = graveyard.take();
         assert!(graveyard.is_empty());
         assert_eq!(graveyard.pending_objects(), 300);
         let mut other = Graveyard::default();
-        other.bury_table(table(5));
+        other.lazy_free_table(table(5));
         graveyard.adopt(other);
         assert_eq!(graveyard.pending_objects(), 305);
         drop(taken);

@@ -1,13 +1,12 @@
-//! The hash of keys: foldhash with the seed of this keyspace.
+//! The hash function for keys: foldhash with a per-keyspace seed.
 //!
-//! Nothing that a client sends says what the seed is, so keys that collide cannot be prepared. The same
-//! seed gives the same order of iteration on every machine.
+//! The seed is independent of client input, so clients cannot precompute colliding keys. The same
+//! seed gives the same iteration order on every machine.
 
 use core::hash::{BuildHasher, Hasher};
 
 use foldhash::quality::FixedState;
 
-/// Hashes keys.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyHasher(FixedState);
 

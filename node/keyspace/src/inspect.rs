@@ -1,4 +1,4 @@
-//! What tests and curious people ask of single keys and of tables: the keyspace's part of DEBUG.
+//! The keyspace's part of `DEBUG`: inspection of keys and tables, and test data.
 
 use shoal_slots::UnixMillis;
 
@@ -12,55 +12,56 @@ use crate::keyspace::{Access, Keyspace, Place};
 use crate::usage;
 use crate::value::Value;
 
-/// What DUMP adds to a value: its type, the version, the checksum.
+/// Bytes that `DUMP` adds to a value for its type, the RDB version and the checksum.
 const DUMP_FRAME: usize = 11;
-/// What a listpack has around its elements.
+/// Size of the header and the terminator of a listpack, in bytes.
 const LISTPACK_FRAME: usize = 7;
 
-/// A key as DEBUG OBJECT shows it.
+/// Information about a key, for `DEBUG OBJECT`.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct KeyFacts {
-    /// Where the entry lies in memory.
+    /// The memory address of the entry.
     pub address: usize,
     /// The name of the encoding.
     pub encoding: &'static str,
-    /// How many bytes the value takes in a snapshot.
+    /// The size of the value in RDB encoding, in bytes.
     pub serialized_len: usize,
-    /// The clock of the LRU or the LFU policy.
+    /// The raw LRU or LFU clock of the key.
     pub clock: u32,
-    /// For how many seconds it was not used.
+    /// Seconds since the last access.
     pub idle_secs: u64,
-    /// Of a list that is a row of nodes.
+    /// Statistics about the nodes, if the value is a quicklist.
     pub nodes: Option<NodeFacts>,
 }
 
-/// The nodes of a list.
+/// Statistics about the nodes of a quicklist.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct NodeFacts {
-    /// How many there are.
+    /// Number of nodes.
     pub count: usize,
-    /// How many elements they have in all.
+    /// Total number of elements.
     pub elements: usize,
-    /// The bytes of all nodes.
+    /// Total size of the nodes in bytes.
     pub bytes: usize,
 }
 
-/// A string and its key as DEBUG SDSLEN shows them, in bytes.
+/// The sizes of a string key in bytes, for `DEBUG SDSLEN`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct StringFacts {
-    /// How long the key is.
+    /// The length of the key.
     pub key_len: usize,
-    /// How long the value is.
+    /// The length of the value.
     pub value_len: usize,
-    /// What both take together.
+    /// The memory usage of the key and the value together.
     pub memory: usize,
 }
 
 impl Keyspace {
-    /// What a string and its key take. `None`: there is no such key; `Some(None)`: it is no string, or kept as a number.
+    /// Returns the sizes of a string key. Returns `None` if the key does not exist, and
+    /// `Some(None)` if its value is not a string stored inside the entry, or is integer-encoded.
     #[must_use]
     pub fn string_facts(&self, db: usize, key: &[u8]) -> Option<Option<StringFacts>> {
         let entry = self.raw_entry(db, key)?;
@@ -74,7 +75,7 @@ impl Keyspace {
         }))
     }
 
-    /// What there is to say of a key, expired or not.
+    /// Returns information about a key, even if it has expired.
     #[must_use]
     pub fn key_facts(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<KeyFacts> {
         let entry = self.raw_entry(db, key)?;
@@ -91,7 +92,8 @@ impl Keyspace {
         })
     }
 
-    /// How full the table of a collection is; `None` if it has none.
+    /// Returns the hash table statistics of a collection. Returns `None` if the key does not exist,
+    /// and `Some(None)` if its encoding has no hash table.
     #[must_use]
     pub fn inspect_table(&self, db: usize, key: &[u8]) -> Option<Option<String>> {
         let entry = self.raw_entry(db, key)?;
@@ -105,20 +107,21 @@ impl Keyspace {
         Some(Some(table_report(elements, entry.memory())))
     }
 
-    /// How full the tables of a database are; `None` if there is no such database.
+    /// Returns the hash table statistics of a database, or `None` if `db` is out of range.
     #[must_use]
     pub fn inspect_database(&self, db: usize) -> Option<String> {
         let database = self.databases.get(db)?;
         let mut text = "[Dictionary HT]\n".to_owned();
         text.push_str(&table_report(database.len(), database.overhead()));
-        // Expiries stand in the entries.
+        // Expiry times are stored in the entries, so there is no separate table.
         text.push_str("[Expires HT]\n");
         text.push_str(&table_report(0, 0));
         Some(text)
     }
 
-    /// Adds keys `<prefix>:<n>` with values `value:<n>`, padded with zeros or cut off to `len` if that is not zero.
-    /// Keys that exist stay as they are. Neither replicas nor clients are told.
+    /// Adds `count` keys `<prefix>:<n>` with values `value:<n>` (`DEBUG POPULATE`). If `len` is not
+    /// zero, values are zero-padded or truncated to that length. Existing keys are left unchanged.
+    /// The new keys are not propagated and emit no events.
     pub fn populate(&mut self, db: usize, count: u64, prefix: &[u8], len: usize, now: UnixMillis) {
         for n in 0..count {
             let mut key = prefix.to_vec();
@@ -162,10 +165,10 @@ fn nodes_of(entry: &Entry) -> Option<NodeFacts> {
     let View::Boxed(Value::List(List::Quicklist(list))) = entry.view() else {
         return None;
     };
-    Some(facts_of(list))
+    Some(node_stats(list))
 }
 
-fn facts_of(list: &Quicklist) -> NodeFacts {
+fn node_stats(list: &Quicklist) -> NodeFacts {
     NodeFacts {
         count: list.nodes().len(),
         elements: list.len(),

@@ -1,4 +1,4 @@
-//! The keyspace: databases of tables, and the few operations on single keys that all commands are made of.
+//! The keyspace, and the single-key operations from which all commands are built.
 
 use bytes::Bytes;
 use rand_core::SeedableRng;
@@ -16,22 +16,22 @@ use crate::options::Options;
 use crate::signals::Signals;
 use crate::stored::{Packing, Unpacking};
 use crate::table::{END, Position, Table, mirrored};
-use crate::text::Lent;
+use crate::text::SharedInput;
 
-/// What a keyspace is made for.
+/// The configuration of a [`Keyspace`].
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct KeyspaceConfig {
-    /// A table per slot in each database, instead of one table each.
+    /// Whether each database has one table per slot instead of a single table.
     pub cluster: bool,
-    /// How many databases there are.
+    /// Number of databases.
     pub databases: u16,
-    /// What can be changed later, too.
+    /// The options that can also be changed at run time.
     pub options: Options,
 }
 
 impl KeyspaceConfig {
-    /// A cluster node's keyspace.
+    /// Returns the configuration for a cluster node.
     #[must_use]
     pub fn cluster() -> Self {
         Self {
@@ -41,7 +41,7 @@ impl KeyspaceConfig {
         }
     }
 
-    /// A standalone server's keyspace.
+    /// Returns the configuration for a standalone server.
     #[must_use]
     pub fn standalone(databases: u16) -> Self {
         Self {
@@ -73,28 +73,29 @@ impl KeyspaceConfig {
 pub struct KeyspaceStats {
     /// Reads that found their key.
     pub hits: u64,
-    /// Reads that did not.
+    /// Reads that did not find their key.
     pub misses: u64,
-    /// Keys deleted because their time had come.
+    /// Keys deleted because they had expired.
     pub expired: u64,
-    /// Keys deleted because the memory was over its limit.
+    /// Keys evicted because of the memory limit.
     pub evicted: u64,
-    /// Fields of hashes deleted because their time had come.
+    /// Hash fields deleted because they had expired.
     pub expired_fields: u64,
 }
 
-/// Who looks at keys, and when.
+/// The context of a key lookup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access {
     pub(crate) db: usize,
     pub(crate) slot: Option<Slot>,
-    /// The hash of the key, if it is known; only for looking at a single key.
+    /// The precomputed hash of the key. If set, this context is valid for that key only.
     pub(crate) hash: Option<u64>,
     pub(crate) now: UnixMillis,
     pub(crate) from_primary: bool,
 }
 
-/// Where a key is, or would be. Valid until the keyspace is changed.
+/// The location of an existing key, or where a missing key would be inserted. Valid until the
+/// keyspace is modified.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Place {
     pub(crate) db: usize,
@@ -104,7 +105,7 @@ pub(crate) struct Place {
 }
 
 impl Access {
-    /// That of a caller that is not executing a command.
+    /// Returns the context for a lookup outside of a command.
     pub(crate) const fn plain(db: usize, now: UnixMillis) -> Self {
         Self {
             db,
@@ -133,15 +134,15 @@ pub struct Keyspace {
     pub(crate) stats: KeyspaceStats,
     pub(crate) graveyard: Graveyard,
     pub(crate) replica: bool,
-    /// Using a key leaves no trace.
+    /// Whether accesses leave the LRU or LFU clock unchanged (`CLIENT NO-TOUCH`).
     pub(crate) untouched: bool,
-    /// Where collections that lie inside entries are changed.
+    /// Reusable buffer for modifying collections that are stored inside their entries.
     pub(crate) scratch: Vec<u8>,
-    /// The input in which the command at hand came, if it is worth keeping.
-    pub(crate) lent: Lent,
-    /// What RESTORE need not unpack any more.
-    pub(crate) offered: Option<Unpacking>,
-    /// What DUMP need not pack any more.
+    /// Large input buffers of the current command, which a stored string may share.
+    pub(crate) lent: SharedInput,
+    /// A payload that was deserialized in advance for the next `RESTORE`.
+    pub(crate) prepared_restore: Option<Unpacking>,
+    /// A payload that was serialized in advance for the next `DUMP`.
     pub(crate) packed: Option<Box<Packing>>,
     pub(crate) cycle: crate::expiry::CyclePosition,
     pub(crate) field_cycle: crate::field_expiry::FieldCycle,
@@ -151,7 +152,7 @@ pub struct Keyspace {
 }
 
 impl Keyspace {
-    /// An empty keyspace. The seed decides the order of iteration and everything random.
+    /// Creates an empty keyspace. `seed` determines the iteration order and all random choices.
     #[must_use]
     pub fn new(config: KeyspaceConfig, seed: u64) -> Self {
         let tables = config.tables();
@@ -166,8 +167,8 @@ impl Keyspace {
             replica: false,
             untouched: false,
             scratch: Vec::new(),
-            lent: Lent::default(),
-            offered: None,
+            lent: SharedInput::default(),
+            prepared_restore: None,
             packed: None,
             cycle: crate::expiry::CyclePosition::default(),
             field_cycle: crate::field_expiry::FieldCycle::default(),
@@ -176,101 +177,104 @@ impl Keyspace {
         }
     }
 
-    /// The options that `CONFIG SET` may change.
+    /// Returns the options that `CONFIG SET` may change.
     #[must_use]
     pub const fn options(&self) -> &Options {
         &self.options
     }
 
-    /// The options, to be changed.
+    /// Returns a mutable reference to the options.
     pub const fn options_mut(&mut self) -> &mut Options {
         &mut self.options
     }
 
-    /// Whether we are a replica. Replicas never delete expired keys by themselves: their primary tells them.
+    /// Sets whether this node is a replica. A replica does not expire keys on its own; it receives
+    /// the deletions from its primary.
     pub const fn set_replica(&mut self, replica: bool) {
         self.replica = replica;
     }
 
-    /// The input in which the next commands come, until it is set to `None`. A string that is nearly all of it is stored
-    /// without a copy, and keeps it in memory. Only worth it for inputs of some megabytes.
+    /// Provides the input buffer that contains the next commands, or clears it with `None`.
+    ///
+    /// A string that makes up nearly all of the buffer is stored without copying, and keeps the
+    /// buffer alive. This pays off only for buffers of several megabytes.
     pub fn lend_input(&mut self, input: Option<Bytes>) {
         self.lent.set(input);
     }
 
-    /// Adds to [`Self::lend_input`] large arguments that have memory of their own.
+    /// Like [`Self::lend_input`], but adds large arguments that have their own allocations.
     pub fn lend_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
         self.lent.add(arguments);
     }
 
-    /// Whether we are a replica.
+    /// Returns `true` if this node is a replica.
     #[must_use]
     pub const fn is_replica(&self) -> bool {
         self.replica
     }
 
-    /// The counters.
+    /// Returns the counters for `INFO`.
     #[must_use]
     pub const fn stats(&self) -> KeyspaceStats {
         self.stats
     }
 
-    /// Starts the counters anew (`CONFIG RESETSTAT`).
+    /// Resets the counters (`CONFIG RESETSTAT`).
     pub fn reset_stats(&mut self) {
         self.stats = KeyspaceStats::default();
         self.graveyard.reset_freed();
     }
 
-    /// Whether there is a table per slot.
+    /// Returns `true` in cluster mode, in which each slot has its own table.
     #[must_use]
     pub const fn is_cluster(&self) -> bool {
         self.cluster
     }
 
-    /// How many databases there are.
+    /// Returns the number of databases.
     #[must_use]
     pub fn database_count(&self) -> usize {
         self.databases.len()
     }
 
-    /// How many keys a database has, those included that are past their time and not deleted yet.
+    /// Returns the number of keys in a database, including expired keys that are not yet deleted.
     #[must_use]
     pub fn db_size(&self, db: usize) -> usize {
         self.databases.get(db).map_or(0, Database::len)
     }
 
-    /// How many keys of a database have an expiry.
+    /// Returns the number of keys with a TTL in a database.
     #[must_use]
     pub fn expiring(&self, db: usize) -> usize {
         self.databases.get(db).map_or(0, Database::expiring)
     }
 
-    /// How many keys there are in all databases.
+    /// Returns the number of keys in all databases.
     #[must_use]
     pub fn total_keys(&self) -> usize {
         self.databases.iter().map(Database::len).sum()
     }
 
-    /// The memory of keys and values, in bytes as requested from the allocator.
+    /// Returns the memory usage of all databases, in bytes as requested from the allocator.
     #[must_use]
     pub fn memory_used(&self) -> usize {
         self.databases.iter().map(Database::memory).sum()
     }
 
-    /// What a database's tables take, without keys and values, in bytes.
+    /// Returns the memory usage of a database's tables in bytes, excluding keys and values.
     #[must_use]
     pub fn table_memory(&self, db: usize) -> usize {
         self.databases.get(db).map_or(0, Database::overhead)
     }
 
-    /// The memory of a key with its value and its share of the table.
+    /// Returns the memory usage of a key in bytes, including its value and its share of the table.
     pub(crate) fn memory_of(&self, access: Access, key: &[u8]) -> Option<usize> {
         let place = self.locate(access, key);
         let table = self.databases.get(place.db)?.table(place.table)?;
         Some(self.entry(place)?.memory() + table.bytes() / table.len().max(1))
     }
 
-    /// Whether a key exists for a client right now. Changes nothing, counts nothing.
+    /// Returns `true` if `key` exists and has not expired. Has no side effects, even on statistics.
     #[must_use]
     pub fn contains(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         let place = self.locate(Access::plain(db, now), key);
@@ -278,14 +282,14 @@ impl Keyspace {
             .is_some_and(|entry| !is_expired(entry, now))
     }
 
-    /// How many keys a slot has in all databases (cluster mode).
+    /// Returns the number of keys of a slot in all databases (cluster mode).
     #[must_use]
     pub fn count_keys_in_slot(&self, slot: Slot) -> usize {
         let databases = 0..self.databases.len();
         databases.map(|db| self.count_keys_of(db, slot)).sum()
     }
 
-    /// How many keys a slot has in one database (cluster mode).
+    /// Returns the number of keys of a slot in one database (cluster mode).
     #[must_use]
     pub fn count_keys_of(&self, db: usize, slot: Slot) -> usize {
         let database = self.databases.get(db).filter(|_| self.cluster);
@@ -293,7 +297,7 @@ impl Keyspace {
         table.map_or(0, crate::table::Table::len)
     }
 
-    /// Some keys of a slot in one database, at most `max` (cluster mode).
+    /// Returns up to `max` keys of a slot in one database (cluster mode).
     #[must_use]
     pub fn keys_of(&self, db: usize, slot: Slot, max: usize) -> Vec<Vec<u8>> {
         match self.databases.get(db) {
@@ -302,8 +306,8 @@ impl Keyspace {
         }
     }
 
-    /// Visits some keys of a slot in one database with their types, from a position on: 0 is the first. Returns where to go on, if there
-    /// are more (cluster mode).
+    /// Scans a slot of one database (cluster mode), and calls `visit` with a few keys and their
+    /// type names. Start with `position` 0. Returns the next position, or `None` at the end.
     pub fn scan_slot(
         &self,
         db: usize,
@@ -322,8 +326,8 @@ impl Keyspace {
         (next < END).then(|| mirrored(next))
     }
 
-    /// Removes all keys of these slots (cluster mode) in constant time per slot, and returns how many
-    /// there were. Their memory is freed by [`Keyspace::free_some`].
+    /// Removes all keys of `slots` (cluster mode) in constant time per slot, and returns the number
+    /// of keys. [`Keyspace::free_some`] frees their memory.
     pub fn drop_slots(&mut self, slots: impl IntoIterator<Item = Slot>) -> usize {
         let slots: SlotSet = slots.into_iter().collect();
         self.signal_all(|_, key| slots.contains(Slot::of_key(key)));
@@ -340,8 +344,8 @@ impl Keyspace {
         dropped
     }
 
-    /// Removes all keys of a database, or of all with `None`, and returns how many there were. Their memory
-    /// is freed by [`Keyspace::free_some`].
+    /// Removes all keys of a database, or of all databases if `db` is `None`, and returns the
+    /// number of keys. [`Keyspace::free_some`] frees their memory.
     pub fn flush(&mut self, db: Option<usize>) -> usize {
         self.signal_waiting(|index, _| db.is_none_or(|db| db == index));
         self.signals.note_flush();
@@ -353,19 +357,20 @@ impl Keyspace {
         cleared.map(&mut clear).sum()
     }
 
-    /// Moves about `budget` bytes of the tables closer together if growth has left gaps between them. To be called now and
-    /// then; what is left behind waits in the [graveyard](Self::graveyard).
+    /// Defragments about `budget` bytes of hash table memory, if the tables have grown or shrunk.
+    /// Call this periodically. The old memory goes to the [lazy-free queue](Self::graveyard).
     pub fn compact(&mut self, budget: usize) {
         self.databases.compact(budget, &mut self.graveyard);
     }
 
-    /// Frees the memory of about `budget` removed keys or fields. Returns whether more is left: call it in
-    /// every turn until it says no.
+    /// Frees about `budget` removed keys or elements. Returns `true` if more remain. Call this once
+    /// per event-loop iteration until it returns `false`.
     pub fn free_some(&mut self, budget: usize) -> bool {
         self.graveyard.free_some(budget)
     }
 
-    /// Takes the place of an older dataset: goes on with its counters, and takes over what is to be freed.
+    /// Makes this keyspace the replacement of `old`. Takes over its counters and its snapshot in
+    /// progress, and frees its data lazily.
     pub fn succeed(&mut self, mut old: Self) {
         old.flush(None);
         self.databases.succeed(&mut old.databases);
@@ -373,24 +378,25 @@ impl Keyspace {
         self.graveyard.adopt(old.graveyard.take());
     }
 
-    /// Takes over what another dataset holds, to be freed.
+    /// Moves all data of `other` to this keyspace's lazy-free queue.
     pub fn bury(&mut self, mut other: Self) {
         other.flush(None);
         self.graveyard.adopt(other.graveyard.take());
     }
 
-    /// What is removed and not freed yet.
+    /// Returns the lazy-free queue.
     #[must_use]
     pub const fn graveyard(&self) -> &Graveyard {
         &self.graveyard
     }
 
-    /// What is removed and not freed yet, to be [taken](Graveyard::take) and dropped on another thread.
+    /// Returns the lazy-free queue, whose contents can be [taken](Graveyard::take) and dropped on
+    /// another thread.
     pub const fn graveyard_mut(&mut self) -> &mut Graveyard {
         &mut self.graveyard
     }
 
-    /// Exchanges two databases. False if there is no such database.
+    /// Swaps two databases. Returns `false` if either index is out of range.
     pub(crate) fn swap_databases(&mut self, a: usize, b: usize) -> bool {
         let exist = a < self.databases.len() && b < self.databases.len();
         if exist && a != b {
@@ -401,7 +407,7 @@ impl Keyspace {
         exist
     }
 
-    /// Where a key is, expired or not.
+    /// Looks up a key without checking whether it has expired.
     #[inline]
     pub(crate) fn locate(&self, access: Access, key: &[u8]) -> Place {
         #[cfg(test)]
@@ -429,13 +435,12 @@ impl Keyspace {
         }
     }
 
-    /// The entry at a place.
     #[inline]
     pub(crate) fn entry(&self, place: Place) -> Option<&Entry> {
         self.databases.entry(place)
     }
 
-    /// Where a key is. One that is past its time counts as missing, and is deleted if that is up to us.
+    /// Looks up a key. Treats an expired key as missing, and deletes it except on a replica.
     #[inline]
     pub(crate) fn find(&mut self, access: Access, key: &[u8], effects: &mut Effects) -> Place {
         let mut place = self.locate(access, key);
@@ -451,8 +456,8 @@ impl Keyspace {
         place
     }
 
-    /// As `find`, for commands that write: a replica that may be written to removes what is past its time,
-    /// or it would stand in the way of the new value.
+    /// Like [`Self::find`], for write commands. Deletes an expired key even on a writable replica,
+    /// because the new value must replace it.
     #[inline]
     pub(crate) fn find_for_write(
         &mut self,
@@ -471,7 +476,7 @@ impl Keyspace {
         place
     }
 
-    /// As `find`, for commands that read the value: counts hits and misses, and notes the use of the key.
+    /// Like [`Self::find`], but counts a hit or a miss and updates the LRU or LFU clock.
     #[inline]
     pub(crate) fn read(
         &mut self,
@@ -483,7 +488,7 @@ impl Keyspace {
         self.entry(place)
     }
 
-    /// As `read`, for commands that look at the place more than once.
+    /// Like [`Self::read`], but returns the location for repeated access.
     #[inline]
     pub(crate) fn read_place(
         &mut self,
@@ -499,7 +504,7 @@ impl Keyspace {
         place
     }
 
-    /// As `read`, for commands that look at a key without using its value.
+    /// Like [`Self::read`], but does not update the LRU or LFU clock.
     pub(crate) fn peek(
         &mut self,
         access: Access,
@@ -510,7 +515,7 @@ impl Keyspace {
         self.entry(place)
     }
 
-    /// As `peek`, for commands that look at the place more than once.
+    /// Like [`Self::peek`], but returns the location for repeated access.
     pub(crate) fn peek_place(
         &mut self,
         access: Access,
@@ -522,7 +527,7 @@ impl Keyspace {
         place
     }
 
-    /// As `peek`, for OBJECT, whose misses are not told of.
+    /// Like [`Self::peek`], but emits no `keymiss` event. Used by `OBJECT`.
     pub(crate) fn inspect(
         &mut self,
         access: Access,
@@ -533,7 +538,7 @@ impl Keyspace {
         self.entry(place)
     }
 
-    /// As `inspect`, for commands that look at the place more than once.
+    /// Like [`Self::inspect`], but returns the location for repeated access.
     pub(crate) fn inspect_place(
         &mut self,
         access: Access,
@@ -559,7 +564,7 @@ impl Keyspace {
         }
     }
 
-    /// Whether an entry is past its time for a caller that looks.
+    /// Returns `true` if the entry has expired and the lookup must treat it as missing.
     fn hides(&self, entry: &Entry, access: Access) -> bool {
         !access.from_primary && is_expired(entry, access.now)
     }
@@ -574,23 +579,23 @@ impl Keyspace {
         effects.expired(place.db, key);
     }
 
-    /// Adds an entry whose key is not there, at the place where it was not found.
+    /// Inserts a new key at the location of a failed lookup, and initializes its LRU or LFU clock.
     #[inline(always)]
     pub(crate) fn insert(&mut self, place: Place, access: Access, entry: Entry) {
         self.init_clock(&entry, access.now);
         self.insert_aged(place, entry);
     }
 
-    /// Adds an entry with the clock that it already has.
+    /// Like [`Self::insert`], but keeps the entry's LRU or LFU clock.
     #[inline(always)]
     pub(crate) fn insert_aged(&mut self, place: Place, entry: Entry) {
         if !self.signals.is_idle() {
-            self.signals.came(place, &entry);
+            self.signals.inserted(place, &entry);
         }
         self.databases.insert(place, entry, &self.hasher);
     }
 
-    /// Changes the entry at a place.
+    /// Modifies an entry and signals the change to blocked, watching and tracking clients.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
@@ -605,16 +610,16 @@ impl Keyspace {
             .edit(place, |entry| signals.during_edit(place, entry, change))
     }
 
-    /// Takes the entry at a place out.
+    /// Removes and returns an entry, and signals the change.
     pub(crate) fn remove(&mut self, place: Place) -> Option<Entry> {
         let entry = self.databases.remove(place)?;
         if !self.signals.is_idle() {
-            self.signals.left(place, &entry);
+            self.signals.removed(place, &entry);
         }
         Some(entry)
     }
 
-    /// Deletes the entry at a place. Returns whether there was one.
+    /// Deletes an entry, freeing a large value lazily. Returns `true` if the entry existed.
     pub(crate) fn delete(&mut self, place: Place) -> bool {
         let removed = self.remove(place);
         let existed = removed.is_some();
@@ -625,7 +630,6 @@ impl Keyspace {
     }
 }
 
-/// Whether an entry is past its time.
 #[inline]
 pub(crate) fn is_expired(entry: &Entry, now: UnixMillis) -> bool {
     entry.expiry().is_some_and(|when| now.0 > when)

@@ -1,3 +1,3 @@
-//! What counts as an integer in arguments and values.
+//! Integer parsing for arguments and values.
 
 pub(crate) use shoal_resp::canonical_integer as parse_int;

@@ -1,11 +1,11 @@
-//! The options of the keyspace that may change while it runs, under Redis' names.
+//! The keyspace options that can change at run time.
 
 use shoal_rdb::Family;
 use shoal_slots::Rules;
 
 use crate::eviction::EvictionPolicy;
 
-/// Options.
+/// Run-time options of a keyspace. Most fields correspond to a Redis configuration option.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Options {
@@ -13,14 +13,14 @@ pub struct Options {
     pub hash_max_listpack_entries: usize,
     /// `hash-max-listpack-value`: a hash with a longer field or value becomes a table.
     pub hash_max_listpack_value: usize,
-    /// `list-max-listpack-size`: how many elements a node of a list has (positive), or how many bytes (−1 to −5 for
-    /// 4, 8, 16, 32, 64 KiB).
+    /// `list-max-listpack-size`: the maximum number of elements in a list node if positive, or its
+    /// maximum size if negative (−1 to −5 for 4, 8, 16, 32 and 64 KiB).
     pub list_max_listpack_size: i64,
     /// `list-compress-depth`: accepted, but inner nodes are never compressed.
     pub list_compress_depth: usize,
-    /// `DEBUG QUICKLIST-PACKED-THRESHOLD`: an element of a large list that is so long has a node of its own.
+    /// `DEBUG QUICKLIST-PACKED-THRESHOLD`: minimum size of an element that gets its own list node.
     pub list_packed_threshold: usize,
-    /// `set-max-intset-entries`: a set of integers with more members is kept otherwise.
+    /// `set-max-intset-entries`: an intset with more members is converted to another encoding.
     pub set_max_intset_entries: usize,
     /// `set-max-listpack-entries`: a set with more members becomes a table.
     pub set_max_listpack_entries: usize,
@@ -30,36 +30,37 @@ pub struct Options {
     pub zset_max_listpack_entries: usize,
     /// `zset-max-listpack-value`: a sorted set with a longer member becomes a tree.
     pub zset_max_listpack_value: usize,
-    /// `hll-sparse-max-bytes`: a longer HyperLogLog becomes a dense one.
+    /// `hll-sparse-max-bytes`: a larger HyperLogLog is converted to the dense encoding.
     pub hll_sparse_max_bytes: usize,
-    /// `stream-node-max-bytes`: how large a node of a stream becomes. Zero: unlimited.
+    /// `stream-node-max-bytes`: the maximum size of a stream node, or zero for no limit.
     pub stream_node_max_bytes: usize,
-    /// `stream-node-max-entries`: how many entries a node of a stream gets. Zero: unlimited.
+    /// `stream-node-max-entries`: the maximum entries per stream node, or zero for no limit.
     pub stream_node_max_entries: usize,
-    /// `encoding-version`: values are encoded, and their encodings named, as version 7.0 did it: every list is a
-    /// `quicklist`, and a set of strings is never a `listpack`.
+    /// `encoding-version`: whether to use the encodings of Redis 7.0, in which every list is a
+    /// `quicklist` and a set is never a `listpack`.
     pub encodings_of_7_0: bool,
-    /// `encoding-version`, too: whose servers read payloads of hashes whose fields have times to live.
+    /// `encoding-version`: selects the `DUMP` format of hashes with field TTLs.
     pub family: Family,
     /// Whether `maxmemory` sets a limit.
     pub memory_is_limited: bool,
-    /// `maxmemory-policy`: what may be evicted, and what entries note of their use.
+    /// `maxmemory-policy`: selects the keys to evict, and whether entries track LRU or LFU data.
     pub policy: EvictionPolicy,
-    /// `maxmemory-samples`: how many keys are looked at per eviction.
+    /// `maxmemory-samples`: the number of keys sampled per eviction.
     pub eviction_samples: usize,
-    /// `lfu-log-factor`: how much harder each further count is.
+    /// `lfu-log-factor`: the higher the factor, the more accesses an LFU counter increment takes.
     pub lfu_log_factor: u32,
-    /// `lfu-decay-time`: after how many minutes a counter loses one. Zero: never.
+    /// `lfu-decay-time`: the minutes after which an LFU counter is decremented, or zero for never.
     pub lfu_decay_minutes: u32,
-    /// `lazyfree-lazy-expire`: replicas are told `UNLINK` of keys that a command finds past their time, not `DEL`.
+    /// `lazyfree-lazy-expire`: whether expiry is propagated as `UNLINK` instead of `DEL`.
     pub lazy_expire: bool,
-    /// `lazyfree-lazy-server-del`: the same for keys that a command deletes besides what it is for.
+    /// `lazyfree-lazy-server-del`: whether a deletion that is a side effect of a command is
+    /// propagated as `UNLINK` instead of `DEL`.
     pub lazy_server_del: bool,
-    /// `proto-max-bulk-len`: the longest string.
+    /// `proto-max-bulk-len`: the maximum string length in bytes.
     pub string_len_max: usize,
-    /// `DEBUG SET-SKIP-CHECKSUM-VALIDATION`: payloads of RESTORE are taken whatever their checksum is.
+    /// `DEBUG SET-SKIP-CHECKSUM-VALIDATION`: whether `RESTORE` ignores the payload's checksum.
     pub skip_checksums: bool,
-    /// All rules hold.
+    /// Has no effect. Kept for compatibility.
     pub rules: Rules,
 }
 

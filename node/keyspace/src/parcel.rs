@@ -1,4 +1,4 @@
-//! Keys on their way to another server: what MIGRATE needs to know of them.
+//! Serialization of keys for `MIGRATE`.
 
 use shoal_rdb::Family;
 use shoal_slots::UnixMillis;
@@ -7,18 +7,18 @@ use crate::effects::Effects;
 use crate::keyspace::{Access, Keyspace, is_expired};
 use crate::stored::{self, PORTABLE_VERSION};
 
-/// A key as RESTORE takes it.
+/// A serialized value and its expiry time, as arguments for `RESTORE`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Parcel {
-    /// What DUMP answers.
+    /// The value in `DUMP` format.
     pub payload: Vec<u8>,
-    /// When the key expires, in milliseconds since 1970.
+    /// The expiry time in milliseconds since the Unix epoch.
     pub expire_at: Option<i64>,
 }
 
 impl Keyspace {
-    /// Whether a key is there for a command that reads it: the question counts as a hit or a miss, and one that is
-    /// past its time is deleted.
+    /// Returns `true` if `key` exists. Like a read command, counts a hit or a miss and expires the
+    /// key lazily.
     pub fn look_up(
         &mut self,
         db: usize,
@@ -29,13 +29,13 @@ impl Keyspace {
         self.read(Access::plain(db, now), key, effects).is_some()
     }
 
-    /// A key in the form in which it travels; `None` if it is not there or past its time.
+    /// Serializes a key for `RESTORE`. Returns `None` if the key is missing or has expired.
     #[must_use]
     pub fn pack(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<Parcel> {
         self.pack_for(self.options().family, db, key, now)
     }
 
-    /// The same for a server of this family.
+    /// Like [`Self::pack`], but for a target server of the given family.
     #[must_use]
     pub fn pack_for(
         &self,

@@ -1,8 +1,8 @@
-//! A large value on its way to another server, in pieces: the first as RESTORE takes it, the others as commands that add
-//! to it.
+//! Migration of a large value in chunks: a `RESTORE` payload, followed by commands that append to
+//! it.
 //!
-//! To pack hundreds of megabytes at once, and to unpack them over there, would keep all clients waiting. No command may change
-//! the value before the last piece was taken.
+//! Serializing or deserializing hundreds of megabytes at once would stall all clients. The value
+//! must not be modified until the last chunk has been produced.
 
 use shoal_rdb::dump as payload;
 use shoal_rdb::listpack::Element;
@@ -13,15 +13,15 @@ use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, is_expired};
 use crate::parcel::Parcel;
-use crate::stored::{Bookmark, PORTABLE_VERSION, Part, PartWriter, Whole};
+use crate::stored::{LargeValue, PORTABLE_VERSION, Part, PartCursor, PartWriter};
 use crate::value::Kind;
 
-/// The memory of a value, in bytes, that is worth being divided. Less is packed in a millisecond.
-const DIVIDED: usize = 512 * 1024;
-/// About so much is one piece.
-const PIECE: usize = 16 * 1024;
+/// Minimum memory usage of a value that is split, in bytes. Smaller values serialize in about 1 ms.
+const SPLIT_MIN: usize = 512 * 1024;
+/// Approximate size of a chunk in bytes.
+const CHUNK_SIZE: usize = 16 * 1024;
 
-/// What of a value was not taken yet.
+/// A cursor over the remaining chunks of a large value.
 #[derive(Clone, Copy, Debug)]
 pub struct Pieces {
     next: Option<Next>,
@@ -29,25 +29,25 @@ pub struct Pieces {
 
 #[derive(Clone, Copy, Debug)]
 enum Next {
-    /// The text of a string, from this byte on.
+    /// A byte offset in a string.
     Text(usize),
-    Part(Bookmark),
+    Part(PartCursor),
 }
 
-/// The next piece.
+/// The result of [`Keyspace::next_piece`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Piece {
-    /// A whole command, as it is sent.
+    /// A RESP-encoded command that appends the next chunk.
     Command(Vec<u8>),
-    /// That was all.
+    /// There are no more chunks.
     End,
-    /// The key is gone.
+    /// The key no longer exists.
     Gone,
 }
 
 impl Keyspace {
-    /// The first piece of a large value. `None`: there is none, or it is better [packed](Self::pack) as a whole. Streams always
-    /// are.
+    /// Returns the first chunk of a large value and a cursor for the rest. Returns `None` if the
+    /// key is missing or should be [serialized](Self::pack) as a whole, as streams always are.
     #[must_use]
     pub fn divide(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<(Parcel, Pieces)> {
         let entry = self.present(db, key, now)?;
@@ -56,7 +56,7 @@ impl Keyspace {
         }
         let (payload, next) = match entry.kind() {
             Kind::String => first_text(entry),
-            _ => first_parts(Whole::large(entry)?)?,
+            _ => first_parts(LargeValue::large(entry)?)?,
         };
         let parcel = Parcel {
             payload,
@@ -65,14 +65,14 @@ impl Keyspace {
         Some((parcel, Pieces { next }))
     }
 
-    /// Whether [`Self::divide`] would divide it.
+    /// Returns `true` if [`Self::divide`] would split the value of `key`.
     #[must_use]
     pub fn is_divisible(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         self.present(db, key, now)
             .is_some_and(|entry| is_divisible(entry) && entry.kind() != Kind::Stream)
     }
 
-    /// The piece after the last one.
+    /// Returns the next chunk of a value and advances the cursor.
     pub fn next_piece(&self, db: usize, key: &[u8], pieces: &mut Pieces, now: UnixMillis) -> Piece {
         let Some(next) = pieces.next else {
             return Piece::End;
@@ -80,7 +80,7 @@ impl Keyspace {
         let Some(entry) = self.present(db, key, now) else {
             return Piece::Gone;
         };
-        let mut out = Vec::with_capacity(PIECE + PIECE / 4);
+        let mut out = Vec::with_capacity(CHUNK_SIZE + CHUNK_SIZE / 4);
         pieces.next = match next {
             Next::Text(from) => {
                 let mut digits = itoa::Buffer::new();
@@ -88,7 +88,7 @@ impl Keyspace {
                 write_command(&mut out, &[b"APPEND", key, piece]);
                 next
             }
-            Next::Part(at) => match Whole::large(entry) {
+            Next::Part(at) => match LargeValue::large(entry) {
                 Some(whole) => add_parts(whole, at, key, &mut out),
                 None => return Piece::Gone,
             },
@@ -105,14 +105,14 @@ impl Keyspace {
     }
 }
 
-/// No command adds fields with different times to live.
+/// Excludes hashes with field TTLs, because no single command adds fields with different TTLs.
 fn is_divisible(entry: &Entry) -> bool {
-    entry.memory() >= DIVIDED && !entry.has_timed_fields()
+    entry.memory() >= SPLIT_MIN && !entry.has_timed_fields()
 }
 
-/// Some bytes of a text, and what comes after them.
+/// Returns the chunk of `text` that starts at `from`, and the position of the next chunk.
 fn cut(text: &[u8], from: usize) -> (&[u8], Option<Next>) {
-    let end = from.saturating_add(PIECE).min(text.len());
+    let end = from.saturating_add(CHUNK_SIZE).min(text.len());
     let piece = text.get(from..end).unwrap_or_default();
     (piece, (end < text.len()).then_some(Next::Text(end)))
 }
@@ -123,41 +123,46 @@ fn first_text(entry: &Entry) -> (Vec<u8>, Option<Next>) {
     (payload::string(piece, PORTABLE_VERSION, false), next)
 }
 
-/// A value that has the first elements only.
-fn first_parts(whole: Whole<'_>) -> Option<(Vec<u8>, Option<Next>)> {
+/// Returns a `DUMP` payload with the first elements of a collection, and the next position.
+fn first_parts(whole: LargeValue<'_>) -> Option<(Vec<u8>, Option<Next>)> {
     let mut parts = Vec::new();
     let mut next = Some(whole.first());
     while let Some(at) = next.filter(|_| parts.is_empty()) {
         next = whole.visit(at, &mut |part| parts.push(part));
     }
-    if matches!(whole, Whole::Stream(_)) || parts.is_empty() {
+    if matches!(whole, LargeValue::Stream(_)) || parts.is_empty() {
         return None;
     }
     let payload = payload::write(PORTABLE_VERSION, false, |out| {
         let mut row = PartWriter::Row(match whole {
-            Whole::Hash(_) => out.hash(parts.len()),
-            Whole::Zset(_) => out.zset(parts.len()),
-            Whole::List(_) => out.list(parts.len()),
-            Whole::Set(_) | Whole::Stream(_) => out.set(parts.len()),
+            LargeValue::Hash(_) => out.hash(parts.len()),
+            LargeValue::Zset(_) => out.zset(parts.len()),
+            LargeValue::List(_) => out.list(parts.len()),
+            LargeValue::Set(_) | LargeValue::Stream(_) => out.set(parts.len()),
         });
         parts.iter().for_each(|part| row.part(*part));
     });
     Some((payload, next.map(Next::Part)))
 }
 
-/// Writes a command that adds the next parts; returns what comes after them.
-fn add_parts(whole: Whole<'_>, from: Bookmark, key: &[u8], out: &mut Vec<u8>) -> Option<Next> {
+/// Writes a command that appends the next elements, and returns the next position.
+fn add_parts(
+    whole: LargeValue<'_>,
+    from: PartCursor,
+    key: &[u8],
+    out: &mut Vec<u8>,
+) -> Option<Next> {
     let mut arguments = Arguments::default();
     let mut next = Some(from);
-    while let Some(at) = next.filter(|_| arguments.bytes.len() < PIECE) {
+    while let Some(at) = next.filter(|_| arguments.bytes.len() < CHUNK_SIZE) {
         next = whole.visit(at, &mut |part| arguments.add(part));
     }
     if arguments.count > 0 {
         let name: &[u8] = match whole {
-            Whole::Hash(_) => b"HSET",
-            Whole::Zset(_) => b"ZADD",
-            Whole::List(_) => b"RPUSH",
-            Whole::Set(_) | Whole::Stream(_) => b"SADD",
+            LargeValue::Hash(_) => b"HSET",
+            LargeValue::Zset(_) => b"ZADD",
+            LargeValue::List(_) => b"RPUSH",
+            LargeValue::Set(_) | LargeValue::Stream(_) => b"SADD",
         };
         let mut command = ReplyWriter::new(out, Version::Resp2);
         command.array(2 + arguments.count);
@@ -168,7 +173,7 @@ fn add_parts(whole: Whole<'_>, from: Bookmark, key: &[u8], out: &mut Vec<u8>) ->
     next.map(Next::Part)
 }
 
-/// The end of a command that is not begun yet: it says first how many arguments it has.
+/// Encoded arguments, which are buffered because the command's header needs their count.
 #[derive(Default)]
 struct Arguments {
     bytes: Vec<u8>,

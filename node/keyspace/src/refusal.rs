@@ -1,4 +1,4 @@
-//! Why a command is refused, in the words of the reference server.
+//! The error replies of keyspace commands, with the same text as in Redis.
 
 /// The error reply of a command.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
@@ -47,7 +47,7 @@ pub(crate) enum Refusal {
     DbIndex,
     #[error("{0}")]
     Text(&'static str),
-    /// A text that repeats bytes of the client.
+    /// An error message that quotes client input, and thus may not be valid UTF-8.
     #[error("{}", String::from_utf8_lossy(.0))]
     Quoting(Vec<u8>),
 }

@@ -1,5 +1,5 @@
-//! DEBUG RELOAD: everything is written as a snapshot and read back, piece by piece, and what was read takes the
-//! place of what was there. So each test that does it in its middle tests saving and loading of all it made.
+//! `DEBUG RELOAD`: serializes the dataset as RDB, loads it back in chunks, and replaces the
+//! original. A test that calls it thereby checks that all its data survives saving and loading.
 
 use shoal_rdb::{Item, Limits, RdbError, Reader, VERSION_MAX, Writer, WriterConfig};
 use shoal_slots::UnixMillis;
@@ -8,31 +8,31 @@ use crate::keyspace::{Keyspace, KeyspaceConfig};
 use crate::snapshot::{Output, SnapshotOptions, SnapshotWriter};
 use crate::stored::Loaded;
 
-/// How many bytes are written before they are read.
-const PIECE: usize = 64 * 1024;
+/// Number of bytes that are buffered before they are passed to the reader.
+const CHUNK_SIZE: usize = 64 * 1024;
 
-/// Why a snapshot of our own could not be read. Nothing was changed.
+/// An error from [`Keyspace::reload`]. The dataset is unchanged.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ReloadError {
-    /// It is damaged.
+    /// The RDB data is corrupt.
     #[error("{0}")]
     Damaged(#[from] RdbError),
-    /// It has a key twice, or a value that is refused.
+    /// A key occurs twice, or its value was rejected.
     #[error("key '{}' of database {db} cannot be loaded", .key.escape_ascii())]
     Key {
-        /// Where it is.
+        /// The database index.
         db: usize,
-        /// What it is called.
+        /// The key.
         key: Vec<u8>,
     },
 }
 
 impl Keyspace {
-    /// Writes all data as a snapshot and reads it back in its own place. Keys that are past their time do not
-    /// come back, unless we are a replica.
+    /// Serializes all data as RDB and replaces it with the result of loading it back. Expired keys
+    /// are dropped unless this node is a replica.
     ///
     /// # Errors
-    /// [`ReloadError`], which is a bug of ours.
+    /// Returns [`ReloadError`] if the data cannot be loaded, which indicates a bug in Shoal.
     pub fn reload(&mut self, now: UnixMillis) -> Result<(), ReloadError> {
         let mut fresh = self.empty_twin();
         let mut reader = Reader::new(Limits {
@@ -53,7 +53,7 @@ impl Keyspace {
         for (number, database) in self.databases.iter().enumerate() {
             for entry in database.entries() {
                 output.write(number, entry);
-                if output.buffered() >= PIECE {
+                if output.buffered() >= CHUNK_SIZE {
                     reader.feed(&output.take());
                     fresh.take_items(&mut reader, &mut db, now)?;
                 }
@@ -68,7 +68,7 @@ impl Keyspace {
         Ok(())
     }
 
-    /// A keyspace without data that has all else in common with this one.
+    /// Returns an empty keyspace with the same configuration, hasher and role.
     fn empty_twin(&self) -> Self {
         let config = KeyspaceConfig {
             cluster: self.cluster,
@@ -81,7 +81,7 @@ impl Keyspace {
         twin
     }
 
-    /// Takes what a reader has.
+    /// Loads all items that `reader` has parsed so far.
     fn take_items(
         &mut self,
         reader: &mut Reader,

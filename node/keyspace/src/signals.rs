@@ -1,136 +1,135 @@
-//! Keys that a client outside waits for, and what happens to them.
+//! Reports changes of the keys that clients have registered an interest in.
 //!
-//! Three kinds of people wait: clients blocked on a key want to know when there may be something for them, clients that
-//! watch a key want to know that it was touched, and clients that keep a copy of it (`copies.rs`) want to know that it is
-//! stale. The keyspace tells nothing about any other key, so a command that makes a million of them leaves nothing behind here.
+//! A blocked client must be woken when its key may have data, a `WATCH` must fail when its key is
+//! modified, and a tracking client (`copies.rs`) must be notified when its cached value is stale.
+//! Changes of other keys are not recorded, so they use no memory here.
 
 use std::collections::VecDeque;
 
 use shoal_slots::UnixMillis;
 
-use crate::attention::{Attention, Wanted};
+use crate::attention::{InterestTable, KeyInterest};
 use crate::blocking::Awaited;
-use crate::copies::Copies;
+use crate::copies::TrackingTable;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Place};
 
-/// A key of a database.
+/// A key and its database.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct KeyName {
-    /// The database.
+    /// The database index.
     pub db: usize,
     /// The key.
     pub key: Vec<u8>,
 }
 
-/// What a client wants to know of a key.
+/// The reason why a client is interested in a key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Interest {
-    /// That a blocked command may find something there.
+    /// The client is blocked until the key has data.
     Blocked,
-    /// That it was touched.
+    /// The client has called `WATCH` on the key.
     Watched,
 }
 
-/// The keys that matter, and the news of them.
+/// The registered interests in keys, and the changes that the caller has not yet collected.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
-    pub(crate) attention: Attention,
-    pub(crate) copies: Copies,
-    /// A client has copies of keys, and does not say of which.
-    all_copied: bool,
-    /// Keys are being copied to another server.
-    moving: bool,
-    /// Whole databases went.
+    pub(crate) interests: InterestTable,
+    pub(crate) copies: TrackingTable,
+    /// Whether changes of all keys are recorded, as broadcast tracking requires.
+    tracks_all: bool,
+    /// Whether keys are being migrated to another server.
+    migrating: bool,
+    /// Whether a database was flushed.
     flushed: bool,
     ready: VecDeque<KeyName>,
-    /// Touched for certain, whatever the command says.
+    /// Keys that changed, whether or not the command reports a change.
     touched: Vec<KeyName>,
-    /// Touched if the command says that it changed something.
-    handled: Vec<KeyName>,
-    /// Their values are what they were, but something beside them changed, if the command says so. Kept for copies only.
-    tended: Vec<KeyName>,
+    /// Keys that were opened for writing. They count as changed if the command reports a change.
+    maybe_touched: Vec<KeyName>,
+    /// Like `maybe_touched`, but for changes of metadata only. Recorded only during a migration.
+    metadata_touched: Vec<KeyName>,
 }
 
 impl Signals {
-    /// Whether no client waits for anything.
+    /// Returns `true` if no changes need to be recorded.
     #[inline]
     pub(crate) fn is_idle(&self) -> bool {
-        self.attention.is_empty() && self.copies.is_empty() && !self.all_copied && !self.moving
+        self.interests.is_empty() && self.copies.is_empty() && !self.tracks_all && !self.migrating
     }
 
-    /// There may be something for those who are blocked on this key.
+    /// Queues a key as ready, if clients are blocked on it.
     #[cold]
     fn ready(&mut self, hash: u64, db: usize, key: &[u8]) {
-        let found = self.attention.find_mut(hash, db, key);
-        if let Some(wanted) = found.filter(|wanted| wanted.is_awaited() && !wanted.is_ready) {
-            wanted.is_ready = true;
-            self.ready.push_back(wanted.name());
+        let found = self.interests.find_mut(hash, db, key);
+        if let Some(record) =
+            found.filter(|record| record.has_blocked_clients() && !record.is_ready)
+        {
+            record.is_ready = true;
+            self.ready.push_back(record.name());
         }
     }
 
-    /// A command laid hands on this key.
+    /// Records that a command opened a key for writing.
     #[cold]
-    pub(crate) fn handled(&mut self, hash: u64, db: usize, key: &[u8]) {
-        if let Some(name) = self.minded(hash, db, key) {
-            note(&mut self.handled, name);
+    pub(crate) fn maybe_touched(&mut self, hash: u64, db: usize, key: &[u8]) {
+        if let Some(name) = self.name_if_observed(hash, db, key) {
+            push_deduplicated(&mut self.maybe_touched, name);
         }
     }
 
-    /// A command laid hands on what stands beside the value of this key.
+    /// Records that a command opened a key's metadata, such as its consumer groups, for writing.
     #[cold]
-    pub(crate) fn tended(&mut self, _hash: u64, db: usize, key: &[u8]) {
-        if self.moving {
+    pub(crate) fn metadata_touched(&mut self, _hash: u64, db: usize, key: &[u8]) {
+        if self.migrating {
             let key = key.to_vec();
-            note(&mut self.tended, KeyName { db, key });
+            push_deduplicated(&mut self.metadata_touched, KeyName { db, key });
         }
     }
 
-    /// This key changed, not because of what a command wanted.
+    /// Records a change that is independent of the command's result, such as expiry or eviction.
     #[cold]
     pub(crate) fn touched(&mut self, hash: u64, db: usize, key: &[u8]) {
-        if let Some(name) = self.minded(hash, db, key) {
-            note(&mut self.touched, name);
+        if let Some(name) = self.name_if_observed(hash, db, key) {
+            push_deduplicated(&mut self.touched, name);
         }
     }
 
-    /// The name of a key that a client watches or has copied.
-    fn minded(&self, hash: u64, db: usize, key: &[u8]) -> Option<KeyName> {
-        let wanted = self.attention.find(hash, db, key);
-        let minds = wanted.is_some_and(Wanted::is_watched)
-            || self.all_copied
-            || self.moving
+    /// Returns the key if it is watched or tracked, or if a migration is in progress.
+    fn name_if_observed(&self, hash: u64, db: usize, key: &[u8]) -> Option<KeyName> {
+        let record = self.interests.find(hash, db, key);
+        let observed = record.is_some_and(KeyInterest::is_watched)
+            || self.tracks_all
+            || self.migrating
             || self.copies.contains(hash, db, key);
-        minds.then(|| KeyName {
+        observed.then(|| KeyName {
             db,
             key: key.to_vec(),
         })
     }
 
-    /// Whole databases go.
     pub(crate) fn note_flush(&mut self) {
         self.flushed = !self.is_idle();
     }
 
-    /// An entry came to stand at a place.
     #[cold]
-    pub(crate) fn came(&mut self, place: Place, entry: &Entry) {
-        self.handled(place.hash, place.db, entry.key());
+    pub(crate) fn inserted(&mut self, place: Place, entry: &Entry) {
+        self.maybe_touched(place.hash, place.db, entry.key());
         if Awaited::of(entry).is_some() {
             self.ready(place.hash, place.db, entry.key());
         }
     }
 
-    /// An entry left its place.
     #[cold]
-    pub(crate) fn left(&mut self, place: Place, entry: &Entry) {
-        self.handled(place.hash, place.db, entry.key());
+    pub(crate) fn removed(&mut self, place: Place, entry: &Entry) {
+        self.maybe_touched(place.hash, place.db, entry.key());
         if Awaited::of(entry) == Some(Awaited::Stream) {
             self.ready(place.hash, place.db, entry.key());
         }
     }
 
-    /// Changes an entry, perhaps into one of another type.
+    /// Applies `change` to an entry and records the modification, including a change of type.
     #[cold]
     pub(crate) fn during_edit<R>(
         &mut self,
@@ -141,7 +140,7 @@ impl Signals {
         let before = Awaited::of(entry);
         let result = change(entry);
         let after = Awaited::of(entry);
-        self.handled(place.hash, place.db, entry.key());
+        self.maybe_touched(place.hash, place.db, entry.key());
         if before != after && (after.is_some() || before == Some(Awaited::Stream)) {
             self.ready(place.hash, place.db, entry.key());
         }
@@ -149,120 +148,127 @@ impl Signals {
     }
 }
 
-/// Adds a key that may have been the last one already: a command can lay hands on it often.
-fn note(names: &mut Vec<KeyName>, name: KeyName) {
+/// Appends a key unless it equals the last one, because a command may modify a key repeatedly.
+fn push_deduplicated(names: &mut Vec<KeyName>, name: KeyName) {
     if names.last() != Some(&name) {
         names.push(name);
     }
 }
 
 impl Keyspace {
-    /// From now on, tells what happens to a key. Counted: as many calls of [`Keyspace::neglect`] end it.
+    /// Registers an interest in `key`, so that its changes are reported. Registrations are counted;
+    /// each needs a matching call of [`Keyspace::neglect`].
     pub fn attend(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
-        self.signals.attention.attend(hash, db, key, interest);
+        self.signals.interests.register(hash, db, key, interest);
     }
 
-    /// Ends what [`Keyspace::attend`] began.
+    /// Removes one registration made by [`Keyspace::attend`].
     pub fn neglect(&mut self, db: usize, key: &[u8], interest: Interest) {
         let hash = self.hasher.hash(key);
-        self.signals.attention.neglect(hash, db, key, interest);
+        self.signals.interests.unregister(hash, db, key, interest);
     }
 
-    /// Whether a client has copies of keys that it does not name: then every key is of interest.
+    /// Sets whether changes of all keys are reported, as broadcast tracking requires.
     pub fn attend_everything(&mut self, on: bool) {
-        self.signals.all_copied = on;
+        self.signals.tracks_all = on;
     }
 
-    /// Whether keys are being copied to another server, which has to hear of all that are touched.
+    /// Sets whether a migration is in progress. If so, changes of all keys and of their metadata
+    /// are reported, so that they can be sent to the target.
     pub fn attend_moving(&mut self, on: bool) {
-        self.signals.moving = on;
+        self.signals.migrating = on;
     }
 
-    /// Whether whole databases went since the last call.
+    /// Returns `true` if a database was flushed since the last call.
     pub fn take_flushed(&mut self) -> bool {
         core::mem::take(&mut self.signals.flushed)
     }
 
-    /// Whether any client waits for anything.
+    /// Returns `true` if any key is blocked on, watched, tracked or being migrated.
     #[inline]
     #[must_use]
     pub fn is_attended(&self) -> bool {
         !self.signals.is_idle()
     }
 
-    /// Whether [`Keyspace::next_ready`] has a key.
+    /// Returns `true` if [`Keyspace::next_ready`] would return a key.
     #[must_use]
     pub fn has_ready(&self) -> bool {
         !self.signals.ready.is_empty()
     }
 
-    /// The next key that may have something for those who are blocked on it, first signalled first. It may be
-    /// signalled again from here on.
+    /// Dequeues the oldest key that may have data for its blocked clients. The key can then be
+    /// signaled again.
     pub fn next_ready(&mut self) -> Option<KeyName> {
         let name = self.signals.ready.pop_front()?;
         let hash = self.hasher.hash(&name.key);
-        let attention = &mut self.signals.attention;
-        if let Some(wanted) = attention.find_mut(hash, name.db, &name.key) {
-            wanted.is_ready = false;
+        let interests = &mut self.signals.interests;
+        if let Some(record) = interests.find_mut(hash, name.db, &name.key) {
+            record.is_ready = false;
         }
         Some(name)
     }
 
-    /// The watched and copied keys that were touched since the last call, perhaps some of them twice. Ask after every command,
-    /// and say whether it changed anything.
+    /// Returns the watched and tracked keys that were modified since the last call, possibly with
+    /// duplicates. Call this after every command, with `changed` set if the command changed data.
     pub fn take_touched(&mut self, changed: bool) -> Vec<KeyName> {
         let signals = &mut self.signals;
-        let handled = core::mem::take(&mut signals.handled);
+        let maybe_touched = core::mem::take(&mut signals.maybe_touched);
         let mut touched = core::mem::take(&mut signals.touched);
         if changed {
-            touched.extend(handled);
+            touched.extend(maybe_touched);
         }
         touched
     }
 
-    /// The keys on their way to another server whose values are what they were, but something that goes with them was changed
-    /// since the last call: the groups of a stream. Ask after every command, and say whether it changed anything.
+    /// Returns the keys whose metadata (the consumer groups of a stream) but not whose value
+    /// changed since the last call. Such keys are recorded only during a migration. Call this after
+    /// every command, with `changed` set if the command changed data.
     pub fn take_tended(&mut self, changed: bool) -> Vec<KeyName> {
-        let tended = core::mem::take(&mut self.signals.tended);
-        if changed { tended } else { Vec::new() }
+        let metadata_touched = core::mem::take(&mut self.signals.metadata_touched);
+        if changed {
+            metadata_touched
+        } else {
+            Vec::new()
+        }
     }
 
-    /// Whether a client that waits for this kind of value finds one at a key. One that is past its time counts: the
-    /// client's command deletes it, and replicas hear of that.
+    /// Returns `true` if `key` holds a value of the awaited type. An expired key counts too: the
+    /// retried command then deletes it and propagates the deletion.
     #[must_use]
     pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
         let place = self.locate(Access::plain(db, UnixMillis(0)), key);
         self.entry(place).and_then(Awaited::of) == Some(awaited)
     }
 
-    /// A blocked command may find something new at a key that was there before.
+    /// Queues an existing key as ready, because it may have new data for blocked clients.
     pub(crate) fn signal(&mut self, hash: u64, db: usize, key: &[u8]) {
         if !self.signals.is_idle() {
             self.signals.ready(hash, db, key);
         }
     }
 
-    /// All keys of some databases or slots go or come at once: as if each of them were touched. Say it before and
-    /// after, because a key may exist in either state alone.
-    pub(crate) fn signal_all(&mut self, among: impl Fn(usize, &[u8]) -> bool) {
+    /// Signals all existing keys that match the predicate, for an operation on whole databases or
+    /// slots. Call this before and after the operation, because a key may exist in only one state.
+    pub(crate) fn signal_all(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if !self.signals.copies.is_empty() {
-            for name in self.signals.copies.names(&among) {
+            for name in self.signals.copies.names(&filter) {
                 let place = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
                 if place.exists() {
-                    note(&mut self.signals.touched, name);
+                    push_deduplicated(&mut self.signals.touched, name);
                 }
             }
         }
-        self.signal_waiting(among);
+        self.signal_waiting(filter);
     }
 
-    /// The same, where clients with copies are told of everything at once.
-    pub(crate) fn signal_waiting(&mut self, among: impl Fn(usize, &[u8]) -> bool) {
+    /// Like [`Self::signal_all`], but skips tracked keys, which a flush invalidates all at once.
+    pub(crate) fn signal_waiting(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if self.signals.is_idle() {
             return;
         }
-        for name in self.signals.attention.names(among) {
+        for name in self.signals.interests.names(filter) {
             let hash = self.hasher.hash(&name.key);
             let access = Access::plain(name.db, UnixMillis(0));
             let place = self.locate(access, &name.key);
@@ -276,13 +282,14 @@ impl Keyspace {
         }
     }
 
-    /// Takes over who waits for what from a keyspace whose place this one takes. Every key counts as touched.
+    /// Takes over the registered interests of `old`, which this keyspace replaces. Every key counts
+    /// as modified.
     pub fn inherit_signals(&mut self, old: &mut Self) {
         old.signal_waiting(|_, _| true);
         old.signals.note_flush();
         let signals = core::mem::take(&mut old.signals);
         self.signals = Signals {
-            attention: signals.attention.rehashed(&self.hasher),
+            interests: signals.interests.rehashed(&self.hasher),
             ..signals
         };
         self.signal_waiting(|_, _| true);

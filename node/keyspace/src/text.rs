@@ -1,4 +1,4 @@
-//! The bytes of long strings.
+//! Storage for long string values.
 
 use core::fmt;
 use core::ops::Deref;
@@ -8,14 +8,15 @@ use bytes::Bytes;
 /// A string that does not fit inside its entry.
 #[derive(Clone)]
 pub(crate) enum Text {
-    /// In memory of its own.
+    /// An exclusively owned buffer.
     Own(Vec<u8>),
-    /// In the memory in which its client sent it, or that DUMP reads: to copy hundreds of megabytes would keep all clients waiting.
+    /// A buffer that is shared with the client's input or with a `DUMP` in progress, because
+    /// copying hundreds of megabytes would stall all clients.
     Shared(Box<Bytes>),
 }
 
 impl Text {
-    /// Changes the string.
+    /// Modifies the string, copying it first if the buffer is shared.
     pub(crate) fn edit<R>(&mut self, change: impl FnOnce(&mut Vec<u8>) -> R) -> R {
         let mut own = match self {
             Self::Own(text) => core::mem::take(text),
@@ -26,7 +27,7 @@ impl Text {
         result
     }
 
-    /// The string, for a reader that outlasts the command at hand. Nothing is copied.
+    /// Returns a shared handle to the string, which may outlive the current command. Does not copy.
     pub(crate) fn share(&mut self) -> Bytes {
         let bytes = match self {
             Self::Own(text) => core::mem::take(text).into_boxed_slice().into(),
@@ -36,7 +37,6 @@ impl Text {
         bytes
     }
 
-    /// The memory that it takes, in bytes.
     pub(crate) fn heap_bytes(&self) -> usize {
         match self {
             Self::Own(text) => text.capacity(),
@@ -68,11 +68,11 @@ impl fmt::Debug for Text {
     }
 }
 
-/// The input at hand, of which a command may keep a part.
+/// The input buffers of the current command, which a stored string may share.
 #[derive(Debug, Default)]
-pub(crate) struct Lent(Vec<Bytes>);
+pub(crate) struct SharedInput(Vec<Bytes>);
 
-impl Lent {
+impl SharedInput {
     pub(crate) fn set(&mut self, input: Option<Bytes>) {
         self.0 = Vec::from_iter(input);
     }
@@ -81,7 +81,8 @@ impl Lent {
         self.0.extend(inputs);
     }
 
-    /// A part of the input without a copy, if it is nearly all of it: the rest stays in memory as long as the part does.
+    /// Returns `part` without copying, if it makes up at least 15/16 of an input buffer. The limit
+    /// exists because the result keeps the whole buffer alive.
     #[inline]
     pub(crate) fn keep(&self, part: &[u8]) -> Option<Text> {
         self.0.iter().find_map(|input| {
@@ -98,9 +99,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_nearly_all_of_an_input_stays_where_it_is() {
+    fn slice_covering_most_of_input_is_not_copied() {
         let input = Bytes::from(vec![b'x'; 1000]);
-        let mut lent = Lent::default();
+        let mut lent = SharedInput::default();
         assert!(lent.keep(&input).is_none());
         lent.set(Some(input.clone()));
         let kept = lent.keep(&input[10..990]).expect("enough");
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_changed_in_memory_of_its_own() {
+    fn edit_of_shared_text_copies_on_write() {
         let input = Bytes::from(vec![b'x'; 100]);
         let mut text = Text::Shared(Box::new(input.clone()));
         text.edit(|text| text.push(b'y'));

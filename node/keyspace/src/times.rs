@@ -1,4 +1,4 @@
-//! Times of expiry in arguments: the options of SET and GETEX, and what is a valid time.
+//! Parsing and validation of expiry times, and of the options of `SET` and `GETEX`.
 
 use shoal_resp::Args;
 use shoal_slots::UnixMillis;
@@ -9,11 +9,11 @@ use crate::ctx::Ctx;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
-/// How a time is written.
+/// The unit and the origin of a time argument.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct TimeForm {
     pub(crate) seconds: bool,
-    /// From now on, rather than since the epoch.
+    /// Whether the time is relative to now instead of the Unix epoch.
     pub(crate) relative: bool,
 }
 
@@ -35,7 +35,7 @@ impl TimeForm {
         relative: false,
     };
 
-    /// The time in milliseconds since the epoch, if it can be expressed.
+    /// Converts `amount` to milliseconds since the Unix epoch. Returns `None` on overflow.
     pub(crate) fn resolve(self, amount: i64, now: UnixMillis) -> Option<i64> {
         let millis = if self.seconds {
             amount.checked_mul(1000)?
@@ -49,7 +49,7 @@ impl TimeForm {
         }
     }
 
-    /// As `resolve`, for the commands that accept no times before zero.
+    /// Parses and [resolves](Self::resolve) a time argument that must not be negative.
     fn resolve_from_zero(
         self,
         arg: &[u8],
@@ -61,7 +61,7 @@ impl TimeForm {
         when.ok_or(Refusal::ExpireTime(command))
     }
 
-    /// As `resolve`, for the commands that accept only times after zero.
+    /// Parses and [resolves](Self::resolve) a time argument that must be positive.
     pub(crate) fn resolve_positive(
         self,
         arg: &[u8],
@@ -78,24 +78,23 @@ impl TimeForm {
     }
 }
 
-/// Whether a new expiry means that the key goes at once. On a replica and in an AOF it never does: there
-/// the deletion follows as a command.
+/// Returns `true` if setting this expiry time must delete the key immediately. This never applies
+/// on a replica or during AOF replay, where the deletion follows as a separate command.
 pub(crate) const fn is_past(when: i64, ctx: &Ctx<'_>) -> bool {
     when <= ctx.now.0 && !ctx.from_primary && !ctx.keyspace.is_replica()
 }
 
-/// Whose options are parsed.
+/// The command whose options are parsed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Target {
-    /// SET: all but PERSIST.
+    /// `SET`: all options except `PERSIST`, `FNX` and `FXX`.
     Set,
-    /// GETEX and HGETEX: the times and PERSIST.
+    /// `GETEX` and `HGETEX`: an expiry time or `PERSIST`.
     Get,
-    /// HSETEX: as SET without GET, and conditions for the fields.
+    /// `HSETEX`: an expiry time, `KEEPTTL`, `NX`, `XX`, `FNX` and `FXX`.
     Fields,
 }
 
-/// The options of SET and GETEX.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SetOptions<'a> {
     pub(crate) only_new: bool,
@@ -107,7 +106,7 @@ pub(crate) struct SetOptions<'a> {
     pub(crate) get: bool,
     pub(crate) keep_ttl: bool,
     pub(crate) persist: bool,
-    /// What the old string has to be.
+    /// A condition on the current value.
     pub(crate) condition: Option<Condition<'a>>,
     time: Option<(TimeForm, &'a [u8])>,
 }
@@ -116,18 +115,18 @@ impl<'a> SetOptions<'a> {
     pub(crate) fn parse(args: Args<'a>, target: Target) -> Result<Self, Refusal> {
         let mut options = Self::default();
         let mut args = args.iter();
-        while let Some(word) = args.next() {
-            if !options.take(word, &mut args, target)? {
+        while let Some(token) = args.next() {
+            if !options.take(token, &mut args, target)? {
                 return Err(Refusal::Syntax);
             }
         }
         Ok(options)
     }
 
-    /// Takes one option; false if it does not belong here or contradicts an earlier one.
+    /// Parses one option. Returns `false` if `target` or an earlier option rules it out.
     pub(crate) fn take(
         &mut self,
-        word: &[u8],
+        token: &[u8],
         args: &mut impl Iterator<Item = &'a [u8]>,
         target: Target,
     ) -> Result<bool, Refusal> {
@@ -137,44 +136,44 @@ impl<'a> SetOptions<'a> {
             ("EXAT", TimeForm::UNIX_SECONDS),
             ("PXAT", TimeForm::UNIX_MILLIS),
         ];
-        if let Some((_, form)) = form.into_iter().find(|(name, _)| is_word(word, name)) {
+        if let Some((_, form)) = form.into_iter().find(|(name, _)| is_word(token, name)) {
             let fits = self.time.is_none_or(|(earlier, _)| earlier == form);
             self.time = Some((form, args.next().ok_or(Refusal::Syntax)?));
             return Ok(fits && !self.keep_ttl && !self.persist);
         }
         Ok(match target {
-            Target::Set | Target::Fields if is_word(word, "NX") => {
+            Target::Set | Target::Fields if is_word(token, "NX") => {
                 self.only_new = true;
                 !self.only_existing
             }
-            Target::Set | Target::Fields if is_word(word, "XX") => {
+            Target::Set | Target::Fields if is_word(token, "XX") => {
                 self.only_existing = true;
                 !self.only_new
             }
-            Target::Set if is_word(word, "GET") => {
+            Target::Set if is_word(token, "GET") => {
                 self.get = true;
                 true
             }
-            Target::Fields if is_word(word, "FNX") => {
+            Target::Fields if is_word(token, "FNX") => {
                 self.only_new_fields = true;
                 !self.only_existing_fields
             }
-            Target::Fields if is_word(word, "FXX") => {
+            Target::Fields if is_word(token, "FXX") => {
                 self.only_existing_fields = true;
                 !self.only_new_fields
             }
-            Target::Set | Target::Fields if is_word(word, "KEEPTTL") => {
+            Target::Set | Target::Fields if is_word(token, "KEEPTTL") => {
                 self.keep_ttl = true;
                 self.time.is_none()
             }
-            Target::Get if is_word(word, "PERSIST") => {
+            Target::Get if is_word(token, "PERSIST") => {
                 self.persist = true;
                 self.time.is_none()
             }
-            // Redis takes it before NX and XX only, and one of the same name again.
+            // Redis accepts a condition only before `NX` and `XX`, and repeats only of one kind.
             Target::Set if !self.only_new && !self.only_existing => {
                 let earlier = self.condition.take();
-                self.condition = Condition::parse(word, args)?;
+                self.condition = Condition::parse(token, args)?;
                 self.condition.is_some_and(|condition| {
                     earlier.is_none_or(|earlier| earlier.is_like(&condition))
                 })
@@ -183,12 +182,11 @@ impl<'a> SetOptions<'a> {
         })
     }
 
-    /// Whether a new expiry is given.
     pub(crate) const fn has_time(&self) -> bool {
         self.time.is_some()
     }
 
-    /// The new expiry, if one is given.
+    /// Returns the given expiry time in milliseconds since the Unix epoch.
     pub(crate) fn when(
         &self,
         now: UnixMillis,
@@ -199,7 +197,7 @@ impl<'a> SetOptions<'a> {
             .transpose()
     }
 
-    /// The same for fields, which may be given a time that is past.
+    /// Like [`Self::when`], but for hash fields, which also accept a time of zero.
     pub(crate) fn when_for_fields(
         &self,
         now: UnixMillis,

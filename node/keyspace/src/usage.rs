@@ -1,7 +1,7 @@
-//! How recently (LRU) or how often (LFU) a key was used: 24 bits of clock in each entry.
+//! Access tracking for eviction, in a 24-bit clock per entry.
 //!
-//! LRU: the time in seconds. LFU: 16 bits of minutes when the counter last decayed, and 8 bits
-//! of a counter whose every step is less probable than the one before.
+//! With LRU, the clock is the last access time in seconds. With LFU, it holds the time of the last
+//! decay in minutes (16 bits) and a probabilistic, logarithmic access counter (8 bits).
 
 use rand_core::Rng;
 use shoal_slots::UnixMillis;
@@ -17,7 +17,7 @@ const STEP_BACK_MAX_SECS: u32 = 24 * 60 * 60;
 const IDLE_MAX_SECS: u32 = CLOCK_MASK - STEP_BACK_MAX_SECS;
 /// The longest time over which an LFU counter decays, in minutes: 44 days.
 const DECAY_MAX_MINUTES: u32 = 0xffff - STEP_BACK_MAX_SECS / 60;
-/// Where the counter of a new key begins, so that it is not the first to be evicted.
+/// Initial LFU counter, which keeps a new key from being evicted first.
 const LFU_INIT: u32 = 5;
 
 const fn lru_clock(now: UnixMillis) -> u32 {
@@ -29,7 +29,7 @@ const fn minutes(now: UnixMillis) -> u32 {
 }
 
 impl Keyspace {
-    /// Gives a new entry its first clock.
+    /// Initializes the LRU or LFU clock of a new entry.
     #[inline]
     pub(crate) fn init_clock(&self, entry: &Entry, now: UnixMillis) {
         let clock = if self.options.policy.counts_uses() {
@@ -40,13 +40,13 @@ impl Keyspace {
         entry.set_clock(clock);
     }
 
-    /// Whether keys that are used from now on stay as old as they are (`CLIENT NO-TOUCH`).
+    /// Sets whether accesses leave the LRU or LFU data of keys unchanged (`CLIENT NO-TOUCH`).
     #[inline]
     pub const fn set_untouched(&mut self, untouched: bool) {
         self.untouched = untouched;
     }
 
-    /// Notes that an entry was used.
+    /// Records an access in the entry's LRU or LFU clock.
     #[inline]
     pub(crate) fn use_entry(&mut self, place: crate::keyspace::Place, now: UnixMillis) {
         if self.untouched {
@@ -60,7 +60,7 @@ impl Keyspace {
     }
 
     fn count_use(&mut self, place: crate::keyspace::Place, now: UnixMillis) {
-        let chance = self.rng.next_u32();
+        let random = self.rng.next_u32();
         let Some(entry) = self.entry(place) else {
             return;
         };
@@ -70,17 +70,17 @@ impl Keyspace {
                 .saturating_sub(LFU_INIT)
                 .saturating_mul(self.options.lfu_log_factor)
                 .saturating_add(1);
-            counter += u32::from(chance < u32::MAX / steps);
+            counter += u32::from(random < u32::MAX / steps);
         }
         entry.set_clock((minutes(now) << 8) | counter);
     }
 
-    /// The LFU counter as it stands now.
+    /// Returns the entry's LFU counter after decay.
     pub(crate) fn frequency(&self, entry: &Entry, now: UnixMillis) -> u32 {
         frequency(entry, now, self.options.lfu_decay_minutes)
     }
 
-    /// Sets what a snapshot or `RESTORE` says about the use of an entry.
+    /// Sets the entry's clock from the idle time or the frequency in an RDB file or `RESTORE`.
     pub(crate) fn age_entry(
         &self,
         entry: &Entry,
@@ -100,7 +100,7 @@ impl Keyspace {
     }
 }
 
-/// The LFU counter as it stands now, if it loses one in so many minutes.
+/// Returns the entry's LFU counter after decaying it by one per `decay_minutes`.
 pub(crate) fn frequency(entry: &Entry, now: UnixMillis, decay_minutes: u32) -> u32 {
     let (then, counter) = (entry.clock() >> 8, entry.clock() & 0xff);
     let elapsed = minutes(now).wrapping_sub(then) & 0xffff;
@@ -110,7 +110,7 @@ pub(crate) fn frequency(entry: &Entry, now: UnixMillis, decay_minutes: u32) -> u
     counter.saturating_sub(elapsed / decay_minutes)
 }
 
-/// For how many milliseconds the entry was not used.
+/// Returns the time since the entry's last access, in milliseconds.
 pub(crate) fn idle_millis(entry: &Entry, now: UnixMillis) -> u64 {
     let idle = lru_clock(now).wrapping_sub(entry.clock()) & CLOCK_MASK;
     if idle > IDLE_MAX_SECS {

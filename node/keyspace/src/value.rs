@@ -1,4 +1,4 @@
-//! Values that do not fit inside their entry, and collections while they are changed.
+//! Values that are too large for their entry, and collections that are being modified.
 
 use crate::encodings::hash::{Hash, TimedPack};
 use crate::encodings::list::List;
@@ -10,10 +10,9 @@ use crate::entry::PackKind;
 use crate::options::Options;
 use crate::text::Text;
 
-/// A value of its own.
+/// An owned value that is stored outside of an entry.
 #[derive(Clone, Debug)]
 pub(crate) enum Value {
-    /// A long string.
     String(Text),
     Hash(Hash),
     List(List),
@@ -23,7 +22,7 @@ pub(crate) enum Value {
 }
 
 impl Value {
-    /// The collection whose elements were inside an entry.
+    /// Creates a collection from the packed elements of an entry.
     pub(crate) fn from_packed(kind: PackKind, bytes: Vec<u8>) -> Self {
         match kind {
             PackKind::Hash => Self::Hash(Hash::Pack(Pack::from_bytes(bytes))),
@@ -35,7 +34,7 @@ impl Value {
         }
     }
 
-    /// The elements as they could lie inside an entry; `None` if they have another form.
+    /// Returns the packed elements, or `None` if the value does not have a packed encoding.
     pub(crate) fn packed(&self) -> Option<(PackKind, &[u8])> {
         match self {
             Self::Hash(Hash::Pack(pack)) => Some((PackKind::Hash, pack.as_bytes())),
@@ -53,7 +52,7 @@ impl Value {
         }
     }
 
-    /// The vector that a packed value is in, to be used again; an empty one for all others.
+    /// Returns the buffer of a packed value for reuse, or an empty vector for other values.
     pub(crate) fn into_buffer(self) -> Vec<u8> {
         match self {
             Self::Hash(Hash::Pack(pack))
@@ -71,7 +70,6 @@ impl Value {
         }
     }
 
-    /// The memory this value owns beyond itself.
     pub(crate) fn heap_bytes(&self) -> usize {
         match self {
             Self::String(text) => text.heap_bytes(),
@@ -83,7 +81,7 @@ impl Value {
         }
     }
 
-    /// Whether freeing it takes so long that it should be done step by step.
+    /// Returns `true` if the value is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         match self {
             Self::String(_) => false,
@@ -95,12 +93,12 @@ impl Value {
         }
     }
 
-    /// Whether it is a hash in which a field has a time to live.
+    /// Returns `true` if the value is a hash with field TTLs.
     pub(crate) const fn has_timed_fields(&self) -> bool {
         matches!(self, Self::Hash(hash) if hash.as_ref().has_times())
     }
 
-    /// What OBJECT ENCODING calls it.
+    /// Returns the name that `OBJECT ENCODING` reports.
     pub(crate) fn encoding(&self, options: &Options) -> &'static str {
         if let Some((kind, _)) = self.packed() {
             return kind.encoding(options);
@@ -151,7 +149,7 @@ impl Kind {
 }
 
 impl PackKind {
-    /// The type of a value that is kept inside its entry like this.
+    /// Returns the type of a value with this encoding.
     pub(crate) const fn kind(self) -> Kind {
         match self {
             Self::Hash | Self::TimedHash => Kind::Hash,
@@ -161,7 +159,7 @@ impl PackKind {
         }
     }
 
-    /// What OBJECT ENCODING calls it. Lists had but one encoding before 7.2.
+    /// Returns the `OBJECT ENCODING` name. Before Redis 7.2, every list is a quicklist.
     pub(crate) const fn encoding(self, options: &Options) -> &'static str {
         match self {
             Self::Ints => "intset",

@@ -1,5 +1,4 @@
-//! The way to the elements of a collection that does not fit its entry: over several pieces of memory, each of which
-//! tells where the next one is.
+//! Prefetches the elements of large collections, which are reached through a chain of pointers.
 
 use shoal_prefetch::{prefetch, prefetch_all};
 
@@ -11,7 +10,8 @@ use crate::entry::{Entry, View};
 use crate::table::Table;
 use crate::value::Value;
 
-/// Sends for the value of an entry that has arrived, and returns it if the way goes on there.
+/// Prefetches the value of an entry that is already cached. Returns the value if it is boxed, and
+/// thus needs further steps.
 #[inline]
 pub(super) fn prefetch_value(entry: &Entry) -> Option<&Value> {
     match entry.view() {
@@ -27,8 +27,8 @@ pub(super) fn prefetch_value(entry: &Entry) -> Option<&Value> {
     }
 }
 
-/// Sends for what comes next on the way from a value to the element with this hash. Each step reads what the one before
-/// sent for. Returns whether there is another one.
+/// Prefetches the next link in the pointer chain from `value` to the element with the given hash.
+/// Each step reads the memory that the previous step prefetched. Returns `true` if steps remain.
 pub(super) fn prefetch_step(value: &Value, element: u64, step: usize) -> bool {
     match value {
         Value::Hash(Hash::Table(hash)) => in_table(hash.table(), element, step),
@@ -54,7 +54,7 @@ fn in_table(table: &Table, element: u64, step: usize) -> bool {
     false
 }
 
-/// Most commands on lists are about their ends.
+/// Prefetches both ends of a list, which most list commands access.
 fn in_list(list: ListRef<'_>, step: usize) -> bool {
     let ends = match (list, step) {
         (ListRef::Pack(pack), _) => {

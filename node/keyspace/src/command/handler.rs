@@ -1,4 +1,4 @@
-//! Who executes a command.
+//! Maps each command to the function that executes it.
 
 use shoal_commands::{NUMBERS, Table};
 
@@ -15,9 +15,9 @@ pub type KeyspaceHandler = fn(&mut Ctx<'_>);
 #[derive(Clone, Copy, Debug, Default)]
 #[allow(deprecated, reason = "`Node` is kept for compatibility")]
 pub enum Handler {
-    /// The keyspace, by this function.
+    /// A keyspace command, which this function executes.
     Keyspace(KeyspaceHandler),
-    /// The node, for commands that existed when `NodeCommand` was frozen.
+    /// A command that the node executes, and that existed when `NodeCommand` was frozen.
     Node(super::NodeCommand),
     /// No function and no `NodeCommand`: either a container, which only groups its `subcommands`,
     /// or a node command that was added after `NodeCommand` was frozen.
@@ -25,10 +25,10 @@ pub enum Handler {
     Container,
 }
 
-/// All commands with those who execute them.
+/// All commands with their handlers.
 pub(crate) static TABLE: Table<Handler> = Table::new(HANDLERS, &TABLE);
 
-/// Where the functions are that the table names.
+/// The handler functions that the command table refers to by name.
 mod functions {
     pub(super) use crate::commands::{
         bits::*, generic::*, geo::*, hashes::*, hyperloglog::*, lists::*, memory::*, sets::*,

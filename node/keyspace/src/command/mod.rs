@@ -18,15 +18,15 @@ pub use shoal_commands::{
 
 use handler::TABLE;
 
-/// A command and who executes it.
+/// The metadata of a command, with its handler.
 pub type CommandSpec = Command<Handler>;
 
-/// Every command, without subcommands.
+/// Returns all top-level commands.
 pub fn commands() -> impl Iterator<Item = &'static CommandSpec> {
     TABLE.commands()
 }
 
-/// The command of this name, in any case.
+/// Looks up a command by name, ignoring case.
 ///
 /// ```
 /// use shoal_keyspace::command::lookup;
@@ -40,8 +40,8 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
     TABLE.lookup(name)
 }
 
-/// The number of a command or subcommand, below [`NUMBERS`]: its place in tables and sets of commands. Stays the
-/// same only as long as the program runs.
+/// Returns the index of a command or subcommand, for use in arrays and bit sets. The index is less
+/// than [`NUMBERS`] and is stable only within one process.
 #[inline]
 #[must_use]
 pub fn number_of(spec: &CommandSpec) -> usize {
@@ -55,20 +55,20 @@ pub fn attributes(spec: &CommandSpec) -> Attributes {
     Attributes::of(number_of(spec))
 }
 
-/// The command that a request names and, if it is a container, the subcommand; with the right number of
-/// arguments.
+/// Returns the command or subcommand that a request names, after checking its arity.
 ///
 /// # Errors
-/// [`CommandError`], which writes the error reply; boxed, so that the good case stays small.
+/// Returns a [`CommandError`], which can write the error reply. It is boxed to keep the result
+/// small.
 #[inline]
 pub fn resolve(args: Args<'_>) -> Result<&'static CommandSpec, Box<CommandError>> {
     TABLE.resolve(args)
 }
 
-/// As [`resolve`], where commands are called otherwise: `lookup` knows which one has a name.
+/// Like [`resolve`], but finds the command with `lookup`, which supports renamed commands.
 ///
 /// # Errors
-/// As [`resolve`].
+/// See [`resolve`].
 #[inline]
 pub fn resolve_with(
     args: Args<'_>,
@@ -77,13 +77,13 @@ pub fn resolve_with(
     TABLE.resolve_with(args, lookup)
 }
 
-/// The command or subcommand that these words name, whatever follows them.
+/// Returns the command or subcommand that a request names, without checking its arity.
 #[must_use]
 pub fn find(args: Args<'_>) -> Option<&'static CommandSpec> {
     TABLE.find(args)
 }
 
-/// The command of a full name: `get`, `config|set`.
+/// Looks up a command by its full name, such as `get` or `config|set`.
 #[must_use]
 pub fn find_by_full_name(name: &[u8]) -> Option<&'static CommandSpec> {
     TABLE.find_by_full_name(name)

@@ -1,8 +1,8 @@
-//! The keys that a request is checked for (rights, slots, tracking) are those that its command uses.
+//! Tests that a command accesses only the keys that its key specs declare.
 //!
-//! Both are found by reading the same arguments, the first by the rules of the table, the others by the command itself.
-//! Here every command of the keyspace is asked for all sorts of things, with options in any order, repeated ones, and
-//! keys and names that look like options; and the keyspace tells which keys it was asked for.
+//! ACLs, slot routing and tracking rely on the key specs, whereas a handler parses its arguments
+//! itself. The test runs every keyspace command with random requests, including reordered and
+//! repeated options and keys that resemble options, and records the keys that are looked up.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,10 +21,10 @@ use crate::ctx::Ctx;
 use crate::effects::Effects;
 use crate::keyspace::{Keyspace, KeyspaceConfig};
 
-/// Requests for each command.
+/// Number of random requests per command.
 const REQUESTS: usize = 400;
 
-/// Keys, members, groups and all other names.
+/// Values for keys, members, groups and all other names.
 const NAMES: [&str; 12] = [
     "a",
     "b",
@@ -41,18 +41,17 @@ const NAMES: [&str; 12] = [
 ];
 
 thread_local! {
-    static ASKED_FOR: RefCell<BTreeSet<Vec<u8>>> = const { RefCell::new(BTreeSet::new()) };
+    static LOOKED_UP: RefCell<BTreeSet<Vec<u8>>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// The keyspace looks for a key.
+/// Records a key lookup.
 pub(crate) fn note(key: &[u8]) {
-    ASKED_FOR.with_borrow_mut(|keys| keys.insert(key.to_vec()));
+    LOOKED_UP.with_borrow_mut(|keys| keys.insert(key.to_vec()));
 }
 
-/// Makes requests up.
-struct Caller(Pcg64Mcg);
+struct RequestGenerator(Pcg64Mcg);
 
-impl Caller {
+impl RequestGenerator {
     fn below(&mut self, count: usize) -> usize {
         self.0.next_u32() as usize % count
     }
@@ -61,19 +60,19 @@ impl Caller {
         self.below(count) == 0
     }
 
-    fn pick(&mut self, words: &[&str]) -> String {
-        words[self.below(words.len())].to_owned()
+    fn pick(&mut self, tokens: &[&str]) -> String {
+        tokens[self.below(tokens.len())].to_owned()
     }
 
-    /// A request to a command: what must be there in its place, then everything else in any order.
+    /// Generates a request: the positional arguments in order, then the others, possibly reordered.
     fn request(&mut self, spec: &CommandSpec) -> Vec<String> {
-        let mut words: Vec<String> = spec.name.split('|').map(str::to_owned).collect();
-        let placed =
+        let mut tokens: Vec<String> = spec.name.split('|').map(str::to_owned).collect();
+        let positional =
             |arg: &&ArgSpec| arg.token.is_none() && !arg.flags.contains(ArgFlags::OPTIONAL);
-        let fixed = spec.arguments.iter().take_while(placed).count();
-        let (placed, others) = spec.arguments.split_at(fixed);
-        for arg in placed {
-            self.argument(arg, &mut words);
+        let fixed = spec.arguments.iter().take_while(positional).count();
+        let (positional, others) = spec.arguments.split_at(fixed);
+        for arg in positional {
+            self.argument(arg, &mut tokens);
         }
         let mut others: Vec<&ArgSpec> = others.iter().collect();
         if !others.is_empty() {
@@ -87,45 +86,48 @@ impl Caller {
             }
         }
         for arg in others {
-            self.argument(arg, &mut words);
+            self.argument(arg, &mut tokens);
         }
-        words
+        tokens
     }
 
-    fn argument(&mut self, arg: &ArgSpec, words: &mut Vec<String>) {
+    fn argument(&mut self, arg: &ArgSpec, tokens: &mut Vec<String>) {
         if arg.flags.contains(ArgFlags::OPTIONAL) && self.one_in(2) {
             return;
         }
-        let times = match arg.flags.contains(ArgFlags::MULTIPLE) {
-            true => 1 + self.below(2),
-            false => 1,
+        let times = if arg.flags.contains(ArgFlags::MULTIPLE) {
+            1 + self.below(2)
+        } else {
+            1
         };
         for time in 0..times {
             if time == 0 || arg.flags.contains(ArgFlags::MULTIPLE_TOKEN) {
-                words.extend(arg.token.map(str::to_owned));
+                tokens.extend(arg.token.map(str::to_owned));
             }
             match arg.kind {
                 ArgKind::PureToken => {}
                 ArgKind::OneOf => {
                     let chosen = self.below(arg.arguments.len());
-                    self.argument(&arg.arguments[chosen], words);
+                    self.argument(&arg.arguments[chosen], tokens);
                 }
                 ArgKind::Block => {
                     for part in arg.arguments {
-                        self.argument(part, words);
+                        self.argument(part, tokens);
                     }
                 }
                 ArgKind::Integer | ArgKind::Double | ArgKind::UnixTime => {
-                    words.push(self.pick(&["1", "1", "2", "0"]));
+                    tokens.push(self.pick(&["1", "1", "2", "0"]));
                 }
-                ArgKind::String if self.one_in(3) => words.push(self.pick(&["0", ">", "0-0", "1"])),
-                ArgKind::String | ArgKind::Key | ArgKind::Pattern => words.push(self.pick(&NAMES)),
+                ArgKind::String if self.one_in(3) => {
+                    tokens.push(self.pick(&["0", ">", "0-0", "1"]))
+                }
+                ArgKind::String | ArgKind::Key | ArgKind::Pattern => tokens.push(self.pick(&NAMES)),
             }
         }
     }
 }
 
-/// Something for every key, of the type that commands of this group are for.
+/// Resets every key to a value of the type that the commands of `group` expect.
 fn fill(keyspace: &mut Keyspace, group: Group) {
     keyspace.flush(None);
     for key in NAMES {
@@ -143,9 +145,9 @@ fn fill(keyspace: &mut Keyspace, group: Group) {
     }
 }
 
-fn run(keyspace: &mut Keyspace, words: &[&str]) -> Vec<u8> {
-    let words: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
-    let args = Args::from_slices(&words);
+fn run(keyspace: &mut Keyspace, tokens: &[&str]) -> Vec<u8> {
+    let tokens: Vec<&[u8]> = tokens.iter().map(|token| token.as_bytes()).collect();
+    let args = Args::from_slices(&tokens);
     let mut reply = Vec::new();
     if let Ok(spec) = super::resolve(args)
         && let Handler::Keyspace(handler) = spec.handler
@@ -167,15 +169,15 @@ fn run(keyspace: &mut Keyspace, words: &[&str]) -> Vec<u8> {
     reply
 }
 
-/// Commands of the keyspace, those inside of containers too.
+/// Returns all keyspace commands, including subcommands.
 fn all_commands() -> impl Iterator<Item = &'static CommandSpec> {
     let own = |spec: &'static CommandSpec| std::iter::once(spec).chain(spec.subcommands);
     let runs = |spec: &&CommandSpec| matches!(spec.handler, Handler::Keyspace(_));
     commands().flat_map(own).filter(runs)
 }
 
-/// Whether a command has one key, whatever its arguments are.
-fn has_one_place(spec: &CommandSpec) -> bool {
+/// Returns `true` if a command has a single key at a fixed index.
+fn has_fixed_key(spec: &CommandSpec) -> bool {
     matches!(
         spec.key_specs,
         [KeySpec {
@@ -187,9 +189,9 @@ fn has_one_place(spec: &CommandSpec) -> bool {
 }
 
 #[test]
-fn a_command_uses_no_key_but_those_that_were_checked() {
+fn commands_access_only_keys_declared_by_key_specs() {
     let mut keyspace = Keyspace::new(KeyspaceConfig::standalone(2), 7);
-    let mut caller = Caller(Pcg64Mcg::seed_from_u64(48));
+    let mut generator = RequestGenerator(Pcg64Mcg::seed_from_u64(48));
     let (mut unchecked, mut silent) = (BTreeMap::new(), Vec::new());
     for spec in all_commands() {
         let mut answered = 0;
@@ -197,27 +199,27 @@ fn a_command_uses_no_key_but_those_that_were_checked() {
             if number % 20 == 0 {
                 fill(&mut keyspace, spec.group);
             }
-            let request = caller.request(spec);
-            let words: Vec<&str> = request.iter().map(String::as_str).collect();
-            ASKED_FOR.take();
-            let reply = run(&mut keyspace, &words);
-            let used = ASKED_FOR.take();
+            let request = generator.request(spec);
+            let tokens: Vec<&str> = request.iter().map(String::as_str).collect();
+            LOOKED_UP.take();
+            let reply = run(&mut keyspace, &tokens);
+            let used = LOOKED_UP.take();
             answered += usize::from(!reply.is_empty() && reply[0] != b'-');
-            let bytes: Vec<&[u8]> = words.iter().map(|word| word.as_bytes()).collect();
+            let bytes: Vec<&[u8]> = tokens.iter().map(|token| token.as_bytes()).collect();
             let keys = spec.keys(Args::from_slices(&bytes));
             let checked: BTreeSet<_> = keys.map(|found| found.key.to_vec()).collect();
-            // RANDOMKEY finds its keys itself.
+            // `RANDOMKEY` has no key arguments.
             if !used.is_subset(&checked) && spec.name != "randomkey" {
                 unchecked
                     .entry(spec.name)
                     .or_insert_with(|| request.join(" "));
             }
         }
-        if answered == 0 && !has_one_place(spec) {
+        if answered == 0 && !has_fixed_key(spec) {
             silent.push(spec.name);
         }
     }
     assert_eq!(unchecked, BTreeMap::new());
-    // Where keys depend on the arguments, a command that never answers was not tested.
+    // A command with variable key positions is covered only if some request succeeded.
     assert_eq!(silent, [""; 0]);
 }

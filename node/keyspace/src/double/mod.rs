@@ -1,5 +1,5 @@
-//! Doubles as text: what C's `strtod` and `printf` make of them, as far as commands let it through. (The spelling
-//! in replies is the business of `shoal_resp`.)
+//! Parsing and formatting of doubles, compatible with Redis' use of `strtod` and `printf`. Doubles
+//! in replies are formatted by `shoal_resp`.
 
 mod print;
 mod read;

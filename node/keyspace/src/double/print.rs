@@ -1,6 +1,6 @@
-//! Printing, as C does it.
+//! Formatting of doubles, compatible with C's `printf`.
 
-/// The text with at most 17 digits behind the point and none of them in vain: how positions are printed.
+/// Formats a coordinate with up to 17 decimal places, without trailing zeros.
 pub(crate) fn plain(value: f64) -> Vec<u8> {
     let text = format!("{value:.17}");
     match trimmed(&text) {
@@ -9,9 +9,9 @@ pub(crate) fn plain(value: f64) -> Vec<u8> {
     }
 }
 
-/// The text with four digits behind the point: how distances are printed.
+/// Formats a distance with four decimal places.
 pub(crate) fn four_places(value: f64) -> Vec<u8> {
-    // As far as an integer reaches; what lies beyond has the least one in its place.
+    // A value that overflows an `i64` after scaling becomes `i64::MIN`.
     let scaled = (value * 10_000.0).round_ties_even();
     let units = if scaled.abs() < 9.3e18 && scaled as i64 != i64::MAX {
         scaled as i64
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_ways_to_print() {
+    fn coordinates_and_distances_are_formatted_as_in_redis() {
         for (value, text) in [
             (13.361_389, "13.36138900000000085"),
             (2.0, "2"),

@@ -1,8 +1,8 @@
-//! Reading, as C does it.
+//! Parsing of doubles, compatible with C's `strtod`.
 
 use shoal_resp::{DoublePrefix, parse_double_prefix};
 
-/// Reads a whole text as a number that commands accept: no spaces around it, not NaN, neither too large nor too small.
+/// Parses all of `text`. Rejects surrounding whitespace, NaN, overflow and underflow.
 pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     if let Some(number) = parse_digits(text) {
         return Some(number);
@@ -11,7 +11,7 @@ pub(crate) fn parse(text: &[u8]) -> Option<f64> {
     (read.len == text.len() && !read.out_of_range && !read.value.is_nan()).then_some(read.value)
 }
 
-/// Reads a text of so few digits that a double has them all, and of nothing else: most scores are like that.
+/// Fast path for the common case: integers of up to 15 digits, which are exact in a double.
 #[inline]
 fn parse_digits(text: &[u8]) -> Option<f64> {
     const EXACT: usize = 15;
@@ -24,8 +24,8 @@ fn parse_digits(text: &[u8]) -> Option<f64> {
     Some(number as f64)
 }
 
-/// Reads the limit of a range: more leniently, since it ends at the first NUL, may begin with spaces, may be too
-/// large, and may even be empty.
+/// Parses a range bound. Unlike [`parse`], stops at the first NUL and accepts leading whitespace,
+/// out-of-range values and an empty string.
 pub(crate) fn parse_limit(text: &[u8]) -> Option<f64> {
     let end = text.iter().position(|&byte| byte == 0);
     let text = text.get(..end.unwrap_or(text.len()))?;
@@ -36,7 +36,7 @@ pub(crate) fn parse_limit(text: &[u8]) -> Option<f64> {
     (read.len == text.len() && !read.value.is_nan()).then_some(read.value)
 }
 
-/// Reads a number to sort by: as a limit, but neither too large nor too small.
+/// Parses a `SORT` weight. Like [`parse_limit`], but rejects overflow and underflow.
 pub(crate) fn parse_weight(text: &[u8]) -> Option<f64> {
     parse_limit(text).filter(|_| read_prefix(text).is_none_or(|read| !read.out_of_range))
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_read_as_by_strtod() {
+    fn parse_matches_strtod() {
         for (text, value) in [
             ("0", 0.0),
             ("-0", -0.0),
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_is_refused() {
+    fn parse_rejects_invalid_and_out_of_range_input() {
         for text in [
             "",
             " 1",
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_of_ranges_are_read_leniently() {
+    fn range_bounds_are_parsed_leniently() {
         for (text, value) in [
             ("", 0.0),
             (" 1", 1.0),

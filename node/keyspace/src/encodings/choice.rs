@@ -1,17 +1,17 @@
-//! Choosing at random: every choice equally likely, and the same ones for the same seed.
+//! Uniform random sampling, which is deterministic for a given seed.
 
 use core::ops::ControlFlow;
 use std::collections::BTreeSet;
 
 use rand_core::Rng;
 
-/// A number below `bound`; zero if that is zero.
+/// Returns a random number below `bound`, or zero if `bound` is zero.
 #[inline]
 pub(crate) fn below<R: Rng>(rng: &mut R, bound: usize) -> usize {
     ((u128::from(rng.next_u64()) * bound as u128) >> 64) as usize
 }
 
-/// Shows `count` of these items, each chosen out of all, until told to stop.
+/// Samples `count` items with replacement, and passes each to `visit` until it breaks.
 pub(crate) fn draw_repeating<R: Rng, T: Copy>(
     all: &[T],
     count: u64,
@@ -22,7 +22,7 @@ pub(crate) fn draw_repeating<R: Rng, T: Copy>(
     let _: ControlFlow<()> = drawn.try_for_each(visit);
 }
 
-/// `count` different ones of `len` items in their order, or all if there are not more.
+/// Samples up to `count` of `len` items without replacement, preserving their order.
 pub(crate) fn draw_some<R: Rng, I: Iterator>(
     items: I,
     len: usize,
@@ -33,8 +33,8 @@ pub(crate) fn draw_some<R: Rng, I: Iterator>(
     items.filter(move |_| selection.takes(rng))
 }
 
-/// Decides for one item after the other, so that in the end `wanted` of the `left` items were chosen, and
-/// every choice of so many is equally likely.
+/// Selection sampling: decides item by item, and picks a uniformly random subset of `wanted` out of
+/// `left` items.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Selection {
     wanted: usize,
@@ -46,7 +46,7 @@ impl Selection {
         Self { wanted, left }
     }
 
-    /// Whether the next item is chosen.
+    /// Returns `true` if the next item is selected.
     pub(crate) fn takes<R: Rng>(&mut self, rng: &mut R) -> bool {
         let takes = below(rng, self.left) < self.wanted;
         self.left = self.left.saturating_sub(1);
@@ -55,10 +55,10 @@ impl Selection {
     }
 }
 
-/// Different numbers below `bound`, `count` of them (all, if there are not so many).
+/// Returns `count` distinct random numbers below `bound`, or all of them if there are fewer.
 pub(crate) fn distinct_below<R: Rng>(rng: &mut R, bound: usize, count: usize) -> BTreeSet<usize> {
     let mut chosen = BTreeSet::new();
-    // Robert Floyd's way: in step `last`, what was chosen is a fair choice out of all numbers below it.
+    // Floyd's algorithm. Invariant: `chosen` is a uniform sample of the numbers below `last`.
     for last in bound.saturating_sub(count)..bound {
         let number = below(rng, last + 1);
         if !chosen.insert(number) {
@@ -75,8 +75,8 @@ mod tests {
 
     use super::*;
 
-    /// How often each of the ten pairs out of five items comes up in ten thousand rounds: by chance alone, it
-    /// is within 850 and 1150 with a probability of more than 0.9999.
+    /// Asserts that each of the ten pairs of five items occurs 850 to 1150 times in 10,000 rounds.
+    /// A uniform sampler passes with a probability above 0.9999.
     fn assert_fair(mut round: impl FnMut(&mut Pcg64Mcg) -> Vec<usize>) {
         let (mut rng, mut counts) = (Pcg64Mcg::seed_from_u64(5), [0; 25]);
         for _ in 0..10_000 {
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn every_pair_is_as_likely_as_any_other() {
+    fn sampled_pairs_are_uniformly_distributed() {
         assert_fair(|rng| distinct_below(rng, 5, 2).into_iter().collect());
         assert_fair(|rng| {
             let mut selection = Selection::new(2, 5);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_edges_hold() {
+    fn sampling_handles_empty_and_full_selections() {
         let mut rng = Pcg64Mcg::seed_from_u64(6);
         assert_eq!(below(&mut rng, 0), 0);
         assert_eq!(distinct_below(&mut rng, 3, 10).len(), 3);

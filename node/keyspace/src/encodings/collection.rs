@@ -1,5 +1,4 @@
-//! What all collections have in common: where their commands find them, and what happens to the key when they
-//! come into being, change, or become empty.
+//! Operations common to all collection types: lookup, and the creation and deletion of their keys.
 
 use shoal_slots::UnixMillis;
 
@@ -12,40 +11,38 @@ use crate::refusal::Refusal;
 use crate::signals::Signals;
 use crate::value::Value;
 
-/// A type of value with elements.
+/// A value type that contains elements: a hash, list, set, sorted set or stream.
 pub(crate) trait Collection: Default {
-    /// How it is read, wherever it is kept: in a box, or inside its entry.
+    /// A read-only view of the collection, whether it is boxed or packed inside its entry.
     type View<'a>;
 
-    /// The collection in an entry; `None` if the value is of another type.
+    /// Returns a view of the entry's value, or `None` if the value has another type.
     fn view(entry: &Entry) -> Option<Self::View<'_>>;
 
-    /// The collection in a value; `None` if it is of another type.
+    /// Downcasts a value, or returns `None` if it has another type.
     fn of(value: &mut Value) -> Option<&mut Self>;
 
-    /// Itself as a value.
     fn into_value(self) -> Value;
 
-    /// Whether its key is to be removed.
+    /// Returns `true` if the collection is empty, so that its key must be deleted.
     fn is_empty(&self) -> bool;
 }
 
-/// What `update` did.
+/// The result of [`Keyspace::update`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Updated<R> {
-    /// What the change returned.
     pub(crate) result: R,
-    /// The key did not exist before, and does now.
     pub(crate) created: bool,
-    /// The key existed before, and does not any more.
+    /// Whether the key was deleted because the collection became empty.
     pub(crate) emptied: bool,
 }
 
 impl Keyspace {
-    /// Changes the collection at a place, which is where `key` is or would be and holds no other type.
+    /// Modifies the collection of `key`. `place` must be the key's location, and must not hold a
+    /// value of another type.
     ///
-    /// A key that does not exist is made, unless the collection stays empty; one whose collection becomes empty
-    /// is deleted. The place is stale afterwards.
+    /// Creates a missing key unless the collection stays empty, and deletes the key if the
+    /// collection becomes empty. Invalidates `place`.
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,
         access: Access,
@@ -57,7 +54,7 @@ impl Keyspace {
             return self.create(access, key, place, change);
         }
         let now = access.now_for_fields();
-        let (result, emptied) = self.edit_collection(place, now, Signals::handled, change);
+        let (result, emptied) = self.edit_collection(place, now, Signals::maybe_touched, change);
         if emptied {
             self.delete(place);
         }
@@ -68,19 +65,20 @@ impl Keyspace {
         }
     }
 
-    /// Changes what stands beside the elements of a collection that exists, such as who reads a stream. Copies of the key
-    /// have to follow; but the value is what it was to those who watch it or have read it.
+    /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
+    /// The change is reported to migrations, but not to `WATCH` or tracking.
     pub(crate) fn tend<C: Collection, R: Default>(
         &mut self,
         place: Place,
         change: impl FnOnce(&mut C) -> R,
     ) -> R {
         let change = |collection: &mut C, _: Tools<'_>| change(collection);
-        self.edit_collection(place, NOTHING_IS_OVER, Signals::tended, change)
+        self.edit_collection(place, NOTHING_IS_OVER, Signals::metadata_touched, change)
             .0
     }
 
-    /// Changes the collection at a place, which holds no other type, and notes that. Returns whether it is empty now.
+    /// Modifies an existing collection and records the change with `note`. Also returns whether the
+    /// collection is now empty.
     fn edit_collection<C: Collection, R: Default>(
         &mut self,
         place: Place,
@@ -104,12 +102,12 @@ impl Keyspace {
                 Some((result, collection.is_empty()))
             })
         });
-        // Nothing happens to a value of another type: the caller has looked.
+        // A value of another type is left unchanged. The caller has already checked the type.
         changed.flatten().flatten().unwrap_or_default()
     }
 
-    /// Changes a small collection where it lies, if `change` can do that; otherwise it is for [`Keyspace::update`] to do.
-    /// Returns whether it could. The place stays what it is.
+    /// Tries to modify a small collection in place. Returns the result of `change`; if it is
+    /// `false`, fall back to [`Keyspace::update`]. `place` stays valid.
     pub(crate) fn edit_inside(
         &mut self,
         place: Place,
@@ -119,7 +117,7 @@ impl Keyspace {
         let changed = self.databases.edit(place, |entry| {
             let done = change(entry);
             if done && !signals.is_idle() {
-                signals.handled(place.hash, place.db, entry.key());
+                signals.maybe_touched(place.hash, place.db, entry.key());
             }
             done
         });
@@ -154,7 +152,7 @@ impl Keyspace {
 }
 
 impl Ctx<'_> {
-    /// The collection at a key, for a command that reads it: hits and misses are counted, the use is noted.
+    /// Looks up a collection for reading. Counts a hit or a miss and updates the LRU or LFU clock.
     #[inline]
     pub(crate) fn read_as<C: Collection>(
         &mut self,
@@ -167,7 +165,7 @@ impl Ctx<'_> {
         }
     }
 
-    /// Where the collection of a writing command is. It need not exist.
+    /// Looks up a collection for writing and checks its type. The key need not exist.
     #[inline]
     pub(crate) fn place_of<C: Collection>(&mut self, key: &[u8]) -> Result<Place, Refusal> {
         let access = self.access();
@@ -179,13 +177,13 @@ impl Ctx<'_> {
         Ok(place)
     }
 
-    /// The collection at a place, as it is.
+    /// Returns a view of the collection at a location, without side effects.
     #[inline]
     pub(crate) fn view_at<C: Collection>(&self, place: Place) -> Option<C::View<'_>> {
         self.keyspace.entry(place).and_then(C::view)
     }
 
-    /// Changes the collection at a place: see [`Keyspace::update`].
+    /// Calls [`Keyspace::update`], and emits the `new` event if that created the key.
     #[inline]
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,
@@ -201,8 +199,8 @@ impl Ctx<'_> {
         updated
     }
 
-    /// Puts a collection at a key, whatever is there now; if it is empty, the key is gone afterwards. Returns
-    /// whether something was there.
+    /// Overwrites `key` with a collection, or deletes it if the collection is empty. Returns `true`
+    /// if the key existed.
     pub(crate) fn store<C: Collection>(&mut self, key: &[u8], collection: C) -> bool {
         let access = self.access();
         let old = self.keyspace.find_for_write(access, key, self.effects);

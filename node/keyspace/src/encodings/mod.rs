@@ -1,4 +1,4 @@
-//! How collections are laid out in memory.
+//! The in-memory encodings of collections.
 
 pub(crate) mod choice;
 pub(crate) mod collection;

@@ -1,8 +1,8 @@
-//! Packs: the strings of a small collection one behind the other in one piece of memory, each as a listpack would
-//! encode it, without the listpack's frame (see [`shoal_rdb::listpack::bare`]).
+//! Packs: the elements of a small collection in one buffer, in listpack encoding but without the
+//! header, terminator and back lengths (see [`shoal_rdb::listpack::bare`]).
 //!
-//! A pack is walked from its beginning. That is meant for collections of a few kilobytes, which fit a handful of
-//! cache lines; what grows beyond becomes something with an index.
+//! Every lookup scans a pack from its start, so packs suit only collections of a few kilobytes.
+//! Larger collections are converted to an indexed encoding.
 
 use core::cell::Cell;
 
@@ -10,37 +10,35 @@ use shoal_rdb::listpack::{Element, ListpackRef, bare, canonical_integer};
 
 use super::sought::Sought;
 
-/// Larger packs could not become listpacks any more, which end at one gibibyte with their frame.
+/// Maximum size of a pack in bytes, which keeps it within the 1 GiB limit of a saved listpack.
 const BYTES_MAX: usize = 1 << 29;
 
-/// A pack that can be changed.
+/// An owned, mutable pack.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pack {
     bytes: Vec<u8>,
-    /// How many elements there are, once they were counted.
+    /// The cached number of elements.
     len: Cell<Option<u32>>,
 }
 
-/// A pack to be read: owned elsewhere, or inside an entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PackRef<'a> {
     bytes: &'a [u8],
-    /// How many elements there are, if they were counted.
+    /// The number of elements, if known.
     len: Option<u32>,
 }
 
-/// A key in a pack of keys and values, and what stands beside it.
+/// The result of a lookup in a pack of alternating keys and values.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pair<'a> {
-    /// The offset of the key.
+    /// The byte offset of the key.
     pub(crate) key_at: usize,
-    /// The offset of the value.
+    /// The byte offset of the value.
     pub(crate) value_at: usize,
     pub(crate) value: Element<'a>,
 }
 
 impl<'a> PackRef<'a> {
-    /// Elements that an entry holds.
     #[inline]
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { bytes, len: None }
@@ -50,26 +48,25 @@ impl<'a> PackRef<'a> {
         self.bytes
     }
 
-    /// How many elements there are: counted now, if they were not before.
+    /// Returns the number of elements, which takes linear time unless it is cached.
     #[inline]
     pub(crate) fn len(self) -> usize {
         self.len
             .map_or_else(|| bare::count(self.bytes), |len| len as usize)
     }
 
-    /// Whether there are more elements than this. They are counted only if they could be.
+    /// Returns `true` if there are more than `elements` elements. Skips counting for a short pack.
     #[inline]
     pub(crate) fn has_more_than(self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements
     }
 
-    /// The elements in order.
     #[inline]
     pub(crate) const fn iter(self) -> PackIter<'a> {
         self.iter_from(0)
     }
 
-    /// The elements from an offset on, which must be one where an element begins.
+    /// Returns the elements starting at a byte offset, which must be an element boundary.
     #[inline]
     pub(crate) const fn iter_from(self, position: usize) -> PackIter<'a> {
         PackIter {
@@ -78,7 +75,6 @@ impl<'a> PackRef<'a> {
         }
     }
 
-    /// The elements in pairs.
     #[inline]
     pub(crate) fn pairs(self) -> impl Iterator<Item = (Element<'a>, Element<'a>)> {
         let mut elements = self.iter();
@@ -89,7 +85,7 @@ impl<'a> PackRef<'a> {
         self.iter().nth(index)
     }
 
-    /// The offset of the element with this index; the end, if there are not so many.
+    /// Returns the byte offset of the element at `index`, or the end offset if there is none.
     pub(crate) fn position_of(self, index: usize) -> usize {
         let mut elements = self.iter();
         for _ in 0..index {
@@ -100,7 +96,7 @@ impl<'a> PackRef<'a> {
         elements.position()
     }
 
-    /// The offset of the first element with this text.
+    /// Returns the byte offset of the first element equal to `text`.
     pub(crate) fn find(self, text: &[u8]) -> Option<usize> {
         let wanted = Sought::new(text);
         let mut at = 0;
@@ -114,7 +110,7 @@ impl<'a> PackRef<'a> {
         }
     }
 
-    /// A key and its value. What is passed over on the way is not read, only measured.
+    /// Finds a key in a pack of alternating keys and values, without decoding the other elements.
     #[inline]
     pub(crate) fn find_pair(self, key: &[u8]) -> Option<Pair<'a>> {
         let wanted = Sought::new(key);
@@ -122,26 +118,26 @@ impl<'a> PackRef<'a> {
         loop {
             let row = self.bytes.get(key_at..)?;
             let value_at = key_at + bare::size(row)?;
-            let behind = self.bytes.get(value_at..)?;
+            let rest = self.bytes.get(value_at..)?;
             if wanted.is_at(row) {
-                let (value, _) = bare::decode(behind)?;
+                let (value, _) = bare::decode(rest)?;
                 return Some(Pair {
                     key_at,
                     value_at,
                     value,
                 });
             }
-            key_at = value_at + bare::size(behind)?;
+            key_at = value_at + bare::size(rest)?;
         }
     }
 
-    /// The same elements as RDB has them.
+    /// Converts the pack to a complete listpack, as used in RDB.
     pub(crate) fn to_listpack(self) -> Vec<u8> {
         bare::to_listpack(self.bytes)
     }
 }
 
-/// A text that is looked for. If it is a number, that is found out once.
+/// A search string for decoded elements. Its integer value, if any, is parsed only once.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted<'a> {
     text: &'a [u8],
@@ -167,13 +163,12 @@ impl<'a> Wanted<'a> {
 }
 
 impl Pack {
-    /// Elements that come from an entry.
     pub(crate) fn from_bytes(bytes: Vec<u8>) -> Self {
         let len = Cell::new(None);
         Self { bytes, len }
     }
 
-    /// The elements of a checked listpack.
+    /// Converts a validated listpack.
     pub(crate) fn from_listpack(list: ListpackRef<'_>) -> Self {
         Self {
             bytes: bare::from_listpack(list),
@@ -197,7 +192,6 @@ impl Pack {
         self.bytes
     }
 
-    /// The memory of the elements.
     pub(crate) const fn heap_bytes(&self) -> usize {
         self.bytes.capacity()
     }
@@ -208,7 +202,7 @@ impl Pack {
         len
     }
 
-    /// Whether there are more elements than this. They are counted only if they could be.
+    /// Returns `true` if there are more than `elements` elements. Skips counting for a short pack.
     #[inline]
     pub(crate) fn has_more_than(&self, elements: usize) -> bool {
         self.bytes.len() > elements && self.len() > elements
@@ -218,13 +212,13 @@ impl Pack {
         self.bytes.is_empty()
     }
 
-    /// Keeps the count up, if there is one.
+    /// Updates the cached number of elements, if it is known.
     #[inline]
     fn count(&mut self, change: impl FnOnce(u32) -> u32) {
         self.len.set(self.len.get().map(change));
     }
 
-    /// Whether `more` bytes of text may be added. What is refused here is not for packs anyway.
+    /// Returns `true` if `more` bytes can be added without reaching [`BYTES_MAX`].
     pub(crate) fn has_room_for(&self, more: usize) -> bool {
         self.bytes
             .len()
@@ -232,26 +226,25 @@ impl Pack {
             .is_some_and(|len| len < BYTES_MAX)
     }
 
-    /// Appends an element.
     #[inline]
     pub(crate) fn push(&mut self, text: &[u8]) {
         bare::encode(text, &mut self.bytes);
         self.count(|len| len + 1);
     }
 
-    /// Inserts an element at an offset where one begins, or at the end.
+    /// Inserts an element at byte offset `at`, which must be an element boundary.
     pub(crate) fn insert(&mut self, at: usize, text: &[u8]) {
         self.splice(at, at, text);
         self.count(|len| len + 1);
     }
 
-    /// Puts an element in the place of the one at this offset.
+    /// Replaces the element at byte offset `at`.
     pub(crate) fn replace(&mut self, at: usize, text: &[u8]) {
         let end = self.end_of(at);
         self.splice(at, end, text);
     }
 
-    /// Takes out `count` elements from this offset on.
+    /// Removes `count` elements, starting at byte offset `at`.
     pub(crate) fn remove(&mut self, at: usize, count: usize) {
         let mut elements = self.as_ref().iter_from(at);
         let removed = elements.by_ref().take(count).count();
@@ -266,25 +259,24 @@ impl Pack {
         elements.position()
     }
 
-    /// Replaces a stretch of bytes by one element: encoded at the end, then turned to its place.
+    /// Replaces a byte range with one element, by encoding it at the end and rotating it.
     fn splice(&mut self, start: usize, end: usize, text: &[u8]) {
         let old_len = self.bytes.len();
         bare::encode(text, &mut self.bytes);
         let added = self.bytes.len() - old_len;
         if added == end - start {
-            // Many a value is replaced by one of its own size.
+            // Fast path: values are often replaced by one of the same size.
             self.bytes.copy_within(old_len.., start);
             self.bytes.truncate(old_len);
             return;
         }
-        if let Some(behind) = self.bytes.get_mut(start..) {
-            behind.rotate_right(added);
+        if let Some(rest) = self.bytes.get_mut(start..) {
+            rest.rotate_right(added);
         }
         self.bytes.drain(start + added..end + added);
     }
 }
 
-/// The elements of a pack.
 #[derive(Clone, Debug)]
 pub(crate) struct PackIter<'a> {
     bytes: &'a [u8],
@@ -292,7 +284,7 @@ pub(crate) struct PackIter<'a> {
 }
 
 impl PackIter<'_> {
-    /// The offset of the element that comes next.
+    /// Returns the byte offset of the next element.
     #[inline]
     pub(crate) const fn position(&self) -> usize {
         self.position
@@ -331,14 +323,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_pack_is_a_vector_of_texts(
+        fn pack_matches_vec_model(
             edits in proptest::collection::vec((0u8..4, any::<prop::sample::Index>(), text()), 0..40)
         ) {
             let (mut pack, mut model) = (Pack::default(), Vec::<Vec<u8>>::new());
-            for (what, place, text) in edits {
-                let index = place.index(model.len() + 1);
+            for (op, pick, text) in edits {
+                let index = pick.index(model.len() + 1);
                 let at = pack.as_ref().position_of(index);
-                match what {
+                match op {
                     0 => {
                         pack.push(&text);
                         model.push(text);
@@ -373,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn pairs_are_found_by_their_key_only() {
+    fn find_pair_matches_keys_but_not_values() {
         let mut pack = Pack::default();
         for text in [&b"a"[..], b"b", b"b", b"17", b"17", b"a"] {
             pack.push(text);

@@ -1,4 +1,4 @@
-//! What changing a collection needs from the keyspace.
+//! The parts of the keyspace's state that are needed to modify a collection.
 
 use shoal_slots::UnixMillis;
 
@@ -6,20 +6,20 @@ use crate::hashing::KeyHasher;
 use crate::keyspace::{Access, Keyspace};
 use crate::options::Options;
 
-/// The hasher of the tables, the limits of the compact forms, and the time.
+/// The hasher, the encoding limits and the current time, for modifying a collection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tools<'a> {
     pub(crate) hasher: &'a KeyHasher,
     pub(crate) options: &'a Options,
-    /// Fields of hashes that were over before are not there.
+    /// Hash fields that expired before this time are treated as missing.
     pub(crate) now: UnixMillis,
 }
 
-/// At this time no field is over: for those who load data, or repeat what a primary did.
+/// A time at which no hash field has expired, for loading data and applying replicated commands.
 pub(crate) const NOTHING_IS_OVER: UnixMillis = UnixMillis(i64::MIN);
 
 impl Access {
-    /// The time by which fields of hashes are there or not.
+    /// Returns the time against which the expiry of hash fields is checked.
     #[inline]
     pub(crate) const fn now_for_fields(&self) -> UnixMillis {
         if self.from_primary {
@@ -31,7 +31,7 @@ impl Access {
 }
 
 impl Keyspace {
-    /// What a collection needs that is made outside of the keyspace.
+    /// Returns the context for building a collection that is not yet stored under a key.
     pub(crate) const fn tools(&self) -> Tools<'_> {
         Tools {
             hasher: &self.hasher,

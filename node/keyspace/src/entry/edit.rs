@@ -1,5 +1,5 @@
-//! Making and changing entries, on top of `raw.rs`: which changes happen in place and which need a new
-//! allocation. Overwriting a value by one of a similar size reuses the allocation.
+//! Safe creation and modification of entries, built on `raw.rs`. Overwriting a value with one of a
+//! similar size reuses the allocation.
 
 use super::raw::STEP;
 use super::{Entry, INLINE_MAX, PACK_MAX, Payload, Repr, Shape, View};
@@ -7,12 +7,12 @@ use crate::options::Options;
 use crate::value::{Kind, Value};
 
 impl Entry {
-    /// Makes an entry: one allocation, unless the value is boxed.
+    /// Creates an entry, which is a single allocation unless the value is boxed.
     pub(crate) fn new(key: &[u8], payload: Payload<'_>, expiry: Option<i64>) -> Self {
         Self::allocate(key, payload.fitted(), expiry, 0)
     }
 
-    /// Makes an entry of a value in the form that suits it.
+    /// Creates an entry that stores `value` inline if it is small and packed, and boxed otherwise.
     pub(crate) fn of_value(key: &[u8], value: Value, expiry: Option<i64>) -> Self {
         match value.packed() {
             Some((kind, bytes)) if bytes.len() <= PACK_MAX => {
@@ -22,8 +22,8 @@ impl Entry {
         }
     }
 
-    /// Replaces the value and the expiry, in place if the allocation suits. Returns the old value if it
-    /// was boxed, so that the caller decides when its memory is freed.
+    /// Replaces the value and the expiry, in place if possible. Returns the old value if it was
+    /// boxed, so that the caller can free it lazily.
     pub(crate) fn replace(
         &mut self,
         payload: Payload<'_>,
@@ -41,12 +41,12 @@ impl Entry {
         old
     }
 
-    /// Whether a shape fits the allocation without wasting more than half of it.
+    /// Returns `true` if `shape` fits the allocation without wasting more than about half of it.
     pub(super) fn suits(&self, shape: Shape) -> bool {
         self.fits(shape) && shape.end() + 2 * STEP >= self.capacity() / 2
     }
 
-    /// Takes over another allocation with the same key, keeping what belongs to the place: tag, clock, mark.
+    /// Replaces this entry with `new`, which has the same key, and keeps the tag, clock and mark.
     pub(super) fn become_entry(&mut self, mut new: Self) {
         new.set_tag(self.tag());
         new.set_clock(self.clock());
@@ -54,7 +54,6 @@ impl Entry {
         *self = new;
     }
 
-    /// Sets or removes the expiry.
     pub(crate) fn set_expiry(&mut self, expiry: Option<i64>) {
         let shape = Shape {
             expires: expiry.is_some(),
@@ -66,7 +65,7 @@ impl Entry {
         self.write_expiry(expiry);
     }
 
-    /// Moves key and value to an allocation that has room for `room`.
+    /// Moves the key and the value to an allocation that is large enough for `room`.
     fn reallocate(&mut self, room: Shape) {
         let boxed = self.take_boxed();
         let expiry = self.expiry();
@@ -79,8 +78,8 @@ impl Entry {
         self.become_entry(new);
     }
 
-    /// For strings: makes the value `new_len` bytes long (padding with zeros, never shortening) and
-    /// copies `data` to offset `at`, which must end within `new_len`. The value is `raw` afterwards.
+    /// Zero-extends a string to `new_len` bytes if it is shorter, and copies `data` to offset `at`.
+    /// The data must end within `new_len`. The encoding becomes `raw`.
     pub(crate) fn edit_string(&mut self, new_len: usize, at: usize, data: &[u8]) {
         if let Some(Value::String(text)) = self.boxed_mut() {
             return text.edit(|text| edit_vec(text, new_len, at, data));
@@ -101,7 +100,7 @@ impl Entry {
         edit_vec(&mut text, new_len, at, data);
         let expiry = self.expiry();
         let new = if text.len() <= INLINE_MAX {
-            // Who appends once appends again: double, up to the largest inline value.
+            // Appends tend to repeat, so double the capacity, up to the inline limit.
             let spare = text.len().min(INLINE_MAX - text.len());
             Self::allocate(self.key(), Payload::Raw(&text), expiry, spare)
         } else {
@@ -114,7 +113,7 @@ impl Entry {
         self.become_entry(new);
     }
 
-    /// Renames: a new entry with another key and this entry's value.
+    /// Returns an entry with the same value, expiry and clock under a new key.
     pub(crate) fn rekeyed(mut self, key: &[u8]) -> Self {
         let expiry = self.expiry();
         let payload = match self.take_boxed() {
@@ -126,7 +125,6 @@ impl Entry {
         new
     }
 
-    /// The type of the value.
     pub(crate) fn kind(&self) -> Kind {
         match self.view() {
             View::Bytes(_) | View::Int(_) => Kind::String,
@@ -135,7 +133,7 @@ impl Entry {
         }
     }
 
-    /// The name of the encoding, as OBJECT ENCODING says it.
+    /// Returns the name that `OBJECT ENCODING` reports.
     pub(crate) fn encoding(&self, options: &Options) -> &'static str {
         match (self.repr(), self.view()) {
             (Repr::Embedded, _) => "embstr",
@@ -146,7 +144,7 @@ impl Entry {
         }
     }
 
-    /// The memory of this entry with everything it owns.
+    /// Returns the memory usage in bytes, including a boxed value.
     pub(crate) fn memory(&self) -> usize {
         let boxed = match self.view() {
             View::Boxed(value) => size_of::<Value>() + value.heap_bytes(),
@@ -155,7 +153,7 @@ impl Entry {
         self.capacity() + boxed
     }
 
-    /// A deep copy under another key.
+    /// Returns a deep copy under another key.
     pub(crate) fn copied(&self, key: &[u8]) -> Self {
         let payload = match self.view() {
             View::Boxed(value) => Payload::Boxed(Box::new(value.clone())),
@@ -164,7 +162,7 @@ impl Entry {
         Self::new(key, payload, self.expiry())
     }
 
-    /// A value that lies inside the entry, to be put into another one. A box is the business of the caller.
+    /// Returns the inline value as a payload for another entry. Callers handle boxed values.
     fn inline_payload(&self) -> Payload<'_> {
         match self.view() {
             View::Int(value) => Payload::Int(value),
@@ -175,8 +173,9 @@ impl Entry {
         }
     }
 
-    /// Changes a collection as a value of its own, wherever it is kept, and keeps it where it belongs afterwards.
-    /// `None` if the entry has a string that is not boxed. `scratch` saves allocations from one call to the next.
+    /// Applies `change` to the value, whether packed or boxed, and stores the result in the form
+    /// that fits. Returns `None` for an inline string. `scratch` is a buffer that is reused between
+    /// calls.
     pub(crate) fn update_value<R>(
         &mut self,
         scratch: &mut Vec<u8>,
@@ -185,7 +184,7 @@ impl Entry {
         let View::Packed(kind, bytes) = self.view() else {
             let value = self.boxed_mut()?;
             let result = change(value);
-            self.move_in();
+            self.try_inline();
             return Some(result);
         };
         let mut copy = core::mem::take(scratch);
@@ -203,8 +202,8 @@ impl Entry {
         Some(result)
     }
 
-    /// Takes a boxed collection into the entry, if it has become so small that it will not leave again soon.
-    fn move_in(&mut self) {
+    /// Moves a boxed collection inline once it has shrunk to half the limit, which avoids flapping.
+    fn try_inline(&mut self) {
         let packed = self.boxed_mut().and_then(|value| value.packed());
         if packed.is_none_or(|(_, bytes)| bytes.len() > PACK_MAX / 2) {
             return;
@@ -217,7 +216,7 @@ impl Entry {
         }
     }
 
-    /// The value as a string, in pieces that need no allocation; `None` if it is a collection.
+    /// Returns the string value without allocating, or `None` for a collection.
     pub(crate) fn string<'a>(&'a self, digits: &'a mut itoa::Buffer) -> Option<&'a [u8]> {
         match self.view() {
             View::Bytes(bytes) => Some(bytes),
@@ -228,7 +227,7 @@ impl Entry {
     }
 }
 
-/// Writes `data` at an offset of a vector that is first made `new_len` long, if it is shorter.
+/// Zero-extends `text` to `new_len` bytes if it is shorter, and copies `data` to offset `at`.
 fn edit_vec(text: &mut Vec<u8>, new_len: usize, at: usize, data: &[u8]) {
     if new_len > text.len() {
         text.resize(new_len, 0);
@@ -236,7 +235,7 @@ fn edit_vec(text: &mut Vec<u8>, new_len: usize, at: usize, data: &[u8]) {
     text[at..][..data.len()].copy_from_slice(data);
 }
 
-/// A deep copy that belongs to the same place of a table.
+/// A deep copy that keeps the tag, and is thus valid in the same table cell.
 impl Clone for Entry {
     fn clone(&self) -> Self {
         let mut copy = self.copied(self.key());

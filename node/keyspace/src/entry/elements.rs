@@ -1,12 +1,13 @@
-//! Changing the elements of a small collection where they lie: inside its entry.
+//! In-place modification of a small collection that is packed inside its entry.
 
 use shoal_rdb::listpack::{EncodedElement, bare};
 
 use super::{Entry, PACK_MAX, PackKind, Payload, Shape, View};
 
 impl Entry {
-    /// Puts another element in the place of the one at an offset. False if the elements are not in the entry or would
-    /// leave it; then nothing happened, unless the same element was there already.
+    /// Replaces the element at byte offset `at`. Returns `true` on success, or if the element is
+    /// already equal. Returns `false` and changes nothing if the pack is not inline or would not
+    /// fit.
     pub(crate) fn replace_element(&mut self, at: usize, text: &[u8]) -> bool {
         let elements = match self.view() {
             View::Packed(_, elements) => elements,
@@ -17,8 +18,7 @@ impl Entry {
         element.is_at(row) || bare::size(row).is_some_and(|old| self.splice(at, old, &[element]))
     }
 
-    /// Adds elements behind the last one. False if the elements are not in the entry or would leave it; then nothing
-    /// happened.
+    /// Appends elements. Returns `false`, changing nothing, unless the result fits inline.
     pub(crate) fn append_elements<const COUNT: usize>(&mut self, texts: [&[u8]; COUNT]) -> bool {
         let View::Packed(_, elements) = self.view() else {
             return false;
@@ -27,17 +27,17 @@ impl Entry {
         self.splice(end, 0, &texts.map(EncodedElement::new))
     }
 
-    /// Puts elements in the place of `old` bytes at an offset.
+    /// Replaces `old` bytes at offset `at` with the elements `new`.
     fn splice(&mut self, at: usize, old: usize, new: &[EncodedElement<'_>]) -> bool {
         let View::Packed(kind, elements) = self.view() else {
             return false;
         };
         let parts = elements.get(..at).zip(elements.get(at + old..));
-        let Some((before, behind)) = parts.filter(|_| kind != PackKind::Ints) else {
+        let Some((before, after)) = parts.filter(|_| kind != PackKind::Ints) else {
             return false;
         };
         let added: usize = new.iter().map(EncodedElement::bare_len).sum();
-        let (old_len, len) = (elements.len(), at + added + behind.len());
+        let (old_len, len) = (elements.len(), at + added + after.len());
         if len > PACK_MAX {
             return false;
         }
@@ -51,7 +51,7 @@ impl Entry {
             let mut resized = Self::new(self.key(), zeros, self.expiry());
             let value = resized.resize_value(len);
             value[..at].copy_from_slice(before);
-            value[at + added..].copy_from_slice(behind);
+            value[at + added..].copy_from_slice(after);
             self.become_entry(resized);
         }
         let (value, mut at) = (self.resize_value(len), at);

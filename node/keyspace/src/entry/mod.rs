@@ -1,20 +1,21 @@
-//! One key with its value: a single allocation behind a thin, tagged pointer. All unsafe code of
+//! A key and its value, as a single allocation behind a thin, tagged pointer. All unsafe code of
 //! this crate is in `raw.rs`.
 //!
-//! Memory per key is what a keyspace is bought for, so an entry is laid out by hand:
+//! The layout is defined by hand to minimize the memory per key:
 //!
 //! ```text
-//! compact   [clock u24 | mark u8 | repr u8 | key_len u8 | val_len u8 | units u8]            8 bytes
-//! wide      the same with zero sizes, then key_len u64, val_len u64, units u64             32 bytes
+//! compact   [clock u24 | mark u8 | repr u8 | key_len u8 | val_len u8 | units u8]   8 bytes
+//! wide      the same with zero sizes, then key_len u64, val_len u64, units u64    32 bytes
 //! then      [expiry i64, only if the entry has one] [key] [value]
 //! ```
 //!
-//! `units` is the size of the allocation in steps of 16 bytes; it is one that the common allocators have. The value is the
-//! bytes of a string, the elements of a small collection, an `i64`, or a pointer to a boxed [`Value`].
+//! `units` is the size of the allocation in multiples of 16 bytes, rounded to a size class of the
+//! common allocators. The value is the bytes of a string, the elements of a small collection, an
+//! `i64`, or a pointer to a boxed [`Value`].
 //!
-//! The pointer itself carries 16 bits of the key's hash in its upper end (so that a table probes
-//! without touching entries) and "has an expiry" and "is a hash in which a field has one" in its lowest two (so that the expiry cycles skip
-//! what they need not read).
+//! The top 16 bits of the pointer hold bits of the key's hash, so that a table can probe without
+//! reading entries. The lowest two bits are the flags "has a TTL" and "is a hash with field TTLs",
+//! so that active expiry can skip other entries without reading them.
 
 mod edit;
 mod elements;
@@ -29,17 +30,17 @@ pub(crate) use raw::Entry;
 
 use crate::value::Value;
 
-/// Values up to this many bytes live inside their entry.
+/// Maximum length of a string that is stored inside its entry, in bytes.
 pub(crate) const INLINE_MAX: usize = 1024;
-/// Collections up to this many bytes live inside their entry.
+/// Maximum size of a collection that is stored inside its entry, in bytes.
 pub(crate) const PACK_MAX: usize = 1024;
-/// Strings up to this many bytes are called `embstr`.
+/// Maximum length of a string whose encoding is reported as `embstr`, in bytes.
 const EMBSTR_MAX: usize = 44;
 
-/// What to store as a value.
+/// A value to store in an entry.
 #[derive(Debug)]
 pub(crate) enum Payload<'a> {
-    /// String bytes that were given whole: `embstr` or `raw` by their length.
+    /// A string that was set as a whole: `embstr` or `raw`, depending on its length.
     Bytes(&'a [u8]),
     /// String bytes that were edited in place: always `raw`.
     Raw(&'a [u8]),
@@ -47,20 +48,18 @@ pub(crate) enum Payload<'a> {
     Int(i64),
     /// The elements of a small collection.
     Packed(PackKind, &'a [u8]),
-    /// Anything else.
+    /// Any other value, in a separate allocation.
     Boxed(Box<Value>),
 }
 
-/// What the elements are that an entry holds.
+/// The encoding of a small collection that is packed inside an entry.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum PackKind {
     /// A pack of fields and values.
     Hash,
-    /// A pack of fields, values and times.
+    /// A pack of fields, values and expiry times.
     TimedHash,
-    /// A pack of elements.
     List,
-    /// A pack of members.
     Set,
     /// A set of integers.
     Ints,
@@ -91,7 +90,7 @@ impl Payload<'_> {
         }
     }
 
-    /// The same value in the form in which it fits an entry: what is long moves to a box.
+    /// Boxes the value if it is too large to be stored inside an entry.
     fn fitted(self) -> Self {
         match self {
             Self::Bytes(bytes) | Self::Raw(bytes) if bytes.len() > INLINE_MAX => {
@@ -105,21 +104,21 @@ impl Payload<'_> {
     }
 }
 
-/// A value as it is stored.
+/// A borrowed view of an entry's value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum View<'a> {
     /// The bytes of a string.
     Bytes(&'a [u8]),
-    /// A string that is a number.
+    /// An integer-encoded string.
     Int(i64),
     /// The elements of a small collection.
     Packed(PackKind, &'a [u8]),
-    /// Anything else.
+    /// Any other value, in a separate allocation.
     Boxed(&'a Value),
 }
 
 impl View<'_> {
-    /// Appends the text of a string to a vector. Collections have none.
+    /// Appends the bytes of a string value to `out`. Does nothing for a collection.
     pub(crate) fn append_text(&self, out: &mut Vec<u8>) {
         match self {
             Self::Bytes(bytes) => out.extend_from_slice(bytes),
@@ -140,9 +139,7 @@ enum Repr {
     Embedded = 0,
     /// String bytes inside the entry, called `raw`.
     Raw = 1,
-    /// An `i64`.
     Int = 2,
-    /// A pointer to a boxed value.
     Boxed = 3,
     /// The elements of a collection inside the entry: one for each [`PackKind`].
     PackedHash = 4,
@@ -153,7 +150,7 @@ enum Repr {
     PackedTimedHash = 9,
 }
 
-/// Where the parts of an entry lie.
+/// The layout of an entry, from which the offsets of its parts are computed.
 #[derive(Clone, Copy)]
 struct Shape {
     wide: bool,

@@ -197,7 +197,7 @@ impl Entry {
         }
     }
 
-    /// Whether this shape fits the allocation as it is.
+    /// Returns `true` if `shape` fits the current allocation and header width.
     #[inline]
     pub(super) fn fits(&self, shape: Shape) -> bool {
         shape.wide == self.is_wide() && shape.end() <= self.capacity()
@@ -258,13 +258,13 @@ impl Entry {
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.at(offset), bytes.len()) }
     }
 
-    /// The 16 bits of the hash that the table keeps in the pointer.
+    /// Returns the 16 bits of the key's hash that are stored in the pointer.
     #[inline]
     pub(crate) fn tag(&self) -> u16 {
         (self.0.addr().get() >> TAG_SHIFT) as u16
     }
 
-    /// The pointer as a number: the tag in its upper 16 bits, and never zero.
+    /// Returns the pointer as an integer, which is never zero and has the tag in its top 16 bits.
     #[inline]
     pub(crate) fn pointer_bits(&self) -> usize {
         self.0.addr().get()
@@ -288,7 +288,7 @@ impl Entry {
         self.0 = unsafe { NonNull::new_unchecked(self.0.as_ptr().map_addr(change)) };
     }
 
-    /// Whether the entry has an expiry. Does not touch the allocation.
+    /// Returns `true` if the entry has a TTL. Does not touch the allocation.
     #[inline]
     pub(crate) fn has_expiry(&self) -> bool {
         self.0.addr().get() & EXPIRES != 0
@@ -315,7 +315,7 @@ impl Entry {
         timed
     }
 
-    /// When the entry expires, in milliseconds since the Unix epoch.
+    /// Returns the expiry time in milliseconds since the Unix epoch.
     #[inline]
     pub(crate) fn expiry(&self) -> Option<i64> {
         // SAFETY: a shape with an expiry has eight initialized bytes for it.
@@ -342,7 +342,7 @@ impl Entry {
         }
     }
 
-    /// The 24 bits of the LRU or LFU clock.
+    /// Returns the 24-bit LRU or LFU clock.
     #[inline]
     pub(crate) fn clock(&self) -> u32 {
         let [low, middle, high] = self.header().clock.get();
@@ -356,13 +356,13 @@ impl Entry {
         self.header().clock.set([low, middle, high]);
     }
 
-    /// The mark that a snapshot has left.
+    /// Returns the snapshot mark, which makes the matching snapshot skip this entry.
     #[inline]
     pub(crate) fn mark(&self) -> u8 {
         self.header().mark.get()
     }
 
-    /// Leaves a mark. As with the clock, readers do this too: a snapshot changes nothing else.
+    /// Sets the snapshot mark. Takes a shared reference, because a snapshot otherwise only reads.
     #[inline]
     pub(crate) fn set_mark(&self, mark: u8) {
         self.header().mark.set(mark);
@@ -373,7 +373,6 @@ impl Entry {
         self.header().repr
     }
 
-    /// The key.
     #[inline]
     pub(crate) fn key(&self) -> &[u8] {
         let shape = self.shape();
@@ -381,7 +380,6 @@ impl Entry {
         unsafe { slice::from_raw_parts(self.at(shape.key_at()), shape.key_len) }
     }
 
-    /// The value.
     #[inline]
     pub(crate) fn view(&self) -> View<'_> {
         let shape = self.shape();
@@ -404,7 +402,6 @@ impl Entry {
         }
     }
 
-    /// The boxed value, to be changed.
     pub(crate) fn boxed_mut(&mut self) -> Option<&mut Value> {
         if self.repr() != Repr::Boxed {
             return None;
@@ -414,7 +411,7 @@ impl Entry {
         Some(unsafe { &mut *value.read_unaligned() })
     }
 
-    /// Takes the boxed value out; an integer is left in its place.
+    /// Takes the boxed value out of the entry, leaving the integer 0.
     pub(crate) fn take_boxed(&mut self) -> Option<Box<Value>> {
         if self.repr() != Repr::Boxed {
             return None;

@@ -1,4 +1,4 @@
-//! Every shape of entry, and every change from one to another.
+//! Tests of every entry layout, and of the transitions between layouts.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -44,7 +44,7 @@ fn keys() -> [Vec<u8>; 5] {
 }
 
 #[test]
-fn entries_hold_what_was_put_in() {
+fn entry_round_trips_key_value_and_metadata() {
     for key in keys() {
         for (_, value) in payloads() {
             for expiry in [None, Some(-1), Some(i64::MAX)] {
@@ -66,7 +66,7 @@ fn entries_hold_what_was_put_in() {
 }
 
 #[test]
-fn any_value_replaces_any_other() {
+fn replace_works_between_all_value_sizes() {
     for key in keys() {
         for (_, old) in payloads() {
             for (_, new) in payloads() {
@@ -97,7 +97,7 @@ fn any_value_replaces_any_other() {
 }
 
 #[test]
-fn an_expiry_comes_and_goes() {
+fn set_expiry_preserves_key_value_and_tag() {
     for key in keys() {
         for (_, value) in payloads() {
             let mut entry = make(&key, &value, None);
@@ -115,7 +115,7 @@ fn an_expiry_comes_and_goes() {
 }
 
 #[test]
-fn strings_are_edited_in_place_and_beyond() {
+fn edit_string_grows_from_inline_to_boxed() {
     for key in keys() {
         let mut entry = Entry::new(&key, Payload::Int(12345), Some(9));
         let mut expected = b"12345".to_vec();
@@ -136,7 +136,6 @@ fn strings_are_edited_in_place_and_beyond() {
     }
 }
 
-/// What a pack of these texts is.
 fn packed(texts: &[Vec<u8>]) -> Vec<u8> {
     let mut row = Vec::new();
     texts.iter().for_each(|text| bare::encode(text, &mut row));
@@ -144,7 +143,7 @@ fn packed(texts: &[Vec<u8>]) -> Vec<u8> {
 }
 
 #[test]
-fn elements_are_changed_where_they_lie() {
+fn packed_elements_are_edited_in_place_up_to_size_limit() {
     for key in keys() {
         for expiry in [None, Some(7)] {
             let mut texts = vec![b"first".to_vec()];
@@ -180,7 +179,7 @@ fn elements_are_changed_where_they_lie() {
 }
 
 #[test]
-fn encodings_have_the_names_of_the_reference_server() {
+fn encoding_names_match_redis() {
     for (payload, name) in [
         (Payload::Int(1), "int"),
         (Payload::Bytes(&[b'x'; 44]), "embstr"),
@@ -200,7 +199,7 @@ fn encodings_have_the_names_of_the_reference_server() {
 }
 
 #[test]
-fn boxes_move_with_their_entry_and_are_freed_once() {
+fn boxed_value_survives_copy_and_rename_and_is_freed_once() {
     let boxed = || Payload::Boxed(Box::new(Value::String(vec![b'v'; 2000].into())));
     let mut entry = Entry::new(b"key", boxed(), None);
     entry.set_expiry(Some(1));
@@ -217,9 +216,9 @@ fn boxes_move_with_their_entry_and_are_freed_once() {
     assert!(taken.is_some() && renamed.take_boxed().is_none());
 }
 
-/// What one key of 16 bytes with 16 bytes of value costs, beside its share of the table.
+/// Checks the memory per key, excluding its share of the table.
 #[test]
-fn a_small_entry_is_small() {
+fn small_entry_takes_at_most_48_bytes() {
     assert_eq!(make(&[b'k'; 16], &[b'v'; 16], None).memory(), 48);
     assert_eq!(make(&[b'k'; 16], &[b'v'; 16], Some(1)).memory(), 48);
     assert_eq!(make(&[b'k'; 8], &[b'v'; 16], None).memory(), 32);

@@ -1,8 +1,8 @@
-//! Eviction: choosing keys to delete when the memory is over its limit.
+//! Eviction: choosing keys to delete when the memory limit is exceeded.
 //!
-//! Whether it is over is not known here: a caller that watches the memory calls [`Keyspace::evict`] until it is not.
-//! The order is approximated as the reference server does it: a few random keys are looked at per eviction, the
-//! best of all looks so far stand in a pool, and the best of the pool goes.
+//! The caller monitors the memory usage and calls [`Keyspace::evict`] until it is within the limit.
+//! As in Redis, the order is approximate: each eviction samples a few random keys, adds them to a
+//! pool of the best candidates, and deletes the best key in the pool.
 
 mod policy;
 mod pool;
@@ -13,7 +13,7 @@ use shoal_slots::{Slot, SlotSet, UnixMillis};
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
@@ -22,30 +22,30 @@ use crate::table::END;
 use crate::usage;
 use policy::Order;
 use pool::Candidate;
-use sampling::TOGETHER;
+use sampling::BATCH_SIZE;
 
-/// How often samples are taken before keys count as rare.
+/// Number of sampling rounds without a candidate before eviction falls back to a scan.
 const ROUNDS: usize = 4;
-/// How many tables or places of tables the sweep for rare keys passes per call.
-const SWEPT: usize = 1024;
+/// Maximum number of steps of the fallback scan per call.
+const SWEEP_STEPS: usize = 1024;
 
-/// What became of one call of [`Keyspace::evict`].
+/// The result of one call of [`Keyspace::evict`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Eviction {
-    /// This key is deleted.
+    /// A key was deleted.
     Evicted {
-        /// The database it was in.
+        /// The database index.
         db: usize,
         /// The key.
         key: Vec<u8>,
     },
-    /// There are keys to evict, but they are rare, and none was found in bounded time. Call again.
+    /// Evictable keys exist, but are so rare that none was found in bounded time. Call again.
     Searching,
-    /// The policy allows no key to go.
+    /// The policy allows no key to be evicted.
     Nothing,
 }
 
-/// Where the sweep for rare keys goes on.
+/// The position at which the fallback scan for evictable keys resumes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Sweep {
     db: usize,
@@ -53,7 +53,7 @@ pub(crate) struct Sweep {
     position: u64,
 }
 
-/// What eviction remembers.
+/// The state that is kept between evictions.
 #[derive(Debug, Default)]
 pub(crate) struct Evictor {
     pool: Pool,
@@ -81,12 +81,12 @@ impl Keyspace {
         self.evictor.pool.clear();
     }
 
-    /// Deletes the key that `maxmemory-policy` would rather lose than others. The caller tells replicas.
+    /// Evicts one key according to `maxmemory-policy`. The caller must propagate the deletion.
     pub fn evict(&mut self, now: UnixMillis, effects: &mut Effects) -> Eviction {
-        let Some((among, order)) = self.options.policy.rule() else {
+        let Some((filter, order)) = self.options.policy.rule() else {
             return Eviction::Nothing;
         };
-        if self.databases.iter().all(|db| db.count(among) == 0) {
+        if self.databases.iter().all(|db| db.count(filter) == 0) {
             return Eviction::Nothing;
         }
         if self.evictor.policy != self.options.policy {
@@ -94,40 +94,40 @@ impl Keyspace {
             self.evictor.pool.clear();
         }
         let samples = match order {
-            Order::Chance => 1,
+            Order::Random => 1,
             _ => self.options.eviction_samples.max(1),
         };
         for _ in 0..ROUNDS {
-            for first in (0..samples).step_by(TOGETHER) {
-                let count = TOGETHER.min(samples - first);
-                self.look_at_random_keys(count, among, order, now);
+            for first in (0..samples).step_by(BATCH_SIZE) {
+                let count = BATCH_SIZE.min(samples - first);
+                self.sample_keys(count, filter, order, now);
             }
-            if let Some(victim) = self.best_candidate(among, order, now) {
+            if let Some(victim) = self.best_candidate(filter, order, now) {
                 return self.evict_candidate(victim, effects);
             }
         }
-        if self.evictor.exempt.is_some() && !self.has_evictable(among) {
+        if self.evictor.exempt.is_some() && !self.has_evictable(filter) {
             return Eviction::Nothing;
         }
-        self.sweep(among, order, now);
-        match self.best_candidate(among, order, now) {
+        self.sweep(filter, order, now);
+        match self.best_candidate(filter, order, now) {
             Some(victim) => self.evict_candidate(victim, effects),
             None => Eviction::Searching,
         }
     }
 
     /// Returns `true` if a slot that is not exempt has a key that the policy may evict.
-    fn has_evictable(&self, among: Among) -> bool {
+    fn has_evictable(&self, filter: KeyFilter) -> bool {
         self.databases.iter().any(|db| {
-            let next = |table: &usize| db.next_with(table + 1, among);
-            core::iter::successors(db.next_with(0, among), next)
+            let next = |table: &usize| db.next_with(table + 1, filter);
+            core::iter::successors(db.next_with(0, filter), next)
                 .any(|table| !self.evictor.is_exempt(table))
         })
     }
 
-    fn look_at_random_keys(&mut self, count: usize, among: Among, order: Order, now: UnixMillis) {
+    fn sample_keys(&mut self, count: usize, filter: KeyFilter, order: Order, now: UnixMillis) {
         let mut pool = core::mem::take(&mut self.evictor.pool);
-        let samples = sampling::sample(&self.databases, among, &mut self.rng, count);
+        let samples = sampling::sample(&self.databases, filter, &mut self.rng, count);
         for found in samples.into_iter().flatten() {
             let score = self.score(found.entry, order, now);
             if pool.wants(score) && !self.evictor.is_exempt(found.table) {
@@ -144,18 +144,24 @@ impl Keyspace {
         self.evictor.pool = pool;
     }
 
-    /// How good it is to evict this entry.
+    /// Returns the eviction score of an entry. The highest score is evicted first.
     fn score(&self, entry: &Entry, order: Order, now: UnixMillis) -> u64 {
         match order {
             Order::LeastRecent => usage::idle_millis(entry, now),
             Order::LeastFrequent => u64::from(255 - self.frequency(entry, now).min(255)),
             Order::SoonestExpiry => u64::MAX - entry.expiry().unwrap_or_default().max(0) as u64,
-            Order::Chance => 0,
+            Order::Random => 0,
         }
     }
 
-    /// The best candidate that still is one: keys of the pool may have been deleted, used or made persistent since.
-    fn best_candidate(&mut self, among: Among, order: Order, now: UnixMillis) -> Option<Place> {
+    /// Pops the best candidate that is still valid. A key may have been deleted, accessed or made
+    /// persistent since it entered the pool.
+    fn best_candidate(
+        &mut self,
+        filter: KeyFilter,
+        order: Order,
+        now: UnixMillis,
+    ) -> Option<Place> {
         while let Some(best) = self.evictor.pool.take_best() {
             let position = self
                 .databases
@@ -168,10 +174,10 @@ impl Keyspace {
                 hash: best.hash,
                 position,
             };
-            let stands = self.entry(place).is_some_and(|entry| {
-                among.includes(entry) && self.score(entry, order, now) >= best.score
+            let is_valid = self.entry(place).is_some_and(|entry| {
+                filter.includes(entry) && self.score(entry, order, now) >= best.score
             });
-            if stands {
+            if is_valid {
                 return Some(place);
             }
         }
@@ -192,10 +198,10 @@ impl Keyspace {
         Eviction::Evicted { db: place.db, key }
     }
 
-    /// Goes on through all tables, a bounded way, until it meets a key that may go.
-    fn sweep(&mut self, among: Among, order: Order, now: UnixMillis) {
+    /// Scans for an evictable key for a bounded number of steps, and adds it to the pool.
+    fn sweep(&mut self, filter: KeyFilter, order: Order, now: UnixMillis) {
         let mut found = None;
-        for _ in 0..SWEPT {
+        for _ in 0..SWEEP_STEPS {
             let Sweep {
                 db,
                 table,
@@ -205,7 +211,7 @@ impl Keyspace {
                 self.evictor.sweep = Sweep::default();
                 continue;
             };
-            let Some(next) = database.next_with(table, among) else {
+            let Some(next) = database.next_with(table, filter) else {
                 self.evictor.sweep = Sweep {
                     db: db + 1,
                     ..Sweep::default()
@@ -224,7 +230,7 @@ impl Keyspace {
             let Some(entries) = database.table(next) else {
                 return;
             };
-            let after = entries.scan_among(position, among, &mut |entry| {
+            let after = entries.scan_filtered(position, filter, &mut |entry| {
                 let score = self.score(entry, order, now);
                 found = Some((db, next, entry.key().to_vec(), score));
             });

@@ -1,15 +1,15 @@
 //! `maxmemory-policy`: which keys may be evicted, and in which order.
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 
-/// A policy, by the names of `maxmemory-policy`.
+/// The values of `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum EvictionPolicy {
     /// Keys with an expiry, the least recently used first.
     VolatileLru,
     /// Keys with an expiry, the least often used first.
     VolatileLfu,
-    /// Keys with an expiry, by chance.
+    /// Random keys with an expiry.
     VolatileRandom,
     /// Keys with an expiry, those that expire soonest first.
     VolatileTtl,
@@ -17,45 +17,45 @@ pub enum EvictionPolicy {
     AllKeysLru,
     /// The least often used keys first.
     AllKeysLfu,
-    /// Any key.
+    /// Random keys.
     AllKeysRandom,
-    /// Nothing: commands that need memory are refused.
+    /// No keys. Commands that need more memory are rejected.
     #[default]
     NoEviction,
 }
 
-/// What tells one candidate from another.
+/// The order in which keys are evicted.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Order {
     LeastRecent,
     LeastFrequent,
     SoonestExpiry,
-    Chance,
+    Random,
 }
 
 impl EvictionPolicy {
-    /// Whether entries count how often they are used, rather than note when they were used last.
+    /// Returns `true` for the LFU policies, which track access frequency instead of recency.
     #[must_use]
     pub const fn counts_uses(self) -> bool {
         matches!(self, Self::VolatileLfu | Self::AllKeysLfu)
     }
 
-    /// Whether the clocks of entries decide what goes first.
+    /// Returns `true` for the LRU and LFU policies, which depend on the clocks of entries.
     #[must_use]
     pub const fn needs_clocks(self) -> bool {
         self.counts_uses() || matches!(self, Self::VolatileLru | Self::AllKeysLru)
     }
 
-    /// Which keys may go, and in which order; `None`: no keys.
-    pub(super) const fn rule(self) -> Option<(Among, Order)> {
+    /// Returns the keys that may be evicted and their order, or `None` for `noeviction`.
+    pub(super) const fn rule(self) -> Option<(KeyFilter, Order)> {
         Some(match self {
-            Self::VolatileLru => (Among::Expiring, Order::LeastRecent),
-            Self::VolatileLfu => (Among::Expiring, Order::LeastFrequent),
-            Self::VolatileRandom => (Among::Expiring, Order::Chance),
-            Self::VolatileTtl => (Among::Expiring, Order::SoonestExpiry),
-            Self::AllKeysLru => (Among::All, Order::LeastRecent),
-            Self::AllKeysLfu => (Among::All, Order::LeastFrequent),
-            Self::AllKeysRandom => (Among::All, Order::Chance),
+            Self::VolatileLru => (KeyFilter::Expiring, Order::LeastRecent),
+            Self::VolatileLfu => (KeyFilter::Expiring, Order::LeastFrequent),
+            Self::VolatileRandom => (KeyFilter::Expiring, Order::Random),
+            Self::VolatileTtl => (KeyFilter::Expiring, Order::SoonestExpiry),
+            Self::AllKeysLru => (KeyFilter::All, Order::LeastRecent),
+            Self::AllKeysLfu => (KeyFilter::All, Order::LeastFrequent),
+            Self::AllKeysRandom => (KeyFilter::All, Order::Random),
             Self::NoEviction => return None,
         })
     }

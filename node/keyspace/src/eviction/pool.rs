@@ -1,15 +1,13 @@
-//! The best candidates seen so far, over many evictions.
+//! The pool of the best eviction candidates, which is kept between evictions.
 //!
-//! A handful of samples tells little about which keys are the oldest; remembering the best of earlier samples
-//! makes the approximation a good one. As in the reference server there are sixteen of them.
+//! A few samples approximate LRU poorly. Keeping the best candidates of earlier samples makes the
+//! approximation much better. As in Redis, the pool holds 16 keys.
 
-/// How many candidates are remembered.
 const SIZE: usize = 16;
 
-/// A key that may be evicted.
 #[derive(Debug)]
 pub(super) struct Candidate {
-    /// The higher, the better to evict.
+    /// The highest score is evicted first.
     pub(super) score: u64,
     pub(super) db: usize,
     pub(super) table: usize,
@@ -24,7 +22,7 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    /// Whether a candidate of this score would be remembered.
+    /// Returns `true` if a candidate with this score would enter the pool.
     pub(super) fn wants(&self, score: u64) -> bool {
         self.candidates.len() < SIZE
             || self
@@ -33,7 +31,7 @@ impl Pool {
                 .is_some_and(|worst| worst.score < score)
     }
 
-    /// Remembers a candidate, and forgets the worst if there are too many. One that is known gets its new score.
+    /// Adds a candidate or updates its score. Drops the worst candidate if the pool is full.
     pub(super) fn add(&mut self, candidate: Candidate) {
         self.candidates.retain(|known| {
             known.hash != candidate.hash || known.db != candidate.db || known.key != candidate.key
@@ -47,12 +45,11 @@ impl Pool {
         self.candidates.insert(at, candidate);
     }
 
-    /// Takes the best candidate out.
     pub(super) fn take_best(&mut self) -> Option<Candidate> {
         self.candidates.pop()
     }
 
-    /// Forgets everything: scores of another policy mean nothing.
+    /// Empties the pool, for example because scores of different policies are not comparable.
     pub(crate) fn clear(&mut self) {
         self.candidates.clear();
     }
@@ -73,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn the_best_sixteen_stay_in_order() {
+    fn pool_keeps_best_sixteen_in_score_order() {
         let mut pool = Pool::default();
         for n in 0..100u64 {
             let score = n * 37 % 101;
@@ -90,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_remembered_once() {
+    fn adding_key_again_updates_its_score() {
         let mut pool = Pool::default();
         pool.add(candidate(1, 5));
         pool.add(candidate(2, 9));

@@ -1,24 +1,24 @@
-//! Random entries, fairly over all databases and tables, in little time.
+//! Fast, nearly uniform sampling of entries across all databases and tables.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::encodings::choice::below;
 use crate::entry::Entry;
 use crate::table::{END, POSITION_BITS, Table};
 
-/// How many random cells are tried for one entry. Most cells are taken.
+/// Number of random cells that are tried per sample. Most cells are occupied.
 const CELLS: usize = 4;
 /// Number of neighboring entries that a search chooses from. With only one, the chance of an entry
 /// would be proportional to the gap before it.
 const NEIGHBORS: usize = 4;
 
-/// How many entries are looked for at the same time.
-pub(super) const TOGETHER: usize = 8;
+/// Maximum number of entries that are sampled in one batch.
+pub(super) const BATCH_SIZE: usize = 8;
 
-/// Where a sampled entry was found.
+/// A sampled entry and its location.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample<'k> {
     pub(super) db: usize,
@@ -26,7 +26,7 @@ pub(super) struct Sample<'k> {
     pub(super) entry: &'k Entry,
 }
 
-/// A table from which an entry is wanted.
+/// A table from which an entry is to be sampled.
 #[derive(Clone, Copy)]
 struct Source<'k> {
     db: usize,
@@ -35,18 +35,18 @@ struct Source<'k> {
 }
 
 impl<'k> Source<'k> {
-    /// Each table is as likely as it has such keys, of which there are `total`.
+    /// Picks a table, weighted by its number of matching keys. `total` is the sum of the weights.
     fn draw(
         databases: &'k [Database],
-        among: Among,
+        filter: KeyFilter,
         total: usize,
         rng: &mut Pcg64Mcg,
     ) -> Option<Self> {
         let mut nth = below(rng, total);
         for (db, database) in databases.iter().enumerate() {
-            let here = database.count(among);
+            let here = database.count(filter);
             if nth < here {
-                let index = database.index_of_nth(nth, among)?;
+                let index = database.index_of_nth(nth, filter)?;
                 let table = database.table(index)?;
                 return Some(Self { db, index, table });
             }
@@ -65,26 +65,27 @@ impl<'k> Source<'k> {
     }
 }
 
-/// So many random entries, [`TOGETHER`] at most. Every key has nearly the same chance, wherever it lies. `None`: there is none.
+/// Returns `count` random matching entries, at most [`BATCH_SIZE`], padded with `None`. All keys
+/// have nearly the same probability.
 ///
-/// They lie far apart, and most of the time goes by until memory answers. So all cells are sent for first, then all entries.
+/// Sampling is dominated by cache misses, so all cells are prefetched first, and then all entries.
 pub(super) fn sample<'k>(
     databases: &'k [Database],
-    among: Among,
+    filter: KeyFilter,
     rng: &mut Pcg64Mcg,
     count: usize,
-) -> [Option<Sample<'k>>; TOGETHER] {
-    let total = databases.iter().map(|db| db.count(among)).sum();
-    let mut sources = [None; TOGETHER];
+) -> [Option<Sample<'k>>; BATCH_SIZE] {
+    let total = databases.iter().map(|db| db.count(filter)).sum();
+    let mut sources = [None; BATCH_SIZE];
     for source in sources.iter_mut().take(count) {
-        *source = Source::draw(databases, among, total, rng);
+        *source = Source::draw(databases, filter, total, rng);
     }
-    let mut samples = [None; TOGETHER];
+    let mut samples = [None; BATCH_SIZE];
     for _ in 0..CELLS {
         let cells = sources.map(|source| source?.table.random_cell(rng));
         for ((source, cell), sample) in sources.iter_mut().zip(cells).zip(&mut samples) {
             if let Some(Some(entry)) = cell
-                && among.includes(entry)
+                && filter.includes(entry)
             {
                 *sample = source.take().map(|source| source.sample(entry));
             }
@@ -95,23 +96,23 @@ pub(super) fn sample<'k>(
     }
     for (source, sample) in sources.into_iter().zip(&mut samples) {
         if let Some(source) = source {
-            *sample = search(source.table, among, rng).map(|entry| source.sample(entry));
+            *sample = search(source.table, filter, rng).map(|entry| source.sample(entry));
         }
     }
     samples
 }
 
 /// Returns a random entry of this kind from a table in which random cells did not hold one.
-fn search<'t>(table: &'t Table, among: Among, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
-    if among == Among::All {
+fn search<'t>(table: &'t Table, filter: KeyFilter, rng: &mut Pcg64Mcg) -> Option<&'t Entry> {
+    if filter == KeyFilter::All {
         return table.random(rng);
     }
-    let wanted = NEIGHBORS.min(table.count(among));
+    let wanted = NEIGHBORS.min(table.count(filter));
     let mut position = rng.next_u64() >> (64 - POSITION_BITS);
     let (mut seen, mut chosen) = (0, None);
     // The scan skips segments without such entries, so a few steps suffice.
     while seen < wanted {
-        position = table.scan_among(position % END, among, &mut |entry| {
+        position = table.scan_filtered(position % END, filter, &mut |entry| {
             seen += 1;
             if below(rng, seen) == 0 {
                 chosen = Some(entry);

@@ -1,9 +1,9 @@
-//! Natural numbers of any size, as much of them as reading and printing numbers needs. Sizes are bounded by
-//! the callers: no more than some 35000 bits.
+//! Arbitrary-precision unsigned integers, with only the operations that float parsing and
+//! formatting need. Callers limit the size to about 35,000 bits.
 
 use core::cmp::Ordering;
 
-/// A natural number: digits of 32 bits, the lowest first, no zeros on top.
+/// An unsigned integer as 32-bit limbs, least significant first, without leading zeros.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Big(Vec<u32>);
 
@@ -22,7 +22,7 @@ impl Big {
         }
     }
 
-    /// `self * factor + addend`
+    /// Sets `self` to `self * factor + addend`.
     pub(super) fn mul_add(&mut self, factor: u32, addend: u32) {
         let mut carry = u64::from(addend);
         for digit in &mut self.0 {
@@ -42,7 +42,7 @@ impl Big {
         self.mul_add(10u32.pow(exponent % 9), 0);
     }
 
-    /// How many bits the number has.
+    /// Returns the number of significant bits.
     pub(super) fn bits(&self) -> u32 {
         self.0
             .last()
@@ -64,7 +64,7 @@ impl Big {
         big
     }
 
-    /// The lowest 128 bits after moving down, and whether something was cut off.
+    /// Returns the low 128 bits of `self >> by`, and whether any set bit was shifted out.
     pub(super) fn shifted_right(&self, by: u32) -> (u128, bool) {
         let digit = |i: usize| u128::from(self.0.get(i).copied().unwrap_or(0));
         let (words, bits) = (by as usize / 32, by % 32);
@@ -100,8 +100,8 @@ impl Big {
         self.trim();
     }
 
-    /// The quotient, which must have fewer than 128 bits, and whether there is a remainder. One bit at a time:
-    /// the quotient is short however long the numbers are.
+    /// Returns the quotient, which must be shorter than 128 bits, and whether there is a remainder.
+    /// Bitwise long division suffices because the quotient is short.
     pub(super) fn divide(&self, divisor: &Self) -> (u128, bool) {
         let mut rest = self.clone();
         let mut quotient = 0;
@@ -116,7 +116,6 @@ impl Big {
         (quotient, !rest.0.is_empty())
     }
 
-    /// The decimal digits.
     pub(super) fn to_decimal(&self) -> Vec<u8> {
         let mut number = self.0.clone();
         let mut groups = Vec::new();

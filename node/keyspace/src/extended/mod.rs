@@ -1,20 +1,19 @@
-//! Numbers with 64 bits of mantissa: the `long double` of x86, in which the reference server computes
-//! INCRBYFLOAT and HINCRBYFLOAT. `3.0 + 1.1` must give `4.1` there and here, on every machine, so reading,
-//! adding and printing are done in integers.
+//! Software floating point with a 64-bit mantissa, like the x86 `long double` that Redis uses for
+//! `INCRBYFLOAT` and `HINCRBYFLOAT`. Parsing, addition and formatting use integer arithmetic, so
+//! that `3.0 + 1.1` gives `4.1` on every platform.
 //!
-//! Limits: very small numbers (below 1e-4932) are refused instead of losing precision step by step.
+//! Subnormal numbers (below 1e-4932) are rejected instead of gradually losing precision.
 
 mod big;
 mod parse;
 
 use big::Big;
 
-/// Beyond this power of two a number is infinite.
+/// Numbers of at least 2 to this power overflow to infinity.
 const EXPONENT_MAX: i32 = 16384;
-/// Digits printed behind the point.
+/// Maximum number of decimal places in formatted output.
 const FRACTION_DIGITS: usize = 17;
 
-/// A finite number or an infinity.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Extended {
     negative: bool,
@@ -37,7 +36,6 @@ impl Extended {
         ..Self::ZERO
     };
 
-    /// Whether this is neither an infinity nor beyond what can be expressed.
     pub(crate) const fn is_finite(self) -> bool {
         !self.infinite
     }
@@ -85,7 +83,7 @@ impl Extended {
         }
     }
 
-    /// The sum, if it is finite.
+    /// Returns the sum, or `None` if it is not finite.
     pub(crate) fn add(self, other: Self) -> Option<Self> {
         if self.infinite || other.infinite {
             return None;
@@ -114,11 +112,11 @@ impl Extended {
         if distance > 66 {
             return large;
         }
-        // The larger moves up as far as there is room, the smaller moves down by the rest.
+        // Align the operands: shift the larger left as far as possible, and the smaller right.
         let (up, down) = (distance.min(63), distance.saturating_sub(63));
         let a = u128::from(large.mantissa) << up;
         let lost = u128::from(small.mantissa) & ((1 << down) - 1) != 0;
-        // What is lost lies below 60 bits that are rounded away anyway: one bit stands for it.
+        // Rounding discards 60 bits above the lost ones, so a sticky bit represents them.
         let b = (u128::from(small.mantissa) >> down) | u128::from(lost);
         let exponent = large.exponent - up as i32;
         if large.negative == small.negative {
@@ -135,8 +133,7 @@ impl Extended {
         }
     }
 
-    /// A thousand times this number, rounded up to an integer. `None` if it is too large; what is too small becomes
-    /// the least integer.
+    /// Returns `ceil(self * 1000)`, or `None` if it exceeds `i64::MAX`. Saturates at `i64::MIN`.
     pub(crate) fn ceil_thousandfold(self) -> Option<i64> {
         let product = Self::round(
             self.negative,
@@ -158,7 +155,7 @@ impl Extended {
         i64::try_from(whole).ok()?.checked_add(has_fraction.into())
     }
 
-    /// The decimal text with up to 17 digits behind the point, without trailing zeros.
+    /// Formats the number with up to 17 decimal places, without trailing zeros.
     pub(crate) fn to_text(self) -> Vec<u8> {
         let mut text = if self.exponent >= 0 {
             Big::from(u128::from(self.mantissa))
@@ -210,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_become_whole_milliseconds() {
+    fn seconds_round_up_to_milliseconds() {
         let millis = |text: &str| {
             Extended::parse(text.as_bytes())
                 .unwrap()
@@ -224,7 +221,7 @@ mod tests {
             ("2.0005", 2001),
             ("1e-300", 1),
             ("-0.0001", 0),
-            // A thousandfold, this is a little more than minus two.
+            // Multiplied by 1000, this is slightly greater than -2.
             ("-0.002", -1),
             ("-1", -1000),
             ("9223372036854775", 9_223_372_036_854_775_000),
@@ -239,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_are_those_of_the_reference_server() {
+    fn sums_match_redis() {
         for (a, b, expected) in [
             ("3.0", "1.1", "4.1"),
             ("10.5", "0.1", "10.6"),
@@ -262,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_numbers_are_refused() {
+    fn parse_rejects_invalid_and_out_of_range_input() {
         for text in [
             "", " 1", "1 ", "nan", "1e5000", "1e-5000", "abc", "1.2.3", "--1", "1e", "0x", ".", "+",
         ] {

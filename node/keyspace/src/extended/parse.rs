@@ -1,15 +1,15 @@
-//! Reading numbers: what C's `strtold` accepts, as far as the reference server lets it through.
+//! Parsing of `long double` values, compatible with Redis' use of `strtold`.
 
 use super::Extended;
 use super::big::Big;
 
-/// Longer texts are no numbers.
+/// Input of at least this many bytes is rejected.
 const TEXT_MAX: usize = 5 * 1024;
-/// The powers of ten between which a number can lie at all.
+/// Decimal exponents outside of this range always overflow or underflow.
 const DECIMAL_RANGE: core::ops::Range<i64> = -4940..4940;
 
 impl Extended {
-    /// Reads a whole text as a number. `None` if it is none, or if it is too large or too small.
+    /// Parses all of `text`. Returns `None` on invalid syntax, overflow or underflow.
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         if text.len() >= TEXT_MAX {
             return None;
@@ -33,7 +33,7 @@ impl Extended {
     }
 }
 
-/// The digits of a number without their point, and by how many places it stood from the right.
+/// Returns the digits without the radix point, and the number of fractional digits.
 fn split_point(text: &[u8], is_digit: impl Fn(u8) -> bool) -> Option<(Vec<u8>, i64)> {
     let (mut digits, mut places, mut after_point) = (Vec::with_capacity(text.len()), 0, false);
     for &byte in text {
@@ -49,7 +49,8 @@ fn split_point(text: &[u8], is_digit: impl Fn(u8) -> bool) -> Option<(Vec<u8>, i
     (!digits.is_empty()).then_some((digits, places))
 }
 
-/// Splits off an exponent, which begins with this letter. Huge ones saturate: they mean zero or infinity.
+/// Splits off the exponent that `letter` introduces. Huge exponents saturate, because they yield
+/// zero or infinity anyway.
 fn split_exponent(text: &[u8], letter: u8) -> Option<(&[u8], i64)> {
     let Some(at) = text
         .iter()
@@ -103,7 +104,7 @@ fn parse_decimal(text: &[u8]) -> Option<Extended> {
     }
     let mut divisor = Big::from(1);
     divisor.mul_power_of_ten(scale);
-    // Move one of the two so that the quotient has about 96 bits.
+    // Shift the dividend or the divisor so that the quotient has about 96 bits.
     let wanted = divisor.bits() + 96;
     let (up, down) = (
         wanted.saturating_sub(number.bits()),

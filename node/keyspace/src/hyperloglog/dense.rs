@@ -1,13 +1,12 @@
-//! Registers of six bits, packed from the lowest bit up: four of them in three bytes.
+//! The dense encoding: 6-bit registers, least significant bit first, four in every three bytes.
 
 use super::REGISTERS;
 
-/// The bytes of all registers.
+/// Total size of the registers in bytes.
 pub(super) const LEN: usize = REGISTERS / 4 * 3;
-/// The largest value of a register.
 pub(super) const REGISTER_MAX: u8 = 63;
 
-/// Four registers.
+/// Unpacks three bytes into four registers.
 #[inline]
 fn unpack([a, b, c]: [u8; 3]) -> [u8; 4] {
     [a, a >> 6 | b << 2, b >> 4 | c << 4, c >> 2].map(|register| register & REGISTER_MAX)
@@ -20,7 +19,7 @@ fn pack([a, b, c, d]: [u8; 4]) -> [u8; 3] {
 
 /// Counts how many registers have each value.
 pub(super) fn count_registers(body: &[u8], histogram: &mut [u32; 64]) {
-    // Neighbours are often equal: with a table for each the counts do not wait for each other.
+    // Adjacent registers are often equal. Separate histograms avoid dependent increments.
     let mut tables = [[0u32; 64]; 4];
     for &group in body.as_chunks::<3>().0 {
         for (table, register) in tables.iter_mut().zip(unpack(group)) {
@@ -34,7 +33,7 @@ pub(super) fn count_registers(body: &[u8], histogram: &mut [u32; 64]) {
     }
 }
 
-/// Raises registers of one byte each to those that are packed here.
+/// Sets each of `registers` to the maximum of itself and the packed register in `body`.
 pub(super) fn merge_into(body: &[u8], registers: &mut [u8; REGISTERS]) {
     let groups = body.as_chunks::<3>().0;
     for (four, &group) in registers.as_chunks_mut::<4>().0.iter_mut().zip(groups) {
@@ -44,7 +43,6 @@ pub(super) fn merge_into(body: &[u8], registers: &mut [u8; REGISTERS]) {
     }
 }
 
-/// Packs registers of one byte each.
 pub(super) fn write(body: &mut [u8], registers: &[u8; REGISTERS]) {
     let groups = body.as_chunks_mut::<3>().0;
     for (group, &four) in groups.iter_mut().zip(registers.as_chunks::<4>().0) {
@@ -52,7 +50,7 @@ pub(super) fn write(body: &mut [u8], registers: &[u8; REGISTERS]) {
     }
 }
 
-/// Raises one register. Returns whether it was lower.
+/// Sets a register to `value` if it is lower. Returns `true` if the register changed.
 pub(super) fn raise(body: &mut [u8], index: usize, value: u8) -> bool {
     let Some(group) = body.as_chunks_mut::<3>().0.get_mut(index / 4) else {
         return false;

@@ -1,14 +1,15 @@
-//! From registers to a cardinality, after Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog
-//! sketches", arXiv:1702.01284. The operations and their order are the reference server's, so the last digit agrees.
+//! Cardinality estimation, after Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog
+//! sketches", arXiv:1702.01284. The order of operations matches Redis, so the results are
+//! identical.
 
 use super::REGISTERS;
 
-/// The bits of a hash that count zeros.
+/// Number of hash bits in which trailing zeros are counted (`q` in the paper).
 const ZEROS_MAX: usize = 50;
 /// 0.5 / ln 2.
 const ALPHA: f64 = 0.721_347_520_444_481_7;
 
-/// The estimate, from how many registers have each value.
+/// Estimates the cardinality from the histogram of register values.
 pub(super) fn cardinality(histogram: &[u32; 64]) -> u64 {
     let m = REGISTERS as f64;
     let saturated = f64::from(histogram[ZEROS_MAX + 1]);
@@ -20,8 +21,8 @@ pub(super) fn cardinality(histogram: &[u32; 64]) -> u64 {
     round(ALPHA * m * m / z)
 }
 
-/// Rounds as the reference server's processor does: what is beyond 64 bits becomes the smallest number. Only
-/// registers that no hash leads to get there.
+/// Rounds as Redis does on x86, where an overflow yields `i64::MIN`. Only register values that no
+/// hash produces can cause an overflow.
 fn round(estimate: f64) -> u64 {
     if estimate < i64::MAX as f64 {
         estimate.round() as u64
@@ -30,7 +31,7 @@ fn round(estimate: f64) -> u64 {
     }
 }
 
-/// The share of registers at zero.
+/// The paper's σ correction, where `x` is the fraction of registers that are zero.
 fn sigma(mut x: f64) -> f64 {
     if x == 1.0 {
         return f64::INFINITY;
@@ -47,7 +48,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// The share of registers that are not at their end.
+/// The paper's τ correction, where `x` is the fraction of registers that are not saturated.
 fn tau(mut x: f64) -> f64 {
     if x == 0.0 || x == 1.0 {
         return 0.0;

@@ -1,4 +1,4 @@
-//! Which register an element belongs to, and what it raises it to: MurmurHash64A with the reference server's seed.
+//! Maps an element to a register and a value, using MurmurHash64A with the same seed as Redis.
 
 use super::REGISTERS;
 
@@ -6,12 +6,12 @@ const SEED: u64 = 0xadc8_3b19;
 const MULTIPLIER: u64 = 0xc6a4_a793_5bd1_e995;
 const SHIFT: u32 = 47;
 
-/// The register of an element, and one more than the number of zeros that its hash goes on with.
+/// Returns an element's register index, and one plus the trailing zeros of the remaining hash bits.
 pub(super) fn register_of(element: &[u8]) -> (usize, u8) {
     let hash = murmur(element);
     let index = hash as usize & (REGISTERS - 1);
     let bits = REGISTERS.trailing_zeros();
-    // The bit above the hash ends the longest row of zeros.
+    // A sentinel bit above the hash limits the count of zeros.
     let rest = (hash >> bits) | 1 << (u64::BITS - bits);
     (index, rest.trailing_zeros() as u8 + 1)
 }

@@ -1,15 +1,16 @@
-//! HyperLogLog values: estimates of how many different elements were seen.
+//! HyperLogLog values, which estimate the number of distinct elements.
 //!
-//! They are strings in the reference server's own layout, byte for byte, because clients read and write them as
-//! strings and servers send them to each other:
+//! A value is a string with exactly the same layout as in Redis, because clients can read and write
+//! it as a string and servers exchange it:
 //!
 //! ```text
-//! "HYLL" | encoding u8 | 3 unused | cached cardinality u64 LE, its top bit set if stale | registers
+//! "HYLL" | encoding u8 | 3 unused | cached cardinality u64 LE (top bit: stale) | registers
 //! ```
 //!
-//! There are 2^14 registers. Dense: six bits each (`dense.rs`). Sparse: runs of equal registers (`sparse.rs`), until
-//! that would take more than `hll-sparse-max-bytes` or a register exceeds 32. As any client can SET such a string,
-//! nothing in it is trusted.
+//! There are 2^14 registers. The dense encoding (`dense.rs`) uses six bits for each. The sparse
+//! encoding (`sparse.rs`) is run-length encoded, and is used until it would exceed
+//! `hll-sparse-max-bytes` or a register exceeds 32. Any client can `SET` such a string, so its
+//! contents are untrusted.
 
 mod dense;
 mod estimate;
@@ -20,22 +21,20 @@ mod tests;
 
 pub(crate) use sparse::Run;
 
-/// How many registers there are.
 pub(crate) const REGISTERS: usize = 1 << 14;
 const HEADER: usize = 16;
 const MAGIC: &[u8; 4] = b"HYLL";
 const AT_ENCODING: usize = 4;
-/// Where the cached cardinality lies, eight bytes in little-endian order.
+/// Offset of the cached cardinality, a little-endian `u64`.
 pub(crate) const AT_CARDINALITY: usize = 8;
-/// The last byte of the cached cardinality holds the bit that says that it is stale.
+/// Offset of the byte whose top bit marks the cached cardinality as stale.
 const AT_STALE: usize = 15;
 const STALE: u8 = 0x80;
 
-/// The runs of a sparse value do not add up to all registers.
+/// The error for a sparse value whose runs do not cover exactly all registers.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Corrupt;
 
-/// How the registers are stored.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Encoding {
     Dense,
@@ -47,12 +46,11 @@ pub(crate) enum Encoding {
 pub(crate) struct Registers(Box<[u8; REGISTERS]>);
 
 impl Registers {
-    /// Of nothing.
     pub(crate) fn new() -> Self {
         Self(Box::new([0; REGISTERS]))
     }
 
-    /// The estimate for the union.
+    /// Returns the estimated cardinality.
     pub(crate) fn count(&self) -> u64 {
         let mut histogram = [0; 64];
         for &register in self.0.iter() {
@@ -61,19 +59,18 @@ impl Registers {
         estimate::cardinality(&histogram)
     }
 
-    /// All of them.
     pub(crate) const fn as_slice(&self) -> &[u8] {
         self.0.as_slice()
     }
 
-    /// Those that are not zero, by their index.
+    /// Returns the index and the value of each nonzero register.
     fn filled(&self) -> impl Iterator<Item = (usize, u8)> {
         let all = self.0.iter().copied().enumerate();
         all.filter(|&(_, register)| register != 0)
     }
 }
 
-/// A string that looks like a HyperLogLog: header and length are right. The runs of a sparse one may still be wrong.
+/// A string with a valid HyperLogLog header and length. Sparse runs are not yet validated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hll<'a> {
     encoding: Encoding,
@@ -82,7 +79,7 @@ pub(crate) struct Hll<'a> {
 }
 
 impl<'a> Hll<'a> {
-    /// `None` if this string is none.
+    /// Returns `None` if the header or the length is invalid.
     pub(crate) fn new(text: &'a [u8]) -> Option<Self> {
         let (header, body) = text.split_first_chunk::<HEADER>()?;
         let encoding = match header[AT_ENCODING] {
@@ -97,23 +94,22 @@ impl<'a> Hll<'a> {
         })
     }
 
-    /// How its registers are stored.
     pub(crate) const fn encoding(&self) -> Encoding {
         self.encoding
     }
 
-    /// How long the whole text is.
+    /// Returns the length of the whole string in bytes.
     pub(crate) const fn text_len(&self) -> usize {
         HEADER + self.body.len()
     }
 
-    /// The cardinality that was computed last, if nothing was added since.
+    /// Returns the cached cardinality, unless it is stale.
     pub(crate) fn cached(&self) -> Option<u64> {
         let bytes = self.header.last_chunk::<8>()?;
         (self.header[AT_STALE] & STALE == 0).then(|| u64::from_le_bytes(*bytes))
     }
 
-    /// The estimate, computed anew.
+    /// Computes the estimated cardinality, ignoring the cache.
     pub(crate) fn count(&self) -> Result<u64, Corrupt> {
         let mut histogram = [0; 64];
         match self.encoding {
@@ -127,7 +123,7 @@ impl<'a> Hll<'a> {
         Ok(estimate::cardinality(&histogram))
     }
 
-    /// Raises registers to those of this value. After an error some may have been raised.
+    /// Merges this value into `registers` by maximum. An error may leave the merge incomplete.
     pub(crate) fn merge_into(&self, registers: &mut Registers) -> Result<(), Corrupt> {
         match self.encoding {
             Encoding::Dense => dense::merge_into(self.body, &mut registers.0),
@@ -142,13 +138,13 @@ impl<'a> Hll<'a> {
         Ok(())
     }
 
-    /// The runs of a sparse value as they stand there, whether they add up or not.
+    /// Returns the runs of a sparse value without validating them, or `None` for a dense value.
     pub(crate) fn runs(&self) -> Option<impl Iterator<Item = Run> + use<'a>> {
         (self.encoding == Encoding::Sparse).then(|| sparse::runs(self.body))
     }
 }
 
-/// Changes a value, which is known to look like a HyperLogLog.
+/// A mutable string with a valid HyperLogLog header and length.
 #[derive(Debug)]
 pub(crate) struct HllMut<'a> {
     text: &'a mut Vec<u8>,
@@ -157,13 +153,13 @@ pub(crate) struct HllMut<'a> {
 }
 
 impl<'a> HllMut<'a> {
-    /// `None` if this string is none.
+    /// Returns `None` if the header or the length is invalid.
     pub(crate) fn new(text: &'a mut Vec<u8>, sparse_max: usize) -> Option<Self> {
         Hll::new(text)?;
         Some(Self { text, sparse_max })
     }
 
-    /// The text of an empty value.
+    /// Returns the encoding of an empty HyperLogLog.
     pub(crate) fn empty_text() -> Vec<u8> {
         let mut text = vec![0; HEADER];
         text[..MAGIC.len()].copy_from_slice(MAGIC);
@@ -172,13 +168,13 @@ impl<'a> HllMut<'a> {
         text
     }
 
-    /// Adds an element. Returns whether a register was raised.
+    /// Adds an element. Returns `true` if a register changed.
     pub(crate) fn add(&mut self, element: &[u8]) -> Result<bool, Corrupt> {
         let (index, value) = hash::register_of(element);
         self.raise(index, value)
     }
 
-    /// Raises a register to a value of at least one. Returns whether it was lower.
+    /// Sets a register to `value` (at least 1) if it is lower. Returns `true` if it changed.
     pub(crate) fn raise(&mut self, index: usize, value: u8) -> Result<bool, Corrupt> {
         if self.encoding() == Encoding::Sparse {
             match sparse::raise(self.text, index, value, self.sparse_max)? {
@@ -193,7 +189,7 @@ impl<'a> HllMut<'a> {
         Ok(dense::raise(&mut self.text[HEADER..], index, value))
     }
 
-    /// Raises all registers to these, which are those of this value and perhaps of others.
+    /// Sets all registers to `registers`, which must be a union that includes this value.
     pub(crate) fn raise_all(&mut self, registers: &Registers) -> Result<(), Corrupt> {
         for (index, value) in registers.filled() {
             if self.encoding() == Encoding::Dense {
@@ -207,7 +203,6 @@ impl<'a> HllMut<'a> {
         Ok(())
     }
 
-    /// Makes a sparse value dense.
     pub(crate) fn make_dense(&mut self) -> Result<(), Corrupt> {
         if self.encoding() == Encoding::Dense {
             return Ok(());
@@ -222,7 +217,6 @@ impl<'a> HllMut<'a> {
         Ok(())
     }
 
-    /// How its registers are stored.
     pub(crate) fn encoding(&self) -> Encoding {
         match self.text[AT_ENCODING] {
             0 => Encoding::Dense,
@@ -230,7 +224,7 @@ impl<'a> HllMut<'a> {
         }
     }
 
-    /// Says that the cached cardinality is no longer right.
+    /// Invalidates the cached cardinality.
     pub(crate) fn mark_stale(&mut self) {
         self.text[AT_STALE] |= STALE;
     }

@@ -1,4 +1,4 @@
-//! Registers as runs of equal ones: few bytes while few registers are filled.
+//! The sparse encoding: run-length encoded registers, which is compact while most are zero.
 //!
 //! ```text
 //! 00llllll           l + 1 zeros                        (up to 64)
@@ -6,25 +6,24 @@
 //! 1vvvvvll           l + 1 registers of value v + 1     (up to 4, of up to 32)
 //! ```
 //!
-//! Raising a register splits its run in up to three and then joins neighbours, in the reference server's order:
-//! the bytes that come out are seen by clients.
+//! Setting a register splits its run into up to three runs, and then merges adjacent runs. The
+//! steps match those of Redis, because clients can see the resulting bytes.
 
 use super::{Corrupt, HEADER, REGISTERS};
 
 const VALUE_MAX: u8 = 32;
 const VALUE_RUN_MAX: usize = 4;
 const SHORT_ZEROS_MAX: usize = 64;
-/// How many runs are looked at for neighbours to join.
+/// Number of runs that are checked for merging after an update.
 const JOIN_SCAN: usize = 5;
 
-/// Equal registers.
+/// A run of consecutive registers with the same value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Run {
-    /// Their value.
     pub(crate) value: u8,
-    /// How many there are.
+    /// Number of registers.
     pub(crate) len: usize,
-    /// How many bytes say so.
+    /// Encoded size of the run in bytes.
     pub(crate) bytes: usize,
 }
 
@@ -35,7 +34,7 @@ impl Run {
         let low = usize::from(byte & 0x3f);
         let (value, len, bytes) = match byte >> 6 {
             0 => (0, low + 1, 1),
-            // The reference server reads its terminating zero if the second byte is missing.
+            // If the second byte is missing, Redis reads the string's terminating zero.
             1 => (0, (low << 8 | second(body, at)) + 1, 2),
             _ => ((byte >> 2 & 0x1f) + 1, low % VALUE_RUN_MAX + 1, 1),
         };
@@ -48,7 +47,7 @@ fn second(body: &[u8], at: usize) -> usize {
     body.get(at + 1).copied().unwrap_or(0).into()
 }
 
-/// The runs as they stand there.
+/// Returns the runs without validating them.
 pub(super) fn runs(body: &[u8]) -> impl Iterator<Item = Run> + use<'_> {
     let mut at = 0;
     core::iter::from_fn(move || {
@@ -58,7 +57,8 @@ pub(super) fn runs(body: &[u8]) -> impl Iterator<Item = Run> + use<'_> {
     })
 }
 
-/// The runs with the index of their first register, after it was seen that they cover every register exactly once.
+/// Checks that the runs cover every register exactly once, and returns each run with the index of
+/// its first register.
 pub(super) fn checked_runs(
     body: &[u8],
 ) -> Result<impl Iterator<Item = (usize, Run)> + use<'_>, Corrupt> {
@@ -74,27 +74,27 @@ pub(super) fn checked_runs(
     }))
 }
 
-/// What became of raising a register.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Raised {
-    /// It is as high already.
+    /// The register already has at least this value.
     No,
     Yes,
-    /// The value has to become dense first.
+    /// The value must be converted to the dense encoding first.
     NoRoom,
 }
 
-/// A run, and where it was found.
+/// A run and its byte offset.
 struct Found {
     run: Run,
     at: usize,
-    /// Where the run before it is.
+    /// Byte offset of the previous run.
     before: Option<usize>,
-    /// Its first register.
+    /// Index of the run's first register.
     first: usize,
 }
 
-/// Raises a register of a sparse value, header included, which stays within `bytes_max` bytes.
+/// Sets a register to `value` if it is lower. `text` includes the header, and does not grow beyond
+/// `bytes_max` bytes.
 pub(super) fn raise(
     text: &mut Vec<u8>,
     index: usize,
@@ -126,7 +126,7 @@ pub(super) fn raise(
     Ok(Raised::Yes)
 }
 
-/// The run of a register.
+/// Finds the run that contains register `index`.
 fn find(text: &[u8], index: usize) -> Option<Found> {
     let (mut at, mut before, mut first) = (HEADER, None, 0);
     loop {
@@ -145,7 +145,7 @@ fn find(text: &[u8], index: usize) -> Option<Found> {
     }
 }
 
-/// Joins neighbouring runs of the same value, from a run on.
+/// Merges adjacent runs with the same value, starting at byte offset `at`.
 fn join(text: &mut Vec<u8>, mut at: usize) {
     for _ in 0..JOIN_SCAN {
         let Some(run) = Run::at(text, at) else {
@@ -166,7 +166,7 @@ const fn value_run(value: u8, len: usize) -> u8 {
     0x80 | (value - 1) << 2 | (len - 1) as u8
 }
 
-/// Appends a run of zeros, or at most four of another value; nothing if it is empty.
+/// Appends a run, unless `len` is zero. A run of a nonzero value has at most four registers.
 fn push(out: &mut Vec<u8>, value: u8, len: usize) {
     match (value, len) {
         (_, 0) => {}
@@ -175,7 +175,7 @@ fn push(out: &mut Vec<u8>, value: u8, len: usize) {
     }
 }
 
-/// Appends a run of zeros, which is not empty.
+/// Appends a run of zeros. `len` must not be zero.
 pub(super) fn push_zeros(out: &mut Vec<u8>, len: usize) {
     let low = len - 1;
     if len > SHORT_ZEROS_MAX {

@@ -1,4 +1,4 @@
-//! The structure against a model with one byte per register, and against bytes of a real server.
+//! Compares HyperLogLog values with a model of one byte per register, and with output of Redis.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -20,28 +20,28 @@ fn registers(text: &[u8]) -> Vec<u8> {
     registers.0.to_vec()
 }
 
-fn runs_in_words(text: &[u8]) -> String {
+fn format_runs(text: &[u8]) -> String {
     let runs = Hll::new(text).unwrap().runs().unwrap();
-    let words: Vec<String> = runs
+    let texts: Vec<String> = runs
         .map(|run| format!("{}*{}", run.value, run.len))
         .collect();
-    words.join(" ")
+    texts.join(" ")
 }
 
 #[test]
-fn an_empty_value_is_one_run() {
+fn empty_value_is_single_zero_run() {
     let text = HllMut::empty_text();
     assert_eq!(text, b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\0\x7f\xff");
     assert_eq!(Hll::new(&text).unwrap().cached(), Some(0));
     assert_eq!(Hll::new(&text).unwrap().count(), Ok(0));
 }
 
-/// PFADD a b c d e f g on redis-server 7.0.15, as PFDEBUG DECODE tells it.
+/// The expected runs are from `PFADD a b c d e f g` and `PFDEBUG DECODE` on redis-server 7.0.15.
 #[test]
-fn elements_go_where_the_reference_server_puts_them() {
+fn added_elements_set_same_registers_as_redis() {
     let text = add_all(&["a", "b", "c", "d", "e", "f", "g"]);
     assert_eq!(
-        runs_in_words(&text),
+        format_runs(&text),
         "0*1646 1*1 0*5645 1*1 0*1085 2*1 0*57 1*1 0*4274 2*1 0*2445 1*1 0*622 1*1 0*603"
     );
     let hll = Hll::new(&text).unwrap();
@@ -49,7 +49,7 @@ fn elements_go_where_the_reference_server_puts_them() {
 }
 
 #[test]
-fn a_cached_cardinality_is_kept_until_something_is_added() {
+fn cached_cardinality_is_invalidated_by_new_element() {
     let mut text = add_all(&["a", "b"]);
     text[AT_CARDINALITY..HEADER].copy_from_slice(&2u64.to_le_bytes());
     assert_eq!(Hll::new(&text).unwrap().cached(), Some(2));
@@ -59,7 +59,7 @@ fn a_cached_cardinality_is_kept_until_something_is_added() {
 }
 
 #[test]
-fn registers_above_32_need_the_dense_form() {
+fn register_above_32_converts_to_dense() {
     let mut text = HllMut::empty_text();
     let mut hll = HllMut::new(&mut text, 3000).unwrap();
     assert_eq!((hll.raise(7, 32), hll.raise(8, 33)), (Ok(true), Ok(true)));
@@ -69,7 +69,7 @@ fn registers_above_32_need_the_dense_form() {
 }
 
 #[test]
-fn strings_of_the_wrong_shape_are_none() {
+fn invalid_header_or_length_is_rejected() {
     let empty = HllMut::empty_text();
     assert!(Hll::new(&empty[..15]).is_none());
     assert!(Hll::new(b"").is_none());
@@ -82,7 +82,7 @@ fn strings_of_the_wrong_shape_are_none() {
 
 /// CVE-2025-32023: runs that go beyond the last register, or do not reach it.
 #[test]
-fn row_31_runs_that_do_not_add_up_are_corrupt() {
+fn row_31_runs_with_wrong_total_length_are_corrupt() {
     let header = &HllMut::empty_text()[..HEADER];
     let bodies: [&[u8]; 7] = [
         b"",
@@ -106,7 +106,7 @@ fn row_31_runs_that_do_not_add_up_are_corrupt() {
 }
 
 #[test]
-fn the_estimate_is_near_the_truth() {
+fn estimate_is_within_six_standard_errors() {
     let mut text = HllMut::empty_text();
     let mut hll = HllMut::new(&mut text, 3000).unwrap();
     for element in 0u32..200_000 {
@@ -121,7 +121,7 @@ fn the_estimate_is_near_the_truth() {
 }
 
 #[test]
-fn saturated_registers_give_a_number_too() {
+fn count_of_saturated_registers_does_not_panic() {
     for value in 1..64 {
         let registers = Registers(Box::new([value; REGISTERS]));
         let expected_max = if value < 46 { 1 << 62 } else { u64::MAX };
@@ -131,7 +131,7 @@ fn saturated_registers_give_a_number_too() {
     assert_eq!(registers.count() as i64, i64::MIN);
 }
 
-/// Mostly neighbours with few values, so that runs are split and joined.
+/// Generates mostly adjacent registers with few distinct values, so that runs split and merge.
 fn changes() -> impl Strategy<Value = Vec<(usize, u8)>> {
     let index = prop_oneof![0..40usize, 16340..REGISTERS, 0..REGISTERS];
     vec((index, prop_oneof![1..4u8, 1..33u8, 1..64u8]), 0..300)
@@ -139,7 +139,7 @@ fn changes() -> impl Strategy<Value = Vec<(usize, u8)>> {
 
 proptest! {
     #[test]
-    fn raising_registers_is_as_in_a_table(changes in changes(), sparse_max in 0..600usize) {
+    fn register_updates_match_array_model(changes in changes(), sparse_max in 0..600usize) {
         let mut text = HllMut::empty_text();
         let mut model = vec![0; REGISTERS];
         for (index, value) in changes {
@@ -158,7 +158,7 @@ proptest! {
     }
 
     #[test]
-    fn a_union_has_the_greater_registers(
+    fn union_takes_maximum_of_each_register(
         (ours, theirs) in (changes(), changes()),
         sparse_max in 0..3000usize,
     ) {
@@ -178,7 +178,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_are_refused_or_count(
+    fn arbitrary_bytes_do_not_panic(
         body in vec(any::<u8>(), 0..200),
         dense in any::<bool>(),
         elements in vec(any::<u8>(), 0..20),

@@ -1,26 +1,26 @@
-//! The marks of entries that a snapshot need not write.
+//! Entry marks, which make a snapshot skip entries that it must not write.
 //!
-//! Only ahead of the walk an entry carries a mark, and the walk takes it off in passing: after a whole walk there
-//! are none left. A snapshot that is given up leaves its marks behind, but it costs nothing to give it up: the next
-//! one uses another number as its mark, and takes the old ones for none.
+//! Only entries that the traversal has not reached are marked, and the traversal clears each mark,
+//! so none remain after a complete snapshot. An aborted snapshot leaves its marks in place, which
+//! makes aborting free: the next snapshot uses a different number and ignores the old marks.
 
 use crate::database::Database;
 
-/// The number that an entry has without a mark.
+/// The mark of an unmarked entry.
 pub(crate) const NONE: u8 = 0;
 
-/// Which numbers are in use.
+/// Allocates the mark numbers for successive snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
-    /// The last number that may still be found in entries.
+    /// The highest mark that entries may still have.
     last: u8,
 }
 
 impl Marks {
-    /// A number that no entry is marked with.
+    /// Returns a mark that no entry has.
     ///
-    /// They run out after 255 snapshots that were all given up. Only then all marks are taken off at once, which
-    /// looks at every entry.
+    /// After 255 consecutive aborted snapshots the numbers run out, and this clears the marks of
+    /// all entries in a full scan.
     pub(crate) fn begin(&mut self, databases: &[Database]) -> u8 {
         self.last = self.last.checked_add(1).unwrap_or_else(|| {
             let entries = databases.iter().flat_map(Database::entries);
@@ -30,14 +30,14 @@ impl Marks {
         self.last
     }
 
-    /// The snapshot has ended.
+    /// Records the end of a snapshot. A complete snapshot has cleared all marks.
     pub(crate) const fn end(&mut self, complete: bool) {
         if complete {
             self.last = NONE;
         }
     }
 
-    /// Whether there may be any.
+    /// Returns `true` if any entry may still be marked.
     pub(crate) const fn may_be_left(&self) -> bool {
         self.last != NONE
     }

@@ -1,8 +1,9 @@
 //! Point-in-time snapshots without a fork.
 //!
-//! A snapshot has exactly the keys and values of the moment when it began, whatever is written meanwhile. It is
-//! written a bounded piece at a time by [a walk](walk) over everything. What is about to change before the walk has
-//! come by is written first; [`Databases`](crate::databases::Databases), through which every change goes, sees to that.
+//! A snapshot contains exactly the keys and values that existed when it began. A [traversal](walk)
+//! of the keyspace writes them in bounded steps. Every change goes through
+//! [`Databases`](crate::databases::Databases), which first writes the old value if the traversal
+//! has not reached it.
 
 mod commands;
 mod marks;
@@ -24,20 +25,21 @@ use crate::keyspace::{Access, Keyspace};
 /// The bytes of old values after which a batch of expiry or eviction stops.
 const BATCH_MAX: usize = 1024 * 1024;
 
-/// What is written of the keys.
+/// Options that select the contents of a snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SnapshotOptions {
-    /// The moment of the snapshot.
+    /// The time of the snapshot.
     pub now: UnixMillis,
-    /// How recently or often a key was used too, as a server with an eviction policy does. Only RDB has a place
-    /// for that.
+    /// Whether to include the LRU or LFU data of each key, as a server with an eviction policy
+    /// does. Applies to RDB only.
     pub with_usage: bool,
-    /// Keys that were past their time at that moment too, as the reference server does: a reader that loads them decides.
+    /// Whether to include keys that had already expired, as Redis does. The loader then decides
+    /// whether to keep them.
     pub keep_expired: bool,
 }
 
 impl SnapshotOptions {
-    /// All keys, nothing of their use.
+    /// Returns options that include all keys, without LRU or LFU data.
     #[must_use]
     pub const fn new(now: UnixMillis) -> Self {
         Self {
@@ -48,25 +50,25 @@ impl SnapshotOptions {
     }
 }
 
-/// A snapshot cannot begin, because another one has not ended.
+/// The error for starting a snapshot while another one is in progress.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("a snapshot is in progress")]
 pub struct SnapshotBusy;
 
-/// How far a snapshot is.
+/// The progress of a snapshot.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct SnapshotProgress {
-    /// Keys that are written.
+    /// Number of keys written so far.
     pub done: u64,
-    /// Keys that there were when it began.
+    /// Number of keys when the snapshot began.
     pub total: u64,
 }
 
 impl Keyspace {
-    /// Begins a snapshot of all databases as they are now.
+    /// Begins a snapshot of the current contents of all databases.
     ///
     /// # Errors
-    /// [`SnapshotBusy`]: one at a time.
+    /// Returns [`SnapshotBusy`] if a snapshot is already in progress.
     pub fn begin_snapshot(
         &mut self,
         writer: SnapshotWriter,
@@ -83,7 +85,7 @@ impl Keyspace {
         Ok(())
     }
 
-    /// Writes about `budget` bytes more. Returns whether there is more to write.
+    /// Writes about `budget` more bytes of the snapshot. Returns `true` if more remain.
     pub fn advance_snapshot(&mut self, now: UnixMillis, budget: usize) -> bool {
         let Some((snapshot, databases)) = self.databases.snapshot_mut() else {
             return false;
@@ -91,15 +93,15 @@ impl Keyspace {
         snapshot.advance(databases, now, budget, &mut self.graveyard)
     }
 
-    /// How many bytes wait to be taken. Writes that save old values add to them too.
+    /// Returns the number of buffered snapshot bytes, including old values saved by write commands.
     #[must_use]
     pub fn snapshot_buffered(&self) -> usize {
         let snapshot = self.databases.snapshot();
         snapshot.map_or(0, |snapshot| snapshot.output().buffered())
     }
 
-    /// The memory that a snapshot holds because of what happened since it began: what is written and not yet taken, old
-    /// values above all, and tables that were removed and are still to be written. In bytes.
+    /// Returns the extra memory that the snapshot holds, in bytes: its buffered output, which is
+    /// mostly old values, and removed tables that it has yet to write.
     #[must_use]
     pub fn snapshot_memory(&self) -> usize {
         self.databases.snapshot().map_or(0, Snapshot::memory)
@@ -120,23 +122,23 @@ impl Keyspace {
         self.snapshot_memory() + BATCH_MAX
     }
 
-    /// Takes what was written since the last time.
+    /// Returns the buffered snapshot bytes and clears the buffer.
     #[must_use]
     pub fn take_snapshot_bytes(&mut self) -> Vec<u8> {
         let snapshot = self.databases.snapshot_mut();
         snapshot.map_or_else(Vec::new, |(snapshot, _)| snapshot.output_mut().take())
     }
 
-    /// Ends a snapshot of which everything is written: gives the bytes that were not taken before, the end and
-    /// the checksum of the file included. `None` if there is no such snapshot.
+    /// Ends a complete snapshot and returns its remaining bytes, including the file's trailer and
+    /// checksum. Returns `None` if there is no snapshot or it is incomplete.
     #[must_use]
     pub fn finish_snapshot(&mut self) -> Option<Vec<u8>> {
         self.databases.snapshot().filter(|all| all.is_complete())?;
         Some(self.databases.end()?.into_output().finish())
     }
 
-    /// Whether a change of this key would have to write a huge value into the snapshot first, at once. Better it waits, and
-    /// [the value is written next](Self::hurry_snapshot).
+    /// Returns `true` if modifying `key` would first have to write a huge value to the snapshot in
+    /// one step. The caller should delay the command and call [`Self::hurry_snapshot`].
     #[must_use]
     pub fn is_owed_to_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
         let place = self.locate(Access::plain(db, now), key);
@@ -144,29 +146,30 @@ impl Keyspace {
         let snapshot = self.databases.snapshot();
         snapshot
             .zip(entry)
-            .is_some_and(|(snapshot, entry)| snapshot.owes(&place, entry))
+            .is_some_and(|(snapshot, entry)| snapshot.must_write_first(&place, entry))
     }
 
-    /// If a key is [owed](Self::is_owed_to_snapshot), it is written next, in parts.
+    /// Makes the snapshot write `key` next, in parts, if [`Self::is_owed_to_snapshot`] is true.
     pub fn hurry_snapshot(&mut self, db: usize, key: &[u8], now: UnixMillis) {
         let place = self.locate(Access::plain(db, now), key);
-        self.databases.hurry(place);
+        self.databases.prioritize(place);
     }
 
-    /// How many large values the snapshot has written: when it grows, those who wait for one may try again.
+    /// Returns the number of large values that the snapshot has written. When it increases,
+    /// commands that were delayed for such a value can be retried.
     #[must_use]
     pub fn snapshot_large_done(&self) -> u64 {
         self.databases.snapshot().map_or(0, Snapshot::large_done)
     }
 
-    /// Gives up the snapshot, if there is one.
+    /// Aborts the snapshot in progress, if any.
     pub fn abort_snapshot(&mut self) {
         if let Some(mut snapshot) = self.databases.end() {
-            snapshot.bury(&mut self.graveyard);
+            snapshot.release_tables(&mut self.graveyard);
         }
     }
 
-    /// How far the snapshot is; `None` if there is none.
+    /// Returns the progress of the snapshot, or `None` if there is no snapshot.
     #[must_use]
     pub fn snapshot_progress(&self) -> Option<SnapshotProgress> {
         let snapshot = self.databases.snapshot();

@@ -1,19 +1,19 @@
-//! How a snapshot writes keys: in which database they were, with what attributes, and how many are done.
+//! Writes the keys of a snapshot with their databases and attributes, and tracks the progress.
 
 use shoal_rdb::Attributes;
 use shoal_slots::UnixMillis;
 
 use super::writer::OpenValue;
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::keyspace::is_expired;
 use crate::options::Options;
-use crate::stored::Whole;
+use crate::stored::LargeValue;
 use crate::usage;
 
-/// What is written of the use of a key.
+/// The eviction data that is written for each key.
 #[derive(Clone, Copy, Debug)]
 enum Usage {
     Nothing,
@@ -21,30 +21,29 @@ enum Usage {
     Frequency { decay_minutes: u32 },
 }
 
-/// What a database had when the snapshot began.
+/// The key counts of a database when the snapshot began.
 #[derive(Clone, Copy, Debug)]
 struct Size {
     keys: u64,
     expiring: u64,
-    /// Whether that was written.
+    /// Whether the counts have been written.
     announced: bool,
 }
 
-/// A writer, and the database that what it writes now belongs to.
+/// A writer and its currently selected database.
 #[derive(Debug)]
 struct Target {
     writer: SnapshotWriter,
     selected: Option<usize>,
 }
 
-/// A value of which not all is written, and the keys that have to stand behind it.
+/// A partly written value, and a side buffer for the keys that must follow it in the output.
 #[derive(Debug)]
 struct Open {
     value: OpenValue,
     aside: Target,
 }
 
-/// Where keys are written.
 #[derive(Debug)]
 pub(crate) struct Output {
     main: Target,
@@ -53,7 +52,7 @@ pub(crate) struct Output {
     usage: Usage,
     sizes: Vec<Size>,
     pub(crate) progress: SnapshotProgress,
-    /// The time, for how long keys were not used.
+    /// The current time, for computing idle times.
     pub(crate) now: UnixMillis,
 }
 
@@ -64,7 +63,7 @@ impl Output {
         keyspace: &Options,
         databases: &[Database],
     ) -> Self {
-        if databases.iter().any(|db| db.count(Among::Timed) > 0) {
+        if databases.iter().any(|db| db.count(KeyFilter::Timed) > 0) {
             writer.allow_field_ttls();
         }
         let usage = match (options.with_usage, keyspace.policy.counts_uses()) {
@@ -92,12 +91,12 @@ impl Output {
         }
     }
 
-    /// Whether this key is to be written.
+    /// Returns `true` if the entry belongs in the snapshot.
     pub(super) fn wants(&self, entry: &Entry) -> bool {
         self.options.keep_expired || !is_expired(entry, self.options.now)
     }
 
-    /// Writes a key that was in this database when the snapshot began.
+    /// Writes a key. `db` is the index of its database when the snapshot began.
     pub(crate) fn write(&mut self, db: usize, entry: &Entry) {
         self.progress.done += 1;
         if self.wants(entry) {
@@ -107,10 +106,10 @@ impl Output {
         }
     }
 
-    /// Writes a part of a key with a large value. Returns whether there is more of it; until then, it has to be
-    /// this key again.
+    /// Writes the next part of a large value. Returns `true` if parts remain, in which case the
+    /// next call must pass the same entry.
     pub(super) fn write_part(&mut self, db: usize, entry: &Entry) -> bool {
-        let Some(whole) = Whole::large(entry) else {
+        let Some(whole) = LargeValue::large(entry) else {
             self.write(db, entry);
             return false;
         };
@@ -118,7 +117,7 @@ impl Output {
             Some(open) => open,
             None => self.begin(db, entry, whole),
         };
-        if open.value.go_on(entry, whole, &mut self.main.writer) {
+        if open.value.write_next(entry, whole, &mut self.main.writer) {
             self.open = Some(open);
             return true;
         }
@@ -127,7 +126,7 @@ impl Output {
         false
     }
 
-    fn begin(&mut self, db: usize, entry: &Entry, whole: Whole<'_>) -> Open {
+    fn begin(&mut self, db: usize, entry: &Entry, whole: LargeValue<'_>) -> Open {
         self.progress.done += 1;
         let attributes = self.attributes(entry);
         self.select(db);
@@ -141,33 +140,33 @@ impl Output {
         }
     }
 
-    /// Whether a value was begun and is not complete.
+    /// Returns `true` if a value is partly written.
     pub(super) const fn is_open(&self) -> bool {
         self.open.is_some()
     }
 
-    /// How many bytes wait to be taken.
+    /// Returns the number of bytes that [`Self::take`] would return.
     pub(crate) fn buffered(&self) -> usize {
         self.main.writer.buffered()
     }
 
-    /// The memory of that, and of what waits behind a value that is not complete.
+    /// Returns the number of buffered bytes, including the side buffer.
     pub(super) fn memory(&self) -> usize {
         let aside = self.open.as_ref().map(|open| open.aside.writer.buffered());
         self.buffered() + aside.unwrap_or(0)
     }
 
-    /// Takes what was written since the last time.
+    /// Returns the buffered bytes and clears the buffer.
     pub(crate) fn take(&mut self) -> Vec<u8> {
         self.main.writer.take()
     }
 
-    /// Ends the file.
+    /// Ends the file and returns its remaining bytes.
     pub(crate) fn finish(self) -> Vec<u8> {
         self.main.writer.finish()
     }
 
-    /// Where whole keys go.
+    /// Returns the writer for whole keys, which is the side buffer while a value is partly written.
     const fn target(&mut self) -> &mut Target {
         match &mut self.open {
             Some(open) => &mut open.aside,

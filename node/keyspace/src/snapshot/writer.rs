@@ -1,13 +1,13 @@
-//! Where a snapshot goes: RDB, or commands. Large values are written in parts.
+//! The output formats of a snapshot: RDB or commands. Large values are written in parts.
 
 use shoal_rdb::{Attributes, Writer};
 
 use super::CommandWriter;
-use super::commands::OpenRow;
+use super::commands::OpenCollection;
 use crate::entry::Entry;
-use crate::stored::{self, Bookmark, PartWriter, Whole};
+use crate::stored::{self, LargeValue, PartCursor, PartWriter};
 
-/// What a snapshot is written with.
+/// The writer of a snapshot, which determines its format.
 #[derive(Debug)]
 pub enum SnapshotWriter {
     /// RDB. The caller writes AUX fields and functions first.
@@ -15,7 +15,7 @@ pub enum SnapshotWriter {
     /// If any hash has field TTLs when the snapshot begins, versions 10 and 11 are raised to 12.
     /// That changes the header, so take no output from the writer beforehand.
     Rdb(Writer),
-    /// Commands. What stands before the data (the time, functions) is the caller's.
+    /// Commands. The caller writes the timestamp and functions first.
     Commands(CommandWriter),
 }
 
@@ -29,7 +29,6 @@ impl SnapshotWriter {
         }
     }
 
-    /// The keys that follow belong to this database.
     pub(super) fn select_db(&mut self, db: usize) {
         match self {
             Self::Rdb(writer) => writer.select_db(db as u32),
@@ -37,14 +36,14 @@ impl SnapshotWriter {
         }
     }
 
-    /// How many keys the selected database has in all, and how many that expire. Commands have no place for that.
+    /// Writes the key counts of the selected database. Applies to RDB only.
     pub(super) fn resize_db(&mut self, keys: u64, expiring: u64) {
         if let Self::Rdb(writer) = self {
             writer.resize_db(keys, expiring);
         }
     }
 
-    /// A key with its value. Commands have no place for its use.
+    /// Writes a key and its value. The command format omits the LRU or LFU data.
     pub(super) fn entry(&mut self, entry: &Entry, attributes: &Attributes) {
         match self {
             Self::Rdb(writer) => stored::write_entry(entry, attributes, writer),
@@ -73,7 +72,7 @@ impl SnapshotWriter {
         }
     }
 
-    /// A writer for keys that are to stand behind a value that is not complete yet.
+    /// Returns a side writer for keys that must follow a partly written value.
     pub(super) fn aside(&self) -> Self {
         match self {
             Self::Rdb(writer) => Self::Rdb(writer.aside()),
@@ -81,7 +80,7 @@ impl SnapshotWriter {
         }
     }
 
-    /// Adds what was written aside.
+    /// Appends the output of a side writer.
     pub(super) fn append(&mut self, aside: Self) {
         match (self, aside) {
             (Self::Rdb(writer), Self::Rdb(aside)) => writer.append(aside),
@@ -91,18 +90,18 @@ impl SnapshotWriter {
     }
 }
 
-/// A large value of which not all is written.
+/// The state of a partly written large value.
 #[derive(Debug)]
 pub(super) struct OpenValue {
-    next: Bookmark,
-    row: OpenRow,
+    next: PartCursor,
+    row: OpenCollection,
 }
 
 impl OpenValue {
-    /// Writes what stands in front of the parts.
+    /// Writes the header of a large value.
     pub(super) fn begin(
         entry: &Entry,
-        whole: Whole<'_>,
+        whole: LargeValue<'_>,
         attributes: &Attributes,
         writer: &mut SnapshotWriter,
     ) -> Self {
@@ -111,15 +110,15 @@ impl OpenValue {
         }
         Self {
             next: whole.first(),
-            row: OpenRow::new(whole),
+            row: OpenCollection::new(whole),
         }
     }
 
-    /// Writes a few parts. Returns whether there are more; if not, the value is complete.
-    pub(super) fn go_on(
+    /// Writes the next few parts. Returns `false` once the value is complete.
+    pub(super) fn write_next(
         &mut self,
         entry: &Entry,
-        whole: Whole<'_>,
+        whole: LargeValue<'_>,
         writer: &mut SnapshotWriter,
     ) -> bool {
         let next = match writer {

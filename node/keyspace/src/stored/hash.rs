@@ -1,9 +1,9 @@
-//! Hashes: a listpack or pairs.
+//! RDB loading and saving of hashes, as a listpack or as field-value pairs.
 
 use shoal_rdb::listpack::ListpackRef;
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{PREFETCHED, Storable, Whole};
+use super::{LargeValue, PREFETCHED, Storable};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
 use crate::encodings::pack::Pack;
@@ -48,7 +48,7 @@ impl Storable for Hash {
                     row.timed(name.text(&mut a), field.value.text(&mut b), field.expire_at);
                 }
             }
-            HashRef::Table(table) => Whole::Hash(table.table()).save(out),
+            HashRef::Table(table) => LargeValue::Hash(table.table()).save(out),
         }
     }
 }

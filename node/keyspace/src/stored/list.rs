@@ -1,9 +1,9 @@
-//! Lists: nodes that are listpacks, or one long element.
+//! RDB loading and saving of lists, whose nodes are listpacks or single large elements.
 
 use shoal_rdb::listpack::{ListpackRef, framed};
 use shoal_rdb::{ListNode, RowWriter, Value as Stored, ValueWriter};
 
-use super::{Storable, Whole};
+use super::{LargeValue, Storable};
 use crate::encodings::list::{Limits, List, ListRef, Node};
 use crate::encodings::tools::Tools;
 
@@ -17,12 +17,12 @@ impl Storable for List {
             match node {
                 ListNode::Plain(text) => self.append_plain(&text, &limits),
                 ListNode::Listpack(bytes) => match ListpackRef::parse(&bytes) {
-                    Ok(list) => self.append_row(list.row(), list.len(), &limits),
+                    Ok(list) => self.append_encoded(list.row(), list.len(), &limits),
                     Err(_) => return false,
                 },
             }
         }
-        self.settle(&limits);
+        self.compact(&limits);
         true
     }
 
@@ -30,7 +30,7 @@ impl Storable for List {
         match view {
             ListRef::Pack(pack) => out.list(1).listpack(&pack.to_listpack()),
             ListRef::Listpack(node) => out.list(1).listpack(&framed(node.row(), node.len())),
-            ListRef::Quicklist(list) => Whole::List(list).save(out),
+            ListRef::Quicklist(list) => LargeValue::List(list).save(out),
         }
     }
 }

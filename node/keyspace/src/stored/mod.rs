@@ -1,4 +1,4 @@
-//! Between entries and RDB: loading items, writing entries, DUMP payloads.
+//! Conversion between entries and RDB: loading keys, writing keys, and `DUMP` payloads.
 
 mod hash;
 mod list;
@@ -10,7 +10,7 @@ mod unpacking;
 mod zset;
 
 pub use packing::Packing;
-pub(crate) use parts::{Bookmark, Part, PartWriter, Whole};
+pub(crate) use parts::{LargeValue, Part, PartCursor, PartWriter};
 pub use unpacking::Unpacking;
 
 use shoal_rdb::{Attributes, Family, Value as Stored, ValueWriter, Writer, dump as payload};
@@ -28,36 +28,36 @@ use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Place};
 use crate::value::Kind;
 
-/// The version of DUMP payloads. Redis 7.0 reads it too; what it lacks are other forms of sets and when consumers were
-/// active.
+/// The RDB version of `DUMP` payloads, which Redis 7.0 can read. It lacks listpack sets and the
+/// active time of stream consumers.
 pub(crate) const PORTABLE_VERSION: u16 = 10;
 
-/// For so many elements of a large value the table is prefetched together: it has outgrown the cache.
+/// Number of elements whose table cells are prefetched together while a large value is loaded.
 const PREFETCHED: usize = 32;
 
-/// What became of a key that was loaded.
+/// The result of loading a key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Loaded {
-    /// It is in the keyspace.
+    /// The key was inserted.
     Inserted,
-    /// It was past its time, and we are a primary: left out.
+    /// The key was skipped, because it had expired and this node is a primary.
     Expired,
-    /// A key of this name was there already. It was replaced.
+    /// The key already existed and was replaced.
     Duplicate,
-    /// There is no such database, or the value is damaged or of a type that is not known here.
+    /// The database does not exist, or the value is corrupt or has an unsupported type.
     Refused,
 }
 
 impl Keyspace {
-    /// Prepares a database for so many keys, as an RDB file announces them. A file need not keep such a promise: little is
-    /// reserved for it.
+    /// Reserves capacity for the number of keys that an RDB file announces. The number is
+    /// untrusted, so the reservation is capped.
     pub fn expect_keys(&mut self, db: usize, keys: u64) {
         let keys = usize::try_from(keys).unwrap_or(usize::MAX);
         self.databases.expect(db, keys);
     }
 
-    /// Adds a key from an RDB file or a full synchronisation. A replica keeps keys that are past their time:
-    /// their deletion will follow as a command.
+    /// Inserts a key from an RDB file or a full resync. A replica keeps expired keys, because it
+    /// will receive their deletion from its primary.
     pub fn insert_loaded(
         &mut self,
         db: usize,
@@ -70,7 +70,7 @@ impl Keyspace {
         self.insert_known(db, key, known, value, attributes, now)
     }
 
-    /// The same for a key that was looked at before, so that its memory could be sent for.
+    /// Like [`Self::insert_loaded`], for a key whose slot and hash were computed for prefetching.
     pub fn insert_known(
         &mut self,
         db: usize,
@@ -106,7 +106,7 @@ impl Keyspace {
         }
     }
 
-    /// Adds more elements to the value of a key whose first part [`Keyspace::insert_loaded`] got.
+    /// Appends elements to a value whose first part was passed to [`Keyspace::insert_loaded`].
     pub fn extend_loaded(
         &mut self,
         db: usize,
@@ -117,7 +117,7 @@ impl Keyspace {
         let access = loading(db, now);
         let place = self.locate(access, key);
         let Some(entry) = self.entry(place) else {
-            // The first part was past its time already.
+            // The first part was skipped because the key had expired.
             return Loaded::Expired;
         };
         let fine = match entry.kind() {
@@ -146,7 +146,7 @@ impl Keyspace {
         self.update(access, key, place, add).result
     }
 
-    /// Makes an entry out of a value, or the first part of one, that was read and checked by `shoal_rdb`.
+    /// Creates an entry from a value, or its first part, that `shoal_rdb` has parsed and validated.
     pub(crate) fn entry_of(&self, key: &[u8], value: Stored, expiry: Option<i64>) -> Option<Entry> {
         if let Stored::String(text) = value {
             return Some(unpacking::entry_of_text(key, &text, expiry));
@@ -156,22 +156,20 @@ impl Keyspace {
     }
 }
 
-/// Writes one entry.
 pub(crate) fn write_entry(entry: &Entry, attributes: &Attributes, writer: &mut Writer) {
     save(entry, writer.entry(attributes, entry.key()));
 }
 
-/// A collection that RDB knows.
+/// A collection that can be loaded from and saved to RDB.
 trait Storable: Collection {
-    /// Adds the elements of a value that was read and checked, or of a part of one. False if they are not of
-    /// this type, or one was there already: between parts the reader does not compare.
+    /// Adds the elements of a validated value, or of a part of one. Returns `false` for a wrong
+    /// type or a duplicate element, because the reader does not detect duplicates across parts.
     fn add(&mut self, part: Stored, tools: Tools<'_>) -> bool;
 
-    /// Writes it.
+    /// Writes the collection in RDB encoding.
     fn save(view: Self::View<'_>, out: ValueWriter<'_>);
 }
 
-/// Writes the value of an entry.
 fn save(entry: &Entry, out: ValueWriter<'_>) {
     match entry.kind() {
         Kind::String => out.string(entry.string(&mut itoa::Buffer::new()).unwrap_or_default()),
@@ -189,11 +187,13 @@ fn save_as<C: Storable>(entry: &Entry, out: ValueWriter<'_>) {
     }
 }
 
-/// The payload of DUMP in this version, or if that has no form for it, in one that this family reads.
+/// Returns the `DUMP` payload of an entry in RDB version `version`. A hash with field TTLs instead
+/// uses the version that `family` requires.
 pub(crate) fn dump(entry: &Entry, version: u16, family: Family) -> Vec<u8> {
-    let version = match entry.has_timed_fields() {
-        true => family.version_with_timed_fields(),
-        false => version,
+    let version = if entry.has_timed_fields() {
+        family.version_with_timed_fields()
+    } else {
+        version
     };
     payload::write(version, true, |out| save(entry, out))
 }
@@ -217,7 +217,7 @@ pub(crate) fn portable_payload(original: &[u8], entry: &Entry) -> Option<Vec<u8>
     })
 }
 
-/// How a file that is loaded looks at keys.
+/// Returns the lookup context for loading a file, in which expired keys remain visible.
 const fn loading(db: usize, now: UnixMillis) -> Access {
     Access {
         db,

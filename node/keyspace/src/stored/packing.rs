@@ -1,4 +1,4 @@
-//! Long strings on their way into payloads of DUMP.
+//! Incremental serialization of long strings for `DUMP`.
 
 use bytes::Bytes;
 use shoal_rdb::dump::LongString;
@@ -9,18 +9,20 @@ use crate::entry::{Entry, View};
 use crate::keyspace::{Access, Keyspace};
 use crate::value::Value;
 
-/// The payload of a long string, while it is made. It shares the string with its key: a client that changes the key meanwhile
-/// changes a copy, and the work is in vain.
+/// The partly built `DUMP` payload of a long string.
+///
+/// The string is shared with its key. If a client modifies the key in the meantime, the key gets a
+/// copy and this payload is discarded.
 #[derive(Debug)]
 pub struct Packing(LongString);
 
 impl Packing {
-    /// Works through a quarter of a megabyte. Returns whether more is left.
+    /// Processes the next 256 KiB of the string. Returns `true` if more remains.
     pub fn go_on(&mut self) -> bool {
         self.0.go_on()
     }
 
-    /// The pieces of the payload, if the entry still has the string that was packed.
+    /// Returns the payload in three chunks, or `None` if the entry no longer holds the same string.
     pub(crate) fn payload_of(self, entry: &Entry) -> Option<[Bytes; 3]> {
         let is_same = core::ptr::eq(long_string(entry)?, self.0.text());
         is_same.then(|| self.0.finish())
@@ -28,18 +30,19 @@ impl Packing {
 }
 
 impl Keyspace {
-    /// The length of the string at a key, if that is too long to live inside its entry. Changes nothing, counts nothing.
+    /// Returns the length of the string at `key`, if it is too long to be stored inside its entry.
+    /// Has no side effects, even on statistics.
     #[must_use]
     pub fn long_string_len(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<usize> {
         let place = self.locate(Access::plain(db, now), key);
         long_string(self.entry(place)?).map(<[u8]>::len)
     }
 
-    /// Begins the payload of a long string, for a DUMP that is to come. `None` if the key has none.
+    /// Starts serializing the long string at `key`, if there is one, for an upcoming `DUMP`.
     #[must_use]
     pub fn begin_packing(&mut self, db: usize, key: &[u8], now: UnixMillis) -> Option<Packing> {
         let place = self.locate(Access::plain(db, now), key);
-        // The value stays what it is, so no watcher is told.
+        // The value does not change, so bypass the signals for `WATCH` and tracking.
         let text = self.databases.edit(place, |entry| match entry.boxed_mut() {
             Some(Value::String(text)) => Some(text.share()),
             _ => None,
@@ -47,7 +50,7 @@ impl Keyspace {
         Some(Packing(LongString::new(text??, PORTABLE_VERSION)))
     }
 
-    /// Gives what was packed to the next DUMP, if that is about the same string. `None` ends the offer.
+    /// Provides a prepared payload for the next `DUMP` of the same string. `None` discards it.
     pub fn offer_packed(&mut self, packing: Option<Packing>) {
         self.packed = packing.map(Box::new);
     }

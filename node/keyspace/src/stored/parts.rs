@@ -1,6 +1,6 @@
-//! Large values in parts, so that writing one need not be done in one go.
+//! Splits large values into parts, so that they can be written incrementally.
 //!
-//! A bookmark says where to go on. It is only good for as long as no command changes the value.
+//! A cursor records where to resume. It is valid only while the value is unchanged.
 
 use shoal_rdb::{RowWriter, StreamId, StreamWriter, ValueWriter, Writer};
 
@@ -14,14 +14,14 @@ use crate::entry::{Entry, View};
 use crate::table::{END, Table};
 use crate::value::Value;
 
-/// Values that take more memory than this are large.
+/// Memory usage in bytes above which a value is written in parts.
 const LARGE: usize = 32 * 1024;
-/// How many members of a sorted set are one part.
+/// Number of sorted set members that are visited per step.
 const MEMBERS: usize = 16;
 
-/// A value that has parts.
+/// A collection that can be written in parts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Whole<'a> {
+pub(crate) enum LargeValue<'a> {
     Hash(&'a Table),
     Set(&'a Table),
     Zset(&'a ZsetTree),
@@ -29,7 +29,6 @@ pub(crate) enum Whole<'a> {
     Stream(&'a Stream),
 }
 
-/// One of the parts of a value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Part<'a> {
     Field(&'a [u8], Field<'a>),
@@ -39,21 +38,21 @@ pub(crate) enum Part<'a> {
     StreamNode(StreamId, &'a [u8]),
 }
 
-/// What of a value comes next.
+/// The position of the next part of a large value.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Bookmark {
-    /// From this position of a table on.
+pub(crate) enum PartCursor {
+    /// A scan position in a hash table.
     Position(u64),
-    /// So many members of a sorted set, the lowest ones: those of RDB stand in descending order.
+    /// The number of remaining members of a sorted set. RDB stores the members in descending order.
     Lowest(usize),
-    /// From this node of a list on.
+    /// The index of a list node.
     Node(usize),
-    /// From this id of a stream on.
+    /// The lowest ID of the next stream node.
     Id(StreamId),
 }
 
-impl<'a> Whole<'a> {
-    /// The value of an entry, if it is worth being divided.
+impl<'a> LargeValue<'a> {
+    /// Returns the value of `entry` if it is large enough to be written in parts.
     pub(crate) fn large(entry: &'a Entry) -> Option<Self> {
         let View::Boxed(value) = entry.view() else {
             return None;
@@ -72,49 +71,53 @@ impl<'a> Whole<'a> {
         (value.heap_bytes() > LARGE).then_some(whole)
     }
 
-    /// Where it begins.
-    pub(crate) fn first(self) -> Bookmark {
+    /// Returns the cursor of the first part.
+    pub(crate) fn first(self) -> PartCursor {
         match self {
-            Self::Hash(_) | Self::Set(_) => Bookmark::Position(0),
-            Self::Zset(tree) => Bookmark::Lowest(tree.len()),
-            Self::List(_) => Bookmark::Node(0),
-            Self::Stream(_) => Bookmark::Id(id::MIN),
+            Self::Hash(_) | Self::Set(_) => PartCursor::Position(0),
+            Self::Zset(tree) => PartCursor::Lowest(tree.len()),
+            Self::List(_) => PartCursor::Node(0),
+            Self::Stream(_) => PartCursor::Id(id::MIN),
         }
     }
 
-    /// Shows a few parts, and says where to go on; `None` behind the last.
-    pub(crate) fn visit(self, at: Bookmark, visit: &mut dyn FnMut(Part<'a>)) -> Option<Bookmark> {
+    /// Calls `visit` for a few parts, and returns the next cursor, or `None` at the end.
+    pub(crate) fn visit(
+        self,
+        at: PartCursor,
+        visit: &mut dyn FnMut(Part<'a>),
+    ) -> Option<PartCursor> {
         match (self, at) {
-            (Self::Hash(table), Bookmark::Position(at)) => scan(table, at, &mut |entry| {
+            (Self::Hash(table), PartCursor::Position(at)) => scan(table, at, &mut |entry| {
                 if let Some(field) = field_of(entry) {
                     visit(Part::Field(entry.key(), field));
                 }
             }),
-            (Self::Set(table), Bookmark::Position(at)) => {
+            (Self::Set(table), PartCursor::Position(at)) => {
                 scan(table, at, &mut |entry| visit(Part::Member(entry.key())))
             }
-            (Self::Zset(tree), Bookmark::Lowest(left)) => {
+            (Self::Zset(tree), PartCursor::Lowest(left)) => {
                 let members = tree.walk(left.wrapping_sub(1), true);
                 for (member, score) in members.take(MEMBERS.min(left)) {
                     visit(Part::Scored(member, score));
                 }
                 let left = left.saturating_sub(MEMBERS);
-                (left > 0).then_some(Bookmark::Lowest(left))
+                (left > 0).then_some(PartCursor::Lowest(left))
             }
-            (Self::List(list), Bookmark::Node(at)) => {
+            (Self::List(list), PartCursor::Node(at)) => {
                 visit(Part::ListNode(list.nodes().nth(at)?));
-                Some(Bookmark::Node(at + 1))
+                Some(PartCursor::Node(at + 1))
             }
-            (Self::Stream(stream), Bookmark::Id(at)) => {
+            (Self::Stream(stream), PartCursor::Id(at)) => {
                 let (id, node) = stream.nodes_from(at).next()?;
                 visit(Part::StreamNode(id, node));
-                id::next(id).map(Bookmark::Id)
+                id::next(id).map(PartCursor::Id)
             }
             _ => None,
         }
     }
 
-    /// Writes all of it.
+    /// Writes the whole value in one step.
     pub(super) fn save(self, out: ValueWriter<'_>) {
         let mut out = PartWriter::begin(self, out);
         let mut next = Some(self.first());
@@ -125,39 +128,39 @@ impl<'a> Whole<'a> {
     }
 }
 
-fn scan<'t>(table: &'t Table, at: u64, visit: &mut dyn FnMut(&'t Entry)) -> Option<Bookmark> {
+fn scan<'t>(table: &'t Table, at: u64, visit: &mut dyn FnMut(&'t Entry)) -> Option<PartCursor> {
     let next = table.scan(at, visit);
-    (next != END).then_some(Bookmark::Position(next))
+    (next != END).then_some(PartCursor::Position(next))
 }
 
 /// Writes a value in RDB, part by part.
 pub(crate) enum PartWriter<'w> {
     Row(RowWriter<'w>),
-    /// Fields of a hash with their times to live.
+    /// The fields of a hash, with their expiry times.
     TimedRow(RowWriter<'w>),
     Stream(StreamWriter<'w>),
 }
 
 impl<'w> PartWriter<'w> {
-    /// Writes what stands in front of the parts.
-    pub(crate) fn begin(whole: Whole<'_>, out: ValueWriter<'w>) -> Self {
+    /// Writes the header of a value.
+    pub(crate) fn begin(whole: LargeValue<'_>, out: ValueWriter<'w>) -> Self {
         match whole {
-            Whole::Hash(table) if table.expiring() > 0 => {
+            LargeValue::Hash(table) if table.expiring() > 0 => {
                 Self::TimedRow(out.timed_hash(table.len()))
             }
-            Whole::Hash(table) => Self::Row(out.hash(table.len())),
-            Whole::Set(table) => Self::Row(out.set(table.len())),
-            Whole::Zset(tree) => Self::Row(out.zset(tree.len())),
-            Whole::List(list) => Self::Row(out.list(list.nodes().len())),
-            Whole::Stream(stream) => Self::Stream(out.stream(stream.node_count())),
+            LargeValue::Hash(table) => Self::Row(out.hash(table.len())),
+            LargeValue::Set(table) => Self::Row(out.set(table.len())),
+            LargeValue::Zset(tree) => Self::Row(out.zset(tree.len())),
+            LargeValue::List(list) => Self::Row(out.list(list.nodes().len())),
+            LargeValue::Stream(stream) => Self::Stream(out.stream(stream.node_count())),
         }
     }
 
-    /// Goes on with a value that was begun, and behind which nothing was written since.
-    pub(crate) fn resume(whole: Whole<'_>, out: &'w mut Writer) -> Self {
+    /// Resumes a partly written value. Nothing else may have been written to `out` in between.
+    pub(crate) fn resume(whole: LargeValue<'_>, out: &'w mut Writer) -> Self {
         match whole {
-            Whole::Stream(_) => Self::Stream(out.resume_stream()),
-            Whole::Hash(table) if table.expiring() > 0 => Self::TimedRow(out.resume_row()),
+            LargeValue::Stream(_) => Self::Stream(out.resume_stream()),
+            LargeValue::Hash(table) if table.expiring() > 0 => Self::TimedRow(out.resume_row()),
             _ => Self::Row(out.resume_row()),
         }
     }
@@ -181,9 +184,9 @@ impl<'w> PartWriter<'w> {
         }
     }
 
-    /// Writes what stands behind the parts.
-    pub(crate) fn end(self, whole: Whole<'_>) {
-        if let (Self::Stream(out), Whole::Stream(stream)) = (self, whole) {
+    /// Writes the data that follows the last part: the metadata and groups of a stream.
+    pub(crate) fn end(self, whole: LargeValue<'_>) {
+        if let (Self::Stream(out), LargeValue::Stream(stream)) = (self, whole) {
             stream::save_rest(stream, out);
         }
     }

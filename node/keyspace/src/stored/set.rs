@@ -1,9 +1,9 @@
-//! Sets: an intset, a listpack, or members.
+//! RDB loading and saving of sets, as an intset, a listpack or individual members.
 
 use shoal_rdb::listpack::{Element, ListpackRef};
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{PREFETCHED, Storable, Whole};
+use super::{LargeValue, PREFETCHED, Storable};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::pack::Pack;
 use crate::encodings::set::{Ints, Set, SetRef};
@@ -55,12 +55,12 @@ impl Storable for Set {
         match view {
             SetRef::Ints(ints) => out.set_intset(&ints.to_intset()),
             SetRef::Pack(pack) => out.set_listpack(&pack.to_listpack()),
-            SetRef::Table(table) => Whole::Set(table.table()).save(out),
+            SetRef::Table(table) => LargeValue::Set(table.table()).save(out),
         }
     }
 }
 
-/// Adds members, none of which may be there already.
+/// Adds members. Returns `false` at the first duplicate.
 fn add_all<'m>(
     set: &mut Set,
     mut members: impl Iterator<Item = Element<'m>>,

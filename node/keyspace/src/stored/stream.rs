@@ -1,9 +1,9 @@
-//! Streams: nodes as they lie in memory, numbers, groups.
+//! RDB loading and saving of streams: nodes in their in-memory format, metadata and groups.
 
 use shoal_rdb::{PendingEntry, StreamGroup, StreamNode, StreamNumbers, StreamWriter};
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{Storable, Whole};
+use super::{LargeValue, Storable};
 use crate::encodings::stream::{Group, Numbers, Pending, Stream, id};
 use crate::encodings::tools::Tools;
 
@@ -29,11 +29,11 @@ impl Storable for Stream {
     }
 
     fn save(view: &Self, out: ValueWriter<'_>) {
-        Whole::Stream(view).save(out);
+        LargeValue::Stream(view).save(out);
     }
 }
 
-/// What stands behind the nodes.
+/// Writes the metadata and the consumer groups, which follow the nodes.
 pub(super) fn save_rest(stream: &Stream, mut out: StreamWriter<'_>) {
     let groups = stream.groups();
     out.numbers(&numbers(stream), groups.len());
@@ -48,15 +48,16 @@ fn push_nodes(stream: &mut Stream, nodes: Vec<StreamNode>) -> bool {
         .all(|(id, node)| stream.push_node(id, node.to_vec()).is_ok())
 }
 
-/// `None` if two consumers have one name, or a pending entry that no other consumer has: neither comes from a reader.
+/// Returns `None` if two consumers have the same name, or if a consumer's pending entry is not in
+/// the group's list. The RDB reader produces neither.
 fn load_group(group: &StreamGroup) -> Option<Group> {
     let mut loaded = Group::new(group.last_id, group.entries_read);
     for consumer in &group.consumers {
         let owner = loaded.add_consumer(&consumer.name, consumer.seen_time_ms)?;
         loaded.consumer_mut(owner)?.active = consumer.active_time_ms;
         for id in &consumer.pending {
-            let place = group.pending.binary_search_by_key(id, |entry| entry.id);
-            let entry = group.pending.get(place.ok()?)?;
+            let index = group.pending.binary_search_by_key(id, |entry| entry.id);
+            let entry = group.pending.get(index.ok()?)?;
             loaded.assign(
                 *id,
                 Pending {

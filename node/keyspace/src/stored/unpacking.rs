@@ -1,7 +1,7 @@
-//! Values on their way out of payloads of DUMP.
+//! Incremental deserialization of `DUMP` payloads for `RESTORE`.
 //!
-//! They are put together part by part. Whether something is there twice shows when it is added: no million names are sorted
-//! to find out.
+//! A value is built part by part. Duplicates are detected on insertion, which avoids sorting
+//! millions of elements.
 
 use bytes::Bytes;
 use shoal_rdb::dump::{DumpError, Parts};
@@ -19,21 +19,21 @@ use crate::keyspace::Keyspace;
 use crate::numbers::parse_int;
 use crate::value::Value;
 
-/// A payload of DUMP on its way into a keyspace. It is only good for the keyspace that it was begun with.
+/// A partly deserialized `DUMP` payload. Valid only for the keyspace that created it.
 #[derive(Debug)]
 pub struct Unpacking {
     parts: Parts,
     unpacked: Option<Unpacked>,
-    /// Why nothing will become of it.
+    /// The error that ended deserialization.
     failure: Option<DumpError>,
-    /// The end of the payload with its checksum, and how long it is.
-    seal: ([u8; SEAL], usize),
+    /// The footer (with the checksum) and the length of the payload, which identify it.
+    fingerprint: ([u8; FOOTER_LEN], usize),
 }
 
-/// How much of a payload tells it from others.
-const SEAL: usize = 10;
+/// Length of a payload's footer (RDB version and checksum) in bytes.
+const FOOTER_LEN: usize = 10;
 
-/// What there is of a value.
+/// The part of a value that has been deserialized so far.
 #[derive(Debug)]
 enum Unpacked {
     Text(Bytes),
@@ -46,13 +46,13 @@ impl Unpacking {
             parts: Parts::new(payload, limits)?,
             unpacked: None,
             failure: None,
-            seal: seal_of(payload),
+            fingerprint: fingerprint_of(payload),
         })
     }
 
-    /// Takes the next part, which has a thousand elements at most unless the value is compact. Returns whether there may be
-    /// more.
-    fn go_on(&mut self, tools: Tools<'_>) -> bool {
+    /// Deserializes the next part, which has at most about 1000 elements unless the value has a
+    /// compact encoding. Returns `true` if more may remain.
+    fn advance(&mut self, tools: Tools<'_>) -> bool {
         match self.take(tools) {
             Ok(more) => more,
             Err(error) => {
@@ -72,19 +72,20 @@ impl Unpacking {
         };
         let added = match &mut self.unpacked {
             None => {
-                self.unpacked = begun(part, tools);
+                self.unpacked = from_first_part(part, tools);
                 self.unpacked.is_some()
             }
             Some(Unpacked::Text(_)) => false,
             Some(Unpacked::Collection(value)) => extend(value, part, tools),
         };
-        match added {
-            true => Ok(!self.parts.is_empty()),
-            false => Err(DumpError::BadFormat(twice)),
+        if added {
+            Ok(!self.parts.is_empty())
+        } else {
+            Err(DumpError::BadFormat(twice))
         }
     }
 
-    /// The entry that it makes, once all was taken.
+    /// Converts the completely deserialized value to an entry.
     fn into_entry(self, key: &[u8], expiry: Option<i64>) -> Result<Entry, DumpError> {
         match (self.failure, self.unpacked) {
             (Some(error), _) => Err(error),
@@ -95,44 +96,48 @@ impl Unpacking {
     }
 }
 
-fn seal_of(payload: &[u8]) -> ([u8; SEAL], usize) {
-    let seal = payload.last_chunk().copied();
-    (seal.unwrap_or_default(), payload.len())
+fn fingerprint_of(payload: &[u8]) -> ([u8; FOOTER_LEN], usize) {
+    let fingerprint = payload.last_chunk().copied();
+    (fingerprint.unwrap_or_default(), payload.len())
 }
 
 impl Keyspace {
-    /// Begins to unpack a payload of DUMP, for a RESTORE that is to come. `None` if it is none: RESTORE will say why.
+    /// Starts deserializing a `DUMP` payload for an upcoming `RESTORE`. Returns `None` if the
+    /// payload is invalid; `RESTORE` then reports the error.
     #[must_use]
     pub fn begin_unpacking(&self, payload: &[u8]) -> Option<Unpacking> {
         Unpacking::new(payload, &self.payload_limits()).ok()
     }
 
-    /// Unpacks about a thousand elements more. Returns whether there may be others.
+    /// Deserializes about 1000 more elements. Returns `true` if more may remain.
     pub fn unpack_some(&self, unpacking: &mut Unpacking) -> bool {
-        unpacking.go_on(self.tools())
+        unpacking.advance(self.tools())
     }
 
-    /// Gives what was unpacked to the next command, if that is the RESTORE of the same payload. `None` ends the offer.
+    /// Provides a prepared value for the next `RESTORE` of the same payload. `None` discards it.
     pub fn offer_unpacked(&mut self, unpacking: Option<Unpacking>) {
-        let old = core::mem::replace(&mut self.offered, unpacking);
+        let old = core::mem::replace(&mut self.prepared_restore, unpacking);
         if let Some(Unpacked::Collection(value)) = old.and_then(|old| old.unpacked) {
             self.graveyard.bury_value(value);
         }
     }
 
-    /// Makes an entry out of the payload of DUMP.
+    /// Creates an entry from a `DUMP` payload, reusing a matching prepared value.
     pub(crate) fn unpack(
         &mut self,
         key: &[u8],
         payload: &[u8],
         expiry: Option<i64>,
     ) -> Result<Entry, DumpError> {
-        let mut unpacking = match self.offered.take_if(|it| it.seal == seal_of(payload)) {
-            Some(offered) => offered,
+        let mut unpacking = match self
+            .prepared_restore
+            .take_if(|it| it.fingerprint == fingerprint_of(payload))
+        {
+            Some(prepared_restore) => prepared_restore,
             None => Unpacking::new(payload, &self.payload_limits())?,
         };
         while unpacking.failure.is_none() && !unpacking.parts.is_empty() {
-            unpacking.go_on(self.tools());
+            unpacking.advance(self.tools());
         }
         unpacking.into_entry(key, expiry)
     }
@@ -145,20 +150,21 @@ impl Keyspace {
     }
 }
 
-/// A string, which is kept as a number if it is one.
+/// Creates a string entry, which is integer-encoded if possible.
 pub(super) fn entry_of_text(key: &[u8], text: &[u8], expiry: Option<i64>) -> Entry {
     let payload = parse_int(text).map_or(Payload::Bytes(text), Payload::Int);
     Entry::new(key, payload, expiry)
 }
 
-fn begun(part: Stored, tools: Tools<'_>) -> Option<Unpacked> {
+fn from_first_part(part: Stored, tools: Tools<'_>) -> Option<Unpacked> {
     if let Stored::String(text) = part {
         return Some(Unpacked::Text(text));
     }
     collection(part, tools).map(Unpacked::Collection)
 }
 
-/// The value that begins with this part, or is this; `None` if something is there twice, or it is none.
+/// Creates a collection from its first or only part. Returns `None` if the part has a duplicate
+/// element or is not a collection.
 pub(super) fn collection(part: Stored, tools: Tools<'_>) -> Option<Value> {
     fn loaded<C: Storable>(part: Stored, tools: Tools<'_>) -> Option<Value> {
         let mut collection = C::default();
@@ -178,7 +184,7 @@ pub(super) fn collection(part: Stored, tools: Tools<'_>) -> Option<Value> {
     }
 }
 
-/// Adds another part. False if something is there twice.
+/// Adds another part to a collection. Returns `false` on a duplicate element.
 fn extend(value: &mut Value, part: Stored, tools: Tools<'_>) -> bool {
     match value {
         Value::Hash(hash) => hash.add(part, tools),

@@ -1,9 +1,9 @@
-//! Sorted sets: a listpack, or members with their scores.
+//! RDB loading and saving of sorted sets, as a listpack or as members with scores.
 
 use shoal_rdb::listpack::ListpackRef;
 use shoal_rdb::{Value as Stored, ValueWriter};
 
-use super::{Storable, Whole};
+use super::{LargeValue, Storable};
 use crate::encodings::collection::Collection as _;
 use crate::encodings::pack::Pack;
 use crate::encodings::tools::Tools;
@@ -36,7 +36,7 @@ impl Storable for Zset {
     fn save(view: ZsetRef<'_>, out: ValueWriter<'_>) {
         match view {
             ZsetRef::Pack(pack) => out.zset_listpack(&pack.to_listpack()),
-            ZsetRef::Tree(tree) => Whole::Zset(tree).save(out),
+            ZsetRef::Tree(tree) => LargeValue::Zset(tree).save(out),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Going through all entries of a table.
+//! Iteration over all entries of a table.
 
 use core::iter::FusedIterator;
 use core::slice;

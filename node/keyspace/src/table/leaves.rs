@@ -3,15 +3,15 @@
 use super::segment::{FEW_ENTRIES, MAX_ENTRIES, Segment};
 use super::tag_at;
 use super::volatile::{VolatileCounts, VolatileIndex};
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 
-/// The directory never looks at more bits of the hash than this. A segment at that depth grows beyond
-/// its usual size instead.
+/// Maximum number of hash bits that index the directory. A segment at this depth grows beyond its
+/// usual size instead of splitting.
 pub(super) const MAX_DEPTH: u32 = 22;
 
-/// A segment and which hashes belong in it: those whose first `depth` bits are `prefix`.
+/// A segment, which holds the hashes whose first `depth` bits equal `prefix`.
 #[derive(Clone, Debug)]
 pub(super) struct Leaf {
     pub(super) segment: Segment,
@@ -19,25 +19,24 @@ pub(super) struct Leaf {
     pub(super) depth: u32,
 }
 
-/// Segments with a directory.
 #[derive(Clone, Debug)]
 pub(super) struct Leaves {
-    /// For every value of the first `depth` bits of a hash, the leaf it belongs to.
+    /// The leaf index for each value of the first `depth` bits of a hash.
     directory: Vec<u32>,
     depth: u32,
     leaves: Vec<Leaf>,
     volatile: VolatileIndex,
     len: usize,
-    /// Memory of all cells.
+    /// Total size of the cell arrays in bytes.
     cell_bytes: usize,
-    /// The most cells that a segment ever had.
+    /// The largest capacity that any segment has had, in cells.
     cells_max: usize,
-    /// How many entries a segment is expected to get at least; zero if nothing was announced.
+    /// Expected minimum number of entries per segment in a presized table, or else zero.
     expected: usize,
 }
 
 impl Leaves {
-    /// Puts a full single segment under a directory of no bits.
+    /// Creates a directory of depth 0 for a single, full segment.
     pub(super) fn new(single: Segment) -> Self {
         let (len, cell_bytes) = (single.len(), single.bytes());
         let cells_max = single.capacity();
@@ -60,11 +59,11 @@ impl Leaves {
         }
     }
 
-    /// Empty segments that so many entries find room in, as a rule.
+    /// Creates enough empty segments to hold `entries` entries, usually without splitting.
     pub(super) fn for_entries(entries: usize) -> Self {
-        /// Half a megabyte, whatever is promised. Larger tables are divided from there on.
+        /// Caps the reservation at about 512 KiB. Larger tables grow by splitting.
         const DEPTH_MAX: u32 = 14;
-        /// Chance fills some segments more than others.
+        /// Target load, with headroom because random hashes fill segments unevenly.
         const USUAL: usize = MAX_ENTRIES - MAX_ENTRIES / 8;
         let wanted = entries.div_ceil(USUAL).min(1 << DEPTH_MAX);
         let depth = wanted.next_power_of_two().trailing_zeros();
@@ -97,7 +96,7 @@ impl Leaves {
             + self.volatile.bytes()
     }
 
-    /// The leaf for a hash.
+    /// Returns the index of the leaf for `hash`.
     #[inline]
     fn index_of(&self, hash: u64) -> u32 {
         // Two shifts, because shifting by 64 at depth 0 would not be defined.
@@ -114,13 +113,13 @@ impl Leaves {
     }
 
     /// Returns the leaf of `hash` if it has entries of this kind, or else the next one that may.
-    pub(super) fn leaf_with(&self, hash: u64, among: Among) -> Option<&Leaf> {
+    pub(super) fn leaf_with(&self, hash: u64, filter: KeyFilter) -> Option<&Leaf> {
         let leaf = self.leaf_of(hash)?;
-        if leaf.segment.count(among) > 0 {
+        if leaf.segment.count(filter) > 0 {
             return Some(leaf);
         }
         let end = self.first_slot(leaf.prefix + 1, leaf.depth);
-        let index = self.directory.get(self.volatile.next(end, among)?)?;
+        let index = self.directory.get(self.volatile.next(end, filter)?)?;
         self.leaves.get(*index as usize)
     }
 
@@ -158,12 +157,12 @@ impl Leaves {
         &self.leaves
     }
 
-    /// No segment has more cells than this.
+    /// Returns an upper bound on the number of cells in any segment.
     pub(super) const fn cells_max(&self) -> usize {
         self.cells_max
     }
 
-    /// How many leaves there are.
+    /// Returns the number of leaves.
     pub(super) const fn count(&self) -> usize {
         self.leaves.len()
     }
@@ -177,7 +176,7 @@ impl Leaves {
 
     pub(super) fn insert(&mut self, hash: u64, mut entry: Entry, hasher: &KeyHasher) {
         self.len += 1;
-        // Each round splits a full leaf; it ends because the depth is limited.
+        // Each iteration splits a full leaf. The depth limit guarantees termination.
         loop {
             let index = self.index_of(hash);
             let Some(leaf) = self.leaves.get_mut(index as usize) else {
@@ -199,7 +198,7 @@ impl Leaves {
         }
     }
 
-    /// Divides a leaf by the next bit of the hash.
+    /// Splits a leaf by the next bit of the hash.
     fn split(&mut self, index: u32, hasher: &KeyHasher) {
         let Some(leaf) = self.leaves.get_mut(index as usize) else {
             return;
@@ -211,7 +210,7 @@ impl Leaves {
         let upper = leaf.segment.len() - lower;
         let mut halves = [lower, upper].map(Segment::with_room_for);
         let [low, high] = &mut halves;
-        // The hashes are not stored, so all keys are read: have them come at the same time.
+        // Hashes are not stored, so every key must be read. Overlap the cache misses.
         leaf.segment.prefetch_all();
         for mut entry in leaf.segment.drain() {
             let half = if is_lower(&entry) {
@@ -249,7 +248,7 @@ impl Leaves {
         self.reindex(sibling);
     }
 
-    /// Lets the directory point to a leaf for all hashes with this prefix.
+    /// Points all directory slots for the hashes with this prefix to `leaf`.
     fn point(&mut self, prefix: u32, depth: u32, leaf: u32) {
         let width = self.depth - depth;
         let start = (prefix as usize) << width;
@@ -275,8 +274,8 @@ impl Leaves {
         Some(entry)
     }
 
-    /// Joins a leaf with its sibling, if both have few entries. This needs no hashes: a tag loses its last
-    /// bit and gains the one that told the siblings apart.
+    /// Merges a leaf with its sibling if both have few entries. No rehashing is needed: each tag
+    /// drops its last bit and gains the bit that distinguished the siblings.
     fn join(&mut self, index: u32) {
         let Some(leaf) = self.leaves.get(index as usize) else {
             return;
@@ -322,7 +321,7 @@ impl Leaves {
         self.forget(sibling);
     }
 
-    /// Removes a leaf that the directory does not point to any more; the last leaf takes its number.
+    /// Removes a leaf that the directory no longer points to. The last leaf takes over its index.
     fn forget(&mut self, index: u32) {
         self.leaves.swap_remove(index as usize);
         if let Some(moved) = self.leaves.get(index as usize) {
@@ -330,7 +329,7 @@ impl Leaves {
         }
     }
 
-    /// The only segment, if there is only one left.
+    /// Takes the only segment, or returns `None` if there are several.
     pub(super) fn take_single(&mut self) -> Option<Segment> {
         match self.leaves.as_mut_slice() {
             [leaf] if leaf.depth == 0 => Some(core::mem::take(&mut leaf.segment)),
@@ -338,13 +337,13 @@ impl Leaves {
         }
     }
 
-    /// Takes a segment off, for freeing. The directory is not kept up.
+    /// Removes a segment in order to free it. Does not update the directory.
     pub(super) fn pop(&mut self) -> Option<Segment> {
         self.leaves.pop().map(|leaf| leaf.segment)
     }
 }
 
-/// Whether an entry belongs to the first half when its segment is split.
+/// Returns `true` if the entry goes to the lower half when its segment is split.
 fn is_lower(entry: &Entry) -> bool {
     entry.tag() >> 15 == 0
 }

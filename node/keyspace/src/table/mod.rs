@@ -1,9 +1,9 @@
-//! A table of entries: extendible hashing over small segments.
+//! A hash table of entries, using extendible hashing over small segments.
 //!
-//! A table begins as one segment. When that is full it is split by the next bit of the hash, and a
-//! directory over the top bits finds the right one. So growth moves a few hundred entries at a time,
-//! however large the table is, and the directory doubles by copying numbers. All positions are ordered
-//! by the hash, which makes a prefix of it a scan cursor that survives every growth and shrinking.
+//! A table starts as one segment. A full segment is split by the next bit of the hash, and a
+//! directory maps the top bits of a hash to its segment. Growth therefore moves only a few hundred
+//! entries at a time, and doubling the directory copies only indexes. Entries are ordered by hash,
+//! so a hash prefix is a scan cursor that stays valid while the table grows or shrinks.
 
 mod iter;
 mod leaves;
@@ -18,20 +18,20 @@ pub(crate) use iter::TableIter;
 pub(crate) use scan::{END, POSITION_BITS, mirrored, position_of};
 pub(crate) use segment::Cells;
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
 use volatile::VolatileCounts;
 
-/// The tag of a hash in a segment that is reached by `depth` bits of it.
+/// Returns the tag of `hash`: the 16 bits after the `depth` bits that select its segment.
 #[inline]
 const fn tag_at(hash: u64, depth: u32) -> u16 {
     ((hash << depth) >> 48) as u16
 }
 
-/// Where an entry is; valid until the table is changed.
+/// The position of an entry. Valid until the table is modified.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Position {
     leaf: u32,
@@ -44,16 +44,15 @@ pub(crate) struct Table {
     /// The only segment, while there is no directory.
     single: Segment,
     leaves: Option<Box<Leaves>>,
-    /// How many entries have an expiry.
+    /// Number of entries with a TTL.
     expiring: u32,
-    /// How many entries are hashes in which a field has one.
+    /// Number of hashes with field TTLs.
     timed: u32,
-    /// The memory of the entries.
+    /// Memory usage of the entries, in bytes.
     entry_bytes: usize,
 }
 
 impl Table {
-    /// How many entries there are.
     #[inline]
     pub(crate) fn len(&self) -> usize {
         match &self.leaves {
@@ -66,36 +65,36 @@ impl Table {
         self.len() == 0
     }
 
-    /// How many entries have an expiry.
+    /// Returns the number of entries with a TTL.
     pub(crate) const fn expiring(&self) -> usize {
         self.expiring as usize
     }
 
-    /// How many entries are hashes in which a field has a time to live.
+    /// Returns the number of hashes with field TTLs.
     pub(crate) const fn timed(&self) -> usize {
         self.timed as usize
     }
 
     /// Returns the number of entries of one kind.
-    pub(crate) fn count(&self, among: Among) -> usize {
-        match among {
-            Among::All => self.len(),
-            Among::Expiring => self.expiring(),
-            Among::Timed => self.timed(),
+    pub(crate) fn count(&self, filter: KeyFilter) -> usize {
+        match filter {
+            KeyFilter::All => self.len(),
+            KeyFilter::Expiring => self.expiring(),
+            KeyFilter::Timed => self.timed(),
         }
     }
 
-    /// The memory of the entries with all that they own.
+    /// Returns the memory usage of the entries and their values, in bytes.
     pub(crate) const fn entry_bytes(&self) -> usize {
         self.entry_bytes
     }
 
-    /// The memory of the table and all that is in it.
+    /// Returns the memory usage of the table including its entries, in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.bytes() + self.entry_bytes
     }
 
-    /// The memory of the table itself, without its entries.
+    /// Returns the memory usage of the table excluding its entries, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.single.bytes() + self.leaves.as_ref().map_or(0, |leaves| leaves.bytes())
     }
@@ -108,12 +107,10 @@ impl Table {
         }
     }
 
-    /// All entries, in the order of the segments.
     pub(crate) fn iter(&self) -> TableIter<'_> {
         TableIter::new(self)
     }
 
-    /// Where a key is.
     #[inline]
     pub(crate) fn find(&self, hash: u64, key: &[u8]) -> Option<Position> {
         let (leaf, cell) = match &self.leaves {
@@ -126,7 +123,7 @@ impl Table {
         })
     }
 
-    /// Sends for the cells where an entry of this hash should be.
+    /// Prefetches the cells that may hold the entry with this hash.
     #[inline]
     pub(crate) fn prefetch_cells(&self, hash: u64) {
         if let Some((segment, tag)) = self.segment_of(hash) {
@@ -134,15 +131,15 @@ impl Table {
         }
     }
 
-    /// Sends for an entry that looks like the one of this hash, and says which it is.
+    /// Prefetches and returns the first entry whose tag matches `hash`, without comparing keys.
     #[inline]
     pub(crate) fn prefetch_entry(&self, hash: u64) -> Option<&Entry> {
         let (segment, tag) = self.segment_of(hash)?;
         segment.prefetch_entry(tag)
     }
 
-    /// Prepares an empty table for so many entries, so that it need not be divided while they come. Only a promise: what
-    /// is reserved for it is bounded.
+    /// Presizes an empty table for `entries` entries, to avoid splits while they are inserted. The
+    /// number is only a hint, so the reservation is capped.
     pub(crate) fn expect(&mut self, entries: usize) {
         if self.is_empty() && entries > MAX_ENTRIES {
             self.single = Segment::default();
@@ -150,7 +147,7 @@ impl Table {
         }
     }
 
-    /// The segment that a hash belongs to, and its tag there.
+    /// Returns the segment for `hash`, and the hash's tag in that segment.
     #[inline]
     fn segment_of(&self, hash: u64) -> Option<(&Segment, u16)> {
         match &self.leaves {
@@ -162,13 +159,12 @@ impl Table {
         }
     }
 
-    /// The entry at a position.
     #[inline]
     pub(crate) fn at(&self, position: Position) -> Option<&Entry> {
         self.segment(position.leaf)?.get(position.cell as usize)
     }
 
-    /// Changes the entry at a position (but not its key), and keeps the books.
+    /// Modifies an entry, except for its key, and updates the memory and TTL accounting.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
@@ -202,7 +198,6 @@ impl Table {
         }
     }
 
-    /// The entry of a key.
     #[inline]
     pub(crate) fn get(&self, hash: u64, key: &[u8]) -> Option<&Entry> {
         self.at(self.find(hash, key)?)
@@ -225,16 +220,17 @@ impl Table {
         }
     }
 
-    /// Moves the cells from segment `first` on, at least `budget` bytes of them, and adds the old ones to `left_behind`.
-    /// Returns the segment to go on with, or `None` after the last one. Positions stay valid.
+    /// Reallocates about `budget` bytes of cell arrays, starting at segment `first`, and adds the
+    /// old arrays to `old_cells`. Returns the next segment, or `None` at the end. Positions stay
+    /// valid.
     pub(crate) fn relocate_some(
         &mut self,
         first: usize,
         budget: usize,
-        left_behind: &mut Vec<Cells>,
+        old_cells: &mut Vec<Cells>,
     ) -> Option<usize> {
         let Some(leaves) = &mut self.leaves else {
-            left_behind.push(self.single.relocate());
+            old_cells.push(self.single.relocate());
             return None;
         };
         let mut moved = 0;
@@ -243,12 +239,11 @@ impl Table {
                 return Some(index);
             }
             moved += segment.bytes();
-            left_behind.push(segment.relocate());
+            old_cells.push(segment.relocate());
         }
         None
     }
 
-    /// Takes out the entry at a position.
     pub(crate) fn remove_at(&mut self, position: Position) -> Option<Entry> {
         let entry = match &mut self.leaves {
             None => self.single.remove(position.cell as usize),
@@ -268,14 +263,13 @@ impl Table {
         Some(entry)
     }
 
-    /// Takes out the entry of a key.
     pub(crate) fn remove(&mut self, hash: u64, key: &[u8]) -> Option<Entry> {
         let position = self.find(hash, key)?;
         self.remove_at(position)
     }
 
-    /// Drops up to about `budget` entries, for freeing a detached table step by step. Returns what is
-    /// left of the budget; the table is empty if that is not zero.
+    /// Drops about `budget` entries, to free a detached table incrementally. Returns the unused
+    /// budget, which is nonzero only if the table is now empty.
     pub(crate) fn free_some(
         &mut self,
         budget: usize,

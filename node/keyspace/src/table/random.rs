@@ -1,7 +1,7 @@
-//! Entries chosen at random.
+//! Uniform random selection of entries by rejection sampling.
 //!
-//! Every entry is as likely as any other: all cells of all segments are thought to be as many as in the largest
-//! segment, and who draws one that does not exist or is empty draws again.
+//! Every segment is treated as if it were as large as the largest one. A draw that hits a
+//! nonexistent or empty cell is repeated.
 
 use std::collections::BTreeSet;
 
@@ -14,14 +14,14 @@ use crate::encodings::choice::{below, draw_some};
 use crate::entry::Entry;
 
 impl Table {
-    /// An entry.
+    /// Returns a random entry, or `None` if the table is empty.
     pub(crate) fn random<R: Rng>(&self, rng: &mut R) -> Option<&Entry> {
         self.at(self.random_position(rng)?)
     }
 
-    /// The position of an entry.
+    /// Returns the position of a random entry, or `None` if the table is empty.
     pub(crate) fn random_position<R: Rng>(&self, rng: &mut R) -> Option<Position> {
-        // Half of the draws hit, as a rule. Only a table that has lost nearly everything needs many.
+        // About half of the draws usually succeed. Only a nearly emptied table needs many.
         const DRAWS: usize = 200;
         if self.is_empty() {
             return None;
@@ -35,7 +35,7 @@ impl Table {
         self.nth_position(below(rng, self.len()))
     }
 
-    /// A cell that may be empty. It is sent for, and not read yet.
+    /// Prefetches and returns a random cell, which may be empty, without reading it.
     pub(crate) fn random_cell<R: Rng>(&self, rng: &mut R) -> Option<&Option<Entry>> {
         const DRAWS: usize = 8;
         let cell = (0..DRAWS).find_map(|_| {
@@ -46,7 +46,7 @@ impl Table {
         Some(cell)
     }
 
-    /// A cell that may be empty or not exist.
+    /// Returns the position of a random cell, which may be empty or nonexistent.
     fn draw<R: Rng>(&self, rng: &mut R) -> Position {
         let (leaves, cells) = match &self.leaves {
             None => (1, self.single.capacity()),
@@ -58,7 +58,7 @@ impl Table {
         }
     }
 
-    /// The position of an entry by its number, counted through all segments.
+    /// Returns the position of the `nth` entry in iteration order.
     fn nth_position(&self, nth: usize) -> Option<Position> {
         let (mut leaf, mut left) = (0, nth);
         loop {
@@ -74,7 +74,7 @@ impl Table {
         }
     }
 
-    /// Shows `count` different entries, or all if there are not more.
+    /// Calls `visit` for `count` distinct random entries, or for all if there are fewer.
     pub(crate) fn random_distinct<'t, R: Rng>(
         &'t self,
         count: usize,
@@ -85,7 +85,7 @@ impl Table {
             draw_some(self.iter(), self.len(), count, rng).for_each(visit);
             return;
         }
-        // Few of many: the same one seldom comes up twice.
+        // The sample is a small fraction of the table, so duplicates are rare.
         let mut seen = BTreeSet::new();
         while seen.len() < count
             && let Some(position) = self.random_position(rng)

@@ -1,24 +1,24 @@
-//! Walking a table piece by piece while it changes.
+//! Incremental scanning of a table that may change between steps.
 //!
-//! A position is the first 38 bits of a hash. Entries are met in the order of these bits, whatever the
-//! segments look like, so a walk that goes on from a position misses nothing that was there all the
-//! time: growth only divides ranges that are still to come or already done.
+//! A scan position is the first 38 bits of a hash. Entries are visited in the order of these bits,
+//! regardless of how the table is segmented. A scan therefore returns every entry that is present
+//! throughout: a split only subdivides ranges that are either already scanned or still to come.
 
 use super::{Table, tag_at};
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
 
-/// How many bits a position has: enough for the deepest directory and a tag.
+/// Number of bits in a scan position: the maximum directory depth plus the width of a tag.
 pub(crate) const POSITION_BITS: u32 = 38;
-/// The position behind the last entry.
+/// The scan position after the last entry.
 pub(crate) const END: u64 = 1 << POSITION_BITS;
 
 const TAG_BITS: u32 = 16;
 
 impl Table {
-    /// Visits a few entries (those of one cache line, as a rule) from a position on, and returns the
-    /// position to go on with: [`END`] after the last.
+    /// Visits a few entries (usually one cache line of cells), starting at `position`. Returns the
+    /// next position, which is [`END`] after the last entry.
     pub(crate) fn scan<'t>(&'t self, position: u64, visit: &mut dyn FnMut(&'t Entry)) -> u64 {
         if position >= END {
             return END;
@@ -38,10 +38,10 @@ impl Table {
     ///
     /// For volatile entries, a complete scan takes at most one call per such entry plus one,
     /// whatever the size of the table.
-    pub(crate) fn scan_among<'t>(
+    pub(crate) fn scan_filtered<'t>(
         &'t self,
         position: u64,
-        among: Among,
+        filter: KeyFilter,
         visit: &mut dyn FnMut(&'t Entry),
     ) -> u64 {
         if position >= END {
@@ -49,18 +49,19 @@ impl Table {
         }
         let (segment, prefix, depth) = match &self.leaves {
             None => (&self.single, 0, 0),
-            Some(leaves) => match leaves.leaf_with(hash_at(position), among) {
+            Some(leaves) => match leaves.leaf_with(hash_at(position), filter) {
                 Some(leaf) => (&leaf.segment, leaf.prefix, leaf.depth),
                 None => return END,
             },
         };
         let position = position.max(u64::from(prefix) << (POSITION_BITS - depth));
         let from = tag_at(hash_at(position), depth);
-        position_after(prefix, depth, segment.scan_among(from, among, visit))
+        position_after(prefix, depth, segment.scan_filtered(from, filter, visit))
     }
 
-    /// As `scan`, but a walk never meets an entry twice. Segments that were joined since the last call know fewer
-    /// bits of a hash than the position has, so their first entries have to be looked at closely.
+    /// Like [`Self::scan`], but never visits an entry twice. After segments merge, their tags
+    /// resolve fewer hash bits than `position` has, so entries with the first tag are rehashed and
+    /// compared.
     pub(crate) fn scan_once<'t>(
         &'t self,
         position: u64,
@@ -86,20 +87,22 @@ fn position_after(prefix: u32, depth: u32, tag: Option<u16>) -> u64 {
     }
 }
 
-/// A position as a client gets it, and the other way round. The last bits of positions are zeros, the more the smaller the table is;
-/// in front they keep cursors short, and some tools have no more than 31 bits for one (`redis-cli --cluster import`).
+/// Converts between a scan position and a client's cursor by reversing the bits.
+///
+/// In a small table, the low bits of positions are zero. Reversing keeps cursors small, which
+/// matters because some tools (`redis-cli --cluster import`) support only 31 bits.
 #[inline]
 pub(crate) const fn mirrored(position: u64) -> u64 {
     position.reverse_bits() >> (64 - POSITION_BITS)
 }
 
-/// The position of the entries with this hash.
+/// Returns the scan position of a hash.
 #[inline]
 pub(crate) const fn position_of(hash: u64) -> u64 {
     hash >> (64 - POSITION_BITS)
 }
 
-/// The lowest hash at a position.
+/// Returns the lowest hash at a scan position.
 const fn hash_at(position: u64) -> u64 {
     position << (64 - POSITION_BITS)
 }

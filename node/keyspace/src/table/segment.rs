@@ -1,30 +1,29 @@
 //! A segment: a small open-addressing table, whose groups of eight cells are one cache line each.
 //!
-//! An entry's home group follows from its 16-bit tag by scaling, so it keeps the order of the tags, and
-//! resizing needs neither the keys nor their hashes: it reads only the tagged pointers. What does not
-//! fit the home group goes to the next one with room. A removal closes the hole it leaves in such a run,
-//! so there are no tombstones and lookups never degrade.
+//! An entry's home group is its 16-bit tag scaled to the number of groups. This preserves the order
+//! of tags, and lets resizing read only the tagged pointers, not the keys. If the home group is
+//! full, the entry overflows to the next group with a free cell. Removal shifts overflowed entries
+//! back, so there are no tombstones and lookups never degrade.
 
 use shoal_prefetch::prefetch;
 
 use super::volatile::VolatileCounts;
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::entry::Entry;
 
 /// Cells per group.
 const GROUP: usize = 8;
-/// The number of groups a segment may have: sizes of the common allocators, in steps small enough that
-/// little stays empty.
+/// The allowed numbers of groups. They match allocator size classes, in steps that waste little.
 const SIZES: [usize; 16] = [1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 14, 16, 20, 24, 28, 32];
 
-/// The cells of a segment of the usual maximum.
+/// The usual maximum number of cells in a segment.
 pub(super) const CELLS_MAX: usize = 32 * GROUP;
 /// The most entries that a segment holds before it has to be split.
 pub(super) const MAX_ENTRIES: usize = limit(CELLS_MAX);
-/// A segment that has no more than this may be joined with its sibling if that is as empty.
+/// Sibling segments are merged if neither has more entries than this.
 pub(super) const FEW_ENTRIES: usize = MAX_ENTRIES / 6;
 
-/// How full this many cells may get: up to nine tenths, or wholly if there is only one group.
+/// Returns the maximum number of entries for `cells` cells: 90%, or 100% for a single group.
 const fn limit(cells: usize) -> usize {
     if cells <= GROUP {
         cells
@@ -33,7 +32,7 @@ const fn limit(cells: usize) -> usize {
     }
 }
 
-/// Room for entries.
+/// The cell array of a segment. Each cell is empty or holds a pointer to an entry.
 pub(crate) type Cells = Box<[Option<Entry>]>;
 
 #[derive(Clone, Debug, Default)]
@@ -46,7 +45,7 @@ pub(super) struct Segment {
 const _: () = assert!(size_of::<Segment>() == 24);
 
 impl Segment {
-    /// An empty one that takes `len` entries without growing.
+    /// Creates an empty segment that can hold `len` entries without growing.
     pub(super) fn with_room_for(len: usize) -> Self {
         let cells = if len == 0 { 0 } else { cells_for(len) };
         Self {
@@ -60,11 +59,11 @@ impl Segment {
     }
 
     /// Returns the number of entries of one kind.
-    pub(super) const fn count(&self, among: Among) -> usize {
-        match among {
-            Among::All => self.len(),
-            Among::Expiring => self.volatile.expiring as usize,
-            Among::Timed => self.volatile.timed as usize,
+    pub(super) const fn count(&self, filter: KeyFilter) -> usize {
+        match filter {
+            KeyFilter::All => self.len(),
+            KeyFilter::Expiring => self.volatile.expiring as usize,
+            KeyFilter::Timed => self.volatile.timed as usize,
         }
     }
 
@@ -78,7 +77,7 @@ impl Segment {
         self.len as usize
     }
 
-    /// The memory of the cells, without the entries.
+    /// Returns the size of the cell array in bytes.
     pub(super) const fn bytes(&self) -> usize {
         size_of_val::<[Option<Entry>]>(&self.cells)
     }
@@ -99,18 +98,18 @@ impl Segment {
         self.cells.get(start..end).unwrap_or_default()
     }
 
-    /// The home group of a tag.
+    /// Returns the group at which probing for `tag` starts.
     #[inline]
     pub(super) const fn home(&self, tag: u16) -> usize {
         (tag as usize * self.groups()) >> 16
     }
 
-    /// The smallest tag whose home is `group`; 65536 behind the last group.
+    /// Returns the smallest tag whose home is `group`, or 65536 past the last group.
     const fn first_tag(&self, group: usize) -> u32 {
         ((group << 16).div_ceil(self.groups())) as u32
     }
 
-    /// Where the key is.
+    /// Returns the index of the cell that holds `key`.
     #[inline]
     pub(super) fn find(&self, tag: u16, key: &[u8]) -> Option<usize> {
         let groups = self.groups();
@@ -141,13 +140,13 @@ impl Segment {
         None
     }
 
-    /// Sends for the home group of a tag.
+    /// Prefetches the home group of `tag`.
     #[inline]
     pub(super) fn prefetch_cells(&self, tag: u16) {
         prefetch(self.group(self.home(tag)).as_ptr());
     }
 
-    /// Sends for the first entry with this tag, and says which it is; its key is not looked at.
+    /// Prefetches and returns the first entry with this tag, without comparing keys.
     #[inline]
     pub(super) fn prefetch_entry(&self, tag: u16) -> Option<&Entry> {
         let groups = self.groups();
@@ -170,7 +169,6 @@ impl Segment {
         None
     }
 
-    /// Sends for all entries.
     pub(super) fn prefetch_all(&self) {
         self.cells.iter().flatten().for_each(Entry::prefetch);
     }
@@ -189,13 +187,13 @@ impl Segment {
         &self.cells
     }
 
-    /// Adds an entry, whose key is not here yet and whose tag is set, growing if need be.
+    /// Inserts an entry, growing if necessary. The key must be new and the tag must be set.
     pub(super) fn insert(&mut self, entry: Entry) {
         self.insert_towards(entry, 0);
     }
 
-    /// As [`Self::insert`], when so many entries are expected here in the end. Up to there it grows in long steps, since
-    /// each of them moves all entries; beyond it in the usual short ones, which leave little empty.
+    /// Like [`Self::insert`], but doubles the capacity until it reaches `expected`, because each
+    /// resize moves all entries. Beyond that, grows in the usual small steps.
     #[inline]
     pub(super) fn insert_towards(&mut self, entry: Entry, expected: usize) {
         if self.len() >= limit(self.cells.len()) {
@@ -207,7 +205,7 @@ impl Segment {
         self.len += 1;
     }
 
-    /// Puts an entry in the first free cell from its home on. There is one: `insert` and `resize` see to it.
+    /// Stores an entry in the first free cell from its home group on. Callers ensure one exists.
     fn place(&mut self, entry: Entry) {
         let groups = self.groups();
         let start = self.home(entry.tag()) * GROUP;
@@ -217,7 +215,7 @@ impl Segment {
         }
     }
 
-    /// Moves to the smallest size that has room for `len` entries.
+    /// Reallocates the cells with the smallest size that holds `len` entries.
     fn resize(&mut self, len: usize) {
         let old = core::mem::replace(&mut self.cells, empty_cells(cells_for(len)));
         let mut filled = [0; CELLS_MAX / GROUP];
@@ -226,8 +224,9 @@ impl Segment {
         }
     }
 
-    /// Puts an entry where [`Segment::place`] would, mostly without looking for the free cell: groups are filled from their
-    /// beginning. `filled` has how many cells of each group were taken by entries whose home it is; others may be there too.
+    /// Like [`Segment::place`], but usually without searching, because a resize fills each group
+    /// from its start. `filled` counts the cells of each group that hold entries whose home it is;
+    /// overflowed entries may occupy further cells.
     #[inline]
     fn place_next(&mut self, entry: Entry, filled: &mut [u8]) {
         let home = self.home(entry.tag());
@@ -243,14 +242,14 @@ impl Segment {
         }
     }
 
-    /// Moves all entries, each to the same place in new cells. Returns the old cells, which are empty.
+    /// Moves all entries to the same indexes in a new cell array. Returns the old, empty array.
     pub(super) fn relocate(&mut self) -> Cells {
         let mut old = core::mem::take(&mut self.cells);
         self.cells = old.iter_mut().map(Option::take).collect();
         old
     }
 
-    /// Takes out the entry at a place, and gives memory back when much is unused.
+    /// Removes the entry in cell `at`, and shrinks the segment if it is mostly empty.
     pub(super) fn remove(&mut self, at: usize) -> Option<Entry> {
         let entry = self.cells.get_mut(at)?.take()?;
         self.len -= 1;
@@ -269,8 +268,8 @@ impl Segment {
         Some(entry)
     }
 
-    /// Entries that had to go past the group of the new hole may come back to it, which leaves another
-    /// hole further on, and so on until a group was not full to begin with.
+    /// Backward-shift deletion: moves an overflowed entry into the hole, and repeats with the new
+    /// hole until it reaches a group that was not full.
     fn close_hole(&mut self, at: usize) {
         let groups = self.groups();
         let mut hole = at;
@@ -301,15 +300,14 @@ impl Segment {
         }
     }
 
-    /// Takes all entries out.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Entry> + use<> {
         self.len = 0;
         self.volatile = VolatileCounts::default();
         core::mem::take(&mut self.cells).into_iter().flatten()
     }
 
-    /// Visits the entries of one home group with tags from `from` on. Returns the tag to go on with, or
-    /// `None` after the last group.
+    /// Visits the entries of one home group whose tags are at least `from`. Returns the next tag,
+    /// or `None` after the last group.
     pub(super) fn scan<'s>(&'s self, from: u16, visit: &mut dyn FnMut(&'s Entry)) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
@@ -333,21 +331,21 @@ impl Segment {
 
     /// Like [`Self::scan`], but visits only entries of one kind and covers as many home groups as
     /// hold about eight of them.
-    pub(super) fn scan_among<'s>(
+    pub(super) fn scan_filtered<'s>(
         &'s self,
         from: u16,
-        among: Among,
+        filter: KeyFilter,
         visit: &mut dyn FnMut(&'s Entry),
     ) -> Option<u16> {
         let groups = self.groups();
         let home = self.home(from);
-        let span = (groups * GROUP).checked_div(self.count(among))?;
+        let span = (groups * GROUP).checked_div(self.count(filter))?;
         let span = span.min(groups - home).max(1);
         let tags = u32::from(from)..self.first_tag(home + span);
         for (step, group) in (home..groups).chain(0..home).enumerate() {
             let cells = self.group(group);
             for entry in cells.iter().flatten() {
-                if among.includes(entry) && tags.contains(&entry.tag().into()) {
+                if filter.includes(entry) && tags.contains(&entry.tag().into()) {
                     visit(entry);
                 }
             }
@@ -360,13 +358,13 @@ impl Segment {
     }
 }
 
-/// Which cells of a group have this tag, one bit each, and whether one is empty.
+/// Returns a bit mask of the cells in a group that have `tag`, and whether any cell is empty.
 ///
-/// All cells are compared without a branch. Which of them matches cannot be predicted, and a wrong
-/// prediction here would keep the processor from working on the next command while memory answers.
+/// The comparison is branchless. The matching cell is unpredictable, and a misprediction would keep
+/// the CPU from overlapping the cache miss with the next command.
 #[inline]
 fn compare(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
-    // Most groups are whole: for these no cell has to be counted.
+    // Most groups have all eight cells, so the loop can have a constant length.
     match cells.first_chunk::<GROUP>() {
         Some(group) => compare_all(group, tag),
         None => compare_all(cells, tag),
@@ -381,7 +379,7 @@ fn compare_all(cells: &[Option<Entry>], tag: u16) -> (u32, bool) {
         matches |= u32::from((pointer >> 48) as u16 == tag) << i;
         empty |= pointer == 0;
     }
-    // An empty cell looks like tag zero; a caller that follows the match finds nothing there.
+    // An empty cell matches tag zero. Callers then find no entry in that cell.
     (matches, empty)
 }
 
@@ -389,7 +387,7 @@ fn empty_cells(count: usize) -> Cells {
     (0..count).map(|_| None).collect()
 }
 
-/// The smallest number of cells that takes `len` entries.
+/// Returns the smallest allowed number of cells that holds `len` entries.
 fn cells_for(len: usize) -> usize {
     if len <= GROUP {
         return len.next_power_of_two().max(2);
@@ -398,6 +396,6 @@ fn cells_for(len: usize) -> usize {
         .iter()
         .map(|groups| groups * GROUP)
         .find(|&cells| limit(cells) >= len);
-    // Beyond the usual maximum only where the directory may not grow any more.
+    // A segment exceeds the usual maximum only at the directory's depth limit.
     fitting.unwrap_or_else(|| (len + len / 4).next_multiple_of(GROUP))
 }

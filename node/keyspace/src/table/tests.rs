@@ -1,4 +1,4 @@
-//! Tables against a plain map, through growth and shrinking.
+//! Compares tables with a reference map while they grow and shrink.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,26 +35,29 @@ fn scan_all(table: &Table) -> BTreeMap<Vec<u8>, usize> {
 }
 
 /// Checks that a filtered scan visits each entry of its kind once, and skips the others cheaply.
-fn check_scan_among(table: &Table) {
-    for among in [Among::All, Among::Expiring, Among::Timed] {
+fn check_scan_filtered(table: &Table) {
+    for filter in [KeyFilter::All, KeyFilter::Expiring, KeyFilter::Timed] {
         let (mut seen, mut position, mut steps) = (Vec::new(), 0, 0);
         while position < END {
-            let next = table.scan_among(position, among, &mut |entry| seen.push(entry.key()));
+            let next = table.scan_filtered(position, filter, &mut |entry| seen.push(entry.key()));
             assert!(next > position);
             (position, steps) = (next, steps + 1);
         }
-        let expected = table.iter().filter(|entry| among.includes(entry));
+        let expected = table.iter().filter(|entry| filter.includes(entry));
         let mut expected: Vec<_> = expected.map(Entry::key).collect();
         expected.sort_unstable();
         seen.sort_unstable();
-        assert_eq!(seen, expected, "{among:?}");
-        assert_eq!(seen.len(), table.count(among), "{among:?}");
-        assert!(among == Among::All || steps <= seen.len() + 1, "{steps}");
+        assert_eq!(seen, expected, "{filter:?}");
+        assert_eq!(seen.len(), table.count(filter), "{filter:?}");
+        assert!(
+            filter == KeyFilter::All || steps <= seen.len() + 1,
+            "{steps}"
+        );
     }
 }
 
 #[test]
-fn scan_among_with_few_volatile_entries_survives_edits_splits_and_joins() {
+fn filtered_scan_survives_edits_splits_and_merges() {
     let size = if cfg!(miri) { 600 } else { 30_000 };
     for presized in [0, size] {
         let (hasher, mut table) = (KeyHasher::new(11), Table::default());
@@ -71,20 +74,20 @@ fn scan_among_with_few_volatile_entries_survives_edits_splits_and_joins() {
                 2 => edit(&mut table, n, &|entry| {
                     drop(entry.replace(Payload::Packed(PackKind::TimedHash, &[]), None));
                 }),
-                500 => check_scan_among(&table),
+                500 => check_scan_filtered(&table),
                 _ => {}
             }
         }
         for n in (0..size).step_by(2000) {
             edit(&mut table, n, &|entry| entry.set_expiry(None));
         }
-        check_scan_among(&table);
+        check_scan_filtered(&table);
         // The volatile entries go last, so that they take part in the joins.
         let (volatile, plain): (Vec<u64>, Vec<u64>) = (0..size).partition(|n| n % 1000 < 3);
         for (removed, n) in plain.into_iter().chain(volatile).enumerate() {
             assert!(table.remove(hasher.hash(&key(n)), &key(n)).is_some());
             if removed % 2000 == 0 || table.len() < 100 {
-                check_scan_among(&table);
+                check_scan_filtered(&table);
             }
         }
     }
@@ -104,7 +107,7 @@ fn check(table: &Table, hasher: &KeyHasher, model: &BTreeSet<u64>) {
     let seen = scan_all(table);
     assert!(seen.len() == model.len() && seen.values().all(|&times| times == 1));
     assert_eq!(table.iter().count(), model.len());
-    check_scan_among(table);
+    check_scan_filtered(table);
     let entries: usize = table.iter().map(Entry::memory).sum();
     assert_eq!(table.entry_bytes(), entries);
     let cells: usize = core::iter::once(table.single.bytes())
@@ -119,7 +122,7 @@ fn check(table: &Table, hasher: &KeyHasher, model: &BTreeSet<u64>) {
 }
 
 #[test]
-fn a_table_is_a_map_through_growth_and_shrinking() {
+fn table_matches_model_through_growth_and_shrinking() {
     let sizes: &[u64] = if cfg!(miri) {
         &[300]
     } else {
@@ -163,9 +166,9 @@ fn churn_at_a_constant_size_does_not_lose_entries() {
     check(&table, &hasher, &model);
 }
 
-/// The promise of SCAN: what is there all the time is returned, whatever happens meanwhile.
+/// The `SCAN` guarantee: an entry that is present throughout the scan is returned.
 #[test]
-fn a_scan_returns_what_stays_while_the_table_grows_and_shrinks() {
+fn scan_during_resizing_returns_all_stable_entries() {
     for seed in 0..if cfg!(miri) { 1 } else { 20 } {
         let (hasher, mut rng) = (KeyHasher::new(seed), Pcg64Mcg::seed_from_u64(seed));
         let mut table = Table::default();
@@ -195,8 +198,8 @@ fn a_scan_returns_what_stays_while_the_table_grows_and_shrinks() {
     }
 }
 
-/// Draws a hundred times as often as there are entries, and sums up how far the counts are from a hundred.
-fn unevenness(table: &Table, rng: &mut Pcg64Mcg) -> f64 {
+/// Returns the chi-squared statistic of 100 draws per entry against a uniform distribution.
+fn chi_squared(table: &Table, rng: &mut Pcg64Mcg) -> f64 {
     let mut counts: BTreeMap<_, f64> = table.iter().map(|e| (e.key().to_vec(), 0.0)).collect();
     for _ in 0..100 * table.len() {
         let drawn = table.random(rng).expect("not empty");
@@ -206,14 +209,14 @@ fn unevenness(table: &Table, rng: &mut Pcg64Mcg) -> f64 {
 }
 
 #[test]
-fn every_entry_is_as_likely_as_any_other() {
+fn random_entry_is_uniformly_distributed() {
     let (hasher, mut rng, mut table) = (
         KeyHasher::new(1),
         Pcg64Mcg::seed_from_u64(1),
         Table::default(),
     );
     assert!(table.random(&mut rng).is_none());
-    // If all are equally likely, the sum is near their number, with a deviation of the root of twice that.
+    // For uniform draws, the statistic has a mean of `len` and a standard deviation of √(2 len).
     let plausible = |table: &Table, sum: f64| {
         let len = table.len() as f64;
         (sum - len).abs() < 4.0 * (2.0 * len).sqrt()
@@ -225,10 +228,10 @@ fn every_entry_is_as_likely_as_any_other() {
     };
     for &len in steps {
         (table.len() as u64..len).for_each(|n| insert(&mut table, &hasher, n));
-        let sum = unevenness(&table, &mut rng);
+        let sum = chi_squared(&table, &mut rng);
         assert!(plausible(&table, sum), "{sum} with {len}");
     }
-    // Segments of very different sizes.
+    // Empty half of the hash range almost completely, so that segment sizes differ widely.
     for n in (0..6000).filter(|n| n % 60 != 0) {
         let key = key(n);
         let hash = hasher.hash(&key);
@@ -236,12 +239,12 @@ fn every_entry_is_as_likely_as_any_other() {
             table.remove(hash, &key);
         }
     }
-    let sum = unevenness(&table, &mut rng);
+    let sum = chi_squared(&table, &mut rng);
     assert!(plausible(&table, sum), "{sum} after removals");
 }
 
 #[test]
-fn distinct_random_entries_are_distinct() {
+fn random_distinct_returns_no_duplicates() {
     let (hasher, mut rng, mut table) = (
         KeyHasher::new(1),
         Pcg64Mcg::seed_from_u64(2),
@@ -258,7 +261,7 @@ fn distinct_random_entries_are_distinct() {
 }
 
 #[test]
-fn freeing_is_done_in_bounded_steps() {
+fn free_some_frees_table_in_bounded_steps() {
     let (hasher, mut table) = (KeyHasher::new(1), Table::default());
     (0..3000).for_each(|n| insert(&mut table, &hasher, n));
     let (mut steps, mut freed) = (0, 0);
@@ -276,13 +279,13 @@ fn freeing_is_done_in_bounded_steps() {
 }
 
 #[test]
-fn a_walk_goes_on_from_a_position_between_two_entries_of_one_tag() {
+fn scan_once_resumes_exactly_within_a_tag() {
     let hasher = KeyHasher::new(3);
     let mut table = Table::default();
     (0..200).for_each(|n| insert(&mut table, &hasher, n));
     let position = |entry: &Entry| position_of(hasher.hash(entry.key()));
     for entry in table.iter() {
-        // As a walk does that came here when there were more segments, which knew more bits of a hash.
+        // Simulates a cursor from before a merge, when tags resolved more bits of the hash.
         for start in [position(entry), position(entry) + 1] {
             let mut met = false;
             table.scan_once(start, &hasher, &mut |found| {
@@ -295,7 +298,7 @@ fn a_walk_goes_on_from_a_position_between_two_entries_of_one_tag() {
 }
 
 #[test]
-fn a_table_that_expected_its_entries_is_like_any_other() {
+fn presized_table_works_with_any_size_hint() {
     let hasher = KeyHasher::new(5);
     let most = if cfg!(miri) { 600 } else { 20_000 };
     for (expected, come) in [(10, 300), (most, most), (most, 50), (usize::MAX, most)] {

@@ -5,7 +5,7 @@
 //! zero. A scan therefore reads only segments that hold an entry it is looking for, and the index
 //! needs no memory per entry.
 
-use crate::census::Among;
+use crate::census::KeyFilter;
 use crate::entry::Entry;
 
 /// Numbers of volatile entries in a segment. Fits in the padding of the segment.
@@ -86,15 +86,15 @@ impl VolatileIndex {
     }
 
     /// Returns the first slot at or after `slot` where a segment with such entries may start.
-    pub(super) fn next(&self, slot: usize, among: Among) -> Option<usize> {
+    pub(super) fn next(&self, slot: usize, filter: KeyFilter) -> Option<usize> {
         let first = slot / WORD_BITS;
         let mut mask = u64::MAX << (slot % WORD_BITS);
         for (index, word) in self.0.iter().enumerate().skip(first) {
             let bits = mask
-                & match among {
-                    Among::All => u64::MAX,
-                    Among::Expiring => word.expiring,
-                    Among::Timed => word.timed,
+                & match filter {
+                    KeyFilter::All => u64::MAX,
+                    KeyFilter::Expiring => word.expiring,
+                    KeyFilter::Timed => word.timed,
                 };
             if bits != 0 {
                 return Some(index * WORD_BITS + bits.trailing_zeros() as usize);

@@ -1,11 +1,11 @@
-//! COMMAND DOCS: what the commands are for, and what arguments they take.
+//! `COMMAND DOCS`: the summaries and arguments of commands.
 
 use shoal_resp::{Args, ReplyWriter};
 
 use super::write_names;
 use crate::command::{ArgKind, ArgSpec, CommandSpec, commands, find_by_full_name};
 
-/// COMMAND DOCS: documents the named commands, or all. What is no command is left out.
+/// Writes the reply to `COMMAND DOCS` for the named commands, or for all. Omits unknown names.
 pub fn docs(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
@@ -17,7 +17,7 @@ pub fn docs(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     known().for_each(|spec| write_entry(spec, reply));
 }
 
-/// Subcommands have no subcommands, so this calls itself once at most.
+/// Recurses at most once, because subcommands have no subcommands.
 fn write_entry(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.bulk(spec.name.as_bytes());
     let texts = [
@@ -81,7 +81,7 @@ fn write_doc_flags(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Arguments nest as deep as the table nests them.
+/// The recursion depth is bounded by the nesting of arguments in the command table.
 fn write_arguments(arguments: &[ArgSpec], reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"arguments");
     reply.array(arguments.len());
@@ -91,7 +91,7 @@ fn write_arguments(arguments: &[ArgSpec], reply: &mut ReplyWriter<'_>) {
 }
 
 fn write_argument(argument: &ArgSpec, reply: &mut ReplyWriter<'_>) {
-    // A choice or a group has no text of its own to display.
+    // `oneof` and `block` arguments have no display text.
     let displayed = !matches!(argument.kind, ArgKind::OneOf | ArgKind::Block);
     let optional = [
         displayed,

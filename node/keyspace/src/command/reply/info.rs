@@ -5,13 +5,13 @@ use shoal_resp::{Args, ReplyWriter};
 use super::write_names;
 use crate::command::{BeginSearch, CommandSpec, FindKeys, KeySpec, commands, find_by_full_name};
 
-/// COMMAND: describes all commands.
+/// Writes the reply to `COMMAND`, which describes all commands.
 pub fn all(reply: &mut ReplyWriter<'_>) {
     reply.array(commands().count());
     commands().for_each(|spec| write_spec(spec, reply));
 }
 
-/// COMMAND INFO: describes the named commands, or all. What is no command is null.
+/// Writes the reply to `COMMAND INFO` for the named commands, or for all. Unknown names yield null.
 pub fn info(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let names = args.slice(2..);
     if names.is_empty() {
@@ -26,7 +26,7 @@ pub fn info(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// Subcommands have no subcommands, so this calls itself once at most.
+/// Recurses at most once, because subcommands have no subcommands.
 fn write_spec(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let (first, last, step) = legacy_range(spec.key_specs);
     reply.array(10);
@@ -71,9 +71,9 @@ fn write_key_spec(rule: &KeySpec, reply: &mut ReplyWriter<'_>) {
         }
     }
     reply.bulk(b"find_keys");
-    let is_told = !matches!(rule.begin, BeginSearch::Option { .. });
+    let is_reportable = !matches!(rule.begin, BeginSearch::Option { .. });
     match rule.find {
-        _ if !is_told => write_search("unknown", &[], reply),
+        _ if !is_reportable => write_search("unknown", &[], reply),
         FindKeys::Unknown => write_search("unknown", &[], reply),
         FindKeys::Range { last, step, limit } => {
             let numbers = [
@@ -118,8 +118,8 @@ fn write_number(name: &str, number: i64, reply: &mut ReplyWriter<'_>) {
     reply.integer(number);
 }
 
-/// First key, last key and step, as clients knew them before there were rules: the range that covers the
-/// rules which are a plain range. Two ranges side by side are one.
+/// Returns the legacy first key, last key and step, which predate key specs. Covers only the specs
+/// that are simple ranges, and merges adjacent ranges.
 fn legacy_range(rules: &[KeySpec]) -> (i64, i64, i64) {
     let plain = |rule: &KeySpec| match (rule.begin, rule.find) {
         (BeginSearch::Index(at), FindKeys::Range { last, step, .. }) => {

@@ -5,7 +5,7 @@ use shoal_resp::{Args, ReplyWriter};
 use super::write_names;
 use crate::command::{CommandFlags, CommandSpec, KeyFlags, KeySpec, Keys, find};
 
-/// COMMAND GETKEYS: the keys of a request.
+/// Writes the reply to `COMMAND GETKEYS`.
 pub fn get_keys(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let Some((_, keys)) = keys_of(args.slice(2..), reply) else {
         return;
@@ -14,7 +14,7 @@ pub fn get_keys(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     keys.for_each(|found| reply.bulk(found.key));
 }
 
-/// COMMAND GETKEYSANDFLAGS: the keys of a request and what is done to them.
+/// Writes the reply to `COMMAND GETKEYSANDFLAGS`.
 pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let request = args.slice(2..);
     let Some((spec, keys)) = keys_of(request, reply) else {
@@ -28,7 +28,7 @@ pub fn get_keys_and_flags(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// The keys of a request; if there is nothing to iterate over, why that is has been written.
+/// Returns the command and the keys of a request, or writes an error reply and returns `None`.
 fn keys_of<'a>(
     request: Args<'a>,
     reply: &mut ReplyWriter<'_>,
@@ -40,7 +40,7 @@ fn keys_of<'a>(
     let Some(spec) = find(request) else {
         return refuse("ERR Invalid command specified", reply);
     };
-    // What looks like a key for the sake of routing only is none.
+    // `NOT_KEY` arguments are treated as keys only for routing.
     let is_key = |rule: &KeySpec| !rule.flags.contains(KeyFlags::NOT_KEY);
     if !spec.key_specs.iter().any(is_key) {
         return refuse("ERR The command has no key arguments", reply);

@@ -5,18 +5,18 @@ use shoal_resp::{Args, ReplyWriter};
 use crate::command::{AclCategories, CommandSpec, commands};
 use shoal_commands::Glob;
 
-/// Which names are wanted.
+/// The `FILTERBY` option.
 enum Filter {
     All,
-    /// Those of a module; there are none.
+    /// Matches nothing, because modules are not supported.
     Module,
-    /// Those of a category; none if there is no such category.
+    /// An ACL category. `None` is an unknown category, which matches nothing.
     Category(Option<AclCategories>),
-    /// Those that match, in any case.
+    /// A case-insensitive glob pattern.
     Pattern(Vec<u8>),
 }
 
-/// COMMAND LIST, given the whole request.
+/// Writes the reply to `COMMAND LIST`, given the whole request.
 pub fn list(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     let Some(filter) = parse(args) else {
         return reply.error("ERR syntax error");
@@ -26,7 +26,7 @@ pub fn list(args: Args<'_>, reply: &mut ReplyWriter<'_>) {
     listed().for_each(|spec| reply.bulk(spec.name.as_bytes()));
 }
 
-/// Commands, each followed by its subcommands.
+/// Returns all commands, each followed by its subcommands.
 fn every_name() -> impl Iterator<Item = &'static CommandSpec> {
     commands().flat_map(|spec| core::iter::once(spec).chain(spec.subcommands))
 }
@@ -35,8 +35,8 @@ fn parse(args: Args<'_>) -> Option<Filter> {
     if args.len() == 2 {
         return Some(Filter::All);
     }
-    let (word, kind, value) = (args.get(2)?, args.get(3)?, args.get(4)?);
-    if args.len() != 5 || !word.eq_ignore_ascii_case(b"filterby") {
+    let (token, kind, value) = (args.get(2)?, args.get(3)?, args.get(4)?);
+    if args.len() != 5 || !token.eq_ignore_ascii_case(b"filterby") {
         return None;
     }
     match kind.to_ascii_lowercase().as_slice() {

@@ -16,7 +16,6 @@ pub use info::{all, info};
 pub use keys::{get_keys, get_keys_and_flags};
 pub use list::list;
 
-/// The lines of COMMAND HELP.
 const HELP: [&str; 17] = [
     "COMMAND <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "(no subcommand)",
@@ -48,7 +47,7 @@ pub fn help(reply: &mut ReplyWriter<'_>) {
     HELP.iter().for_each(|line| reply.simple(line));
 }
 
-/// Writes a set of words as simple strings.
+/// Writes a set of simple strings.
 fn write_names(names: impl Iterator<Item = &'static str> + Clone, reply: &mut ReplyWriter<'_>) {
     reply.set(names.clone().count());
     names.for_each(|name| reply.simple(name));

@@ -1,4 +1,4 @@
-//! Fields chosen at random, with their values.
+//! Random selection of hash fields with their values.
 
 use core::ops::ControlFlow;
 
@@ -10,14 +10,13 @@ use super::{HashRef, field_of};
 use crate::encodings::choice::{below, draw_repeating, draw_some};
 use crate::entry::Entry;
 
-/// A field and its value.
 pub(crate) type Pair<'h> = (Element<'h>, Element<'h>);
 
-/// How often a table is asked for another field when one is over, before all of them are looked at.
+/// Number of random draws that may hit expired fields before falling back to a full scan.
 const TRIES: usize = 32;
 
 impl<'a> HashRef<'a> {
-    /// A field.
+    /// Returns a random unexpired field.
     pub(crate) fn random<R: Rng>(self, now: UnixMillis, rng: &mut R) -> Option<Pair<'a>> {
         match self {
             Self::Pack(pack) => return pack.pairs().nth(below(rng, self.len())),
@@ -35,14 +34,14 @@ impl<'a> HashRef<'a> {
         alive.get(below(rng, alive.len())).copied()
     }
 
-    /// All fields that clients find.
+    /// Returns all unexpired fields.
     fn alive(self, now: UnixMillis) -> Vec<Pair<'a>> {
         let mut alive = Vec::new();
         self.for_each(now, |name, value| alive.push((name, value)));
         alive
     }
 
-    /// Shows `count` fields, each chosen out of all, until told to stop.
+    /// Samples `count` fields with replacement, and passes each to `visit` until it breaks.
     pub(crate) fn random_repeating<R: Rng>(
         self,
         count: u64,
@@ -51,7 +50,7 @@ impl<'a> HashRef<'a> {
         mut visit: impl FnMut(Pair<'a>) -> ControlFlow<()>,
     ) {
         match self {
-            // Finding a field of a pack is a walk: list them once.
+            // Indexing a pack takes linear time, so collect the fields once.
             Self::Pack(_) | Self::Timed(_) => draw_repeating(&self.alive(now), count, rng, visit),
             Self::Table(_) => {
                 let mut pairs = (0..count).map_while(|_| self.random(now, rng));
@@ -60,7 +59,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// `count` different fields, or all if there are not more.
+    /// Returns `count` distinct random fields, or all fields if there are fewer.
     pub(crate) fn random_distinct<R: Rng>(
         self,
         count: usize,
@@ -68,14 +67,14 @@ impl<'a> HashRef<'a> {
         rng: &mut R,
     ) -> Vec<Pair<'a>> {
         if let Self::Table(table) = self {
-            let (mut chosen, mut over) = (Vec::new(), false);
+            let (mut chosen, mut saw_expired) = (Vec::new(), false);
             table
                 .table()
                 .random_distinct(count, rng, |entry| match pair_of(entry, now) {
                     Some(pair) => chosen.push(pair),
-                    None => over = true,
+                    None => saw_expired = true,
                 });
-            if !over {
+            if !saw_expired {
                 return chosen;
             }
         }

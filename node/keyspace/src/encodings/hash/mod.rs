@@ -1,5 +1,5 @@
-//! Hashes: a pack of fields and values while they are small, a table of entries (key: field, value: value) when not. As soon as a
-//! field has a time to live, the pack has times, too; in a table such a field is an entry with an expiry.
+//! Hashes. A small hash is a pack of fields and values, plus expiry times if any field has a TTL. A
+//! large hash is a table with one entry per field, whose expiry is the field's TTL.
 
 mod choice;
 mod timed;
@@ -18,7 +18,6 @@ use crate::hashing::KeyHasher;
 use crate::table::Table;
 use crate::value::Value;
 
-/// A hash in table form.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HashTable(Table);
 
@@ -45,20 +44,20 @@ impl HashTable {
     }
 }
 
-/// A hash.
 #[derive(Clone, Debug)]
 pub(crate) enum Hash {
-    /// Few and short fields.
+    /// A few short fields, without TTLs.
     Pack(Pack),
-    /// The same, and at least one of them has a time to live.
+    /// A few short fields, of which at least one has a TTL.
     Timed(TimedPack),
-    /// All others.
+    /// Any larger hash.
     Table(HashTable),
 }
 
-/// A hash to be read, wherever it is kept.
+/// A read-only view of a hash in any encoding.
 ///
-/// What asks for fields says at what time: those that are over by then are not there, though they count until they are removed.
+/// Methods that take `now` hide expired fields, but [`Self::len`] counts them until they are
+/// removed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum HashRef<'a> {
     Pack(PackRef<'a>),
@@ -66,28 +65,28 @@ pub(crate) enum HashRef<'a> {
     Table(&'a HashTable),
 }
 
-/// What becomes of the time to live of a field that gets a value.
+/// The effect of setting a field on its TTL.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Lifetime {
-    /// From now on it has none.
+    /// Removes the TTL.
     Forever,
-    /// It is over at this time, in milliseconds since the Unix epoch.
+    /// Sets the expiry time, in milliseconds since the Unix epoch.
     Until(i64),
-    /// It stays, unless it is over.
+    /// Keeps the TTL, unless the field has already expired.
     Kept,
 }
 
-/// What a field was before it got a value.
+/// The state of a field before it was set.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Before {
     Missing,
-    /// It was over, but not removed yet: clients did not find it any more.
+    /// The field had expired, but was not yet removed.
     Over,
     There,
 }
 
 impl Before {
-    /// Whether clients find a field more than before.
+    /// Returns `true` if the field is new from a client's point of view.
     pub(crate) const fn is_new(self) -> bool {
         !matches!(self, Self::There)
     }
@@ -149,13 +148,13 @@ impl Hash {
         }
     }
 
-    /// Whether freeing it takes so long that it should be done step by step.
+    /// Returns `true` if the hash is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         matches!(self, Self::Table(table) if table.0.len() > 64)
     }
 
-    /// So many fields are about to be set by one command. If a pack could not hold them all, the hash becomes a table, even
-    /// if some of them are the same. Version 7.0 waits until there are too many.
+    /// Converts the hash to a table if a command is about to set more fields than a pack allows,
+    /// even if some are duplicates. Redis 7.0 instead converts only once the limit is exceeded.
     pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
         let options = tools.options;
         if count > options.hash_max_listpack_entries && !options.encodings_of_7_0 {
@@ -163,12 +162,11 @@ impl Hash {
         }
     }
 
-    /// Sets a field, which has no time to live from then on. Returns whether it is new.
+    /// Sets a field and removes its TTL. Returns `true` if the field is new.
     pub(crate) fn set(&mut self, name: &[u8], value: &[u8], tools: Tools<'_>) -> bool {
         self.put(name, value, Lifetime::Forever, tools).is_new()
     }
 
-    /// Sets a field and its time to live.
     pub(crate) fn put(
         &mut self,
         name: &[u8],
@@ -207,7 +205,7 @@ impl Hash {
                 if timed.pack().has_more_than(max.saturating_mul(3)) {
                     self.become_table(tools.hasher);
                 } else if expire_at.is_none() {
-                    self.forget_times();
+                    self.drop_unused_ttls();
                 }
             }
             Self::Table(table) => table.put(name, value, expire_at, tools.hasher),
@@ -216,7 +214,7 @@ impl Hash {
         before
     }
 
-    /// Gives a field another time to live, or none. Nothing happens if there is no such field.
+    /// Sets or removes the expiry time of a field. Does nothing if the field does not exist.
     pub(crate) fn set_expiry(&mut self, name: &[u8], expire_at: Option<i64>, tools: Tools<'_>) {
         let value = match (&*self, expire_at) {
             (Self::Table(_), _) | (Self::Pack(_), None) => None,
@@ -240,7 +238,7 @@ impl Hash {
         }
     }
 
-    /// Becomes a table before a field or value arrives that is too long for a pack.
+    /// Converts the hash to a table if `field` or `value` is too long for a pack.
     pub(crate) fn make_room_for(&mut self, field: &[u8], value: &[u8], tools: Tools<'_>) {
         let max = tools.options.hash_max_listpack_value;
         let pack = match self {
@@ -266,8 +264,8 @@ impl Hash {
         *self = Self::Table(table);
     }
 
-    /// Without a time to live in it, a pack needs no place for them.
-    fn forget_times(&mut self) {
+    /// Converts the hash to a plain pack if no field has a TTL any more.
+    fn drop_unused_ttls(&mut self) {
         if let Self::Timed(timed) = self
             && !timed.has_times()
         {
@@ -275,7 +273,8 @@ impl Hash {
         }
     }
 
-    /// Removes a field. Returns whether it was there: one that is over stays, for the primary alone decides when it goes.
+    /// Removes a field and returns `true` if it existed. An expired field is left in place, because
+    /// only the primary's expiry cycle removes those.
     pub(crate) fn remove(&mut self, name: &[u8], tools: Tools<'_>) -> bool {
         if let Self::Pack(pack) = self {
             let found = pack.as_ref().find_pair(name).map(|pair| pair.key_at);
@@ -289,7 +288,7 @@ impl Hash {
             match self {
                 Self::Timed(timed) => {
                     timed.remove(name);
-                    self.forget_times();
+                    self.drop_unused_ttls();
                 }
                 Self::Table(table) => drop(table.0.remove(tools.hasher.hash(name), name)),
                 Self::Pack(_) => {}
@@ -298,7 +297,7 @@ impl Hash {
         found
     }
 
-    /// Removes fields. Returns how many of them were there.
+    /// Removes fields and returns the number that existed.
     pub(crate) fn remove_all<'n>(
         &mut self,
         names: impl Iterator<Item = &'n [u8]>,
@@ -307,7 +306,7 @@ impl Hash {
         names.filter(|name| self.remove(name, tools)).count()
     }
 
-    /// A hash out of a pack that was read from elsewhere. It becomes a table if our limits are lower.
+    /// Creates a hash from a loaded pack, which becomes a table if it exceeds the limits.
     pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Self {
         let options = tools.options;
         let max = options.hash_max_listpack_value;
@@ -335,7 +334,7 @@ fn set_in_pack(pack: &mut Pack, field: &[u8], value: &[u8]) -> bool {
 }
 
 impl<'a> HashRef<'a> {
-    /// How many fields there are, those included that are over and not removed yet.
+    /// Returns the number of fields, including expired fields that are not yet removed.
     pub(crate) fn len(self) -> usize {
         match self {
             Self::Pack(pack) => pack.len() / 2,
@@ -344,7 +343,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// Whether any field has a time to live.
+    /// Returns `true` if any field has a TTL.
     #[inline]
     pub(crate) const fn has_times(self) -> bool {
         match self {
@@ -354,7 +353,7 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// How many fields there are for clients.
+    /// Returns the number of unexpired fields.
     pub(crate) fn count_alive(self, now: UnixMillis) -> usize {
         if !self.has_times() {
             return self.len();
@@ -364,7 +363,7 @@ impl<'a> HashRef<'a> {
         alive
     }
 
-    /// The value of a field.
+    /// Returns the value of a field, unless the field has expired.
     #[inline]
     pub(crate) fn get(
         self,
@@ -381,17 +380,17 @@ impl<'a> HashRef<'a> {
         }
     }
 
-    /// A field, even if it is over.
+    /// Returns a field, even if it has expired.
     #[inline]
     pub(crate) fn find(self, name: &[u8], hasher: &KeyHasher) -> Option<Field<'a>> {
         match self {
-            Self::Pack(pack) => pack.find_pair(name).map(|pair| lasting(pair.value)),
+            Self::Pack(pack) => pack.find_pair(name).map(|pair| without_ttl(pair.value)),
             Self::Timed(timed) => timed.get(name),
             Self::Table(table) => table.0.get(hasher.hash(name), name).and_then(field_of),
         }
     }
 
-    /// Visits the fields that clients find, with their values.
+    /// Calls `visit` with the name and the value of each unexpired field.
     pub(crate) fn for_each(self, now: UnixMillis, mut visit: impl FnMut(Element<'a>, Element<'a>)) {
         self.for_each_field(|name, field| {
             if field.is_alive(now) {
@@ -400,14 +399,14 @@ impl<'a> HashRef<'a> {
         });
     }
 
-    /// Visits all fields, those that are over included.
+    /// Calls `visit` for each field, including expired ones.
     pub(crate) fn for_each_field(self, mut visit: impl FnMut(Element<'a>, Field<'a>)) {
         match self {
             Self::Pack(pack) => {
                 let mut pairs = pack.pairs();
                 pairs
                     .by_ref()
-                    .for_each(|(name, value)| visit(name, lasting(value)));
+                    .for_each(|(name, value)| visit(name, without_ttl(value)));
             }
             Self::Timed(timed) => timed.fields().for_each(|(name, field)| visit(name, field)),
             Self::Table(table) => {
@@ -421,14 +420,14 @@ impl<'a> HashRef<'a> {
     }
 }
 
-const fn lasting(value: Element<'_>) -> Field<'_> {
+const fn without_ttl(value: Element<'_>) -> Field<'_> {
     Field {
         value,
         expire_at: None,
     }
 }
 
-/// What an entry of a hash says of its field.
+/// Returns the value and the expiry time of a field that is stored as a table entry.
 #[inline]
 pub(crate) fn field_of(entry: &Entry) -> Option<Field<'_>> {
     let value = match entry.view() {

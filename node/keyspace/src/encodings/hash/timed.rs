@@ -1,51 +1,48 @@
-//! Small hashes in which some fields have times to live: a pack of fields, values and times. A field without a time has an empty
-//! text in that place.
+//! Small hashes with field TTLs, stored as a pack of (field, value, expiry time) triples. A field
+//! without a TTL has an empty string as its expiry time.
 
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
 use crate::encodings::pack::{Pack, PackRef, Wanted};
 
-/// What there is of a field beside its name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field<'a> {
     pub(crate) value: Element<'a>,
-    /// When it is over, in milliseconds since the Unix epoch, if ever.
+    /// The expiry time in milliseconds since the Unix epoch.
     pub(crate) expire_at: Option<i64>,
 }
 
 impl Field<'_> {
-    /// Whether clients still find it.
+    /// Returns `true` if the field has not expired.
     #[inline]
     pub(crate) fn is_alive(&self, now: UnixMillis) -> bool {
         self.expire_at.is_none_or(|when| now.0 <= when)
     }
 }
 
-/// Elements of a field.
+/// Number of pack elements per field.
 const WIDTH: usize = 3;
 
-/// See the module.
+/// An owned pack of (field, value, expiry time) triples.
 #[derive(Clone, Debug)]
 pub(crate) struct TimedPack(Pack);
 
-/// The same to be read, wherever it is kept.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TimedRef<'a>(PackRef<'a>);
 
 impl<'a> TimedRef<'a> {
-    /// Elements that an entry holds.
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self(PackRef::new(bytes))
     }
 
-    /// How many fields there are.
+    /// Returns the number of fields.
     pub(crate) fn len(self) -> usize {
         self.0.len() / WIDTH
     }
 
-    /// The names in their order, where each begins, and what belongs to it.
-    fn rows(self) -> impl Iterator<Item = (usize, Element<'a>, Field<'a>)> {
+    /// Returns the byte offset, the name and the contents of each field.
+    fn triples(self) -> impl Iterator<Item = (usize, Element<'a>, Field<'a>)> {
         let mut elements = self.0.iter();
         core::iter::from_fn(move || {
             let at = elements.position();
@@ -58,15 +55,14 @@ impl<'a> TimedRef<'a> {
         })
     }
 
-    /// The fields in their order.
     pub(crate) fn fields(self) -> impl Iterator<Item = (Element<'a>, Field<'a>)> {
-        self.rows().map(|(_, name, field)| (name, field))
+        self.triples().map(|(_, name, field)| (name, field))
     }
 
     fn find(self, name: &[u8]) -> Option<(usize, Field<'a>)> {
         let wanted = Wanted::new(name);
-        let mut rows = self.rows();
-        let (at, _, field) = rows.find(|(_, name, _)| wanted.is(*name))?;
+        let mut triples = self.triples();
+        let (at, _, field) = triples.find(|(_, name, _)| wanted.is(*name))?;
         Some((at, field))
     }
 
@@ -76,12 +72,11 @@ impl<'a> TimedRef<'a> {
 }
 
 impl TimedPack {
-    /// Elements that come from an entry.
     pub(crate) fn from_bytes(bytes: Vec<u8>) -> Self {
         Self(Pack::from_bytes(bytes))
     }
 
-    /// The fields of a hash in which none has a time yet.
+    /// Converts a pack of field-value pairs. No field has a TTL afterwards.
     pub(crate) fn of_pairs(pairs: PackRef<'_>) -> Self {
         let mut timed = Self(Pack::default());
         let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
@@ -91,7 +86,7 @@ impl TimedPack {
         timed
     }
 
-    /// The same fields without their times.
+    /// Converts to a pack of field-value pairs, dropping the TTLs.
     pub(crate) fn to_pairs(&self) -> Pack {
         let mut pairs = Pack::default();
         let (mut a, mut b) = (itoa::Buffer::new(), itoa::Buffer::new());
@@ -114,7 +109,7 @@ impl TimedPack {
         self.0
     }
 
-    /// Whether any field has a time.
+    /// Returns `true` if any field has a TTL.
     pub(crate) fn has_times(&self) -> bool {
         let mut fields = self.as_ref().fields();
         fields.any(|(_, field)| field.expire_at.is_some())
@@ -127,7 +122,7 @@ impl TimedPack {
         self.0.push(time_text(expire_at, &mut digits));
     }
 
-    /// Sets a field, in its place if it has one.
+    /// Sets a field. An existing field keeps its position.
     pub(crate) fn put(&mut self, name: &[u8], value: &[u8], expire_at: Option<i64>) {
         let Some((at, _)) = self.as_ref().find(name) else {
             return self.push(name, value, expire_at);

@@ -1,14 +1,14 @@
-//! How large the parts of a list may become: `list-max-listpack-size` and what follows from it.
+//! Size limits of list nodes, derived from `list-max-listpack-size`.
 
 use crate::options::Options;
 
-/// The header and the end mark of a listpack.
+/// Size of the header and the terminator of a listpack, in bytes.
 pub(super) const FRAME: usize = 7;
-/// What an element adds at most around a short text, as the reference server estimates it.
+/// Redis' estimate of the encoding overhead per element, in bytes.
 const OVERHEAD: usize = 8;
-/// With a limit of elements, a node of several has no more bytes than this.
+/// Maximum size in bytes of a node with several elements, when the limit is an element count.
 const SAFE_BYTES: usize = 8192;
-/// The sizes that -1, -2, … stand for.
+/// The node sizes in bytes for the option values -1 to -5.
 const SIZES: [usize; 5] = [4096, 8192, 16384, 32768, 65536];
 
 /// The limits of one node, and of a list that is a single listpack.
@@ -16,7 +16,7 @@ const SIZES: [usize; 5] = [4096, 8192, 16384, 32768, 65536];
 pub(crate) struct Limits {
     bytes: usize,
     count: usize,
-    /// Longer texts have a node of their own, as they are.
+    /// Elements of at least this many bytes are stored unencoded, each in its own *plain* node.
     plain: usize,
 }
 
@@ -41,12 +41,12 @@ impl Limits {
         }
     }
 
-    /// Whether a listpack of so many bytes (frame included) and elements is too large.
+    /// Returns `true` if a listpack of `bytes` total bytes and `count` elements is too large.
     pub(super) fn exceeded_by(&self, bytes: usize, count: usize) -> bool {
         count > self.count || bytes > self.bytes.min(self.safe_bytes())
     }
 
-    /// Whether an element of `len` bytes may join a listpack of so many bytes and elements.
+    /// Returns `true` if such a listpack can take another element of `len` bytes.
     pub(super) fn has_room(&self, bytes: usize, count: usize, len: usize) -> bool {
         !self.exceeded_by(
             bytes.saturating_add(len).saturating_add(OVERHEAD),
@@ -54,17 +54,17 @@ impl Limits {
         )
     }
 
-    /// Whether this is no more than half of what is allowed: far enough from the limit to change the form.
-    pub(super) const fn halved_by(&self, bytes: usize, count: usize) -> bool {
+    /// Returns `true` if such a listpack is at most half the limit, and thus worth converting.
+    pub(super) const fn is_within_half(&self, bytes: usize, count: usize) -> bool {
         bytes <= self.bytes / 2 && count <= self.count / 2
     }
 
-    /// Whether a text of this length has a node of its own.
+    /// Returns `true` if an element of `len` bytes needs a plain node.
     pub(super) const fn is_plain(&self, len: usize) -> bool {
         len >= self.plain
     }
 
-    /// Limits by size are taken as they are.
+    /// Returns the safety limit in bytes, which applies only if the limit is an element count.
     const fn safe_bytes(&self) -> usize {
         if self.bytes == usize::MAX {
             SAFE_BYTES
@@ -86,21 +86,21 @@ mod tests {
     }
 
     #[test]
-    fn negative_sizes_are_bytes() {
+    fn negative_size_limits_bytes() {
         for (size, bytes) in [(-1, 4096), (-2, 8192), (-5, 65536), (-6, 65536)] {
             let limits = limits(size);
             assert!(!limits.exceeded_by(bytes, 60_000), "{size}");
             assert!(limits.exceeded_by(bytes + 1, 1), "{size}");
         }
-        assert!(limits(-2).halved_by(4096, 1000) && !limits(-2).halved_by(4097, 1));
+        assert!(limits(-2).is_within_half(4096, 1000) && !limits(-2).is_within_half(4097, 1));
     }
 
     #[test]
-    fn positive_sizes_are_elements_of_at_most_8_kilobytes() {
+    fn positive_size_limits_elements_and_caps_at_8_kib() {
         assert!(!limits(3).exceeded_by(8192, 3));
         assert!(limits(3).exceeded_by(8192, 4));
         assert!(limits(3).exceeded_by(8193, 1));
         assert_eq!(limits(0), limits(1));
-        assert!(limits(4).halved_by(1 << 20, 2) && !limits(4).halved_by(1, 3));
+        assert!(limits(4).is_within_half(1 << 20, 2) && !limits(4).is_within_half(1, 3));
     }
 }

@@ -1,13 +1,12 @@
-//! Taking over nodes that were read from elsewhere, and were checked.
+//! Building a list from validated nodes that were loaded from RDB.
 
 use super::{End, Limits, List, Node, Quicklist};
 use crate::encodings::collection::Collection as _;
 
 impl List {
-    /// Appends `count` elements that stand in a row as inside a listpack. They stay together, unless a node may
-    /// not be that large here.
-    pub(crate) fn append_row(&mut self, row: &[u8], count: usize, limits: &Limits) {
-        let node = Node::of_row(row, u32::try_from(count).unwrap_or(u32::MAX));
+    /// Appends `count` listpack elements as one node, or one by one if they exceed `limits`.
+    pub(crate) fn append_encoded(&mut self, row: &[u8], count: usize, limits: &Limits) {
+        let node = Node::from_encoded(row, u32::try_from(count).unwrap_or(u32::MAX));
         if limits.exceeded_by(node.listpack_bytes(), count) {
             let mut list = self.take_quicklist();
             node.for_each(|element| {
@@ -19,7 +18,7 @@ impl List {
         }
     }
 
-    /// Appends an element that had a node of its own.
+    /// Appends an element that was stored as a plain node.
     pub(crate) fn append_plain(&mut self, text: &[u8], limits: &Limits) {
         if limits.is_plain(text.len()) {
             self.append_node(Node::plain(text));
@@ -28,8 +27,8 @@ impl List {
         }
     }
 
-    /// Takes the form that the list would have if it had been made here.
-    pub(crate) fn settle(&mut self, limits: &Limits) {
+    /// Converts a loaded list to the most compact encoding that `limits` allows.
+    pub(crate) fn compact(&mut self, limits: &Limits) {
         if let Self::Quicklist(list) = self {
             let fits = |node: &&Node| {
                 !node.is_plain() && !limits.exceeded_by(node.listpack_bytes(), node.len())
@@ -38,7 +37,7 @@ impl List {
                 *self = Self::Listpack(node.clone());
             }
         }
-        self.pack_up();
+        self.try_pack();
     }
 
     fn append_node(&mut self, node: Node) {

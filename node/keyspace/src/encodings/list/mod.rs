@@ -1,9 +1,9 @@
-//! Lists: a pack while they fit an entry, one node while Redis would keep them as a listpack, a row of nodes when
-//! they are larger.
+//! Lists. A list is a pack while it fits inside its entry, a single node while Redis would store it
+//! as a listpack, and a sequence of nodes beyond that.
 //!
-//! `OBJECT ENCODING` calls the first two `listpack` and the last one `quicklist`, by the rules of Redis 7.2: a list
-//! becomes a quicklist before it would exceed `list-max-listpack-size`, and a listpack again when all of it is in
-//! one node and no more than half of that. `list-compress-depth` is accepted, and nothing is compressed.
+//! `OBJECT ENCODING` reports the first two as `listpack` and the last as `quicklist`. As in Redis
+//! 7.2, a list becomes a quicklist before it would exceed `list-max-listpack-size`, and a listpack
+//! again when it is a single node of at most half that size. `list-compress-depth` has no effect.
 
 mod limits;
 mod loading;
@@ -25,23 +25,21 @@ use super::pack::{Pack, PackRef, Wanted};
 use crate::entry::{Entry, PackKind, View};
 use crate::value::Value;
 
-/// Larger lists are no packs: to get to the end of a pack one has to walk through all of it.
+/// Maximum size of a packed list in bytes. It is small because reaching the tail takes a full scan.
 const PACKED_LIST_MAX: usize = 512;
-/// What an element has around its text at most: encoding and back length.
-const AROUND: usize = 10;
+/// Maximum overhead of an element in bytes, for its encoding header and back length.
+const ELEMENT_OVERHEAD: usize = 10;
 
-/// A list.
 #[derive(Clone, Debug)]
 pub(crate) enum List {
     /// Few and short elements.
     Pack(Pack),
-    /// What Redis keeps as one listpack.
+    /// A list that Redis would store as a single listpack.
     Listpack(Node),
-    /// All others.
+    /// Any larger list.
     Quicklist(Quicklist),
 }
 
-/// An end of a list.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum End {
     /// The head.
@@ -50,7 +48,6 @@ pub(crate) enum End {
     Right,
 }
 
-/// A way through a list.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Direction {
     /// From the head to the tail.
@@ -75,7 +72,7 @@ impl List {
         }
     }
 
-    /// Takes the nodes out, to be freed one by one.
+    /// Returns the nodes of a quicklist, so that they can be freed incrementally.
     pub(crate) fn into_nodes(self) -> VecDeque<Node> {
         match self {
             Self::Quicklist(list) => list.into_nodes(),
@@ -83,7 +80,6 @@ impl List {
         }
     }
 
-    /// Adds elements at an end, one after the other.
     #[inline]
     pub(crate) fn push_all<'t>(
         &mut self,
@@ -98,7 +94,6 @@ impl List {
         texts.for_each(|text| self.push_inside(end, text, limits));
     }
 
-    /// Adds an element at an end.
     pub(crate) fn push(&mut self, end: End, text: &[u8], limits: &Limits) {
         self.push_all(end, core::iter::once(text), limits);
     }
@@ -114,7 +109,6 @@ impl List {
         }
     }
 
-    /// Takes the outermost element at an end off.
     #[inline]
     pub(crate) fn drop_outermost(&mut self, end: End, limits: &Limits) {
         match self {
@@ -129,7 +123,7 @@ impl List {
         self.shrink(limits);
     }
 
-    /// Puts another element in the place of the one with an index, which must exist.
+    /// Replaces the element at `index`, which must exist.
     pub(crate) fn set(&mut self, index: usize, text: &[u8], limits: &Limits) {
         self.make_room(text.len(), 1, limits);
         self.unpack_for(text);
@@ -141,7 +135,7 @@ impl List {
         self.shrink(limits);
     }
 
-    /// Inserts an element on one side of the one with an index, which must exist.
+    /// Inserts an element on the given side of index `pivot`, which must exist.
     pub(crate) fn insert(&mut self, pivot: usize, side: End, text: &[u8], limits: &Limits) {
         self.make_room(text.len(), 1, limits);
         self.unpack_for(text);
@@ -153,7 +147,7 @@ impl List {
         }
     }
 
-    /// Takes the outermost element, of which this is a copy, off one end and adds it at one.
+    /// Moves the element at `from` to `to`. `text` must be a copy of that element.
     pub(crate) fn rotate(&mut self, from: End, to: End, text: &[u8], limits: &Limits) {
         if let Self::Quicklist(list) = self {
             list.drop_outermost(from);
@@ -165,7 +159,7 @@ impl List {
         }
     }
 
-    /// Takes out `count` elements from an index on.
+    /// Removes `count` elements, starting at index `from`.
     pub(crate) fn remove(&mut self, from: usize, count: usize, limits: &Limits) {
         match self {
             Self::Pack(pack) => pack.remove(pack.as_ref().position_of(from), count),
@@ -175,7 +169,7 @@ impl List {
         self.shrink(limits);
     }
 
-    /// Takes out up to `max` elements with a text, seen from one end, and returns how many these were.
+    /// Removes the first `max` elements equal to `text` in `direction`. Returns the number removed.
     pub(crate) fn remove_equal(
         &mut self,
         text: &[u8],
@@ -193,7 +187,8 @@ impl List {
         removed
     }
 
-    /// Becomes a quicklist if a listpack would become too large by so many bytes and elements.
+    /// Converts the list to a quicklist if adding `count` elements of `bytes` total bytes would
+    /// exceed the listpack limit.
     pub(crate) fn make_room(&mut self, bytes: usize, count: usize, limits: &Limits) {
         let exceeds = |have: usize, len: usize| {
             limits.exceeded_by(have.saturating_add(bytes), len.saturating_add(count))
@@ -204,7 +199,7 @@ impl List {
             Self::Listpack(node) => {
                 *self = Self::Quicklist(Quicklist::of_node(core::mem::take(node)))
             }
-            // No element is larger framed than twice its size.
+            // Adding the back length at most doubles the size of an element.
             Self::Pack(pack) if !exceeds(2 * pack.as_bytes().len() + limits::FRAME, pack.len()) => {
             }
             Self::Pack(pack) => {
@@ -216,22 +211,22 @@ impl List {
         }
     }
 
-    /// Leaves the form that fits an entry if an element would not find room there.
+    /// Converts a pack to a listpack node if adding `text` would exceed [`PACKED_LIST_MAX`].
     #[inline]
     fn unpack_for(&mut self, text: &[u8]) {
         if let Self::Pack(pack) = self
-            && pack.as_bytes().len() + text.len() + AROUND > PACKED_LIST_MAX
+            && pack.as_bytes().len() + text.len() + ELEMENT_OVERHEAD > PACKED_LIST_MAX
         {
             *self = Self::Listpack(Node::of_pack(pack.as_ref()));
         }
     }
 
-    /// Becomes a listpack again if that is far from its limits, and a pack if that is small.
+    /// Converts a quicklist to a listpack, and a listpack to a pack, if it is small enough.
     #[inline]
     fn shrink(&mut self, limits: &Limits) {
         if let Self::Quicklist(list) = self {
             let small = |node: &&Node| {
-                !node.is_plain() && limits.halved_by(node.listpack_bytes(), node.len())
+                !node.is_plain() && limits.is_within_half(node.listpack_bytes(), node.len())
             };
             if list.only_node().filter(small).is_none() {
                 return;
@@ -241,12 +236,12 @@ impl List {
                 *self = Self::Listpack(node);
             }
         }
-        self.pack_up();
+        self.try_pack();
     }
 
-    /// Becomes a pack if it is so small that it will not leave the entry again soon.
+    /// Converts a listpack node to a pack at half the size limit, which avoids flapping.
     #[inline]
-    fn pack_up(&mut self) {
+    fn try_pack(&mut self) {
         if let Self::Listpack(node) = self
             && node.row().len() <= PACKED_LIST_MAX / 2
         {
@@ -262,7 +257,7 @@ impl List {
         }
     }
 
-    /// Whether freeing it takes so long that it should be done step by step.
+    /// Returns `true` if the list is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         match self {
             Self::Pack(_) | Self::Listpack(_) => false,

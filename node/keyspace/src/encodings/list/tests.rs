@@ -1,4 +1,4 @@
-//! Lists against the plainest model: a deque of texts.
+//! Compares lists with a `VecDeque` model.
 
 use std::collections::VecDeque;
 
@@ -32,15 +32,15 @@ fn text() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn edit() -> impl Strategy<Value = Edit> {
-    let place = any::<prop::sample::Index>;
+    let index = any::<prop::sample::Index>;
     prop_oneof![
         8 => (any::<bool>(), proptest::collection::vec(text(), 1..12)).prop_map(|(left, texts)| Edit::Push(left, texts)),
         4 => any::<bool>().prop_map(Edit::Pop),
-        2 => (place(), text()).prop_map(|(at, text)| Edit::Set(at, text)),
-        4 => (place(), any::<bool>(), text()).prop_map(|(at, left, text)| Edit::Insert(at, left, text)),
+        2 => (index(), text()).prop_map(|(at, text)| Edit::Set(at, text)),
+        4 => (index(), any::<bool>(), text()).prop_map(|(at, left, text)| Edit::Insert(at, left, text)),
         1 => (any::<bool>(), any::<bool>()).prop_map(|(from, to)| Edit::Rotate(from, to)),
-        1 => (place(), 0usize..30).prop_map(|(at, count)| Edit::Remove(at, count)),
-        1 => (place(), 0usize..4, any::<bool>()).prop_map(|(at, max, forth)| Edit::RemoveEqual(at, max, forth)),
+        1 => (index(), 0usize..30).prop_map(|(at, count)| Edit::Remove(at, count)),
+        1 => (index(), 0usize..4, any::<bool>()).prop_map(|(at, max, forth)| Edit::RemoveEqual(at, max, forth)),
         1 => (prop_oneof![-6i64..0, 0i64..20], prop_oneof![Just(1usize << 30), 1usize..100])
             .prop_map(|(size, plain)| Edit::Resize(size, plain)),
     ]
@@ -126,19 +126,19 @@ fn pop(model: &mut Model, left: bool) -> Vec<u8> {
 }
 
 fn remove_equal(model: &mut Model, text: &[u8], max: usize, forth: bool) -> usize {
-    let mut places: Vec<usize> = (0..model.len()).filter(|&at| model[at] == text).collect();
+    let mut indexes: Vec<usize> = (0..model.len()).filter(|&at| model[at] == text).collect();
     if !forth {
-        places.reverse();
+        indexes.reverse();
     }
-    places.truncate(max);
-    places.sort_unstable();
-    for &at in places.iter().rev() {
+    indexes.truncate(max);
+    indexes.sort_unstable();
+    for &at in indexes.iter().rev() {
         model.remove(at);
     }
-    places.len()
+    indexes.len()
 }
 
-/// What has to hold between any two commands.
+/// Checks the invariants that must hold between commands.
 fn check(list: &List, model: &Model) {
     let view = list.as_ref();
     assert_eq!(
@@ -170,7 +170,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_list_is_a_deque_of_texts(edits in proptest::collection::vec(edit(), 0..60)) {
+    fn list_matches_deque_model(edits in proptest::collection::vec(edit(), 0..60)) {
         let (mut list, mut model) = (List::default(), Model::new());
         let mut limits = Limits::of(&Options::default());
         for edit in edits {
@@ -190,7 +190,6 @@ proptest! {
     }
 }
 
-/// A list of the numbers from zero, under these limits.
 fn numbers(count: usize, limits: &Limits) -> List {
     let mut list = List::default();
     for number in 0..count {
@@ -200,7 +199,7 @@ fn numbers(count: usize, limits: &Limits) -> List {
 }
 
 #[test]
-fn a_list_becomes_a_quicklist_beyond_its_limit_and_a_listpack_at_half_of_it() {
+fn list_becomes_quicklist_above_limit_and_listpack_at_half() {
     let options = Options {
         list_max_listpack_size: 4,
         ..Options::default()
@@ -223,7 +222,7 @@ fn a_list_becomes_a_quicklist_beyond_its_limit_and_a_listpack_at_half_of_it() {
 }
 
 #[test]
-fn what_is_almost_empty_gives_its_memory_back() {
+fn removing_most_elements_releases_memory() {
     let limits = Limits::of(&Options::default());
     let mut list = numbers(100_000, &limits);
     let full = list.heap_bytes();
@@ -237,7 +236,7 @@ fn what_is_almost_empty_gives_its_memory_back() {
         "{} of {full}",
         list.heap_bytes()
     );
-    // Every second element is equal to another one: nodes that lose half of theirs are joined.
+    // Removing most elements of each node makes the sparse nodes merge.
     let mut list = List::default();
     for number in 0..100_000 {
         let text = if number % 8 == 0 { "kept" } else { "gone" };
@@ -256,7 +255,7 @@ fn what_is_almost_empty_gives_its_memory_back() {
 }
 
 #[test]
-fn inserting_at_one_place_keeps_nodes_filled() {
+fn repeated_insert_at_same_index_keeps_nodes_filled() {
     let limits = Limits::of(&Options::default());
     let mut list = numbers(2000, &limits);
     for number in 0..20_000 {

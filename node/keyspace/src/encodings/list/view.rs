@@ -1,4 +1,4 @@
-//! Reading lists.
+//! Read-only access to lists.
 
 use core::ops::ControlFlow;
 
@@ -10,7 +10,7 @@ use super::{Direction, End};
 use crate::encodings::pack::PackRef;
 use crate::options::Options;
 
-/// A list to be read, wherever it is kept.
+/// A read-only view of a list in any encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ListRef<'a> {
     Pack(PackRef<'a>),
@@ -28,7 +28,6 @@ impl<'a> ListRef<'a> {
         }
     }
 
-    /// The element with an index.
     pub(crate) fn get(self, index: usize) -> Option<Element<'a>> {
         match self {
             Self::Pack(pack) => pack.nth(index),
@@ -37,7 +36,6 @@ impl<'a> ListRef<'a> {
         }
     }
 
-    /// The outermost element at an end.
     #[inline]
     pub(crate) fn outermost(self, end: End) -> Option<Element<'a>> {
         match (self, end) {
@@ -48,7 +46,7 @@ impl<'a> ListRef<'a> {
         }
     }
 
-    /// Shows the elements from an index on, until told to stop.
+    /// Calls `each` for the elements starting at index `from`, until it breaks.
     #[inline]
     pub(crate) fn visit(
         self,
@@ -61,7 +59,7 @@ impl<'a> ListRef<'a> {
                 let _: ControlFlow<()> = pack.iter().skip(from).try_for_each(each);
             }
             (Self::Pack(pack), Direction::Back) => {
-                // Packs are walked forwards, and they are short.
+                // A pack can only be iterated forward, but is short enough to collect.
                 let elements: Vec<_> = pack.iter().take(from.saturating_add(1)).collect();
                 let _: ControlFlow<()> = elements.into_iter().rev().try_for_each(each);
             }
@@ -72,7 +70,7 @@ impl<'a> ListRef<'a> {
         }
     }
 
-    /// Shows `count` elements from an index on.
+    /// Calls `each` for up to `count` elements, starting at index `from`.
     #[inline]
     pub(crate) fn visit_range(
         self,
@@ -96,7 +94,7 @@ impl<'a> ListRef<'a> {
         });
     }
 
-    /// What `OBJECT ENCODING` calls it.
+    /// Returns the name that `OBJECT ENCODING` reports.
     pub(crate) const fn encoding(self, options: &Options) -> &'static str {
         match self {
             Self::Pack(_) | Self::Listpack(_) if !options.encodings_of_7_0 => "listpack",

@@ -1,6 +1,7 @@
-//! Intersection, union and difference.
+//! Intersection, union and difference of sets.
 //!
-//! The forms of the results can be seen, so sets are made here in the steps of the reference server.
+//! Clients can observe the encoding of a result, so results are built in the same steps as in
+//! Redis.
 
 use core::cmp::Reverse;
 use core::ops::ControlFlow;
@@ -12,7 +13,7 @@ use crate::encodings::pack::Pack;
 use crate::encodings::tools::Tools;
 use crate::hashing::KeyHasher;
 
-/// The sets, the smallest first, unless one does not exist: then nothing is in all of them.
+/// Sorts the sets by size. Returns `None` if one is missing, as the intersection is then empty.
 pub(crate) fn smallest_first<'k>(
     sets: impl Iterator<Item = Option<SetRef<'k>>>,
 ) -> Option<Vec<SetRef<'k>>> {
@@ -21,7 +22,7 @@ pub(crate) fn smallest_first<'k>(
     Some(sets)
 }
 
-/// Shows the members that are in all sets, in the order of the first, until told to stop.
+/// Calls `visit` for each common member, in the order of the first set, until it breaks.
 pub(crate) fn intersect<'k>(
     sets: &[SetRef<'k>],
     hasher: &KeyHasher,
@@ -37,7 +38,7 @@ pub(crate) fn intersect<'k>(
     }
 }
 
-/// The members that are in all of these sets, of which the first is the smallest.
+/// Returns the intersection. The first set must be the smallest.
 pub(crate) fn intersection(sets: &[SetRef<'_>], tools: Tools<'_>) -> Set {
     let mut result = match sets.first() {
         Some(SetRef::Pack(_) | SetRef::Table(_)) if !tools.options.encodings_of_7_0 => {
@@ -57,7 +58,7 @@ pub(crate) fn intersection(sets: &[SetRef<'_>], tools: Tools<'_>) -> Set {
     result
 }
 
-/// The members of all sets, of which some may not exist.
+/// Returns the union. Missing sets are treated as empty.
 pub(crate) fn union(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
     let mut result = Set::default();
     for member in sets.iter().flatten().flat_map(|set| set.iter()) {
@@ -66,25 +67,25 @@ pub(crate) fn union(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
     result
 }
 
-/// The members of the first set that are in none of the others.
+/// Returns the members of the first set that are in none of the others.
 pub(crate) fn difference(sets: &[Option<SetRef<'_>>], tools: Tools<'_>) -> Set {
     let Some((&Some(first), others)) = sets.split_first() else {
         return Set::default();
     };
     let mut others: Vec<_> = others.iter().flatten().copied().collect();
     let all: usize = others.iter().map(|set| set.len()).sum();
-    let looking_up = first.len().saturating_mul(others.len() + 1) / 2;
-    if looking_up <= all.saturating_add(first.len()) {
-        // Large sets are the most likely to have a member, too.
+    let lookup_cost = first.len().saturating_mul(others.len() + 1) / 2;
+    if lookup_cost <= all.saturating_add(first.len()) {
+        // Check large sets first, because they are the most likely to contain a member.
         others.sort_by_key(|set| Reverse(set.len()));
-        keep_missing(first, &others, tools)
+        difference_by_lookup(first, &others, tools)
     } else {
-        take_away(first, &others, tools)
+        difference_by_removal(first, &others, tools)
     }
 }
 
-/// The difference by looking every member of the first set up in the others.
-fn keep_missing(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
+/// Computes the difference by looking up each member of the first set in the others.
+fn difference_by_lookup(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
     let mut result = Set::default();
     for member in first.iter() {
         if !others.iter().any(|set| set.contains(member, tools.hasher)) {
@@ -94,8 +95,9 @@ fn keep_missing(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> S
     result
 }
 
-/// The difference by taking all other members out of a copy of the first set. The copy keeps its form.
-fn take_away(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
+/// Computes the difference by removing members from a copy of the first set. Removal never changes
+/// the copy's encoding.
+fn difference_by_removal(first: SetRef<'_>, others: &[SetRef<'_>], tools: Tools<'_>) -> Set {
     let mut result = union(&[Some(first)], tools);
     for set in others {
         if result.len() == 0 {

@@ -1,4 +1,4 @@
-//! Members chosen at random, and taken out.
+//! Random selection and removal of set members.
 
 use core::ops::ControlFlow;
 
@@ -11,7 +11,6 @@ use crate::encodings::pack::Pack;
 use crate::encodings::tools::Tools;
 
 impl<'a> SetRef<'a> {
-    /// A member.
     pub(crate) fn random<R: Rng>(self, rng: &mut R) -> Option<Element<'a>> {
         match self {
             Self::Ints(ints) => ints.get(below(rng, ints.len())).map(Element::Int),
@@ -23,7 +22,7 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Shows `count` members, each chosen out of all, until told to stop.
+    /// Samples `count` members with replacement, and passes each to `visit` until it breaks.
     pub(crate) fn random_repeating<R: Rng>(
         self,
         count: u64,
@@ -31,7 +30,7 @@ impl<'a> SetRef<'a> {
         mut visit: impl FnMut(Element<'a>) -> ControlFlow<()>,
     ) {
         match self {
-            // Finding a member of a pack is a walk: list them once.
+            // Indexing a pack takes linear time, so collect the members once.
             Self::Pack(pack) => draw_repeating(&pack.iter().collect::<Vec<_>>(), count, rng, visit),
             Self::Ints(_) | Self::Table(_) => {
                 let mut members = (0..count).map_while(|_| self.random(rng));
@@ -40,7 +39,7 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Shows `count` different members, or all if there are not more.
+    /// Calls `visit` for `count` distinct random members, or for all if there are fewer.
     pub(crate) fn random_distinct<R: Rng>(
         self,
         count: usize,
@@ -63,7 +62,7 @@ impl<'a> SetRef<'a> {
 }
 
 impl Set {
-    /// Takes a member out and shows it.
+    /// Removes a random member and passes it to `popped`.
     pub(crate) fn pop<R: Rng, T>(
         &mut self,
         rng: &mut R,
@@ -88,11 +87,11 @@ impl Set {
         }
     }
 
-    /// Takes `count` members out, which must be fewer than there are, and shows each. Returns what is left of
-    /// a table that was replaced, to be freed.
+    /// Removes `count` random members, which must be fewer than all, and passes each to `popped`.
+    /// If that replaces a table, returns the old table for the caller to free.
     ///
-    /// Where so few stay that taking them over is less work, they make a set of their own, whose form is chosen
-    /// anew; the limit and the forms are those of the reference server, as they can be seen.
+    /// If few members remain, it is cheaper to move those to a new set, whose encoding is chosen
+    /// again. Clients can observe the encoding, so the threshold and the encodings match Redis.
     pub(crate) fn pop_some<R: Rng>(
         &mut self,
         count: usize,
@@ -118,7 +117,7 @@ impl Set {
             }
             Self::Pack(pack) => *pack = divide(pack, selection, rng, popped),
             Self::Table(table) if few_stay => {
-                let kept = take_over(table, staying, rng, tools);
+                let kept = move_to_new_set(table, staying, rng, tools);
                 for entry in table.table().iter() {
                     popped(Element::Str(entry.key()));
                 }
@@ -136,7 +135,7 @@ impl Set {
     }
 }
 
-/// Shows what is chosen out of a pack, and returns a pack of the rest.
+/// Passes the selected members of a pack to `popped`, and returns a pack of the others.
 fn divide<R: Rng>(
     pack: &Pack,
     mut selection: Selection,
@@ -154,8 +153,13 @@ fn divide<R: Rng>(
     rest
 }
 
-/// Moves some members of a table to a new set.
-fn take_over<R: Rng>(table: &mut SetTable, count: usize, rng: &mut R, tools: Tools<'_>) -> Set {
+/// Moves `count` random members of a table to a new set.
+fn move_to_new_set<R: Rng>(
+    table: &mut SetTable,
+    count: usize,
+    rng: &mut R,
+    tools: Tools<'_>,
+) -> Set {
     let mut kept: Option<Set> = None;
     for entry in (0..count).map_while(|_| table.take_random(rng)) {
         let member = Element::Str(entry.key());

@@ -1,11 +1,11 @@
-//! A small set of integers: sorted numbers of one width, found by halving.
+//! The intset encoding: a sorted array of fixed-width integers, searched by bisection.
 //!
-//! The numbers lie as in the intset of an RDB file (little-endian, two, four or eight bytes each, the width
-//! of the largest that was ever there), behind a single byte with the width instead of a header of eight.
+//! As in an RDB intset, the integers are little-endian and 2, 4 or 8 bytes wide, depending on the
+//! widest one ever inserted. The header is a single byte with the width, instead of eight bytes.
 
 use core::cmp::Ordering;
 
-/// How many bytes each number takes.
+/// The size of each integer in bytes.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
 enum Width {
     #[default]
@@ -15,7 +15,7 @@ enum Width {
 }
 
 impl Width {
-    /// The narrowest width for a number.
+    /// Returns the narrowest width that can hold `value`.
     const fn of(value: i64) -> Self {
         if value == value as i16 as i64 {
             Self::Two
@@ -39,7 +39,6 @@ impl Width {
     }
 }
 
-/// A borrowed set of integers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct IntsRef<'a> {
     width: Width,
@@ -47,7 +46,7 @@ pub(crate) struct IntsRef<'a> {
 }
 
 impl<'a> IntsRef<'a> {
-    /// Looks at bytes that came from [`Ints::as_bytes`].
+    /// Creates a view of bytes from [`Ints::as_bytes`].
     #[inline]
     pub(crate) fn new(bytes: &'a [u8]) -> Self {
         let (&width, values) = bytes.split_first().unwrap_or((&0, &[]));
@@ -62,7 +61,7 @@ impl<'a> IntsRef<'a> {
         self.values.len() / self.width.bytes()
     }
 
-    /// The number at a rank, counting from zero.
+    /// Returns the integer at a zero-based rank.
     #[inline]
     pub(crate) fn get(self, rank: usize) -> Option<i64> {
         let rest = self.values.get(rank.checked_mul(self.width.bytes())?..)?;
@@ -73,11 +72,11 @@ impl<'a> IntsRef<'a> {
         })
     }
 
-    /// The rank of a number, or the rank that it would have.
+    /// Returns the rank of `value`, or `Err` with the rank at which it would be inserted.
     #[inline]
     fn find(self, value: i64) -> Result<usize, usize> {
-        /// Halves without branches on what was read.
-        fn halve<const N: usize>(
+        /// Branchless binary search over `N`-byte integers.
+        fn search<const N: usize>(
             values: &[u8],
             order: impl Fn(&[u8; N]) -> Ordering,
         ) -> Result<usize, usize> {
@@ -85,9 +84,9 @@ impl<'a> IntsRef<'a> {
         }
         let values = self.values;
         match self.width {
-            Width::Two => halve(values, |&at| i64::from(i16::from_le_bytes(at)).cmp(&value)),
-            Width::Four => halve(values, |&at| i64::from(i32::from_le_bytes(at)).cmp(&value)),
-            Width::Eight => halve(values, |&at| i64::from_le_bytes(at).cmp(&value)),
+            Width::Two => search(values, |&at| i64::from(i16::from_le_bytes(at)).cmp(&value)),
+            Width::Four => search(values, |&at| i64::from(i32::from_le_bytes(at)).cmp(&value)),
+            Width::Eight => search(values, |&at| i64::from_le_bytes(at).cmp(&value)),
         }
     }
 
@@ -96,38 +95,36 @@ impl<'a> IntsRef<'a> {
         self.find(value).is_ok()
     }
 
-    /// The numbers, ascending.
+    /// Returns the integers in ascending order.
     pub(crate) fn iter(self) -> impl ExactSizeIterator<Item = i64> + use<'a> {
         (0..self.len()).map(move |rank| self.get(rank).unwrap_or_default())
     }
 
-    /// The smallest and the largest number.
+    /// Returns the smallest and the largest integer.
     pub(crate) fn bounds(self) -> Option<(i64, i64)> {
         Some((self.get(0)?, self.get(self.len().checked_sub(1)?)?))
     }
 
-    /// The intset of an RDB file with these numbers.
     pub(crate) fn to_intset(self) -> Vec<u8> {
         let (width, len) = (self.width.bytes() as u32, self.len() as u32);
         [&width.to_le_bytes(), &len.to_le_bytes(), self.values].concat()
     }
 }
 
-/// A set of integers that can be changed.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Ints(Vec<u8>);
 
 impl Ints {
-    /// The most numbers there may be: what Redis allows, whatever the options say.
+    /// The hard limit that Redis places on the length of an intset, regardless of the options.
     pub(crate) const LEN_MAX: usize = 1 << 30;
 
-    /// Takes over bytes that came from [`Ints::as_bytes`].
+    /// Creates a set from bytes that [`Ints::as_bytes`] returned.
     pub(crate) const fn from_bytes(bytes: Vec<u8>) -> Self {
         Self(bytes)
     }
 
-    /// The bytes of an intset of an RDB file: a width, a number of numbers, and the numbers. `None` if it is
-    /// not that, or if the numbers do not ascend.
+    /// Parses an RDB intset: a width, a count and the integers. Returns `None` if it is malformed
+    /// or not strictly ascending.
     pub(crate) fn from_intset(bytes: &[u8]) -> Option<Self> {
         let (width, rest) = bytes.split_first_chunk()?;
         let (len, values) = rest.split_first_chunk()?;
@@ -153,7 +150,7 @@ impl Ints {
         self.0
     }
 
-    /// Adds a number. Returns whether it is new.
+    /// Adds an integer. Returns `true` if it is new.
     pub(crate) fn insert(&mut self, value: i64) -> bool {
         let view = self.view();
         let needed = Width::of(value);
@@ -174,7 +171,7 @@ impl Ints {
         true
     }
 
-    /// Rewrites all numbers in a larger width for one that needs it, which lies below or above all of them.
+    /// Re-encodes the set with a larger width and adds `value`, the new minimum or maximum.
     fn widen(&mut self, width: Width, value: i64) {
         let old = self.view();
         let mut new = Vec::with_capacity(1 + (old.len() + 1) * width.bytes());
@@ -190,7 +187,7 @@ impl Ints {
         self.0 = new;
     }
 
-    /// Removes a number. Returns whether it was there. The width stays, as in Redis.
+    /// Removes an integer. Returns `true` if it was present. As in Redis, the width is kept.
     pub(crate) fn remove(&mut self, value: i64) -> bool {
         match self.view().find(value) {
             Ok(rank) => self.remove_at(rank).is_some(),
@@ -198,7 +195,6 @@ impl Ints {
         }
     }
 
-    /// Removes the number at a rank.
     pub(crate) fn remove_at(&mut self, rank: usize) -> Option<i64> {
         let view = self.view();
         let (value, width) = (view.get(rank)?, view.width.bytes());
@@ -207,7 +203,7 @@ impl Ints {
         Some(value)
     }
 
-    /// Removes the numbers that `keep` does not want, in one pass.
+    /// Removes the integers for which `keep` returns `false`, in one pass.
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(i64) -> bool) {
         let (len, width) = (self.view().len(), self.view().width.bytes());
         let mut end = 1;
@@ -221,7 +217,6 @@ impl Ints {
         self.0.truncate(end);
     }
 
-    /// The memory of the numbers.
     pub(crate) const fn heap_bytes(&self) -> usize {
         self.0.capacity()
     }
@@ -255,7 +250,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_set_is_a_set(steps in proptest::collection::vec((any::<bool>(), number()), 0..200)) {
+        fn intset_matches_btreeset_model(steps in proptest::collection::vec((any::<bool>(), number()), 0..200)) {
             let (mut ints, mut model) = (Ints::default(), BTreeSet::new());
             for (add, value) in steps {
                 if add {
@@ -272,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_bytes_are_those_of_the_reference() {
+    fn intset_bytes_match_redis() {
         let mut ints = Ints::default();
         for value in [5, -3, 300] {
             ints.insert(value);
@@ -288,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_intsets_are_refused() {
+    fn corrupt_intset_is_rejected() {
         for bytes in [
             &[][..],
             &[2, 0, 0, 0, 1, 0, 0, 0],

@@ -1,4 +1,4 @@
-//! Going through the members of a set, in whatever form it is.
+//! Iteration over the members of a set in any encoding.
 
 use core::iter::FusedIterator;
 use core::ops::Range;
@@ -9,7 +9,6 @@ use super::{IntsRef, SetRef};
 use crate::encodings::pack::PackIter;
 use crate::table::TableIter;
 
-/// The members of a set.
 #[derive(Clone, Debug)]
 pub(crate) enum SetIter<'a> {
     Ints(IntsRef<'a>, Range<usize>),

@@ -1,9 +1,9 @@
-//! Sets: sorted integers while all members are integers, a pack while there are few and short ones, a table
-//! of entries (key: member, no value) for the others.
+//! Sets. A small set is an intset if all members are integers, and a pack otherwise. A large set is
+//! a table whose entries have the members as keys and no values.
 //!
-//! Which form a set has can be seen (`OBJECT ENCODING`), so it changes exactly when it does in Redis 7.2; a set
-//! never goes back to a smaller form by itself. In 7.0 there were no packs of members: with
-//! `encodings_of_7_0`, a set with a member that is no integer is a table.
+//! `OBJECT ENCODING` exposes the encoding, so it changes exactly when it does in Redis 7.2, and
+//! removing members never converts a set back. Redis 7.0 has no listpack sets, so with
+//! `encodings_of_7_0` a set with a non-integer member is a table.
 
 mod algebra;
 mod choice;
@@ -28,18 +28,16 @@ use crate::hashing::KeyHasher;
 use crate::options::Options;
 use crate::value::Value;
 
-/// A set.
 #[derive(Clone, Debug)]
 pub(crate) enum Set {
-    /// Integers only.
     Ints(Ints),
     /// Few and short members.
     Pack(Pack),
-    /// All others.
+    /// Any larger set.
     Table(SetTable),
 }
 
-/// A set to be read, wherever it is kept.
+/// A read-only view of a set in any encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SetRef<'a> {
     Ints(IntsRef<'a>),
@@ -56,7 +54,6 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// Whether this is a member.
     #[inline]
     pub(crate) fn contains(self, member: Element<'_>, hasher: &KeyHasher) -> bool {
         let mut digits = itoa::Buffer::new();
@@ -67,7 +64,7 @@ impl<'a> SetRef<'a> {
         }
     }
 
-    /// The members: integers ascending, those of a pack in the order in which they came.
+    /// Returns the members: ascending for an intset, and in insertion order for a pack.
     pub(crate) fn iter(self) -> SetIter<'a> {
         SetIter::new(self)
     }
@@ -80,7 +77,7 @@ impl Default for Set {
 }
 
 impl Set {
-    /// An empty set in the form that suits `count` members of which this is the first.
+    /// Creates an empty set in the encoding that suits `count` members, starting with `first`.
     pub(crate) fn for_members(first: Element<'_>, count: usize, options: &Options) -> Self {
         if number_of(first).is_some()
             && (options.encodings_of_7_0 || count <= options.set_max_intset_entries)
@@ -114,13 +111,13 @@ impl Set {
         }
     }
 
-    /// Whether freeing it takes so long that it should be done step by step.
+    /// Returns `true` if the set is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         matches!(self, Self::Table(table) if table.len() > 64)
     }
 
-    /// Takes the form that suits a command with so many members, before the first is added. They need not
-    /// all be new, and the reference server does not look either.
+    /// Converts the set to a table if a command is about to add more members than its encoding
+    /// allows. As in Redis, duplicates count too.
     pub(crate) fn expect(&mut self, count: usize, tools: Tools<'_>) {
         let options = tools.options;
         let max = match self {
@@ -133,7 +130,7 @@ impl Set {
         }
     }
 
-    /// Adds a member. Returns whether it is new.
+    /// Adds a member. Returns `true` if it is new.
     pub(crate) fn add(&mut self, member: Element<'_>, tools: Tools<'_>) -> bool {
         let mut digits = itoa::Buffer::new();
         if let Self::Ints(ints) = self {
@@ -164,7 +161,7 @@ impl Set {
         }
     }
 
-    /// Removes a member. Returns whether it was there.
+    /// Removes a member. Returns `true` if it was present.
     pub(crate) fn remove(&mut self, member: Element<'_>, hasher: &KeyHasher) -> bool {
         let mut digits = itoa::Buffer::new();
         match self {
@@ -180,7 +177,7 @@ impl Set {
         }
     }
 
-    /// Integers become something that takes a text, too.
+    /// Converts an intset to a pack or a table, so that the non-integer `text` can be added.
     fn make_room_for_text(&mut self, text: &[u8], tools: Tools<'_>) {
         let Self::Ints(ints) = self else {
             return;
@@ -209,7 +206,7 @@ impl Set {
         *self = Self::Table(table);
     }
 
-    /// A set of which all members are known to be integers is made sorted integers, unless it is too large.
+    /// Converts the set to an intset, unless it is too large or has a non-integer member.
     pub(crate) fn into_ints(self, options: &Options) -> Self {
         if matches!(self, Self::Ints(_)) || self.len() > options.set_max_intset_entries {
             return self;
@@ -225,12 +222,12 @@ impl Set {
     }
 }
 
-/// Whether a pack of `len` members may get another one of `text_len` bytes.
+/// Returns `true` if a pack of `len` members may take another one of `text_len` bytes.
 pub(crate) const fn fits_pack(len: usize, text_len: usize, options: &Options) -> bool {
     len < options.set_max_listpack_entries && text_len <= options.set_max_listpack_value
 }
 
-/// The integer that a member is.
+/// Returns the value of a member that is an integer in canonical form.
 #[inline]
 pub(crate) fn number_of(member: Element<'_>) -> Option<i64> {
     match member {

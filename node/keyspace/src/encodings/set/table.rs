@@ -1,4 +1,4 @@
-//! The members of a large set: entries without values in a table.
+//! Large sets, stored as a table of entries without values.
 
 use rand_core::Rng;
 
@@ -6,7 +6,6 @@ use crate::entry::{Entry, Payload};
 use crate::hashing::KeyHasher;
 use crate::table::Table;
 
-/// A set in table form.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SetTable(Table);
 
@@ -32,7 +31,7 @@ impl SetTable {
         self.0.find(hasher.hash(member), member).is_some()
     }
 
-    /// Adds a member. Returns whether it is new.
+    /// Adds a member. Returns `true` if it is new.
     #[inline]
     pub(crate) fn insert(&mut self, member: &[u8], hasher: &KeyHasher) -> bool {
         let hash = hasher.hash(member);
@@ -47,13 +46,13 @@ impl SetTable {
         self.0.insert(hash, entry, hasher);
     }
 
-    /// Removes a member. Returns whether it was there.
+    /// Removes a member. Returns `true` if it was present.
     #[inline]
     pub(crate) fn remove(&mut self, member: &[u8], hasher: &KeyHasher) -> bool {
         self.0.remove(hasher.hash(member), member).is_some()
     }
 
-    /// Takes a member out that is chosen at random; its entry's key is the member.
+    /// Removes a random member, and returns the entry whose key it is.
     pub(crate) fn take_random<R: Rng>(&mut self, rng: &mut R) -> Option<Entry> {
         let position = self.0.random_position(rng)?;
         self.0.remove_at(position)

@@ -1,4 +1,4 @@
-//! Sets against `BTreeSet`, and when they change their form.
+//! Compares sets with a `BTreeSet` model, and tests their encoding conversions.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use rand_pcg::Pcg64Mcg;
 use super::*;
 use crate::encodings::tools::NOTHING_IS_OVER;
 
-/// Limits low enough to be crossed.
+/// Returns limits that are low enough for the tests to exceed.
 fn options(encodings_of_7_0: bool) -> Options {
     Options {
         set_max_intset_entries: 6,
@@ -20,7 +20,7 @@ fn options(encodings_of_7_0: bool) -> Options {
     }
 }
 
-fn form(set: &Set) -> &'static str {
+fn encoding(set: &Set) -> &'static str {
     match set {
         Set::Ints(_) => "ints",
         Set::Pack(_) => "pack",
@@ -45,28 +45,28 @@ fn member() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn a_set_is_a_set(
+    fn set_matches_btreeset_model(
         of_7_0 in any::<bool>(),
         steps in proptest::collection::vec((0..3_u8, member()), 0..40),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
         let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
         let (mut set, mut model) = (Set::default(), BTreeSet::new());
-        for (what, member) in steps {
+        for (op, member) in steps {
             let element = Element::Str(&member);
-            if what > 0 {
+            if op > 0 {
                 prop_assert_eq!(set.add(element, tools), model.insert(member.clone()));
             } else {
                 prop_assert_eq!(set.remove(element, &hasher), model.remove(&member));
             }
             prop_assert_eq!(set.as_ref().contains(element, &hasher), model.contains(&member));
             prop_assert_eq!(members(&set), model.clone());
-            prop_assert!(!of_7_0 || form(&set) != "pack");
+            prop_assert!(!of_7_0 || encoding(&set) != "pack");
         }
     }
 
     #[test]
-    fn what_is_popped_is_gone(seed in any::<u64>(), of_7_0 in any::<bool>(),
+    fn pop_removes_exactly_the_returned_members(seed in any::<u64>(), of_7_0 in any::<bool>(),
         all in proptest::collection::btree_set(member(), 1..60), share in 0..100_usize) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
         let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
@@ -88,7 +88,7 @@ proptest! {
     }
 
     #[test]
-    fn combinations_are_those_of_the_model(
+    fn set_operations_match_model(
         sets in proptest::collection::vec(proptest::collection::btree_set(member(), 0..14), 1..5),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(false));
@@ -111,7 +111,7 @@ proptest! {
     }
 }
 
-/// A set that got these members one by one, as SADD with one member each.
+/// Builds a set as if by one `SADD` per member.
 fn built(texts: &[&str], options: &Options) -> Set {
     let hasher = KeyHasher::new(1);
     let tools = Tools {
@@ -128,7 +128,7 @@ fn built(texts: &[&str], options: &Options) -> Set {
 }
 
 #[test]
-fn forms_change_as_in_the_reference() {
+fn encoding_conversions_match_redis() {
     let numbers = ["1", "2", "3", "4", "5", "6", "7"];
     let letters = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
     let mixed = ["1", "2", "3", "4", "5", "6", "x"];
@@ -144,17 +144,17 @@ fn forms_change_as_in_the_reference() {
         (&["1", "elevenchars"], "table", "table"),
         (&["a", "elevenchars"], "table", "table"),
         (&[long], "ints", "ints"),
-        // The numbers that are there may be too long for a pack, too.
+        // The existing integers may also be too long for a pack.
         (&[long, "a"], "table", "table"),
         (&["-1234567890", "a"], "table", "table"),
     ] {
-        assert_eq!(form(&built(texts, &options(false))), now, "{texts:?}");
-        assert_eq!(form(&built(texts, &options(true))), in_7_0, "{texts:?}");
+        assert_eq!(encoding(&built(texts, &options(false))), now, "{texts:?}");
+        assert_eq!(encoding(&built(texts, &options(true))), in_7_0, "{texts:?}");
     }
 }
 
 #[test]
-fn many_members_at_once_count_before_they_are_looked_at() {
+fn bulk_add_selects_encoding_by_argument_count() {
     let (hasher, options) = (KeyHasher::new(1), options(false));
     let tools = Tools {
         hasher: &hasher,
@@ -162,7 +162,7 @@ fn many_members_at_once_count_before_they_are_looked_at() {
         now: NOTHING_IS_OVER,
     };
     let new = |first: &str, count| {
-        form(&Set::for_members(
+        encoding(&Set::for_members(
             Element::Str(first.as_bytes()),
             count,
             &options,
@@ -181,12 +181,12 @@ fn many_members_at_once_count_before_they_are_looked_at() {
     ] {
         let mut set = built(&texts, &options);
         set.expect(count, tools);
-        assert_eq!(form(&set), after, "{texts:?} {count}");
+        assert_eq!(encoding(&set), after, "{texts:?} {count}");
     }
 }
 
 #[test]
-fn a_difference_has_the_form_of_the_way_it_was_found() {
+fn difference_encoding_depends_on_algorithm() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
     let tools = Tools {
@@ -200,18 +200,21 @@ fn a_difference_has_the_form_of_the_way_it_was_found() {
         Some(set.as_ref())
     }
     let (first, x) = (&first, &x);
-    // Looking three members up in one set is less work than copying: only numbers were ever added.
-    assert_eq!(form(&difference(&[view(first), view(x)], tools)), "ints");
-    // With many small sets it is more: the text was in the copy once.
+    // With one other set, lookups are cheaper than copying, so only integers are ever added.
+    assert_eq!(
+        encoding(&difference(&[view(first), view(x)], tools)),
+        "ints"
+    );
+    // With many small sets, copying is cheaper, and the copy initially contains the string.
     let many: Vec<_> = [view(first)]
         .into_iter()
         .chain((0..9).map(|_| view(x)))
         .collect();
-    assert_eq!(form(&difference(&many, tools)), "pack");
+    assert_eq!(encoding(&difference(&many, tools)), "pack");
 }
 
 #[test]
-fn intersections_of_numbers_are_ints_again() {
+fn intersection_of_integers_is_intset() {
     let options = options(false);
     let hasher = KeyHasher::new(1);
     let tools = Tools {
@@ -224,5 +227,5 @@ fn intersections_of_numbers_are_ints_again() {
         built(&["2", "1", "y"], &options),
     );
     let set = intersection(&[a.as_ref(), b.as_ref()], tools);
-    assert_eq!((form(&set), members(&set).len()), ("ints", 2));
+    assert_eq!((encoding(&set), members(&set).len()), ("ints", 2));
 }

@@ -1,4 +1,4 @@
-//! One entry of a stream, as it lies in its node.
+//! A view of one stream entry inside its node.
 
 use core::iter::FusedIterator;
 
@@ -6,53 +6,52 @@ use shoal_rdb::listpack::{Element, ListpackIter};
 
 use super::id::StreamId;
 
-/// The flag of an entry that is not there any more.
+/// The flag of a deleted entry (a tombstone).
 pub(super) const DELETED: i64 = 1;
-/// The flag of an entry that has the usual fields of its node, and no fields of its own therefore.
+/// The flag of an entry that omits its field names, because they equal the node's master fields.
 pub(super) const SAME_FIELDS: i64 = 2;
 
-/// An entry.
+/// A stream entry, borrowed from its node.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry<'a> {
     pub(crate) id: StreamId,
     pub(super) flags: i64,
-    /// Where its flags are in the node.
+    /// The byte offset of the flags in the node.
     pub(super) flags_at: usize,
     pub(crate) fields: Fields<'a>,
 }
 
 impl Entry<'_> {
-    /// Whether it was deleted and only its place is left.
     pub(crate) const fn is_deleted(&self) -> bool {
         self.flags & DELETED != 0
     }
 }
 
-/// The fields of an entry with their values.
+/// An iterator over the field-value pairs of an entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Fields<'a> {
     left: usize,
-    /// The fields, if they stand apart from the values.
-    usual: Option<ListpackIter<'a>>,
+    /// The node's master fields, if the entry stores only values.
+    master: Option<ListpackIter<'a>>,
     elements: ListpackIter<'a>,
 }
 
 impl<'a> Fields<'a> {
     pub(super) const fn new(
         left: usize,
-        usual: Option<ListpackIter<'a>>,
+        master: Option<ListpackIter<'a>>,
         elements: ListpackIter<'a>,
     ) -> Self {
         Self {
             left,
-            usual,
+            master,
             elements,
         }
     }
 
-    /// How many elements of the entry they take.
+    /// Returns the number of listpack elements that the remaining pairs occupy.
     pub(super) const fn elements(&self) -> usize {
-        match self.usual {
+        match self.master {
             Some(_) => self.left,
             None => self.left.saturating_mul(2),
         }
@@ -65,8 +64,8 @@ impl<'a> Iterator for Fields<'a> {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.left = self.left.checked_sub(1)?;
-        let field = match &mut self.usual {
-            Some(usual) => usual.next()?,
+        let field = match &mut self.master {
+            Some(master) => master.next()?,
             None => self.elements.next()?,
         };
         Some((field, self.elements.next()?))

@@ -1,8 +1,8 @@
-//! A consumer group: what was delivered to whom and is not acknowledged yet.
+//! Consumer groups, which track the entries that were delivered but not yet acknowledged.
 //!
-//! The group's list of pending entries is the truth, and names one owner for each. What a consumer has besides
-//! is an index into it, kept by the few functions here that change either; so no two consumers can share an
-//! entry.
+//! The group's pending entries list (PEL) is authoritative and records one owner per entry. Each
+//! consumer's list is only an index into it. The functions here update both together, so two
+//! consumers never share an entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,56 +10,53 @@ use std::sync::Arc;
 use super::id::StreamId;
 use super::numbers::Numbers;
 
-/// A consumer of a group, by its place there. Places of deleted consumers are used again.
+/// The index of a consumer in its group. Indexes of deleted consumers are reused.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct ConsumerKey(u32);
 
-/// A delivery that was not acknowledged.
+/// The delivery state of an unacknowledged entry.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Pending {
-    /// Whose it is.
+    /// The consumer that the entry was delivered to.
     pub(crate) owner: ConsumerKey,
-    /// When it was last delivered, in milliseconds since 1970.
+    /// The time of the last delivery, in milliseconds since the Unix epoch.
     pub(crate) time: i64,
-    /// How often.
+    /// Number of deliveries.
     pub(crate) count: u64,
 }
 
-/// A consumer.
 #[derive(Clone, Debug)]
 pub(crate) struct Consumer {
     pub(crate) name: Arc<[u8]>,
-    /// When it last tried to get something, in milliseconds since 1970.
+    /// The time of the last attempted read or claim, in milliseconds since the Unix epoch.
     pub(crate) seen: i64,
-    /// When it last got something.
+    /// The time of the last successful read or claim.
     pub(crate) active: Option<i64>,
-    /// What is pending for it.
+    /// The IDs of this consumer's pending entries.
     pending: BTreeSet<StreamId>,
 }
 
-/// A group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Group {
-    /// The last entry that was delivered.
+    /// The ID of the last delivered entry.
     pub(crate) last_id: StreamId,
-    /// How many entries were delivered, if that is known.
+    /// The `entries-read` counter, if it is known.
     pub(crate) entries_read: Option<u64>,
     pending: BTreeMap<StreamId, Pending>,
     names: BTreeMap<Arc<[u8]>, ConsumerKey>,
     consumers: Vec<Option<Consumer>>,
-    /// Places of deleted consumers.
+    /// Unused indexes in `consumers`.
     vacant: Vec<ConsumerKey>,
-    /// The memory of all names.
+    /// Total length of the consumer names in bytes.
     name_bytes: usize,
 }
 
 impl Consumer {
-    /// How many entries are pending for it.
     pub(crate) fn pending_len(&self) -> usize {
         self.pending.len()
     }
 
-    /// These entries, from an id on.
+    /// Returns the IDs of this consumer's pending entries, starting at `start`.
     pub(crate) fn pending_from(&self, start: StreamId) -> impl Iterator<Item = StreamId> {
         self.pending.range(start..).copied()
     }
@@ -74,24 +71,23 @@ impl Group {
         }
     }
 
-    /// How many entries are pending.
     pub(crate) fn pending_len(&self) -> usize {
         self.pending.len()
     }
 
-    /// The first and the last pending entry.
+    /// Returns the lowest and the highest pending ID.
     pub(crate) fn pending_ends(&self) -> Option<(StreamId, StreamId)> {
         let (first, _) = self.pending.first_key_value()?;
         let (last, _) = self.pending.last_key_value()?;
         Some((*first, *last))
     }
 
-    /// What is known of a pending entry.
+    /// Returns the delivery state of an entry, or `None` if the entry is not pending.
     pub(crate) fn pending(&self, id: StreamId) -> Option<Pending> {
         self.pending.get(&id).copied()
     }
 
-    /// The pending entries from an id on.
+    /// Returns the pending entries, starting at `start`.
     pub(crate) fn pending_from(
         &self,
         start: StreamId,
@@ -101,21 +97,21 @@ impl Group {
             .map(|(id, pending)| (*id, *pending))
     }
 
-    /// Notes a delivery: the entry is its owner's from now on, and no other consumer's.
+    /// Records a delivery, and transfers the entry from its previous owner, if any.
     pub(crate) fn assign(&mut self, id: StreamId, delivery: Pending) {
         let before = self.pending.insert(id, delivery).map(|before| before.owner);
         if before == Some(delivery.owner) {
             return;
         }
-        if let Some(loser) = before.and_then(|loser| self.consumer_mut(loser)) {
-            loser.pending.remove(&id);
+        if let Some(previous) = before.and_then(|previous| self.consumer_mut(previous)) {
+            previous.pending.remove(&id);
         }
         if let Some(owner) = self.consumer_mut(delivery.owner) {
             owner.pending.insert(id);
         }
     }
 
-    /// Notes that a pending entry was delivered again.
+    /// Records another delivery of a pending entry to the same consumer.
     pub(crate) fn redeliver(&mut self, id: StreamId, time: i64) {
         if let Some(pending) = self.pending.get_mut(&id) {
             pending.time = time;
@@ -123,7 +119,7 @@ impl Group {
         }
     }
 
-    /// Goes on to an entry, unless the group was there already. Returns whether it did.
+    /// Advances the last delivered ID to `id`. Returns `false` if it is already at or beyond `id`.
     pub(crate) fn advance(&mut self, id: StreamId, numbers: &Numbers) -> bool {
         let further = id > self.last_id;
         if further {
@@ -133,7 +129,7 @@ impl Group {
         further
     }
 
-    /// Forgets a pending entry. Returns whether it was pending.
+    /// Removes an entry from the pending lists. Returns `true` if it was pending.
     pub(crate) fn release(&mut self, id: StreamId) -> bool {
         let Some(pending) = self.pending.remove(&id) else {
             return false;
@@ -144,12 +140,11 @@ impl Group {
         true
     }
 
-    /// How many consumers there are.
     pub(crate) fn consumer_len(&self) -> usize {
         self.names.len()
     }
 
-    /// The consumers in the order of their names.
+    /// Returns the consumers, sorted by name.
     pub(crate) fn consumers(&self) -> impl Iterator<Item = &Consumer> {
         self.names.values().filter_map(|key| self.consumer(*key))
     }
@@ -166,7 +161,7 @@ impl Group {
         self.consumers.get_mut(key.0 as usize)?.as_mut()
     }
 
-    /// Adds a consumer; `None` if there is one of this name.
+    /// Adds a consumer. Returns `None` if the name is taken.
     pub(crate) fn add_consumer(&mut self, name: &[u8], seen: i64) -> Option<ConsumerKey> {
         if self.names.contains_key(name) {
             return None;
@@ -186,15 +181,15 @@ impl Group {
                 key
             }
         };
-        if let Some(place) = self.consumers.get_mut(key.0 as usize) {
-            *place = Some(consumer);
+        if let Some(slot) = self.consumers.get_mut(key.0 as usize) {
+            *slot = Some(consumer);
         }
         self.name_bytes += name.len();
         self.names.insert(name, key);
         Some(key)
     }
 
-    /// Removes a consumer with everything that is pending for it, and returns how much that was.
+    /// Removes a consumer and its pending entries, and returns the number of those entries.
     pub(crate) fn remove_consumer(&mut self, name: &[u8]) -> Option<usize> {
         let key = self.names.remove(name)?;
         let consumer = self.consumers.get_mut(key.0 as usize)?.take()?;
@@ -206,9 +201,9 @@ impl Group {
         Some(consumer.pending.len())
     }
 
-    /// The memory it takes, itself included.
+    /// Returns the estimated memory usage in bytes, including this struct.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // Trees of this kind are two thirds full.
+        // Assumes that B-tree nodes are two thirds full.
         const PENDING: usize = (size_of::<(StreamId, Pending)>() + size_of::<StreamId>()) * 3 / 2;
         const CONSUMER: usize = size_of::<(Arc<[u8]>, ConsumerKey)>() * 3 / 2 + 16;
         size_of::<Self>()
@@ -218,13 +213,14 @@ impl Group {
             + self.name_bytes
     }
 
-    /// How many pieces there are to free: pending entries, in the list and in the indexes, and consumers.
-    pub(crate) fn piece_count(&self) -> usize {
+    /// Returns the work of freeing the group: one unit per consumer and two per pending entry.
+    pub(crate) fn free_cost(&self) -> usize {
         let indexed = self.consumers.iter().flatten().map(Consumer::pending_len);
         self.pending.len() + indexed.sum::<usize>() + self.consumers.len() + 1
     }
 
-    /// Frees about `budget` pieces. Returns how much of the budget is left: if any, nothing is.
+    /// Performs about `budget` units of freeing. Returns the unused budget, which is nonzero only
+    /// if the group is completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.pending.pop_first().is_some() {
@@ -244,7 +240,7 @@ impl Group {
         left
     }
 
-    /// That the list and its indexes agree.
+    /// Asserts that the group's pending list and the consumers' indexes agree.
     #[cfg(test)]
     pub(super) fn check(&self) {
         let indexed: usize = self.consumers().map(Consumer::pending_len).sum();

@@ -1,16 +1,15 @@
-//! Ids of entries: what their texts mean, and which comes next.
+//! Stream IDs: parsing, formatting, successors and predecessors.
 
 pub(crate) use shoal_rdb::StreamId;
 
-/// The lowest id, which no entry has.
+/// The lowest ID, which no entry can have.
 pub(crate) const MIN: StreamId = StreamId { ms: 0, seq: 0 };
-/// The highest id.
 pub(crate) const MAX: StreamId = StreamId {
     ms: u64::MAX,
     seq: u64::MAX,
 };
 
-/// The id right after another.
+/// Returns the successor of `id`, or `None` for [`MAX`].
 pub(crate) const fn next(id: StreamId) -> Option<StreamId> {
     match (id.seq.checked_add(1), id.ms.checked_add(1)) {
         (Some(seq), _) => Some(StreamId { ms: id.ms, seq }),
@@ -19,7 +18,7 @@ pub(crate) const fn next(id: StreamId) -> Option<StreamId> {
     }
 }
 
-/// The id right before another.
+/// Returns the predecessor of `id`, or `None` for [`MIN`].
 pub(crate) const fn previous(id: StreamId) -> Option<StreamId> {
     match (id.seq.checked_sub(1), id.ms.checked_sub(1)) {
         (Some(seq), _) => Some(StreamId { ms: id.ms, seq }),
@@ -28,26 +27,24 @@ pub(crate) const fn previous(id: StreamId) -> Option<StreamId> {
     }
 }
 
-/// What the text of an id says.
+/// A parsed stream ID, which may be incomplete.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Parsed {
     pub(crate) ms: u64,
     pub(crate) seq: Seq,
 }
 
-/// The second half of an id.
+/// The sequence number part of an ID.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Seq {
-    /// A number.
     Given(u64),
-    /// Left out.
     Missing,
-    /// A star: whatever comes next.
+    /// `*`: the next available sequence number.
     Next,
 }
 
 impl Parsed {
-    /// The id, if its second half is no star.
+    /// Returns the ID, using `missing` for an omitted sequence number. Returns `None` for `*`.
     pub(crate) const fn or_seq(self, missing: u64) -> Option<StreamId> {
         let seq = match self.seq {
             Seq::Given(seq) => seq,
@@ -58,9 +55,9 @@ impl Parsed {
     }
 }
 
-/// Reads `ms`, `ms-seq` or `ms-*`.
+/// Parses `ms`, `ms-seq` or `ms-*`.
 pub(crate) fn parse(text: &[u8]) -> Option<Parsed> {
-    /// A longer text is no id, however many zeros it begins with.
+    /// Longer input is rejected, even if it is only padded with leading zeros.
     const LEN_MAX: usize = 127;
     if text.len() > LEN_MAX {
         return None;
@@ -70,18 +67,18 @@ pub(crate) fn parse(text: &[u8]) -> Option<Parsed> {
     let (ms, seq) = match dash.and_then(|at| text.split_at_checked(at)) {
         None => (text, Seq::Missing),
         Some((ms, [_, b'*'])) => (ms, Seq::Next),
-        Some((ms, behind)) => (ms, Seq::Given(unsigned(behind.get(1..)?)?)),
+        Some((ms, rest)) => (ms, Seq::Given(unsigned(rest.get(1..)?)?)),
     };
     let ms = unsigned(ms)?;
     Some(Parsed { ms, seq })
 }
 
-/// What C takes for the whole text: the reference server compares and parses ids that way.
+/// Truncates `text` at the first NUL, because Redis parses and compares IDs as C strings.
 pub(crate) fn until_nul(text: &[u8]) -> &[u8] {
     text.split(|&byte| byte == 0).next().unwrap_or_default()
 }
 
-/// Reads an unsigned number as the reference server does.
+/// Parses an unsigned integer as Redis does.
 fn unsigned(text: &[u8]) -> Option<u64> {
     match text {
         [b'1'..=b'9', ..] => digits(text),
@@ -99,13 +96,13 @@ fn digits(text: &[u8]) -> Option<u64> {
     })
 }
 
-/// What is no canonical number may still be one for `strtoull`: spaces, a sign and zeros may lead it, and a
-/// minus wraps around. Canonical negative numbers were refused before.
+/// Parses a non-canonical integer like `strtoull`, which accepts leading whitespace, a sign and
+/// zeros, and wraps negative values. As in Redis, canonical negative integers are rejected.
 fn unsigned_as_in_c(text: &[u8]) -> Option<u64> {
     if crate::numbers::parse_int(text).is_some_and(|number| number < 0) {
         return None;
     }
-    // Unlike Rust's, C's spaces include the vertical tab.
+    // C's whitespace, unlike Rust's, includes the vertical tab.
     let blank = |byte: &u8| byte.is_ascii_whitespace() || *byte == 0x0b;
     let start = text.iter().position(|byte| !blank(byte))?;
     match text.get(start..)? {
@@ -115,7 +112,7 @@ fn unsigned_as_in_c(text: &[u8]) -> Option<u64> {
     }
 }
 
-/// The text of an id, as replies and propagated commands have it.
+/// An ID formatted as `ms-seq`, without a heap allocation.
 pub(crate) struct IdText {
     bytes: [u8; 41],
     len: usize,
@@ -136,8 +133,8 @@ impl IdText {
 
     fn push(&mut self, part: &[u8]) {
         let end = self.len + part.len();
-        if let Some(place) = self.bytes.get_mut(self.len..end) {
-            place.copy_from_slice(part);
+        if let Some(target) = self.bytes.get_mut(self.len..end) {
+            target.copy_from_slice(part);
             self.len = end;
         }
     }
@@ -156,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_cross_milliseconds_and_stop_at_the_ends() {
+    fn next_and_previous_carry_and_stop_at_bounds() {
         assert_eq!(next(id(1, 2)), Some(id(1, 3)));
         assert_eq!(next(id(1, u64::MAX)), Some(id(2, 0)));
         assert_eq!(next(MAX), None);
@@ -166,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_mean_what_they_mean_to_redis() {
+    fn id_parsing_matches_redis() {
         let parsed = |text: &str| parse(text.as_bytes()).and_then(|parsed| parsed.or_seq(7));
         for (text, expected) in [
             ("5", Some(id(5, 7))),
@@ -182,7 +179,7 @@ mod tests {
             ("a-1", None),
             ("1-a", None),
             ("1-2-3", None),
-            // What strtoull takes.
+            // Input that `strtoull` accepts.
             (" 5-+03", Some(id(5, 3))),
             ("\x0b007-1", Some(id(7, 1))),
             ("5--3", None),
@@ -198,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn every_id_fits_its_text() {
+    fn id_text_holds_longest_id() {
         assert_eq!(
             IdText::new(MAX).as_bytes(),
             b"18446744073709551615-18446744073709551615"

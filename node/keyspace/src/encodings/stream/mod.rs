@@ -1,7 +1,8 @@
-//! Streams: entries of fields and values in the order of their ids, and groups of consumers that share them.
+//! Streams: entries of field-value pairs, ordered by ID, and their consumer groups.
 //!
-//! Entries lie in [nodes](node), dozens of them in a listpack, which are RDB's own bytes: saving and loading a
-//! stream is a copy. An append goes to the last node, a range is found through the [tree](nodes) of the others.
+//! Entries are stored in [nodes](node), each a listpack of a few dozen entries in RDB format, so
+//! saving and loading only copy bytes. Appends go to the last node, and range queries use a
+//! [B-tree](nodes) of the other nodes.
 
 mod entry;
 mod group;
@@ -36,36 +37,33 @@ use super::collection::Collection;
 use crate::entry::{Entry as KeyEntry, View};
 use crate::value::Value;
 
-/// The fields and values of an entry may not be longer than this together: they must fit a listpack.
+/// Maximum total length of an entry's fields and values in bytes, so that they fit a listpack.
 const TEXT_MAX: usize = 1 << 30;
 
-/// A stream.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stream {
     nodes: Nodes,
     numbers: Numbers,
     groups: BTreeMap<Arc<[u8]>, Group>,
-    /// The memory of all groups.
+    /// Memory usage of all groups, in bytes.
     group_bytes: usize,
 }
 
 impl Stream {
-    /// How many entries it has, their first and last ids, and the like.
+    /// Returns the stream's metadata, such as its length and its first and last IDs.
     pub(crate) const fn numbers(&self) -> &Numbers {
         &self.numbers
     }
 
-    /// How many nodes there are.
     pub(crate) fn node_count(&self) -> usize {
         self.nodes.len()
     }
 
-    /// The memory it takes beyond itself.
     pub(crate) const fn heap_bytes(&self) -> usize {
         self.nodes.heap_bytes() + self.group_bytes
     }
 
-    /// Sends for what an append will read, one step further each time. Returns whether there is another step.
+    /// Performs one step of prefetching for an append. Returns `true` if steps remain.
     pub(crate) fn prefetch(&self, step: usize) -> bool {
         if step == 0 {
             prefetch_all(self);
@@ -75,23 +73,22 @@ impl Stream {
         false
     }
 
-    /// The entries.
     pub(crate) const fn entries(&self) -> Entries<'_> {
         Entries::new(&self.nodes)
     }
 
-    /// Whether there is an entry beyond this id.
+    /// Returns `true` if an entry has an ID greater than `id`.
     pub(crate) fn has_beyond(&self, id: StreamId) -> bool {
         id < self.numbers.last_id && self.top_id().is_some_and(|top| top > id)
     }
 
-    /// The id of the last entry.
+    /// Returns the ID of the last entry that is not deleted.
     pub(crate) fn top_id(&self) -> Option<StreamId> {
         let last = self.entries().range_back(id::MIN, id::MAX).next();
         last.map(|entry| entry.id)
     }
 
-    /// The id of the first place of an entry, deleted or not.
+    /// Returns the ID of the first stored entry, even a tombstone, or [`id::MAX`] if there is none.
     pub(crate) fn first_place(&self) -> StreamId {
         let first = self.nodes.first();
         first
@@ -99,7 +96,7 @@ impl Stream {
             .map_or(id::MAX, |entry| entry.id)
     }
 
-    /// Adds an entry, whose id must be greater than the last one.
+    /// Appends an entry, whose ID must be greater than the last ID.
     pub(crate) fn append<'f>(
         &mut self,
         id: StreamId,
@@ -124,7 +121,7 @@ impl Stream {
         Ok(())
     }
 
-    /// Deletes an entry. Returns whether it was there.
+    /// Deletes an entry. Returns `true` if it existed.
     pub(crate) fn delete(&mut self, id: StreamId) -> bool {
         let Some((from, node)) = self.nodes.node_of(id) else {
             return false;
@@ -150,18 +147,18 @@ impl Stream {
         true
     }
 
-    /// Finds out what the first entry is, after one was deleted.
+    /// Recomputes the first ID after a deletion.
     fn find_first_id(&mut self) {
         let first = self.entries().range(id::MIN, id::MAX).next();
         self.numbers.first_id = first.map_or(id::MIN, |entry| entry.id);
     }
 
-    /// Sets what `XSETID` sets, and loading. The last id may not be lower than that of any entry.
+    /// Sets the metadata, for `XSETID` and loading. The last ID must not be below any entry's ID.
     pub(crate) const fn set_numbers(&mut self, numbers: Numbers) {
         self.numbers = numbers;
     }
 
-    /// The groups in the order of their names.
+    /// Returns the consumer groups, sorted by name.
     pub(crate) fn groups(&self) -> impl ExactSizeIterator<Item = (&[u8], &Group)> {
         self.groups.iter().map(|(name, group)| (&**name, group))
     }
@@ -170,13 +167,13 @@ impl Stream {
         self.groups.get(name)
     }
 
-    /// Whether a group has not read an entry yet, or waits for its acknowledgement.
+    /// Returns `true` if any group has not yet read or not yet acknowledged the entry.
     pub(crate) fn is_awaited(&self, id: StreamId) -> bool {
         let mut groups = self.groups.values();
         groups.any(|group| group.last_id < id || group.pending(id).is_some())
     }
 
-    /// The names of the groups in which an entry is pending.
+    /// Returns the names of the groups in which the entry is pending.
     pub(crate) fn groups_awaiting(&self, id: StreamId) -> Vec<Arc<[u8]>> {
         let awaiting = self
             .groups
@@ -185,7 +182,7 @@ impl Stream {
         awaiting.map(|(name, _)| name.clone()).collect()
     }
 
-    /// Changes a group, looking at the stream.
+    /// Modifies a group, with read access to the stream's entries and metadata.
     pub(crate) fn edit_group<R>(
         &mut self,
         name: &[u8],
@@ -198,7 +195,7 @@ impl Stream {
         Some(result)
     }
 
-    /// Adds a group. False if there is one of this name.
+    /// Adds a group. Returns `false` if the name is taken.
     pub(crate) fn add_group(&mut self, name: &[u8], group: Group) -> bool {
         if self.groups.contains_key(name) {
             return false;
@@ -208,7 +205,6 @@ impl Stream {
         true
     }
 
-    /// Takes a group out.
     pub(crate) fn remove_group(&mut self, name: &[u8]) -> Option<Group> {
         let group = self.groups.remove(name)?;
         let bytes = name.len() + group.heap_bytes();
@@ -216,8 +212,8 @@ impl Stream {
         Some(group)
     }
 
-    /// Frees about `budget` nodes and pending entries. Returns how much of the budget is left: if any, only
-    /// the stream itself remains.
+    /// Frees about `budget` nodes and pending entries. Returns the unused budget, which is nonzero
+    /// only if the stream's contents are completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 && self.nodes.pop_first().is_some() {
@@ -234,16 +230,16 @@ impl Stream {
         left
     }
 
-    /// How many pieces there are to free.
-    pub(crate) fn piece_count(&self) -> usize {
+    /// Returns the work of freeing the stream, in the units of [`Self::free_some`].
+    pub(crate) fn free_cost(&self) -> usize {
         let groups = self.groups.values();
-        self.nodes.len() + groups.map(Group::piece_count).sum::<usize>()
+        self.nodes.len() + groups.map(Group::free_cost).sum::<usize>()
     }
 
-    /// Whether freeing it takes long.
+    /// Returns `true` if the stream is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         const MANY: usize = 64;
-        self.piece_count() > MANY
+        self.free_cost() > MANY
     }
 }
 
@@ -268,7 +264,7 @@ impl Collection for Stream {
         Value::Stream(Box::new(self))
     }
 
-    /// A stream stays when its last entry goes: its last id is part of it.
+    /// An empty stream is not deleted, because it must keep its last ID.
     fn is_empty(&self) -> bool {
         false
     }

@@ -1,13 +1,13 @@
-//! A node: some dozens of entries in one listpack, laid out as RDB has it.
+//! A stream node: a few dozen entries in one listpack, in the same layout as in RDB.
 //!
 //! ```text
-//! live, deleted, field count, fields ..., 0                          the head; its fields are the usual ones
-//! flags, ms, seq,                     values ..., element count      an entry with the usual fields
-//! flags, ms, seq, field count, field, value, ..., element count      an entry with others
+//! live, deleted, field count, fields ..., 0                       header with the master fields
+//! flags, ms, seq, values ..., element count                       entry with the master fields
+//! flags, ms, seq, field count, field, value, ..., element count   entry with other fields
 //! ```
 //!
-//! Ids count from the id of the node, which stands outside. Deleted entries stay, with a flag. The number of
-//! elements behind each entry is for walking backwards.
+//! IDs are relative to the node's ID, which is stored outside of the listpack. Deleted entries
+//! remain as flagged tombstones. The element count after each entry allows reverse iteration.
 
 use shoal_rdb::listpack::{Appender, Listpack, ListpackFull, ListpackIter};
 
@@ -16,28 +16,26 @@ use super::id::StreamId;
 use super::node_entries::{NodeEntries, NodeEntriesBack, number};
 use super::nodes::NodeLimits;
 
-/// The largest node, whatever the options say.
+/// The hard limit on the size of a node in bytes, regardless of the options.
 const BYTES_MAX: usize = 1 << 30;
 
-/// The entries that were added in a row.
+/// A listpack of consecutive stream entries.
 #[derive(Clone, Debug)]
 pub(crate) struct Node(Listpack);
 
-/// What stands at the beginning of a node.
 #[derive(Clone, Debug)]
 pub(super) struct Head<'a> {
-    /// How many entries are not deleted.
+    /// Number of entries that are not deleted.
     pub(super) live: u64,
-    /// How many are.
+    /// Number of tombstones.
     pub(super) deleted: u64,
-    /// How many fields its entries usually have.
     pub(super) field_count: usize,
-    /// These fields.
+    /// The master fields: the field names that entries of this node can share.
     pub(super) fields: ListpackIter<'a>,
 }
 
 impl Node {
-    /// A node without entries whose usual fields are these.
+    /// Creates an empty node whose master fields are the names in `fields`.
     pub(super) fn new<'f>(
         fields: impl Iterator<Item = (&'f [u8], &'f [u8])> + Clone,
         capacity: usize,
@@ -53,27 +51,25 @@ impl Node {
         Ok(Self(list))
     }
 
-    /// A node from elsewhere, which was checked.
+    /// Wraps a listpack that has been validated as a stream node.
     pub(super) const fn from_listpack(list: Listpack) -> Self {
         Self(list)
     }
 
-    /// The bytes, as they stand in an RDB file.
+    /// Returns the node in RDB format.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
 
-    /// The memory it takes.
     pub(super) fn heap_bytes(&self) -> usize {
         self.0.capacity()
     }
 
-    /// Gives memory back that is not used.
     pub(super) fn shrink(&mut self) {
         self.0.shrink();
     }
 
-    /// `None` only if the listpack is no node, which was ruled out.
+    /// Parses the header. Returns `None` only for a malformed node, which validation rules out.
     pub(super) fn head(&self) -> Option<Head<'_>> {
         let mut elements = self.0.iter();
         let live = number(elements.next()?)?;
@@ -87,7 +83,7 @@ impl Node {
         })
     }
 
-    /// How many entries are not deleted.
+    /// Returns the number of entries that are not deleted.
     pub(super) fn live(&self) -> u64 {
         self.0
             .iter()
@@ -96,7 +92,7 @@ impl Node {
             .map_or(0, i64::cast_unsigned)
     }
 
-    /// Whether another entry of this much text belongs here.
+    /// Returns `true` if the node can take an entry whose fields and values total `text_len` bytes.
     pub(super) fn has_room(&self, text_len: usize, limits: NodeLimits) -> bool {
         let bytes_max = match limits.bytes {
             0 => BYTES_MAX,
@@ -110,7 +106,7 @@ impl Node {
         fits && (limits.entries == 0 || few())
     }
 
-    /// Adds an entry whose id is greater than all before; `from` is the node's own id.
+    /// Appends an entry whose ID is greater than all others. `from` is the ID of the node.
     pub(super) fn push<'f>(
         &mut self,
         from: StreamId,
@@ -120,12 +116,12 @@ impl Node {
         let Some(head) = self.head() else {
             return Err(ListpackFull);
         };
-        let (live, usual) = (head.live, head.has_fields(fields.clone()));
+        let (live, master) = (head.live, head.has_fields(fields.clone()));
         self.0.append(|out| {
-            out.number(if usual { SAME_FIELDS } else { 0 });
+            out.number(if master { SAME_FIELDS } else { 0 });
             out.number(id.ms.wrapping_sub(from.ms).cast_signed());
             out.number(id.seq.wrapping_sub(from.seq).cast_signed());
-            if usual {
+            if master {
                 push_values(out, fields);
             } else {
                 push_fields(out, fields);
@@ -134,7 +130,7 @@ impl Node {
         self.set_count(0, live + 1)
     }
 
-    /// Marks entries as deleted, which are given by their flags and where these are, in order.
+    /// Marks entries as deleted. Each is given as its flags and their offset, in ascending order.
     pub(super) fn mark_deleted(&mut self, entries: &[(i64, usize)]) -> Result<(), ListpackFull> {
         let Some(head) = self.head() else {
             return Ok(());
@@ -144,7 +140,7 @@ impl Node {
             head.live.saturating_sub(count),
             head.deleted.saturating_add(count),
         );
-        // From the back to the front: what is replaced may change its width.
+        // Go in reverse, because a replacement may change the width and shift later offsets.
         for (flags, at) in entries.iter().rev() {
             self.0.replace_number(*at, flags | DELETED)?;
         }
@@ -152,7 +148,7 @@ impl Node {
         self.set_count(0, live)
     }
 
-    /// Sets one of the counts at the beginning.
+    /// Sets a counter in the header: index 0 for live entries, 1 for deleted ones.
     fn set_count(&mut self, index: usize, count: u64) -> Result<(), ListpackFull> {
         let mut elements = self.0.iter();
         for _ in 0..index {
@@ -162,13 +158,13 @@ impl Node {
         self.0.replace_number(at, count.cast_signed())
     }
 
-    /// The entries in order, deleted ones included; `from` is the node's own id.
+    /// Returns all entries, including tombstones. `from` is the ID of the node.
     pub(super) fn entries(&self, from: StreamId) -> NodeEntries<'_> {
         let mut elements = self.0.iter_end();
         let head = self.head();
         if let Some(head) = &head {
             elements = head.fields.clone();
-            // The fields and the zero behind them.
+            // Skip the master fields and their terminating zero.
             for _ in 0..=head.field_count {
                 elements.next();
             }
@@ -176,7 +172,6 @@ impl Node {
         NodeEntries::new(from, head, elements)
     }
 
-    /// As `entries`, to be walked backwards.
     pub(super) fn entries_back(&self, from: StreamId) -> NodeEntriesBack<'_> {
         NodeEntriesBack::new(NodeEntries::new(from, self.head(), self.0.iter_end()))
     }
@@ -208,11 +203,11 @@ fn push_fields<'f>(
 }
 
 impl Head<'_> {
-    /// Whether these are the usual fields.
+    /// Returns `true` if the names in `fields` equal the master fields.
     fn has_fields<'f>(&self, fields: impl Iterator<Item = (&'f [u8], &'f [u8])>) -> bool {
-        let mut usual = self.fields.clone().take(self.field_count);
+        let mut master = self.fields.clone().take(self.field_count);
         let mut fields = fields.map(|(field, _)| field);
-        fields.all(|field| usual.next().is_some_and(|known| known.is(field)))
-            && usual.next().is_none()
+        fields.all(|field| master.next().is_some_and(|known| known.is(field)))
+            && master.next().is_none()
     }
 }

@@ -1,4 +1,4 @@
-//! Walking over the entries of a node, in both directions.
+//! Forward and reverse iteration over the entries of a stream node.
 
 use shoal_rdb::listpack::{Element, ListpackIter};
 
@@ -6,31 +6,31 @@ use super::entry::{Entry, Fields, SAME_FIELDS};
 use super::id::StreamId;
 use super::node::Head;
 
-/// The entries of a node.
+/// An iterator over the entries of a node, including tombstones.
 #[derive(Clone, Debug)]
 pub(super) struct NodeEntries<'a> {
     from: StreamId,
-    usual: ListpackIter<'a>,
-    usual_count: usize,
+    master: ListpackIter<'a>,
+    master_count: usize,
     elements: ListpackIter<'a>,
 }
 
 impl<'a> NodeEntries<'a> {
-    /// The entries from where `elements` is. Without a head there are none.
+    /// Creates an iterator that starts at the current position of `elements`.
     pub(super) fn new(from: StreamId, head: Option<Head<'a>>, elements: ListpackIter<'a>) -> Self {
-        let (usual, usual_count) = match head {
+        let (master, master_count) = match head {
             Some(head) => (head.fields, head.field_count),
             None => (elements.clone(), 0),
         };
         Self {
             from,
-            usual,
-            usual_count,
+            master,
+            master_count,
             elements,
         }
     }
 
-    /// Reads an entry up to its first field or value.
+    /// Parses an entry up to its first field or value.
     fn begin(&mut self) -> Option<Entry<'a>> {
         let flags_at = self.elements.position();
         let flags = number(self.elements.next()?)?;
@@ -38,7 +38,7 @@ impl<'a> NodeEntries<'a> {
         let seq = number(self.elements.next()?)?;
         let same = flags & SAME_FIELDS != 0;
         let count = if same {
-            self.usual_count
+            self.master_count
         } else {
             usize::try_from(number(self.elements.next()?)?).ok()?
         };
@@ -51,7 +51,7 @@ impl<'a> NodeEntries<'a> {
             flags_at,
             fields: Fields::new(
                 count,
-                same.then(|| self.usual.clone()),
+                same.then(|| self.master.clone()),
                 self.elements.clone(),
             ),
         })
@@ -63,7 +63,7 @@ impl<'a> Iterator for NodeEntries<'a> {
 
     fn next(&mut self) -> Option<Entry<'a>> {
         let entry = self.begin()?;
-        // The elements of the fields and the count behind them.
+        // Skip the fields and values, and the element count after them.
         for _ in 0..=entry.fields.elements() {
             self.elements.next()?;
         }
@@ -71,12 +71,11 @@ impl<'a> Iterator for NodeEntries<'a> {
     }
 }
 
-/// The entries of a node from the last to the first.
 #[derive(Clone, Debug)]
 pub(super) struct NodeEntriesBack<'a>(NodeEntries<'a>);
 
 impl<'a> NodeEntriesBack<'a> {
-    /// The entries before the end of these elements.
+    /// Reverses an iterator that is positioned at the end of the node.
     pub(super) const fn new(at_end: NodeEntries<'a>) -> Self {
         Self(at_end)
     }
@@ -89,7 +88,7 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
         let elements = &mut self.0.elements;
         let count = usize::try_from(number(elements.back()?)?).ok()?;
         if count == 0 {
-            // That is the end of the head.
+            // A zero terminates the node's header, so no entries remain.
             return None;
         }
         elements.skip_back(count)?;
@@ -100,7 +99,7 @@ impl<'a> Iterator for NodeEntriesBack<'a> {
     }
 }
 
-/// A number of a listpack. Nodes have no other elements in the places where this is asked.
+/// Decodes an integer element. A valid node has an integer wherever this is called.
 pub(super) fn number(element: Element<'_>) -> Option<i64> {
     match element {
         Element::Int(number) => Some(number),

@@ -1,7 +1,7 @@
-//! The nodes of a stream in the order of their ids.
+//! The nodes of a stream, ordered by ID.
 //!
-//! Entries arrive at the end, so the last node lies apart: an append finds it without a search, and only a full
-//! one moves into the tree. Every other place is found through the tree.
+//! The last node is stored separately, so that an append needs no search. Once full, it moves into
+//! the B-tree that holds all other nodes.
 
 use std::collections::{BTreeMap, btree_map};
 use std::option;
@@ -12,42 +12,39 @@ use shoal_rdb::listpack::ListpackFull;
 use super::id::StreamId;
 use super::node::Node;
 
-/// How large a node may become.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeLimits {
-    /// `stream-node-max-bytes`; zero: as large as a listpack can be.
+    /// `stream-node-max-bytes`, or zero for the maximum size of a listpack.
     pub(crate) bytes: usize,
-    /// `stream-node-max-entries`, deleted ones included; zero: any number.
+    /// `stream-node-max-entries`, which includes tombstones, or zero for no limit.
     pub(crate) entries: usize,
 }
 
-/// The nodes. None of them is without entries.
+/// The nodes of a stream. No node is empty.
 #[derive(Debug, Default)]
 pub(super) struct Nodes {
-    /// All but the last.
+    /// All nodes except the last.
     full: BTreeMap<StreamId, Node>,
-    /// The last. If there is none, there are no others.
+    /// The last node, which is `None` only if `full` is empty.
     last: Option<(StreamId, Node)>,
-    /// The memory of all.
+    /// Memory usage of all nodes, in bytes.
     bytes: usize,
 }
 
-/// What one node takes beside its listpack: itself and its id, in a tree that is two thirds full.
+/// Overhead per node in bytes, assuming that B-tree nodes are two thirds full.
 const NODE_BYTES: usize = (size_of::<(StreamId, Node)>() * 3).div_ceil(2);
 
-/// Nodes from some id on.
 pub(super) type Forward<'a> = std::iter::Chain<
     btree_map::Range<'a, StreamId, Node>,
     option::IntoIter<(&'a StreamId, &'a Node)>,
 >;
-/// Nodes from some id back.
 pub(super) type Backward<'a> = std::iter::Chain<
     option::IntoIter<(&'a StreamId, &'a Node)>,
     std::iter::Rev<btree_map::Range<'a, StreamId, Node>>,
 >;
 
 impl Clone for Nodes {
-    /// A copy has no spare memory, so its books begin anew.
+    /// Recomputes the memory usage, because a clone has no spare capacity.
     fn clone(&self) -> Self {
         let mut copy = Self {
             full: self.full.clone(),
@@ -72,7 +69,6 @@ impl Nodes {
         self.bytes
     }
 
-    /// The first node.
     pub(super) fn first(&self) -> Option<(StreamId, &Node)> {
         let first = self.full.first_key_value().or_else(|| self.last());
         first.map(|(id, node)| (*id, node))
@@ -82,7 +78,7 @@ impl Nodes {
         self.last.as_ref().map(|(id, node)| (id, node))
     }
 
-    /// Sends for the beginning and the end of the last node.
+    /// Prefetches the start and the end of the last node.
     pub(super) fn prefetch_last(&self) {
         if let Some((_, node)) = &self.last {
             let bytes = node.as_bytes().as_ptr_range();
@@ -91,7 +87,7 @@ impl Nodes {
         }
     }
 
-    /// Adds an entry whose id is greater than all others.
+    /// Appends an entry whose ID is greater than all others.
     pub(super) fn append<'f>(
         &mut self,
         id: StreamId,
@@ -113,17 +109,17 @@ impl Nodes {
         Ok(())
     }
 
-    /// How much memory to begin a node with: it will grow as large as its predecessor. The first node of a
-    /// stream may stay the only one, and small.
+    /// Returns the initial capacity of a new node, which probably grows as large as its
+    /// predecessor. The first node starts small, because the stream may stay small.
     fn first_capacity(&self, text_len: usize) -> usize {
         const SMALL: usize = 64;
-        /// Nothing is reserved for what may never come, beyond that of a node of default size.
+        /// Reserve no more than the default node size.
         const MAX: usize = 4096;
         let predecessor = self.last.as_ref().map_or(0, |(_, node)| node.heap_bytes());
         predecessor.clamp(SMALL, MAX).max(text_len + SMALL)
     }
 
-    /// Adds a node whose id is greater than all others.
+    /// Appends a node whose ID is greater than all others.
     pub(super) fn push(&mut self, id: StreamId, node: Node) {
         self.bytes += NODE_BYTES + node.heap_bytes();
         if let Some((before, mut full)) = self.last.replace((id, node)) {
@@ -134,14 +130,12 @@ impl Nodes {
         }
     }
 
-    /// Takes the first node out.
     pub(super) fn pop_first(&mut self) -> Option<Node> {
         let (_, node) = self.full.pop_first().or_else(|| self.last.take())?;
         self.bytes = self.bytes.saturating_sub(NODE_BYTES + node.heap_bytes());
         Some(node)
     }
 
-    /// Takes a node out.
     pub(super) fn remove(&mut self, id: StreamId) {
         let removed = match &self.last {
             Some((last, _)) if *last == id => {
@@ -155,7 +149,7 @@ impl Nodes {
         }
     }
 
-    /// Changes a node.
+    /// Modifies a node and updates the memory accounting.
     pub(super) fn edit<R>(
         &mut self,
         id: StreamId,
@@ -171,15 +165,15 @@ impl Nodes {
         Some(result)
     }
 
-    /// The node that has the entry with this id, if any has it.
+    /// Returns the only node that can contain the entry `id`.
     pub(super) fn node_of(&self, id: StreamId) -> Option<(StreamId, &Node)> {
         self.backward(id).next().map(|(from, node)| (*from, node))
     }
 
-    /// All nodes that may have entries from `start` on.
+    /// Returns the nodes that may have entries with IDs of at least `start`.
     pub(super) fn forward(&self, start: StreamId) -> Forward<'_> {
         let begin = match &self.last {
-            // Nothing that is asked for stands before the last node.
+            // The range starts within the last node, so skip the tree search.
             Some((last, _)) if *last <= start => {
                 return self.full.range(*last..).chain(self.last());
             }
@@ -189,7 +183,7 @@ impl Nodes {
         self.full.range(begin..).chain(self.last())
     }
 
-    /// All nodes that may have entries up to `end`, the last one first.
+    /// Returns the nodes that may have entries with IDs of at most `end`, in descending order.
     pub(super) fn backward(&self, end: StreamId) -> Backward<'_> {
         let last = self.last().filter(|(id, _)| **id <= end);
         last.into_iter().chain(self.full.range(..=end).rev())

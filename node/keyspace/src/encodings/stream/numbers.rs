@@ -7,18 +7,18 @@
 use super::group::Group;
 use super::id::{self, StreamId};
 
-/// The numbers of a stream.
+/// The metadata of a stream.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Numbers {
-    /// How many entries it has.
+    /// Number of entries.
     pub(crate) length: u64,
-    /// The id of its first entry, or zeros.
+    /// The ID of the first entry, or 0-0 if the stream is empty.
     pub(crate) first_id: StreamId,
-    /// The last id that was given to an entry.
+    /// The last ID that was assigned to an entry.
     pub(crate) last_id: StreamId,
-    /// The greatest id of a deleted entry. Trimming does not count.
+    /// The highest ID of a deleted entry. Trimming does not update it.
     pub(crate) max_deleted_id: StreamId,
-    /// How many entries were ever added.
+    /// Number of entries ever added.
     pub(crate) entries_added: u64,
 }
 
@@ -52,8 +52,8 @@ impl Numbers {
         group.entries_read.filter(|_| !trimmed && !deleted)
     }
 
-    /// How many entries were ever added up to an id, where that can be told: at the ends of the stream, and
-    /// as long as nothing was deleted in its middle.
+    /// Returns the number of entries ever added up to `id`. This is known only at the ends of the
+    /// stream, and at its start only if no later entry was deleted.
     fn entries_up_to(&self, id: StreamId) -> Option<u64> {
         if self.entries_added == 0 {
             return Some(0);

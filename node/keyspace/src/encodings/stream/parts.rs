@@ -1,4 +1,4 @@
-//! Between a stream and what RDB says of it.
+//! Access to a stream's nodes in RDB format, for loading and saving.
 
 use shoal_rdb::StreamId;
 use shoal_rdb::listpack::{Listpack, ListpackError};
@@ -7,17 +7,17 @@ use super::Stream;
 use super::node::Node;
 
 impl Stream {
-    /// Adds a node whose id is greater than all before. Its entries must have been checked, and are counted in
-    /// the numbers already.
+    /// Appends a node whose ID is greater than all others. Its entries must be validated. Does not
+    /// update the stream's metadata.
     pub(crate) fn push_node(&mut self, id: StreamId, bytes: Vec<u8>) -> Result<(), ListpackError> {
         self.nodes
             .push(id, Node::from_listpack(Listpack::from_bytes(bytes)?));
         Ok(())
     }
 
-    /// The nodes from an id on: their ids and their listpacks.
+    /// Returns the ID and the listpack of each node whose ID is at least `start`.
     pub(crate) fn nodes_from(&self, start: StreamId) -> impl Iterator<Item = (StreamId, &[u8])> {
-        // The first one may begin before.
+        // The first node returned by `forward` may begin before `start`.
         let nodes = self
             .nodes
             .forward(start)

@@ -1,11 +1,11 @@
-//! The entries between two ids, in both directions.
+//! Forward and reverse iteration over a range of stream IDs.
 
 use super::entry::Entry;
 use super::id::StreamId;
 use super::node_entries::{NodeEntries, NodeEntriesBack};
 use super::nodes::{Backward, Forward, Nodes};
 
-/// The entries of a stream.
+/// A read-only view of a stream's entries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entries<'a>(&'a Nodes);
 
@@ -14,7 +14,7 @@ impl<'a> Entries<'a> {
         Self(nodes)
     }
 
-    /// The entries from one id to another, both included.
+    /// Returns the entries from `start` to `end`, inclusive.
     pub(crate) fn range(self, start: StreamId, end: StreamId) -> Range<'a> {
         Range {
             nodes: self.0.forward(start),
@@ -24,7 +24,6 @@ impl<'a> Entries<'a> {
         }
     }
 
-    /// As `range`, from the last to the first.
     pub(crate) fn range_back(self, start: StreamId, end: StreamId) -> RangeBack<'a> {
         RangeBack {
             nodes: self.0.backward(end),
@@ -34,13 +33,11 @@ impl<'a> Entries<'a> {
         }
     }
 
-    /// The entry with this id.
     pub(crate) fn get(self, id: StreamId) -> Option<Entry<'a>> {
         self.range(id, id).next()
     }
 }
 
-/// Entries in order.
 #[derive(Debug)]
 pub(crate) struct Range<'a> {
     nodes: Forward<'a>,
@@ -68,7 +65,6 @@ impl<'a> Iterator for Range<'a> {
     }
 }
 
-/// Entries from the last to the first.
 #[derive(Debug)]
 pub(crate) struct RangeBack<'a> {
     nodes: Backward<'a>,

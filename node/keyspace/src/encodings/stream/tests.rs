@@ -1,4 +1,4 @@
-//! Streams and groups against simple models of them.
+//! Compares streams and consumer groups with simple models.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::*;
 
 type Fields = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// Small nodes, so that few entries make many of them.
+/// Small limits, so that a few entries span many nodes.
 const LIMITS: NodeLimits = NodeLimits {
     bytes: 200,
     entries: 7,
@@ -30,7 +30,7 @@ fn owned(entry: Entry<'_>) -> (StreamId, Fields) {
 #[derive(Clone, Debug)]
 enum Op {
     Append(u64, u64, Fields),
-    /// Deletes one of those that are there.
+    /// Deletes an existing entry.
     Delete(usize),
     DeleteId(u64, u64),
     Trim(Trim),
@@ -75,7 +75,6 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// What a stream is, without its nodes.
 #[derive(Debug, Default)]
 struct Model {
     entries: BTreeMap<StreamId, Fields>,
@@ -93,7 +92,7 @@ impl Model {
         there
     }
 
-    /// The entries that exact trimming would delete.
+    /// Returns the number of entries that exact trimming would delete.
     fn old(&self, keep: Keep) -> u64 {
         match keep {
             Keep::Length(max) => (self.entries.len() as u64).saturating_sub(max),
@@ -127,7 +126,7 @@ impl Model {
     }
 }
 
-/// That the books of a stream are right.
+/// Checks that the nodes round-trip, and that the length and memory accounting are consistent.
 fn check(stream: &Stream) {
     let mut again = Stream::default();
     again.set_numbers(*stream.numbers());
@@ -157,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn a_stream_is_a_sorted_map_that_only_grows_at_its_end(ops in proptest::collection::vec(op(), 1..120)) {
+    fn stream_matches_sorted_map_model(ops in proptest::collection::vec(op(), 1..120)) {
         let (mut stream, mut model) = (Stream::default(), Model::default());
         for op in ops {
             match op {
@@ -187,7 +186,7 @@ proptest! {
                     if trim.approximate {
                         prop_assert!(deleted <= old);
                         prop_assert!(trim.limit == 0 || deleted <= trim.limit);
-                        // What is left of the work is less than a node.
+                        // Approximate trimming leaves less than one node of excess entries.
                         let rest = LIMITS.entries as u64;
                         prop_assert!(trim.limit > 0 || old - deleted < rest);
                     } else {
@@ -238,7 +237,7 @@ fn group_op() -> impl Strategy<Value = GroupOp> {
 
 proptest! {
     #[test]
-    fn every_pending_entry_has_one_owner(ops in proptest::collection::vec(group_op(), 1..200)) {
+    fn pending_entry_always_has_exactly_one_owner(ops in proptest::collection::vec(group_op(), 1..200)) {
         let mut group = Group::new(id::MIN, None);
         let mut model: BTreeMap<u64, u8> = BTreeMap::new();
         for op in ops {
@@ -275,7 +274,6 @@ proptest! {
     }
 }
 
-/// A stream of so many entries.
 fn stream_of(count: u64) -> Stream {
     let mut stream = Stream::default();
     let fields = vec![(b"f".to_vec(), b"v".to_vec())];
@@ -287,8 +285,8 @@ fn stream_of(count: u64) -> Stream {
 }
 
 #[test]
-fn a_node_is_what_redis_writes() {
-    // RPUSHed by redis-server 7.2.6: XADD s 5-1 a 1 b x; XADD s 5-2 a 2 b y; XADD s 6-0 c 3; XDEL s 5-2.
+fn node_layout_matches_redis() {
+    // From redis-server 7.2.6: XADD s 5-1 a 1 b x; XADD s 5-2 a 2 b y; XADD s 6-0 c 3; XDEL s 5-2.
     let limits = NodeLimits {
         bytes: 4096,
         entries: 100,
@@ -323,14 +321,14 @@ fn a_node_is_what_redis_writes() {
 }
 
 #[test]
-fn a_node_of_deleted_entries_goes() {
+fn node_is_removed_when_all_entries_are_deleted() {
     let mut stream = stream_of(21);
     assert_eq!(stream.node_count(), 3);
     for ms in 15..=21 {
         assert!(stream.delete(StreamId { ms, seq: 0 }));
     }
     assert_eq!((stream.node_count(), stream.numbers().length), (2, 14));
-    // The node before is the last one now, but full.
+    // The previous node is now the last one, but it is full, so appending adds a node.
     let fields = vec![(b"f".to_vec(), b"v".to_vec())];
     stream
         .append(StreamId { ms: 30, seq: 0 }, pairs(&fields), LIMITS)
@@ -339,7 +337,7 @@ fn a_node_of_deleted_entries_goes() {
 }
 
 #[test]
-fn large_streams_are_freed_in_pieces() {
+fn large_stream_is_freed_incrementally() {
     let mut stream = stream_of(700);
     let mut group = Group::new(id::MIN, None);
     let owner = group.add_consumer(b"c", 0).unwrap();
@@ -353,12 +351,12 @@ fn large_streams_are_freed_in_pieces() {
     }
     assert!(stream.add_group(b"g", group));
     assert!(stream.is_large());
-    let mut turns = 0;
+    let mut calls = 0;
     while stream.free_some(50) == 0 {
-        turns += 1;
-        assert!(turns < 20);
+        calls += 1;
+        assert!(calls < 20);
     }
-    // 100 nodes, 300 entries of the group and as many of its consumer.
-    assert_eq!(turns, 14);
+    // 100 nodes, plus 300 pending entries in both the group and its consumer.
+    assert_eq!(calls, 14);
     assert_eq!((stream.node_count(), stream.groups().len()), (0, 0));
 }

@@ -1,30 +1,29 @@
-//! Taking the oldest entries off a stream.
+//! Trimming, which removes the oldest entries of a stream.
 
 use super::id::{self, StreamId};
 use super::node::Node;
 use super::{Stream, nodes::Nodes};
 
-/// What is to be left of a stream.
+/// The entries that trimming keeps.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Keep {
-    /// At most so many entries.
+    /// `MAXLEN`: at most this number of entries.
     Length(u64),
-    /// No entry with a lower id.
+    /// `MINID`: the entries with at least this ID.
     From(StreamId),
 }
 
-/// How to trim a stream.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Trim {
     pub(crate) keep: Keep,
-    /// Whole nodes only: cheap, and possibly less than was asked for.
+    /// Whether to remove only whole nodes, which is cheap but may leave extra entries.
     pub(crate) approximate: bool,
-    /// How many entries to delete at most; zero: any number.
+    /// Maximum number of entries to delete, or zero for no limit.
     pub(crate) limit: u64,
 }
 
 impl Stream {
-    /// Deletes the oldest entries and returns how many they were.
+    /// Deletes the oldest entries and returns their number.
     pub(crate) fn trim(&mut self, trim: Trim) -> u64 {
         let before = self.numbers.length;
         while let Some((from, node)) = self.nodes.first() {
@@ -33,7 +32,7 @@ impl Stream {
             if done || (trim.limit > 0 && deleted.saturating_add(live) > trim.limit) {
                 break;
             }
-            if self.is_wholly_old(trim.keep, from, node) {
+            if self.trims_whole_node(trim.keep, from, node) {
                 self.nodes.pop_first();
                 self.numbers.length = self.numbers.length.saturating_sub(live);
                 continue;
@@ -50,8 +49,8 @@ impl Stream {
         deleted
     }
 
-    /// Whether nothing of the first node is to be kept.
-    fn is_wholly_old(&self, keep: Keep, from: StreamId, node: &Node) -> bool {
+    /// Returns `true` if all entries of the first node are to be trimmed.
+    fn trims_whole_node(&self, keep: Keep, from: StreamId, node: &Node) -> bool {
         match keep {
             Keep::Length(max) => self.numbers.length.saturating_sub(node.live()) >= max,
             Keep::From(first) => {
@@ -61,7 +60,7 @@ impl Stream {
         }
     }
 
-    /// Deletes the old entries of the first node.
+    /// Marks the entries of the first node that are to be trimmed as deleted.
     fn trim_within(&mut self, keep: Keep, from: StreamId) {
         let old = self.nodes.node_of(from).map(|(_, node)| {
             let live = node.entries(from).filter(|entry| !entry.is_deleted());
@@ -76,10 +75,9 @@ impl Stream {
         self.mark_deleted(from, &old);
     }
 
-    /// Marks entries of a node as deleted.
     pub(super) fn mark_deleted(&mut self, from: StreamId, entries: &[(i64, usize)]) {
         let marked = Nodes::edit(&mut self.nodes, from, |node| node.mark_deleted(entries));
-        // A node leaves room for its counters to widen.
+        // This cannot fail, because a node has room for its counters to widen.
         debug_assert!(matches!(marked, None | Some(Ok(()))));
         self.numbers.length = self.numbers.length.saturating_sub(entries.len() as u64);
     }

@@ -1,4 +1,4 @@
-//! Sorted sets: a pack of members and scores in their order while they are small, a tree of three parts when not.
+//! Sorted sets: an ordered pack of members and scores while small, and a [`ZsetTree`] when large.
 
 mod range;
 mod score;
@@ -17,12 +17,11 @@ use crate::entry::{Entry, PackKind, View};
 use crate::hashing::KeyHasher;
 use crate::value::Value;
 
-/// A sorted set.
 #[derive(Clone, Debug)]
 pub(crate) enum Zset {
     /// Few and short members.
     Pack(Pack),
-    /// All others.
+    /// Any larger sorted set.
     Tree(Box<ZsetTree>),
 }
 
@@ -79,13 +78,13 @@ impl Zset {
         }
     }
 
-    /// Whether freeing it takes so long that it should be done step by step.
+    /// Returns `true` if the set is large enough to be freed incrementally.
     pub(crate) fn is_large(&self) -> bool {
         matches!(self, Self::Tree(tree) if tree.len() > 64)
     }
 
-    /// Takes the form that the reference server gives a set to which so many members come at once, the first of
-    /// them `first_len` bytes long, however many of them turn out to be the same.
+    /// Selects the encoding that Redis uses when one command adds `count` members, including
+    /// duplicates, of which the first is `first_len` bytes long.
     pub(crate) fn expect(&mut self, count: usize, first_len: usize, tools: Tools<'_>) {
         let options = tools.options;
         let most = options.zset_max_listpack_entries;
@@ -100,7 +99,7 @@ impl Zset {
         }
     }
 
-    /// An empty set in the form that the reference server gives one of which it knows that so many members will come.
+    /// Creates an empty sorted set in the encoding that Redis uses for `count` expected members.
     pub(crate) fn for_members(count: usize, tools: Tools<'_>) -> Self {
         if count > tools.options.zset_max_listpack_entries {
             Self::Tree(Box::default())
@@ -109,7 +108,7 @@ impl Zset {
         }
     }
 
-    /// A finished set in the form that suits its members.
+    /// Converts a finished tree to a pack if it is within the listpack limits.
     pub(crate) fn settled(tree: ZsetTree, tools: Tools<'_>) -> Self {
         let options = tools.options;
         let fits = |(member, _): (&[u8], f64)| member.len() <= options.zset_max_listpack_value;
@@ -123,7 +122,7 @@ impl Zset {
         Self::Pack(pack)
     }
 
-    /// Sets the score of a member, which must not be NaN. Returns the score that it had.
+    /// Sets the score of a member, and returns its old score. `score` must not be NaN.
     pub(crate) fn set(
         &mut self,
         member: &[u8],
@@ -154,20 +153,19 @@ impl Zset {
         }
     }
 
-    /// Becomes a tree if it is none yet.
     fn become_tree(&mut self, hasher: &KeyHasher) {
         if let Self::Pack(pack) = self {
             let mut tree = ZsetTree::default();
             let mut digits = itoa::Buffer::new();
             for (member, score) in small::pairs(pack.as_ref()) {
-                // A pack has fewer members than a tree takes.
+                // This cannot fail, because a pack has fewer members than a tree can hold.
                 let _: Result<_, Full> = tree.set(member.text(&mut digits), score, hasher);
             }
             *self = Self::Tree(Box::new(tree));
         }
     }
 
-    /// Removes a member. Returns the score that it had.
+    /// Removes a member and returns its score.
     pub(crate) fn remove(&mut self, member: &[u8], hasher: &KeyHasher) -> Option<f64> {
         match self {
             Self::Pack(pack) => {
@@ -179,7 +177,7 @@ impl Zset {
         }
     }
 
-    /// Removes the members of these ranks. Returns how many there were.
+    /// Removes the members in a range of ranks, and returns their number.
     pub(crate) fn remove_ranks(
         &mut self,
         ranks: core::ops::Range<usize>,
@@ -199,8 +197,8 @@ impl Zset {
         }
     }
 
-    /// A sorted set out of members and scores in a pack that was read from elsewhere. `None` if a score is not a
-    /// number or a member is there twice; members that are not in order are put in order.
+    /// Creates a sorted set from a loaded pack, sorting the members if necessary. Returns `None` on
+    /// an invalid score or a duplicate member.
     pub(crate) fn from_pack(pack: Pack, tools: Tools<'_>) -> Option<Self> {
         let pairs = small::checked_pairs(pack.as_ref())?;
         let most = tools.options.zset_max_listpack_entries;

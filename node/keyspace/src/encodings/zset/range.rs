@@ -1,13 +1,11 @@
-//! Ranges of scores and of texts, as commands state them.
+//! Ranges of sorted set members by rank, by score or in lexicographical order.
 
 use core::ops::Bound;
 
 use crate::double;
 
-/// One end of a range of scores.
 pub(crate) type ScoreLimit = Bound<f64>;
 
-/// Scores between two limits.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct ScoreRange {
     pub(crate) min: ScoreLimit,
@@ -15,7 +13,7 @@ pub(crate) struct ScoreRange {
 }
 
 impl ScoreRange {
-    /// Reads two limits such as `1.5`, `(1.5` or `-inf`. `None` if one is not a number.
+    /// Parses two bounds such as `1.5`, `(1.5` or `-inf`. Returns `None` if either is invalid.
     pub(crate) fn parse(min: &[u8], max: &[u8]) -> Option<Self> {
         let limit = |text: &[u8]| match text {
             [b'(', number @ ..] => double::parse_limit(number).map(Bound::Excluded),
@@ -27,7 +25,7 @@ impl ScoreRange {
         })
     }
 
-    /// Whether a score lies before the range.
+    /// Returns `true` if `score` violates the lower bound.
     #[inline]
     pub(crate) fn is_below(&self, score: f64) -> bool {
         match self.min {
@@ -37,7 +35,7 @@ impl ScoreRange {
         }
     }
 
-    /// Whether a score does not lie behind the range.
+    /// Returns `true` if `score` satisfies the upper bound.
     #[inline]
     pub(crate) fn is_not_above(&self, score: f64) -> bool {
         match self.max {
@@ -48,12 +46,11 @@ impl ScoreRange {
     }
 }
 
-/// One end of a range of texts.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LexLimit<'a> {
-    /// `-`: before every text.
+    /// `-`: less than every string.
     Lowest,
-    /// `+`: behind every text.
+    /// `+`: greater than every string.
     Highest,
     /// `[text`
     Including(&'a [u8]),
@@ -64,7 +61,7 @@ pub(crate) enum LexLimit<'a> {
 impl<'a> LexLimit<'a> {
     fn parse(text: &'a [u8]) -> Option<Self> {
         match text {
-            // What follows a NUL is not looked at.
+            // As in Redis, anything after a NUL is ignored.
             [b'-'] | [b'-', 0, ..] => Some(Self::Lowest),
             [b'+'] | [b'+', 0, ..] => Some(Self::Highest),
             [b'[', text @ ..] => Some(Self::Including(text)),
@@ -74,7 +71,6 @@ impl<'a> LexLimit<'a> {
     }
 }
 
-/// Texts between two limits.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct LexRange<'a> {
     pub(crate) min: LexLimit<'a>,
@@ -82,7 +78,7 @@ pub(crate) struct LexRange<'a> {
 }
 
 impl<'a> LexRange<'a> {
-    /// Reads two limits. `None` if one is neither `-`, `+`, `[text` nor `(text`.
+    /// Parses two bounds. Returns `None` unless each is `-`, `+`, `[text` or `(text`.
     pub(crate) fn parse(min: &'a [u8], max: &'a [u8]) -> Option<Self> {
         Some(Self {
             min: LexLimit::parse(min)?,
@@ -90,7 +86,7 @@ impl<'a> LexRange<'a> {
         })
     }
 
-    /// Whether a text lies before the range.
+    /// Returns `true` if `text` violates the lower bound.
     pub(crate) fn is_below(&self, text: &[u8]) -> bool {
         match self.min {
             LexLimit::Lowest => false,
@@ -100,7 +96,7 @@ impl<'a> LexRange<'a> {
         }
     }
 
-    /// Whether a text does not lie behind the range.
+    /// Returns `true` if `text` satisfies the upper bound.
     pub(crate) fn is_not_above(&self, text: &[u8]) -> bool {
         match self.max {
             LexLimit::Lowest => false,
@@ -111,17 +107,16 @@ impl<'a> LexRange<'a> {
     }
 }
 
-/// Any range of a sorted set.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Range<'a> {
-    /// Ranks from the first to the last one, counted from the end where negative.
+    /// An inclusive range of ranks. Negative ranks count from the end.
     Ranks(i64, i64),
     Scores(ScoreRange),
     Texts(LexRange<'a>),
 }
 
-/// The ranks that two numbers mean in a set of `len` members, the last one included; negative ones count from the
-/// end.
+/// Converts inclusive ranks, where negative ones count from the end, to a half-open range that is
+/// clamped to `len`.
 pub(super) fn ranks(first: i64, last: i64, len: usize) -> core::ops::Range<usize> {
     let from_start = |rank: i64| match usize::try_from(rank) {
         Ok(rank) => Some(rank),
@@ -137,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranks_count_from_either_end() {
+    fn negative_ranks_count_from_end_and_are_clamped() {
         for (first, last, expected) in [
             (0, -1, 0..10),
             (2, 4, 2..5),
@@ -160,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_may_be_open() {
+    fn exclusive_bounds_exclude_their_endpoint() {
         let range = ScoreRange::parse(b"(1", b"2").unwrap();
         let inside = |score| !range.is_below(score) && range.is_not_above(score);
         assert_eq!([1.0, 1.5, 2.0, 2.5].map(inside), [false, true, true, false]);

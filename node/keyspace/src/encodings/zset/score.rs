@@ -1,4 +1,4 @@
-//! Scores in packs: an integer element if the score is whole, else a text that reads back as the same number.
+//! The encoding of scores in packs: an integer if possible, or else a string that round-trips.
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::push_double;
@@ -6,16 +6,16 @@ use shoal_resp::push_double;
 use crate::double;
 use crate::options::Options;
 
-/// Whole scores up to this magnitude (2^62) become integers.
+/// Integral scores up to this magnitude (2^62) are stored as integers.
 const WHOLE_MAX: f64 = 4_611_686_018_427_387_904.0;
 
-/// The score as a whole number, if it is one that packs store as such. Minus zero loses its sign by that.
+/// Returns the score as an integer, if it is stored as one. Negative zero loses its sign.
 fn whole(score: f64) -> Option<i64> {
     let number = score as i64;
     (score.abs() <= WHOLE_MAX && number as f64 == score).then_some(number)
 }
 
-/// The text of a score: what an element is made of.
+/// Formats a score for storage in a pack.
 pub(super) fn to_text(score: f64, options: &Options) -> Vec<u8> {
     if let Some(number) = whole(score) {
         return itoa::Buffer::new().format(number).into();
@@ -28,7 +28,7 @@ pub(super) fn to_text(score: f64, options: &Options) -> Vec<u8> {
     text
 }
 
-/// The score that an element stands for. `None` if it is not a number.
+/// Parses a stored score. Returns `None` if it is not a number.
 pub(super) fn checked(element: Element<'_>) -> Option<f64> {
     match element {
         Element::Int(number) => Some(number as f64),
@@ -36,7 +36,7 @@ pub(super) fn checked(element: Element<'_>) -> Option<f64> {
     }
 }
 
-/// The score of an element that was checked or written here.
+/// Parses a stored score that is known to be valid.
 #[inline]
 pub(super) fn of(element: Element<'_>) -> f64 {
     checked(element).unwrap_or_default()
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scores_are_written_as_each_version_does() {
+    fn score_format_matches_each_redis_version() {
         let new = Options::default();
         let old = Options {
             encodings_of_7_0: true,

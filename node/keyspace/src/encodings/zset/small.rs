@@ -1,4 +1,4 @@
-//! Small sorted sets: member, score, member, score … in a pack, in order.
+//! Small sorted sets, stored as a pack of alternating members and scores in ascending order.
 
 use core::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -9,15 +9,13 @@ use super::score;
 use crate::encodings::pack::{Pack, PackRef};
 use crate::options::Options;
 
-/// A member that was found.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Found {
-    /// Where it is.
+    /// The byte offset of the member.
     pub(super) at: usize,
     pub(super) score: f64,
 }
 
-/// Looks a member up.
 #[inline]
 pub(super) fn find(pack: PackRef<'_>, member: &[u8]) -> Option<Found> {
     let pair = pack.find_pair(member)?;
@@ -27,14 +25,13 @@ pub(super) fn find(pack: PackRef<'_>, member: &[u8]) -> Option<Found> {
     })
 }
 
-/// The members with their scores.
 #[inline]
 pub(super) fn pairs<'a>(pack: PackRef<'a>) -> impl Iterator<Item = (Element<'a>, f64)> {
     pack.pairs()
         .map(|(member, score)| (member, score::of(score)))
 }
 
-/// The members with their scores. `None` if a score is not a number or missing.
+/// Like [`pairs`], but returns `None` if a score is invalid or missing.
 pub(super) fn checked_pairs(pack: PackRef<'_>) -> Option<Vec<(Element<'_>, f64)>> {
     let checked = |(member, score)| Some((member, score::checked(score)?));
     let even = pack.len().is_multiple_of(2);
@@ -44,21 +41,21 @@ pub(super) fn checked_pairs(pack: PackRef<'_>) -> Option<Vec<(Element<'_>, f64)>
         .filter(|_| even)
 }
 
-/// Adds a member that is not there.
+/// Inserts a new member at its sorted position.
 pub(super) fn insert(pack: &mut Pack, member: &[u8], score: f64, options: &Options) {
-    let at = place_of(pack.as_ref(), member, score);
+    let at = insertion_offset(pack.as_ref(), member, score);
     pack.insert(at, &score::to_text(score, options));
     pack.insert(at, member);
 }
 
-/// Adds a member that is larger than all that are there.
+/// Appends a member that sorts after all existing ones.
 pub(super) fn push(pack: &mut Pack, member: &[u8], score: f64, options: &Options) {
     pack.push(member);
     pack.push(&score::to_text(score, options));
 }
 
-/// Where a member belongs: before the first that is larger.
-fn place_of(pack: PackRef<'_>, member: &[u8], score: f64) -> usize {
+/// Returns the byte offset at which a member must be inserted.
+fn insertion_offset(pack: PackRef<'_>, member: &[u8], score: f64) -> usize {
     let mut elements = pack.iter();
     loop {
         let at = elements.position();
@@ -71,7 +68,7 @@ fn place_of(pack: PackRef<'_>, member: &[u8], score: f64) -> usize {
     }
 }
 
-/// The order of members: by score, then by text.
+/// Compares by score, and then lexicographically by member.
 fn compare(a: (Element<'_>, f64), b: (Element<'_>, f64)) -> Ordering {
     let texts = || {
         let (mut left, mut right) = (itoa::Buffer::new(), itoa::Buffer::new());
@@ -82,12 +79,12 @@ fn compare(a: (Element<'_>, f64), b: (Element<'_>, f64)) -> Ordering {
         .then_with(texts)
 }
 
-/// Whether every member is smaller than the next.
+/// Returns `true` if the pairs are strictly ascending.
 pub(super) fn is_sorted(pairs: &[(Element<'_>, f64)]) -> bool {
     pairs.is_sorted_by(|&a, &b| compare(a, b) == Ordering::Less)
 }
 
-/// Whether a member is there twice.
+/// Returns `true` if a member occurs more than once.
 pub(super) fn repeats(pairs: &[(Element<'_>, f64)]) -> bool {
     let texts: BTreeSet<Vec<u8>> = pairs.iter().map(|(member, _)| member.to_vec()).collect();
     texts.len() < pairs.len()

@@ -1,4 +1,4 @@
-//! Sorted sets of both forms beside a plain map.
+//! Compares both encodings of sorted sets with a map model.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ fn range() -> impl Strategy<Value = (String, String)> {
 
 proptest! {
     #[test]
-    fn both_forms_are_sorted_sets(
+    fn both_encodings_match_model(
         steps in prop::collection::vec((0u8..6, 0u32..40, -2i32..7), 1..150),
         limit in 0usize..40,
         (min, max) in range(),
@@ -69,7 +69,7 @@ proptest! {
     }
 
     #[test]
-    fn texts_are_ranged_over_in_both_forms(
+    fn lex_range_matches_model_in_both_encodings(
         texts in prop::collection::btree_set("[ab]{0,3}", 0..20),
         (min, max) in ("[(\\[][ab]{0,2}|-|\\+", "[(\\[][ab]{0,2}|-|\\+"),
         limit in 0usize..20,
@@ -90,7 +90,7 @@ proptest! {
 }
 
 #[test]
-fn packs_from_elsewhere_are_checked() {
+fn loaded_pack_is_validated_and_sorted() {
     let (hasher, options) = (KeyHasher::new(1), Options::default());
     let tools = Tools {
         hasher: &hasher,
@@ -117,7 +117,7 @@ fn packs_from_elsewhere_are_checked() {
 }
 
 #[test]
-fn the_form_follows_the_limits() {
+fn encoding_follows_listpack_limits() {
     let hasher = KeyHasher::new(1);
     let is_tree = |options: &Options, texts: &[&[u8]]| {
         let tools = Tools {

@@ -1,4 +1,4 @@
-//! Reading sorted sets, wherever they are kept.
+//! Read-only access to sorted sets.
 
 use core::ops::Range as Ranks;
 
@@ -11,7 +11,7 @@ use super::{score, small};
 use crate::encodings::pack::{PackIter, PackRef};
 use crate::hashing::KeyHasher;
 
-/// A sorted set to be read.
+/// A read-only view of a sorted set in any encoding.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ZsetRef<'a> {
     Pack(PackRef<'a>),
@@ -19,7 +19,6 @@ pub(crate) enum ZsetRef<'a> {
 }
 
 impl<'a> ZsetRef<'a> {
-    /// How many members there are.
     #[inline]
     pub(crate) fn len(self) -> usize {
         match self {
@@ -28,7 +27,6 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// The score of a member.
     #[inline]
     pub(crate) fn score(self, member: &[u8], hasher: &KeyHasher) -> Option<f64> {
         match self {
@@ -37,7 +35,7 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// The rank of a member, counted from the lowest score, and its score.
+    /// Returns the rank of a member, counted from the lowest score, and its score.
     pub(crate) fn rank(self, member: &[u8], hasher: &KeyHasher) -> Option<(usize, f64)> {
         match self {
             Self::Pack(pack) => small::pairs(pack)
@@ -48,7 +46,7 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// The ranks of a range.
+    /// Returns the ranks of the members in `range`.
     pub(crate) fn ranks(self, range: &Range<'_>) -> Ranks<usize> {
         match range {
             Range::Ranks(first, last) => range::ranks(*first, *last, self.len()),
@@ -61,16 +59,19 @@ impl<'a> ZsetRef<'a> {
                 |text, _| range.is_below(text),
                 |text, _| range.is_not_above(text),
                 |tree, below| {
-                    tree.seek_text(|text| match below {
-                        true => range.is_below(text),
-                        false => range.is_not_above(text),
+                    tree.seek_text(|text| {
+                        if below {
+                            range.is_below(text)
+                        } else {
+                            range.is_not_above(text)
+                        }
                     })
                 },
             ),
         }
     }
 
-    /// The ranks from the first member that is not below to the last that is not above.
+    /// Returns the ranks of the members that are neither below nor above a range.
     fn between(
         self,
         below: impl Fn(&[u8], f64) -> bool,
@@ -100,7 +101,7 @@ impl<'a> ZsetRef<'a> {
         }
     }
 
-    /// The members of some ranks with their scores, upwards or downwards.
+    /// Iterates over the members and scores in `ranks`, descending if `down` is set.
     pub(crate) fn walk(self, ranks: Ranks<usize>, down: bool) -> ZsetWalk<'a> {
         let left = ranks.len();
         let steps = match self {
@@ -129,12 +130,11 @@ impl<'a> ZsetRef<'a> {
         ZsetWalk { steps, left }
     }
 
-    /// All members in order.
+    /// Iterates over all members and scores in ascending order.
     pub(crate) fn iter(self) -> ZsetWalk<'a> {
         self.walk(0..self.len(), false)
     }
 
-    /// A member chosen at random.
     pub(crate) fn random<R: Rng>(self, rng: &mut R) -> Option<(Element<'a>, f64)> {
         let len = self.len();
         let rank = ((u128::from(rng.next_u64()) * len as u128) >> 64) as usize;
@@ -154,7 +154,6 @@ fn next_pair<'a>(elements: &mut PackIter<'a>) -> Option<(Element<'a>, f64)> {
     Some((elements.next()?, score::of(elements.next()?)))
 }
 
-/// Members with their scores.
 #[derive(Clone, Debug)]
 pub(crate) struct ZsetWalk<'a> {
     steps: Steps<'a>,
@@ -164,7 +163,7 @@ pub(crate) struct ZsetWalk<'a> {
 #[derive(Clone, Debug)]
 enum Steps<'a> {
     Pack(PackIter<'a>),
-    /// A pack can only be walked upwards: taken from the end.
+    /// The collected members of a pack, for descending iteration. A pack is forward-only.
     Listed(Vec<(Element<'a>, f64)>),
     Tree(MemberWalk<'a>),
 }

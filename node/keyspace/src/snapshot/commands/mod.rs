@@ -1,7 +1,7 @@
-//! A dataset as the commands that make it: the form of an append-only file's base without RDB.
+//! Serializes a dataset as commands, which is the format of an AOF base file without RDB.
 //!
-//! The commands are those that redis-server writes: a `SELECT` for each database, one `SET` for a string, up to 64
-//! elements per command for a collection, and `PEXPIREAT` behind a key that expires.
+//! The commands are the same as in Redis: a `SELECT` per database, a `SET` per string, up to 64
+//! elements per command for a collection, and a `PEXPIREAT` after each key with a TTL.
 
 mod parts;
 mod row;
@@ -18,40 +18,40 @@ use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::value::Kind;
 
-pub(super) use parts::OpenRow;
-use row::{Row, RowState};
+pub(super) use parts::OpenCollection;
+use row::{BatchState, Batcher};
 
-/// Writes commands, piece by piece: what was written so far can be taken away at any time.
+/// Serializes commands into a buffer, which can be drained at any time.
 #[derive(Clone, Debug, Default)]
 pub struct CommandWriter {
     out: Vec<u8>,
 }
 
 impl CommandWriter {
-    /// Nothing is written yet.
+    /// Creates an empty writer.
     #[must_use]
     pub const fn new() -> Self {
         Self { out: Vec::new() }
     }
 
-    /// The time at which what follows was written (`aof-timestamp-enabled`), in seconds since 1970.
+    /// Writes a timestamp annotation (`aof-timestamp-enabled`), in seconds since the Unix epoch.
     pub fn timestamp(&mut self, seconds: i64) {
         self.out
             .extend_from_slice(format!("#TS:{seconds}\r\n").as_bytes());
     }
 
-    /// Any command, such as `FUNCTION LOAD` with the source of a library.
+    /// Writes an arbitrary command, such as `FUNCTION LOAD`.
     pub fn command(&mut self, args: &[&[u8]]) {
         shoal_resp::write_command(&mut self.out, args);
     }
 
-    /// How many bytes wait to be taken.
+    /// Returns the number of buffered bytes.
     #[must_use]
     pub const fn buffered(&self) -> usize {
         self.out.len()
     }
 
-    /// Takes what was written since the last time.
+    /// Returns the buffered bytes and clears the buffer.
     #[must_use]
     pub fn take(&mut self) -> Vec<u8> {
         core::mem::take(&mut self.out)
@@ -61,12 +61,11 @@ impl CommandWriter {
         self.out.append(&mut aside.out);
     }
 
-    /// The keys that follow belong to this database.
     pub(super) fn select_db(&mut self, db: usize) {
         self.command(&[b"SELECT", itoa::Buffer::new().format(db).as_bytes()]);
     }
 
-    /// A key with its value and expiry.
+    /// Writes the commands that recreate a key and its expiry time.
     pub(super) fn entry(&mut self, entry: &Entry) {
         match entry.kind() {
             Kind::String => self.string(entry),
@@ -102,14 +101,14 @@ impl CommandWriter {
             });
             return;
         }
-        let mut row = self.row(b"HMSET", entry.key(), hash.len(), 2);
+        let mut batcher = self.batcher(b"HMSET", entry.key(), hash.len(), 2);
         hash.for_each_field(|name, field| {
-            row.element(name);
-            row.element(field.value);
+            batcher.element(name);
+            batcher.element(field.value);
         });
     }
 
-    /// A field of a hash in which some have times to live.
+    /// Writes one field of a hash that has field TTLs.
     fn field(&mut self, key: &[u8], name: &[u8], field: Field<'_>) {
         let mut digits = itoa::Buffer::new();
         let value = field.value.text(&mut digits);
@@ -126,9 +125,9 @@ impl CommandWriter {
         let Some(list) = List::view(entry) else {
             return;
         };
-        let mut row = self.row(b"RPUSH", entry.key(), list.len(), 1);
+        let mut batcher = self.batcher(b"RPUSH", entry.key(), list.len(), 1);
         list.visit_range(0, list.len(), Direction::Forth, |element| {
-            row.element(element);
+            batcher.element(element);
         });
     }
 
@@ -136,18 +135,18 @@ impl CommandWriter {
         let Some(set) = Set::view(entry) else {
             return;
         };
-        let mut row = self.row(b"SADD", entry.key(), set.len(), 1);
-        set.iter().for_each(|member| row.element(member));
+        let mut batcher = self.batcher(b"SADD", entry.key(), set.len(), 1);
+        set.iter().for_each(|member| batcher.element(member));
     }
 
     fn zset(&mut self, entry: &Entry) {
         let Some(zset) = Zset::view(entry) else {
             return;
         };
-        let mut row = self.row(b"ZADD", entry.key(), zset.len(), 2);
+        let mut batcher = self.batcher(b"ZADD", entry.key(), zset.len(), 2);
         for (member, score) in zset.iter() {
-            row.score(score);
-            row.element(member);
+            batcher.score(score);
+            batcher.element(member);
         }
     }
 
@@ -157,18 +156,23 @@ impl CommandWriter {
         }
     }
 
-    /// Commands that add `items` elements to a key, each of which is so many arguments.
-    fn row<'w>(
+    /// Returns a writer for commands that add `items` elements of `args_per_item` arguments each.
+    fn batcher<'w>(
         &'w mut self,
         name: &'w [u8],
         key: &'w [u8],
         items: usize,
         args_per_item: usize,
-    ) -> Row<'w> {
-        Row::new(self.args(), name, key, RowState::new(items, args_per_item))
+    ) -> Batcher<'w> {
+        Batcher::new(
+            self.args(),
+            name,
+            key,
+            BatchState::new(items, args_per_item),
+        )
     }
 
-    /// To write arguments one by one: the header of an array, and bulk strings.
+    /// Returns a RESP writer for encoding a command one argument at a time.
     fn args(&mut self) -> ReplyWriter<'_> {
         ReplyWriter::new(&mut self.out, Version::Resp2)
     }

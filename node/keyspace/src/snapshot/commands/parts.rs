@@ -1,55 +1,53 @@
-//! A large collection as commands, part by part.
+//! Serializes a large collection as commands, incrementally.
 
 use shoal_rdb::listpack::Element;
 
-use super::row::{Row, RowState};
+use super::row::{BatchState, Batcher};
 use super::{CommandWriter, stream};
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;
-use crate::stored::{Part, Whole};
+use crate::stored::{LargeValue, Part};
 
-/// A collection of which not all commands are written.
+/// The state of a collection that is partly written as commands.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OpenRow {
+pub(crate) struct OpenCollection {
     name: &'static [u8],
-    state: RowState,
+    state: BatchState,
 }
 
-impl OpenRow {
-    /// Nothing is written yet.
-    pub(crate) fn new(whole: Whole<'_>) -> Self {
+impl OpenCollection {
+    pub(crate) fn new(whole: LargeValue<'_>) -> Self {
         let (name, items, args_per_item): (&[u8], _, _) = match whole {
-            Whole::Hash(table) => (b"HMSET", table.len(), 2),
-            Whole::Set(table) => (b"SADD", table.len(), 1),
-            Whole::Zset(tree) => (b"ZADD", tree.len(), 2),
-            Whole::List(list) => (b"RPUSH", list.len(), 1),
-            Whole::Stream(_) => (b"XADD", 0, 0),
+            LargeValue::Hash(table) => (b"HMSET", table.len(), 2),
+            LargeValue::Set(table) => (b"SADD", table.len(), 1),
+            LargeValue::Zset(tree) => (b"ZADD", tree.len(), 2),
+            LargeValue::List(list) => (b"RPUSH", list.len(), 1),
+            LargeValue::Stream(_) => (b"XADD", 0, 0),
         };
         Self {
             name,
-            state: RowState::new(items, args_per_item),
+            state: BatchState::new(items, args_per_item),
         }
     }
 }
 
 impl CommandWriter {
-    /// Writes a part of an entry's value.
     pub(crate) fn part(
         &mut self,
         entry: &Entry,
-        whole: Whole<'_>,
-        row: &mut OpenRow,
+        whole: LargeValue<'_>,
+        row: &mut OpenCollection,
         part: Part<'_>,
     ) {
-        if let (Whole::Stream(stream), Part::StreamNode(id, _)) = (whole, part) {
+        if let (LargeValue::Stream(stream), Part::StreamNode(id, _)) = (whole, part) {
             return stream::write_node(stream, id, entry.key(), self);
         }
-        if let (Whole::Hash(table), Part::Field(name, field)) = (whole, part)
+        if let (LargeValue::Hash(table), Part::Field(name, field)) = (whole, part)
             && table.expiring() > 0
         {
             return self.field(entry.key(), name, field);
         }
-        let mut out = Row::new(self.args(), row.name, entry.key(), row.state);
+        let mut out = Batcher::new(self.args(), row.name, entry.key(), row.state);
         match part {
             Part::Field(name, field) => {
                 out.element(Element::Str(name));
@@ -70,9 +68,9 @@ impl CommandWriter {
         row.state = out.state();
     }
 
-    /// Writes what stands behind the parts.
-    pub(crate) fn end(&mut self, entry: &Entry, whole: Whole<'_>) {
-        if let Whole::Stream(stream) = whole {
+    /// Writes the commands that follow the last part: stream metadata and the expiry time.
+    pub(crate) fn end(&mut self, entry: &Entry, whole: LargeValue<'_>) {
+        if let LargeValue::Stream(stream) = whole {
             stream::write_rest(stream, entry.key(), self);
         }
         self.expiry(entry);

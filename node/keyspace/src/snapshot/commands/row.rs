@@ -1,32 +1,32 @@
-//! A collection as commands that add its elements, not too many at a time.
+//! Splits the elements of a collection into commands of bounded size.
 
 use shoal_rdb::listpack::Element;
 use shoal_resp::{ReplyWriter, push_shortest_double};
 
-/// How many elements a command adds at most.
+/// Maximum number of elements per command.
 const ITEMS_MAX: usize = 64;
 
-/// How far the arguments of a collection are.
+/// The progress of writing a collection's elements, in arguments.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RowState {
-    /// How many arguments a whole command takes.
+pub(crate) struct BatchState {
+    /// Maximum number of element arguments per command.
     most: usize,
-    /// How many are still missing in this command.
+    /// Number of arguments that remain in the current command.
     open: usize,
-    /// How many follow in all commands after this one.
+    /// Number of arguments in all later commands.
     left: usize,
 }
 
 /// Writes the arguments that make up a collection, divided among commands.
-pub(super) struct Row<'w> {
+pub(super) struct Batcher<'w> {
     out: ReplyWriter<'w>,
     name: &'w [u8],
     key: &'w [u8],
-    state: RowState,
+    state: BatchState,
 }
 
-impl RowState {
-    /// So many items of so many arguments each.
+impl BatchState {
+    /// Creates the state for `items` elements of `args_per_item` arguments each.
     pub(super) const fn new(items: usize, args_per_item: usize) -> Self {
         Self {
             most: ITEMS_MAX * args_per_item,
@@ -36,13 +36,13 @@ impl RowState {
     }
 }
 
-impl<'w> Row<'w> {
-    /// Begins or goes on with the commands for a key.
+impl<'w> Batcher<'w> {
+    /// Starts or resumes the commands for a key.
     pub(super) const fn new(
         out: ReplyWriter<'w>,
         name: &'w [u8],
         key: &'w [u8],
-        state: RowState,
+        state: BatchState,
     ) -> Self {
         Self {
             out,
@@ -52,12 +52,11 @@ impl<'w> Row<'w> {
         }
     }
 
-    /// How far it is.
-    pub(super) const fn state(&self) -> RowState {
+    pub(super) const fn state(&self) -> BatchState {
         self.state
     }
 
-    /// The next argument.
+    /// Writes the next argument, starting a new command if necessary.
     pub(super) fn element(&mut self, element: Element<'_>) {
         if self.state.open == 0 {
             self.begin_command();
@@ -69,7 +68,7 @@ impl<'w> Row<'w> {
         }
     }
 
-    /// A score, in the shortest form.
+    /// Writes a score in its shortest decimal form.
     pub(super) fn score(&mut self, score: f64) {
         let mut text = Vec::with_capacity(24);
         push_shortest_double(&mut text, score);

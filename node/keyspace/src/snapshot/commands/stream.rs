@@ -1,4 +1,4 @@
-//! A stream as commands: its entries, its numbers, its groups with what is pending.
+//! Serializes a stream as commands: its entries, metadata, consumer groups and pending entries.
 
 use shoal_rdb::listpack::Element;
 
@@ -6,7 +6,6 @@ use super::CommandWriter;
 use crate::encodings::stream::id::{self, IdText};
 use crate::encodings::stream::{Consumer, Entry, Group, Stream, StreamId};
 
-/// Writes a stream.
 pub(super) fn write(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     let mut entries = stream.entries().range(id::MIN, id::MAX).peekable();
     if entries.peek().is_none() {
@@ -16,7 +15,6 @@ pub(super) fn write(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     write_rest(stream, key, out);
 }
 
-/// Writes the entries of one node.
 pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut CommandWriter) {
     let next = id::next(node).and_then(|id| stream.nodes_from(id).next());
     let end = next
@@ -26,7 +24,7 @@ pub(super) fn write_node(stream: &Stream, node: StreamId, key: &[u8], out: &mut 
     entries.for_each(|entry| add(key, entry, out));
 }
 
-/// Writes what stands behind the entries.
+/// Writes the metadata and the consumer groups, which follow the entries.
 pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     set_numbers(stream, key, out);
     for (name, group) in stream.groups() {
@@ -34,7 +32,7 @@ pub(super) fn write_rest(stream: &Stream, key: &[u8], out: &mut CommandWriter) {
     }
 }
 
-/// A stream without entries comes of one that is added and trimmed away at once.
+/// Creates an empty stream by adding an entry with `MAXLEN 0`.
 fn empty(key: &[u8], out: &mut CommandWriter) {
     let first = IdText::new(StreamId { ms: 0, seq: 1 });
     out.command(&[b"XADD", key, b"MAXLEN", b"0", first.as_bytes(), b"x", b"y"]);

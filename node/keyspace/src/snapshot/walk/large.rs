@@ -1,45 +1,46 @@
-//! Large values on the way of a walk.
+//! Incremental writing of large values during a snapshot.
 //!
-//! The walk notes them in passing, and writes them in parts before it goes on. A command that touches one of them before it is
-//! complete has the rest of it written first, in one go, which takes long. So it can be [asked](Snapshot::owes) before, and
-//! the value be written [next](Snapshot::hurry) while a command that wants to touch it waits. What else is saved meanwhile waits [aside](super::Output) until the
-//! value is complete.
+//! The traversal queues each large value that it finds, and writes it in parts before it continues.
+//! Modifying a queued value forces the rest of it to be written in one slow step. To avoid that,
+//! the caller can [check](Snapshot::must_write_first) beforehand, and delay the command while the
+//! value is written [next](Snapshot::prioritize). Other keys that are saved in the meantime go to a
+//! [side buffer](super::Output) until the value is complete.
 
 use super::Snapshot;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::keyspace::Place;
-use crate::stored::Whole;
+use crate::stored::LargeValue;
 use crate::table::Table;
 
-/// A key whose value is large: the walk has passed it, and writes it in parts before it goes on.
+/// A key with a large value that is queued to be written in parts.
 #[derive(Debug)]
 pub(super) struct Large {
     pub(super) db: usize,
-    /// The number of its table; `None`: the first one that was removed.
+    /// The table index, or `None` for the first of the detached tables.
     pub(super) table: Option<usize>,
     pub(super) hash: u64,
     pub(super) key: Box<[u8]>,
 }
 
-/// The memory of a value, in bytes, that is worth waiting for. Less is written in a millisecond.
+/// Size in bytes above which a write should wait for the snapshot. Smaller values take about 1 ms.
 const HUGE: usize = 512 * 1024;
 
 impl Snapshot {
-    /// Whether an entry is so large that a change of it should wait until it is written, and is not written yet.
-    pub(crate) fn owes(&self, place: &Place, entry: &Entry) -> bool {
-        let huge = Whole::large(entry).is_some() && entry.memory() > HUGE;
+    /// Returns `true` if the entry is not yet written, and is so large that a change should wait.
+    pub(crate) fn must_write_first(&self, place: &Place, entry: &Entry) -> bool {
+        let huge = LargeValue::large(entry).is_some() && entry.memory() > HUGE;
         huge && (self.position_of_large(place, entry).is_some()
             || entry.mark() != self.mark && self.is_ahead(place) && self.output.wants(entry))
     }
 
-    /// An entry that is owed is written next.
-    pub(crate) fn hurry(&mut self, place: &Place, entry: &Entry) {
-        if !self.owes(place, entry) || self.position_of_large(place, entry).is_some() {
+    /// Queues the entry to be written next, if [`Self::must_write_first`] is true.
+    pub(crate) fn prioritize(&mut self, place: &Place, entry: &Entry) {
+        if !self.must_write_first(place, entry) || self.position_of_large(place, entry).is_some() {
             return;
         }
         entry.set_mark(self.mark);
-        // Behind the one that is begun.
+        // Insert after a value that is already partly written.
         let next = usize::from(self.output.is_open()).min(self.large.len());
         self.large.insert(
             next,
@@ -52,18 +53,18 @@ impl Snapshot {
         );
     }
 
-    /// A part of a large value. False if there is none.
+    /// Writes a part of the first queued large value. Returns `false` if the queue is empty.
     pub(super) fn step_large(&mut self, databases: &[Database]) -> bool {
         let Some(large) = self.large.front() else {
             return false;
         };
         let table = match large.table {
             Some(table) => {
-                let home = self
-                    .homes
+                let current = self
+                    .current_dbs
                     .get(large.db)
-                    .and_then(|&home| databases.get(home));
-                home.and_then(|database| database.table(table))
+                    .and_then(|&current| databases.get(current));
+                current.and_then(|database| database.table(table))
             }
             None => self.detached.front().map(|kept| &kept.table),
         };
@@ -79,7 +80,7 @@ impl Snapshot {
         true
     }
 
-    /// A large value must not be changed before all of it is written.
+    /// Writes the rest of a queued large value, because it is about to be modified.
     pub(super) fn finish_touched(&mut self, place: &Place, entry: &Entry) {
         if let Some(touched) = self.position_of_large(place, entry) {
             self.finish(touched, entry);
@@ -97,7 +98,7 @@ impl Snapshot {
         })
     }
 
-    /// Writes all that is missing of one of the large values.
+    /// Dequeues the large value at `index` and writes the rest of it.
     fn finish(&mut self, index: usize, entry: &Entry) {
         let Some(large) = self.large.remove(index) else {
             return;
@@ -109,7 +110,7 @@ impl Snapshot {
         }
     }
 
-    /// As `finish`, for all that are in a table.
+    /// Calls [`Self::finish`] for all queued values in a table.
     pub(super) fn finish_all_in(&mut self, db: usize, index: usize, table: &Table) {
         let here = |large: &Large| large.db == db && large.table == Some(index);
         while let Some(first) = self.large.iter().position(here) {

@@ -1,11 +1,11 @@
-//! A snapshot in the making: the walk over all tables, and what is saved ahead of it because it is about to change.
+//! The traversal that writes a snapshot, and the saving of entries that are about to change.
 //!
-//! The walk goes through the databases, their tables, and the entries of a table in the order of their hashes. So
-//! one comparison tells whether it has passed a place. What is behind it does not concern it any more. Ahead of it:
+//! The traversal visits databases and tables by index, and entries by hash, so one comparison shows
+//! whether it has passed a key. Changes of passed keys need no action. For all other keys:
 //!
-//! * an entry is written before it is changed or removed, and marked; the walk passes over it;
-//! * an entry that is added is marked;
-//! * a whole table that is removed stays here until the walk has been through it.
+//! - An entry is written and marked before it is changed or removed. The traversal then skips it.
+//! - A new entry is marked.
+//! - A table that is removed as a whole is retained until the traversal has written it.
 
 mod large;
 
@@ -20,14 +20,14 @@ use crate::entry::Entry;
 use crate::graveyard::Graveyard;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Place;
-use crate::stored::Whole;
+use crate::stored::LargeValue;
 use crate::table::{self, END, Table};
 use large::Large;
 
-/// What a step of the walk costs besides the bytes that it writes: it may find nothing to write.
+/// Fixed cost of a traversal step, in bytes of the budget, because a step may write nothing.
 const STEP_COST: usize = 32;
 
-/// Where the walk is: everything before has been taken. Databases have the numbers that they had in the beginning.
+/// The position of the traversal. `db` is the database's index when the snapshot began.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 struct Cursor {
     db: usize,
@@ -35,7 +35,7 @@ struct Cursor {
     position: u64,
 }
 
-/// A table that was removed before the walk was through with it.
+/// A table that was removed before the traversal had finished it.
 #[derive(Debug)]
 struct Detached {
     db: usize,
@@ -43,24 +43,24 @@ struct Detached {
     position: u64,
 }
 
-/// A snapshot that is being made.
+/// A snapshot in progress.
 #[derive(Debug)]
 pub(crate) struct Snapshot {
     output: Output,
-    /// What marks an entry that need not be written.
+    /// The mark of the entries that this snapshot skips.
     mark: u8,
-    /// How keys are hashed in these tables, even after they were replaced by others.
+    /// The hasher of the snapshot's tables, which stays valid if the dataset is replaced.
     hasher: KeyHasher,
     cursor: Cursor,
     detached: VecDeque<Detached>,
-    /// The memory of these, in bytes.
+    /// Memory usage of the detached tables, in bytes.
     detached_bytes: usize,
-    /// Keys that the last step came by. The first one may be open.
+    /// Large values that are queued to be written in parts. The first may be partly written.
     large: VecDeque<Large>,
-    /// How many of them are written.
+    /// Number of large values that were written in parts.
     large_done: u64,
-    /// Where the databases are now that had these numbers in the beginning.
-    homes: Vec<usize>,
+    /// The current index of each database, by its index when the snapshot began (see `SWAPDB`).
+    current_dbs: Vec<usize>,
     complete: bool,
 }
 
@@ -79,7 +79,7 @@ impl Snapshot {
             detached_bytes: 0,
             large: VecDeque::new(),
             large_done: 0,
-            homes: (0..databases).collect(),
+            current_dbs: (0..databases).collect(),
             complete: false,
         }
     }
@@ -105,19 +105,17 @@ impl Snapshot {
         self.detached_bytes
     }
 
-    /// How many large values were written.
     pub(super) const fn large_done(&self) -> u64 {
         self.large_done
     }
 
-    /// Whether everything is written.
     pub(crate) const fn is_complete(&self) -> bool {
         self.complete
     }
 
-    /// The number that a database had in the beginning.
+    /// Returns the index that a database had when the snapshot began.
     fn original(&self, db: usize) -> usize {
-        let found = self.homes.iter().position(|&home| home == db);
+        let found = self.current_dbs.iter().position(|&current| current == db);
         found.unwrap_or(usize::MAX)
     }
 
@@ -130,13 +128,13 @@ impl Snapshot {
         at >= self.cursor && !self.complete
     }
 
-    /// An entry is added at a place.
+    /// Marks a new entry to be skipped, if the traversal has not passed its position.
     pub(crate) fn mark_new(&self, place: &Place, entry: &Entry) {
         let ahead = self.is_ahead(place);
         entry.set_mark(if ahead { self.mark } else { marks::NONE });
     }
 
-    /// The entry at a place will be changed or removed.
+    /// Writes an entry that is about to be changed or removed, unless it is already written.
     pub(crate) fn save_early(&mut self, place: &Place, entry: &Entry) {
         if !self.large.is_empty() {
             self.finish_touched(place, entry);
@@ -147,7 +145,7 @@ impl Snapshot {
         }
     }
 
-    /// A whole table was removed. Gives it back if nothing of it is needed.
+    /// Retains a removed table until it is written. Returns the table if it is not needed.
     pub(crate) fn keep(&mut self, db: usize, index: usize, table: Table) -> Option<Table> {
         let db = self.original(db);
         self.finish_all_in(db, index, &table);
@@ -169,31 +167,31 @@ impl Snapshot {
         None
     }
 
-    /// Two databases change places.
+    /// Records that two databases were swapped.
     pub(crate) fn swap(&mut self, a: usize, b: usize) {
-        for home in &mut self.homes {
-            *home = match *home {
-                home if home == a => b,
-                home if home == b => a,
-                home => home,
+        for current in &mut self.current_dbs {
+            *current = match *current {
+                current if current == a => b,
+                current if current == b => a,
+                current => current,
             };
         }
     }
 
-    /// The databases are no longer those of the beginning. What is needed of them was kept.
+    /// Stops traversing the live databases, which were replaced. Only the retained tables remain.
     pub(crate) const fn leave_databases(&mut self) {
         self.cursor.db = usize::MAX;
     }
 
-    /// Gives back what was kept.
-    pub(super) fn bury(&mut self, graveyard: &mut Graveyard) {
+    /// Moves the retained tables to the lazy-free queue.
+    pub(super) fn release_tables(&mut self, graveyard: &mut Graveyard) {
         self.detached_bytes = 0;
         for kept in self.detached.drain(..) {
-            graveyard.bury_table(kept.table);
+            graveyard.lazy_free_table(kept.table);
         }
     }
 
-    /// Goes on until about `budget` bytes are written. Returns whether there is more to do.
+    /// Writes about `budget` bytes. Returns `true` if more remain.
     pub(super) fn advance(
         &mut self,
         databases: &[Database],
@@ -218,14 +216,14 @@ impl Snapshot {
         true
     }
 
-    /// A step through the tables that were removed. False if there are none.
+    /// Performs one traversal step on the detached tables. Returns `false` if there are none.
     fn step_detached(&mut self, graveyard: &mut Graveyard) -> bool {
         let Some(mut kept) = self.detached.pop_front() else {
             return false;
         };
         if kept.position == END {
             self.detached_bytes = self.detached_bytes.saturating_sub(kept.table.memory());
-            graveyard.bury_table(kept.table);
+            graveyard.lazy_free_table(kept.table);
             return true;
         }
         kept.position = self.take_from(kept.db, None, &kept.table, kept.position);
@@ -233,13 +231,13 @@ impl Snapshot {
         true
     }
 
-    /// A step through the databases. False behind the last.
+    /// Advances the traversal of the live databases by one step. Returns `false` at the end.
     fn step_databases(&mut self, databases: &[Database]) -> bool {
         let Cursor { db, table, .. } = self.cursor;
-        let Some(&home) = self.homes.get(db) else {
+        let Some(&current) = self.current_dbs.get(db) else {
             return false;
         };
-        let database = databases.get(home);
+        let database = databases.get(current);
         let next = database.and_then(|database| Some((database, database.next_occupied(table)?)));
         let Some((database, occupied)) = next else {
             self.cursor = Cursor {
@@ -263,7 +261,7 @@ impl Snapshot {
         true
     }
 
-    /// Takes a few entries from a position of a table on. Returns the position to go on with.
+    /// Writes or queues a few entries of a table from `position` on. Returns the next position.
     fn take_from(&mut self, db: usize, index: Option<usize>, table: &Table, position: u64) -> u64 {
         let (output, large, hasher) = (&mut self.output, &mut self.large, &self.hasher);
         table.scan_once(position, hasher, &mut |entry| {
@@ -274,7 +272,7 @@ impl Snapshot {
             if mark == self.mark {
                 return;
             }
-            if Whole::large(entry).is_some() && output.wants(entry) {
+            if LargeValue::large(entry).is_some() && output.wants(entry) {
                 large.push_back(Large {
                     db,
                     table: index,

@@ -1,34 +1,34 @@
-//! Where the elements of a node lie in its memory: who is moved when something grows or shrinks.
+//! Buffer management of a list node: resizing, and shifting elements to open or close a gap.
 
 use super::Node;
 use crate::encodings::list::End;
 
-/// The smallest piece of memory that is worth having free room in.
+/// Minimum capacity, in bytes, of a buffer that has spare room.
 const ROOM_MIN: usize = 64;
 
 impl Node {
-    /// Gives all free room back, unless there is little.
+    /// Shrinks the buffer to fit, unless at most 1/8 of the used size is spare.
     pub(in crate::encodings::list) fn fit(&mut self) {
         let len = self.row().len();
         if self.memory.len() - len > len / 8 {
-            *self = Self::whole(self.row().into(), self.count, self.plain);
+            *self = Self::from_buffer(self.row().into(), self.count, self.plain);
         }
     }
 
-    /// Gives room back where most of it is free.
+    /// Halves the buffer if it is less than a quarter full.
     #[inline]
-    pub(super) fn give_back(&mut self) {
+    pub(super) fn shrink_if_sparse(&mut self) {
         let (len, capacity) = (self.end - self.start, self.memory.len());
         if capacity > ROOM_MIN && len < capacity / 4 {
-            self.settle(capacity / 2, (capacity / 2 - len) / 2);
+            self.reallocate(capacity / 2, (capacity / 2 - len) / 2);
         }
     }
 
-    /// Makes `new` bytes out of the `old` ones at an offset, and returns them to be written.
+    /// Resizes the `old` bytes at offset `at` to `new` bytes, and returns them for writing.
     #[inline]
     pub(super) fn reshape(&mut self, at: usize, old: usize, new: usize) -> &mut [u8] {
-        let (before, behind) = (at, self.end - self.start - at - old);
-        match self.side_for(before, behind, new.saturating_sub(old)) {
+        let (before, after) = (at, self.end - self.start - at - old);
+        match self.side_for(before, after, new.saturating_sub(old)) {
             End::Left => {
                 let start = self.start + old - new;
                 let moving = self.start..self.start + before;
@@ -36,22 +36,22 @@ impl Node {
                 self.start = start;
             }
             End::Right => {
-                let moving = self.end - behind..self.end;
+                let moving = self.end - after..self.end;
                 let to = self.start + at + new;
                 self.memory.copy_within(moving, to);
-                self.end = to + behind;
+                self.end = to + after;
             }
         }
         let from = self.start + at;
         self.memory.get_mut(from..from + new).unwrap_or_default()
     }
 
-    /// The side that is to be moved outwards by `more` bytes, with room for it.
+    /// Chooses the side to shift outward by `more` bytes, and makes room there if necessary.
     #[inline]
-    fn side_for(&mut self, before: usize, behind: usize, more: usize) -> End {
+    fn side_for(&mut self, before: usize, after: usize, more: usize) -> End {
         let (left, right) = (self.start, self.memory.len() - self.end);
-        let in_the_middle = before.min(behind) > 0;
-        let (side, room, other, other_room) = if before <= behind {
+        let in_the_middle = before.min(after) > 0;
+        let (side, room, other, other_room) = if before <= after {
             (End::Left, left, End::Right, right)
         } else {
             (End::Right, right, End::Left, left)
@@ -66,9 +66,10 @@ impl Node {
         }
     }
 
-    /// Moves to where `more` bytes are free on a side; on both, if both are used.
+    /// Reallocates so that `more` bytes are free on `side`. If `both` is set, the spare room is
+    /// divided between the two sides.
     fn make_room(&mut self, side: End, more: usize, both: bool) {
-        /// Nodes of the usual limit fill their memory, all others keep some of it free.
+        /// The default node size limit. Smaller nodes get no spare room beyond this capacity.
         const USUAL: usize = 8192;
         let len = self.end - self.start;
         let needed = len + more;
@@ -84,15 +85,15 @@ impl Node {
             End::Left => on_side,
             End::Right => free - on_side,
         };
-        self.settle(capacity, in_front);
+        self.reallocate(capacity, in_front);
     }
 
-    /// Moves to new memory with so much room in front.
-    fn settle(&mut self, capacity: usize, in_front: usize) {
+    /// Moves the elements to offset `in_front` of a new buffer of `capacity` bytes.
+    fn reallocate(&mut self, capacity: usize, in_front: usize) {
         let len = self.end - self.start;
         let mut memory = vec![0; capacity].into_boxed_slice();
-        if let Some(place) = memory.get_mut(in_front..in_front + len) {
-            place.copy_from_slice(self.row());
+        if let Some(target) = memory.get_mut(in_front..in_front + len) {
+            target.copy_from_slice(self.row());
         }
         self.memory = memory;
         self.start = in_front;

@@ -1,9 +1,9 @@
-//! A node of a large list: elements in one piece of memory, each encoded as in a listpack, back length included, so
-//! that a node is read from both ends and saved by putting a frame around it.
+//! A list node: one buffer of listpack-encoded elements, including their back lengths. A node can
+//! thus be read from both ends, and is saved by adding a listpack header and terminator.
 //!
-//! The elements may lie anywhere in the piece. What is free before and behind them is room for pushing, and popping
-//! only moves a boundary; so both cost the same at both ends, whatever the node holds. A change in the middle
-//! moves the shorter side.
+//! The buffer may have spare room before and after the elements. Pushing uses that room and popping
+//! only moves a boundary, so both cost the same at either end, regardless of the node's size. A
+//! change in the middle shifts the shorter side.
 
 mod memory;
 
@@ -15,34 +15,32 @@ use super::limits::FRAME;
 use super::{Direction, End};
 use crate::encodings::pack::{Pack, PackRef, Wanted};
 
-/// A node.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
     memory: Box<[u8]>,
-    /// Where the elements begin in `memory`.
+    /// Start offset of the elements in `memory`.
     start: usize,
-    /// Where they end.
+    /// End offset of the elements in `memory`.
     end: usize,
     count: u32,
-    /// It is a single element, as it is.
+    /// Whether the node is *plain*, that is, holds a single unencoded element.
     plain: bool,
 }
 
 impl Node {
-    /// A node of one element that is stored as it is.
+    /// Creates a plain node, which holds a single unencoded element.
     pub(in crate::encodings::list) fn plain(text: &[u8]) -> Self {
-        Self::whole(text.into(), 1, true)
+        Self::from_buffer(text.into(), 1, true)
     }
 
-    /// A node of one element.
+    /// Creates a node with one encoded element.
     pub(in crate::encodings::list) fn of(text: &[u8]) -> Self {
         let element = EncodedElement::new(text);
         let mut memory = vec![0; element.len()].into_boxed_slice();
         element.write_to(&mut memory);
-        Self::whole(memory, 1, false)
+        Self::from_buffer(memory, 1, false)
     }
 
-    /// A node with the elements of a pack.
     pub(in crate::encodings::list) fn of_pack(pack: PackRef<'_>) -> Self {
         let mut row = Vec::with_capacity(pack.as_bytes().len() + pack.len() + pack.len() / 8);
         let mut count = 0;
@@ -50,15 +48,15 @@ impl Node {
             encode(element).append_to(&mut row);
             count += 1;
         }
-        Self::whole(row.into(), count, false)
+        Self::from_buffer(row.into(), count, false)
     }
 
-    /// A node with elements that were checked: `row` is what stands inside a listpack's frame.
-    pub(in crate::encodings::list) fn of_row(row: &[u8], count: u32) -> Self {
-        Self::whole(row.into(), count, false)
+    /// Creates a node from the validated body of a listpack, without header and terminator.
+    pub(in crate::encodings::list) fn from_encoded(row: &[u8], count: u32) -> Self {
+        Self::from_buffer(row.into(), count, false)
     }
 
-    fn whole(memory: Box<[u8]>, count: u32, plain: bool) -> Self {
+    fn from_buffer(memory: Box<[u8]>, count: u32, plain: bool) -> Self {
         Self {
             start: 0,
             end: memory.len(),
@@ -68,20 +66,18 @@ impl Node {
         }
     }
 
-    /// The same elements as a pack.
     pub(in crate::encodings::list) fn to_pack(&self) -> Pack {
         let mut row = Vec::with_capacity(self.row().len());
         self.for_each(|element| bare::encode_element(element, &mut row));
         Pack::from_bytes(row)
     }
 
-    /// The elements as they stand inside a listpack; the text alone if the node is plain.
+    /// Returns the listpack-encoded elements, or the unencoded element of a plain node.
     #[inline]
     pub(crate) fn row(&self) -> &[u8] {
         self.memory.get(self.start..self.end).unwrap_or_default()
     }
 
-    /// How many elements there are.
     pub(crate) const fn len(&self) -> usize {
         self.count as usize
     }
@@ -90,24 +86,22 @@ impl Node {
         self.count == 0
     }
 
-    /// Whether it is one element that is stored as it is.
+    /// Returns `true` if the node holds a single unencoded element.
     pub(crate) const fn is_plain(&self) -> bool {
         self.plain
     }
 
-    /// The size of the listpack that it would be.
+    /// Returns the size of the node as a complete listpack, in bytes.
     #[inline]
     pub(in crate::encodings::list) const fn listpack_bytes(&self) -> usize {
         self.end - self.start + FRAME
     }
 
-    /// The memory it takes.
     #[inline]
     pub(in crate::encodings::list) const fn heap_bytes(&self) -> usize {
         self.memory.len()
     }
 
-    /// The outermost element at an end.
     #[inline]
     pub(in crate::encodings::list) fn outermost(&self, end: End) -> Option<Element<'_>> {
         if self.plain {
@@ -120,16 +114,15 @@ impl Node {
         found.map(|(element, _)| element)
     }
 
-    /// The element with an index.
     pub(in crate::encodings::list) fn get(&self, index: usize) -> Option<Element<'_>> {
         if self.plain {
             return (index == 0).then(|| Element::Str(self.row()));
         }
-        let behind = self.row().get(self.offset_of(index)..)?;
-        first_element(behind).map(|(element, _)| element)
+        let after = self.row().get(self.offset_of(index)..)?;
+        first_element(after).map(|(element, _)| element)
     }
 
-    /// Where the element with an index begins in the row; its end, if there are not so many.
+    /// Returns the byte offset of the element at `index`, or the end offset if there is none.
     pub(in crate::encodings::list) fn offset_of(&self, index: usize) -> usize {
         let (row, len) = (self.row(), self.len());
         if index <= len / 2 {
@@ -146,7 +139,7 @@ impl Node {
         offset
     }
 
-    /// Shows the elements from an index on, until told to stop.
+    /// Calls `each` for the elements starting at index `from`, until it breaks.
     #[inline]
     pub(in crate::encodings::list) fn visit<'n>(
         &'n self,
@@ -185,7 +178,6 @@ impl Node {
         });
     }
 
-    /// Adds an element at an end.
     #[inline]
     pub(in crate::encodings::list) fn push(&mut self, end: End, text: &[u8]) {
         let at = match end {
@@ -195,7 +187,6 @@ impl Node {
         self.insert(at, text);
     }
 
-    /// Takes the outermost element at an end off.
     #[inline]
     pub(in crate::encodings::list) fn drop_outermost(&mut self, end: End) {
         let (row, plain) = (self.row(), self.plain);
@@ -205,10 +196,10 @@ impl Node {
             End::Left | End::Right => self.start = self.end,
         }
         self.count = self.count.saturating_sub(1);
-        self.give_back();
+        self.shrink_if_sparse();
     }
 
-    /// Adds an element before the one that begins at an offset, or at the end.
+    /// Inserts an element at byte offset `at`, which must be an element boundary.
     #[inline]
     pub(in crate::encodings::list) fn insert(&mut self, at: usize, text: &[u8]) {
         let element = EncodedElement::new(text);
@@ -216,23 +207,23 @@ impl Node {
         self.count += 1;
     }
 
-    /// Puts another element in the place of the one at an offset.
+    /// Replaces the element at byte offset `at`.
     pub(in crate::encodings::list) fn replace(&mut self, at: usize, text: &[u8]) {
         let old = self.row().get(at..).and_then(first_element).map_or(0, size);
         let element = EncodedElement::new(text);
         element.write_to(self.reshape(at, old, element.len()));
     }
 
-    /// Takes out `count` elements from an index on.
+    /// Removes `count` elements, starting at index `from`.
     pub(in crate::encodings::list) fn remove(&mut self, from: usize, count: usize) {
         let to = from.saturating_add(count).min(self.len());
         let (start, end) = (self.offset_of(from), self.offset_of(to));
         self.reshape(start, end - start, 0);
         self.count -= (to - from) as u32;
-        self.give_back();
+        self.shrink_if_sparse();
     }
 
-    /// Takes out up to `max` elements with a text, seen from one end, and returns how many these were.
+    /// Removes the first `max` matching elements in `direction`. Returns the number removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
         wanted: &Wanted<'_>,
@@ -257,7 +248,6 @@ impl Node {
         removed
     }
 
-    /// Keeps only the elements that `keep` wants.
     fn retain(&mut self, mut keep: impl FnMut(Element<'_>) -> bool) {
         if self.plain {
             if !keep(Element::Str(self.row())) {
@@ -277,20 +267,19 @@ impl Node {
             read = next;
         }
         self.end = write;
-        self.give_back();
+        self.shrink_if_sparse();
     }
 
-    /// Cuts the node before the element with an index, and returns what was behind.
+    /// Splits the node, and returns the elements from `index` on as a new node.
     pub(in crate::encodings::list) fn split_off(&mut self, index: usize) -> Self {
-        let (at, behind) = (self.offset_of(index), self.len().saturating_sub(index));
-        let other = Self::of_row(self.row().get(at..).unwrap_or_default(), behind as u32);
+        let (at, after) = (self.offset_of(index), self.len().saturating_sub(index));
+        let other = Self::from_encoded(self.row().get(at..).unwrap_or_default(), after as u32);
         self.end = self.start + at;
         self.count -= other.count;
-        self.give_back();
+        self.shrink_if_sparse();
         other
     }
 
-    /// Adds the elements of another node behind the last one.
     pub(in crate::encodings::list) fn append(&mut self, other: &Self) {
         let at = self.end - self.start;
         self.reshape(at, 0, other.row().len())
@@ -299,7 +288,7 @@ impl Node {
     }
 }
 
-/// The second half of what `first_element` and `last_element` find.
+/// Extracts the size or offset from the result of `first_element` or `last_element`.
 fn size(found: (Element<'_>, usize)) -> usize {
     found.1
 }

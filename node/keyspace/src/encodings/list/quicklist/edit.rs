@@ -1,30 +1,29 @@
-//! Changes in the middle of a list: nodes are split where something has to go between, and joined where little is
-//! left.
+//! Changes in the middle of a quicklist. Full nodes are split, and sparse nodes are merged.
 
 use std::collections::VecDeque;
 
-use super::{Place, Quicklist, has_room, node_of};
+use super::{Position, Quicklist, has_room, node_of};
 use crate::encodings::list::{Direction, End, Limits, Node};
 use crate::encodings::pack::Wanted;
 
 impl Quicklist {
-    /// Puts another element in the place of the one with an index, which must exist.
+    /// Replaces the element at `index`, which must exist.
     pub(in crate::encodings::list) fn set(&mut self, index: usize, text: &[u8], limits: &Limits) {
-        let Some(place) = self.place_of(index) else {
+        let Some(position) = self.position_of(index) else {
             return;
         };
-        if self.fits_in_place_of(place, text, limits) {
-            self.edit(place.node, |node| {
-                node.replace(node.offset_of(place.index), text)
+        if self.can_replace_in_node(position, text, limits) {
+            self.edit(position.node, |node| {
+                node.replace(node.offset_of(position.index), text)
             });
         } else {
-            self.insert_at(place, End::Left, text, limits);
+            self.insert_at(position, End::Left, text, limits);
             self.remove(index + 1, 1);
         }
     }
 
-    fn fits_in_place_of(&self, place: Place, text: &[u8], limits: &Limits) -> bool {
-        let Some(node) = self.nodes.get(place.node) else {
+    fn can_replace_in_node(&self, position: Position, text: &[u8], limits: &Limits) -> bool {
+        let Some(node) = self.nodes.get(position.node) else {
             return false;
         };
         let lone = node.len() == 1;
@@ -33,7 +32,7 @@ impl Quicklist {
             && (lone || !limits.exceeded_by(node.listpack_bytes() + text.len(), node.len()))
     }
 
-    /// Inserts an element on one side of the one with an index, which must exist.
+    /// Inserts an element on the given side of index `pivot`, which must exist.
     pub(in crate::encodings::list) fn insert(
         &mut self,
         pivot: usize,
@@ -41,18 +40,18 @@ impl Quicklist {
         text: &[u8],
         limits: &Limits,
     ) {
-        if let Some(mut place) = self.place_of(pivot) {
-            place.index += usize::from(side == End::Right);
-            self.insert_at(place, side, text, limits);
+        if let Some(mut position) = self.position_of(pivot) {
+            position.index += usize::from(side == End::Right);
+            self.insert_at(position, side, text, limits);
         }
     }
 
-    /// Inserts an element before a place in a node, or behind its last element.
-    fn insert_at(&mut self, place: Place, side: End, text: &[u8], limits: &Limits) {
-        let Place { node: at, index } = place;
+    /// Inserts an element at a position, which may be just past the last element of its node.
+    fn insert_at(&mut self, position: Position, side: End, text: &[u8], limits: &Limits) {
+        let Position { node: at, index } = position;
         let len = self.nodes.get(at).map_or(0, Node::len);
         if self.has_room(at, text, limits) {
-            self.insert_inside(place, text);
+            self.insert_inside(position, text);
         } else if index == 0 && at > 0 && self.has_room(at - 1, text, limits) {
             self.edit(at - 1, |node| node.push(End::Right, text));
             self.len += 1;
@@ -62,23 +61,29 @@ impl Quicklist {
         } else if index == 0 || index == len {
             self.put(at + usize::from(index > 0), node_of(text, limits));
         } else {
-            self.insert_between_halves(place, side, text, limits);
+            self.insert_between_halves(position, side, text, limits);
         }
     }
 
-    fn insert_inside(&mut self, place: Place, text: &[u8]) {
-        self.edit(place.node, |node| {
-            node.insert(node.offset_of(place.index), text);
+    fn insert_inside(&mut self, position: Position, text: &[u8]) {
+        self.edit(position.node, |node| {
+            node.insert(node.offset_of(position.index), text);
         });
         self.len += 1;
     }
 
-    /// Splits a full node where an element is to go. It joins the half that the pivot is not in.
-    fn insert_between_halves(&mut self, place: Place, side: End, text: &[u8], limits: &Limits) {
-        self.split(place);
+    /// Splits a full node at `position`, and adds the element to the half without the pivot.
+    fn insert_between_halves(
+        &mut self,
+        position: Position,
+        side: End,
+        text: &[u8],
+        limits: &Limits,
+    ) {
+        self.split(position);
         let (pivot, other) = match side {
-            End::Left => (place.node + 1, place.node),
-            End::Right => (place.node, place.node + 1),
+            End::Left => (position.node + 1, position.node),
+            End::Right => (position.node, position.node + 1),
         };
         if self.has_room(other, text, limits) {
             let end = match side {
@@ -89,27 +94,27 @@ impl Quicklist {
             self.len += 1;
             self.join_around(pivot, limits);
         } else {
-            self.put(place.node + 1, node_of(text, limits));
+            self.put(position.node + 1, node_of(text, limits));
         }
     }
 
-    /// Whether there is a node that takes a text.
+    /// Returns `true` if node `at` exists and has room for `text`.
     fn has_room(&self, at: usize, text: &[u8], limits: &Limits) -> bool {
         let fits = |node: &Node| has_room(node, text.len(), limits);
         !limits.is_plain(text.len()) && self.nodes.get(at).is_some_and(fits)
     }
 
-    /// Cuts a node before an element that is not its first one.
-    fn split(&mut self, place: Place) {
-        if let Some(behind) = self.edit(place.node, |node| node.split_off(place.index)) {
-            self.bytes += behind.heap_bytes();
-            self.nodes.insert(place.node + 1, behind);
+    /// Splits a node before an element other than its first.
+    fn split(&mut self, position: Position) {
+        if let Some(tail) = self.edit(position.node, |node| node.split_off(position.index)) {
+            self.bytes += tail.heap_bytes();
+            self.nodes.insert(position.node + 1, tail);
         }
     }
 
-    /// Takes out `count` elements from an index on.
+    /// Removes `count` elements, starting at index `from`.
     pub(in crate::encodings::list) fn remove(&mut self, from: usize, count: usize) {
-        let Some(Place { mut node, index }) = self.place_of(from) else {
+        let Some(Position { mut node, index }) = self.position_of(from) else {
             return;
         };
         let mut left = count;
@@ -129,10 +134,10 @@ impl Quicklist {
             self.len -= gone.len();
         }
         self.remove_inside(node, 0, left);
-        self.shrink_row();
+        self.shrink_deque();
     }
 
-    /// Takes out up to `count` elements of one node, but not all, and returns how many these were.
+    /// Removes up to `count` elements of a node, which must not become empty. Returns their number.
     fn remove_inside(&mut self, node: usize, index: usize, count: usize) -> usize {
         let removed = self.edit(node, |node| {
             let here = count.min(node.len() - index);
@@ -143,7 +148,7 @@ impl Quicklist {
         removed.unwrap_or(0)
     }
 
-    /// Takes out up to `max` elements with a text, seen from one end, and returns how many these were.
+    /// Removes the first `max` matching elements in `direction`. Returns the number removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
         wanted: &Wanted<'_>,
@@ -171,12 +176,12 @@ impl Quicklist {
         max - left
     }
 
-    /// Drops empty nodes. If there are many left, joins neighbours that are at most half a node together.
+    /// Drops empty nodes. In a long list, also merges neighbors that fit into half a node.
     fn join_sparse(&mut self, limits: &Limits) {
-        /// Up to so many nodes stay as they are with Redis, and so do the conversions that depend on them.
+        /// Lists of up to this many nodes are not merged, so their encoding changes as in Redis.
         const FEW: usize = 16;
         let many = self.nodes.len() > FEW;
-        let half = |bytes, len| limits.halved_by(bytes, len);
+        let half = |bytes, len| limits.is_within_half(bytes, len);
         let mut joined: VecDeque<Node> = VecDeque::with_capacity(self.nodes.len());
         for node in self.nodes.drain(..).filter(|node| !node.is_empty()) {
             match joined.back_mut() {
@@ -186,10 +191,10 @@ impl Quicklist {
         }
         self.bytes = joined.iter().map(Node::heap_bytes).sum();
         self.nodes = joined;
-        self.shrink_row();
+        self.shrink_deque();
     }
 
-    /// After a node was split: joins it with its neighbours and these with theirs, if the limits allow.
+    /// Merges the nodes within two positions of a split node, where the limits allow.
     fn join_around(&mut self, node: usize, limits: &Limits) {
         let mut node = node;
         node -= usize::from(node > 1 && self.join(node - 2, limits));
@@ -198,7 +203,7 @@ impl Quicklist {
         self.join(node, limits);
     }
 
-    /// Joins a node with the next one, if the limits allow. Returns whether they are one now.
+    /// Merges a node with its successor if the limits allow. Returns `true` if they were merged.
     fn join(&mut self, first: usize, limits: &Limits) -> bool {
         let (a, b) = (self.nodes.get(first), self.nodes.get(first + 1));
         let allowed = |bytes, len| !limits.exceeded_by(bytes, len);
@@ -211,7 +216,7 @@ impl Quicklist {
     }
 }
 
-/// Whether two nodes may become one of a size that is allowed.
+/// Returns `true` if neither node is plain and their combined size is allowed.
 fn may_join(a: &Node, b: &Node, allowed: impl Fn(usize, usize) -> bool) -> bool {
     let bytes = a.listpack_bytes() + b.row().len();
     !a.is_plain() && !b.is_plain() && allowed(bytes, a.len() + b.len())

@@ -1,5 +1,6 @@
-//! Large lists: a row of nodes. Both ends are changed in constant time; a place in the middle is found by counting
-//! nodes, and changing it touches one node and its neighbours.
+//! Large lists, stored as a deque of nodes. Both ends are modified in constant time. An index in
+//! the middle is found by a linear scan over the nodes, and a change there affects only nearby
+//! nodes.
 
 mod edit;
 
@@ -12,19 +13,17 @@ use super::limits::Limits;
 use super::node::Node;
 use super::{Direction, End};
 
-/// A list as a row of nodes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Quicklist {
     nodes: VecDeque<Node>,
-    /// How many elements there are in all nodes.
     len: usize,
-    /// The memory of all nodes' elements.
+    /// Total size of the nodes' buffers in bytes.
     bytes: usize,
 }
 
-/// Where an element is: in which node, and which one of that.
+/// The position of an element: the index of its node, and its index within that node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-struct Place {
+struct Position {
     node: usize,
     index: usize,
 }
@@ -44,7 +43,6 @@ impl Quicklist {
         self.bytes + self.nodes.capacity() * size_of::<Node>()
     }
 
-    /// The nodes in order.
     pub(crate) fn nodes(&self) -> impl ExactSizeIterator<Item = &Node> {
         self.nodes.iter()
     }
@@ -53,13 +51,12 @@ impl Quicklist {
         self.nodes
     }
 
-    /// The node, if it is the only one.
     #[inline]
     pub(in crate::encodings::list) fn only_node(&self) -> Option<&Node> {
         self.nodes.front().filter(|_| self.nodes.len() == 1)
     }
 
-    /// The first node and the last.
+    /// Returns the first and the last node.
     pub(crate) fn ends(&self) -> [Option<&Node>; 2] {
         [End::Left, End::Right].map(|end| self.outer_node(end))
     }
@@ -86,14 +83,14 @@ impl Quicklist {
         }
     }
 
-    /// Adds an element to the node at an end.
+    /// Adds an element to the existing node at `end`.
     #[inline]
     pub(in crate::encodings::list) fn push_inside(&mut self, end: End, text: &[u8]) {
         self.edit(self.outer_index(end), |node| node.push(end, text));
         self.len += 1;
     }
 
-    /// Begins a new node at an end. The one that was there is complete, so its memory is cut to size.
+    /// Adds an element in a new node at `end`, and shrinks the previous, full node to fit.
     fn push_node(&mut self, end: End, text: &[u8], limits: &Limits) {
         self.edit(self.outer_index(end), Node::fit);
         let at = match end {
@@ -117,11 +114,11 @@ impl Quicklist {
     }
 
     pub(in crate::encodings::list) fn get(&self, index: usize) -> Option<Element<'_>> {
-        let place = self.place_of(index)?;
-        self.nodes.get(place.node)?.get(place.index)
+        let position = self.position_of(index)?;
+        self.nodes.get(position.node)?.get(position.index)
     }
 
-    /// Shows the elements from an index on, until told to stop.
+    /// Calls `each` for the elements starting at index `from`, until it breaks.
     #[inline]
     pub(in crate::encodings::list) fn visit<'l>(
         &'l self,
@@ -129,10 +126,10 @@ impl Quicklist {
         direction: Direction,
         each: &mut impl FnMut(Element<'l>) -> ControlFlow<()>,
     ) {
-        let Some(place) = self.place_of(from) else {
+        let Some(position) = self.position_of(from) else {
             return;
         };
-        let (mut at, mut first) = (place.node, Some(place.index));
+        let (mut at, mut first) = (position.node, Some(position.index));
         while let Some(node) = self.nodes.get(at) {
             let start = first.take().unwrap_or(match direction {
                 Direction::Forth => 0,
@@ -148,8 +145,8 @@ impl Quicklist {
         }
     }
 
-    /// Where the element with an index is, counted from the nearer end.
-    fn place_of(&self, index: usize) -> Option<Place> {
+    /// Locates the element at `index`, scanning from the nearer end.
+    fn position_of(&self, index: usize) -> Option<Position> {
         if index >= self.len {
             return None;
         }
@@ -157,7 +154,7 @@ impl Quicklist {
         if index < self.len / 2 {
             for (node, found) in self.nodes.iter().enumerate() {
                 if left < found.len() {
-                    return Some(Place { node, index: left });
+                    return Some(Position { node, index: left });
                 }
                 left -= found.len();
             }
@@ -167,7 +164,7 @@ impl Quicklist {
         for (node, found) in self.nodes.iter().enumerate().rev() {
             if left <= found.len() {
                 let index = found.len() - left;
-                return Some(Place { node, index });
+                return Some(Position { node, index });
             }
             left -= found.len();
         }
@@ -181,7 +178,7 @@ impl Quicklist {
         }
     }
 
-    /// Changes a node and keeps the books on its memory, but not on its elements.
+    /// Modifies a node and updates `bytes`. The caller must update `len`.
     #[inline]
     fn edit<R>(&mut self, at: usize, change: impl FnOnce(&mut Node) -> R) -> Option<R> {
         let node = self.nodes.get_mut(at)?;
@@ -191,7 +188,6 @@ impl Quicklist {
         Some(result)
     }
 
-    /// Adds a node at the end.
     pub(in crate::encodings::list) fn append(&mut self, node: Node) {
         self.put(self.nodes.len(), node);
     }
@@ -206,13 +202,13 @@ impl Quicklist {
         let node = self.nodes.remove(at)?;
         self.bytes -= node.heap_bytes();
         self.len -= node.len();
-        self.shrink_row();
+        self.shrink_deque();
         Some(node)
     }
 
-    /// Gives the memory of the row of nodes back where most of it is unused.
+    /// Shrinks the deque of nodes if it is less than a quarter full.
     #[inline]
-    fn shrink_row(&mut self) {
+    fn shrink_deque(&mut self) {
         const KEPT: usize = 16;
         if self.nodes.capacity() > KEPT && self.nodes.len() < self.nodes.capacity() / 4 {
             self.nodes.shrink_to(self.nodes.len() * 2);
@@ -238,7 +234,7 @@ fn node_of(text: &[u8], limits: &Limits) -> Node {
     }
 }
 
-/// Whether a node takes another element of this length.
+/// Returns `true` if `node` can take another element of `len` bytes.
 #[inline]
 fn has_room(node: &Node, len: usize, limits: &Limits) -> bool {
     !node.is_plain() && limits.has_room(node.listpack_bytes(), node.len(), len)

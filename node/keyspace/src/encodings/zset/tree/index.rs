@@ -1,9 +1,9 @@
-//! From the text of a member to its number.
+//! The hash index of a large sorted set, which maps a member to its handle.
 //!
-//! Extendible hashing: a directory over the first bits of the hash leads to a segment, and a full segment is
-//! split by the next bit, so that growing never moves more than about a thousand numbers. A cell holds 32 bits
-//! of the hash beside the number. That is all that placing, splitting and scanning need: the members themselves
-//! are looked at only to confirm a match.
+//! The index uses extendible hashing: a directory maps the first bits of the hash to a segment, and
+//! a full segment is split by the next bit, so growth moves at most about a thousand cells. Each
+//! cell stores 32 bits of the hash with the handle. That suffices for inserting, splitting and
+//! scanning, so members are read only to confirm a match.
 
 mod segment;
 
@@ -13,19 +13,20 @@ use shoal_prefetch::prefetch;
 
 use super::members::Handle;
 
-/// The directory never looks at more bits than this. A segment at that depth grows beyond its usual size.
+/// Maximum number of hash bits that index the directory. A segment at this depth grows beyond its
+/// usual size instead of splitting.
 const MAX_DEPTH: u32 = 24;
-/// Cursors of a scan are below this.
+/// The cursor that ends a scan. All other cursors are lower.
 pub(crate) const END: u64 = 1 << 32;
 
-/// The numbers of all members.
+/// A hash index of the handles of all members.
 #[derive(Clone, Debug)]
 pub(super) struct Index {
-    /// For every value of the first `depth` bits of a hash, its segment.
+    /// The segment index for each value of the first `depth` bits of a hash.
     directory: Vec<u32>,
     depth: u32,
     segments: Vec<Segment>,
-    /// The memory of all cells.
+    /// Total size of the cell arrays in bytes.
     cell_bytes: usize,
 }
 
@@ -40,25 +41,24 @@ impl Default for Index {
     }
 }
 
-/// The part of a hash that is kept.
-const fn kept(hash: u64) -> u32 {
+/// Returns the upper 32 bits of a hash, which are the part that the index stores.
+const fn stored_bits(hash: u64) -> u32 {
     (hash >> 32) as u32
 }
 
 impl Index {
-    /// The memory of the index, without this struct.
+    /// Returns the heap memory in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.cell_bytes
             + self.segments.capacity() * size_of::<Segment>()
             + self.directory.capacity() * size_of::<u32>()
     }
 
-    /// How many segments there are.
     pub(super) const fn segments(&self) -> usize {
         self.segments.len()
     }
 
-    /// Which segment a hash belongs to.
+    /// Returns the index of the segment for `hash`.
     #[inline]
     fn segment_of(&self, hash: u32) -> usize {
         // Two shifts, because shifting by 32 at depth 0 would not be defined.
@@ -66,32 +66,34 @@ impl Index {
         self.directory.get(at as usize).copied().unwrap_or(0) as usize
     }
 
-    /// Sends for the segment of a hash.
+    /// Prefetches the header of the segment for `hash`.
     pub(super) fn prefetch_segment(&self, hash: u64) {
-        if let Some(segment) = self.segments.get(self.segment_of(kept(hash))) {
+        if let Some(segment) = self.segments.get(self.segment_of(stored_bits(hash))) {
             prefetch(core::ptr::from_ref(segment));
         }
     }
 
-    /// Sends for the cells where a hash should be.
+    /// Prefetches the cells that may hold `hash`.
     pub(super) fn prefetch_cells(&self, hash: u64) {
-        let hash = kept(hash);
+        let hash = stored_bits(hash);
         if let Some(segment) = self.segments.get(self.segment_of(hash)) {
             segment.prefetch(hash);
         }
     }
 
-    /// The number of a member: the one with this hash that `is_it`.
+    /// Returns the handle with this hash for which `is_match` returns `true`.
     #[inline]
-    pub(super) fn find(&self, hash: u64, is_it: impl FnMut(Handle) -> bool) -> Option<Handle> {
-        let hash = kept(hash);
-        self.segments.get(self.segment_of(hash))?.find(hash, is_it)
+    pub(super) fn find(&self, hash: u64, is_match: impl FnMut(Handle) -> bool) -> Option<Handle> {
+        let hash = stored_bits(hash);
+        self.segments
+            .get(self.segment_of(hash))?
+            .find(hash, is_match)
     }
 
-    /// Adds a number whose member is not there yet.
+    /// Inserts the handle of a member that is not yet in the index.
     pub(super) fn insert(&mut self, hash: u64, handle: Handle) {
-        let cell = Cell::new(kept(hash), handle);
-        // Each round splits a full segment; it ends because the depth is limited.
+        let cell = Cell::new(stored_bits(hash), handle);
+        // Each iteration splits a full segment. The depth limit guarantees termination.
         loop {
             let at = self.segment_of(cell.hash());
             let Some(segment) = self.segments.get_mut(at) else {
@@ -107,7 +109,7 @@ impl Index {
         }
     }
 
-    /// Divides a segment by the next bit of the hash.
+    /// Splits a segment by the next bit of the hash.
     fn split(&mut self, at: usize) {
         let Some(segment) = self.segments.get_mut(at) else {
             return;
@@ -121,18 +123,17 @@ impl Index {
             self.directory = doubled.collect();
             self.depth = depth;
         }
-        // All values that begin with the sibling's bits lead to the sibling.
+        // Point all directory slots with the sibling's prefix to the sibling.
         let start = (first >> (32 - self.depth)) as usize;
         let width = 1 << (self.depth - depth);
-        if let Some(places) = self.directory.get_mut(start..start + width) {
-            places.fill(self.segments.len() as u32);
+        if let Some(slots) = self.directory.get_mut(start..start + width) {
+            slots.fill(self.segments.len() as u32);
         }
         self.segments.push(sibling);
     }
 
-    /// Removes a number.
     pub(super) fn remove(&mut self, hash: u64, handle: Handle) {
-        let cell = Cell::new(kept(hash), handle);
+        let cell = Cell::new(stored_bits(hash), handle);
         let at = self.segment_of(cell.hash());
         if let Some(segment) = self.segments.get_mut(at) {
             let before = segment.bytes();
@@ -141,10 +142,10 @@ impl Index {
         }
     }
 
-    /// Visits a few members from a cursor on, and returns the cursor to go on with: [`END`] after the last.
+    /// Visits a few members, starting at `cursor`. Returns the next cursor, or [`END`] at the end.
     ///
-    /// Members are met in the order of their hashes, whatever the segments look like, so that a scan misses
-    /// nothing that was there all the time.
+    /// Members are visited in hash order, regardless of how the index is segmented, so a scan
+    /// returns every member that is present throughout.
     pub(super) fn scan(&self, cursor: u64, visit: impl FnMut(Handle)) -> u64 {
         let Ok(hash) = u32::try_from(cursor) else {
             return END;
@@ -155,7 +156,7 @@ impl Index {
         }
     }
 
-    /// Frees the last segment. The directory is not kept up. False if there is none.
+    /// Frees the last segment without updating the directory. Returns `false` if there is none.
     pub(super) fn free_segment(&mut self) -> bool {
         self.segments.pop().is_some()
     }
@@ -169,7 +170,7 @@ mod tests {
 
     use super::*;
 
-    /// A hash that spreads, of which some collide in the bits that are kept.
+    /// A well-distributed hash in which every three consecutive keys collide.
     fn hash_of(key: u32) -> u64 {
         u64::from(key / 3).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }
@@ -187,7 +188,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_index_is_a_map(steps in prop::collection::vec((0u32..4000, any::<bool>()), 1..4000)) {
+        fn index_matches_map_model(steps in prop::collection::vec((0u32..4000, any::<bool>()), 1..4000)) {
             let mut index = Index::default();
             let mut model = BTreeMap::new();
             for (key, add) in steps {
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_meets_all_that_stay_while_the_index_grows_and_shrinks() {
+    fn scan_during_resizing_returns_all_stable_members() {
         let mut index = Index::default();
         for key in 0..50_000 {
             index.insert(hash_of(key), Handle(key));
@@ -218,7 +219,7 @@ mod tests {
         let (mut found, mut cursor, mut other) = (Vec::new(), 0, 50_000);
         while cursor < END {
             cursor = index.scan(cursor, |handle| found.push(handle.0));
-            // Others come, and go again later.
+            // Insert other keys during the scan, and remove them again later.
             index.insert(hash_of(other), Handle(other));
             if other >= 60_000 {
                 index.remove(hash_of(other - 10_000), Handle(other - 10_000));
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_costs_about_ten_bytes() {
+    fn index_takes_about_ten_bytes_per_member() {
         let mut index = Index::default();
         for key in 0..1_000_000 {
             index.insert(hash_of(key), Handle(key));

@@ -1,8 +1,8 @@
-//! A large sorted set: its members, an index over their texts and an order over their scores.
+//! Large sorted sets, made of three parts: member storage, a hash index, and a B+-tree by score.
 //!
-//! Members are stored once and known by numbers of four bytes, so there are no pointers between the three
-//! parts, and nothing here is unsafe. A member of 16 bytes costs about 55 bytes in all: 32 where it lies, 10 in
-//! the index, 14 in the order. No part ever moves more than some kilobytes at once, however large the set is.
+//! Members are stored once and referenced by four-byte handles, so the parts need no pointers to
+//! each other and no unsafe code. A 16-byte member takes about 55 bytes: 32 in storage, 10 in the
+//! index and 14 in the tree. No operation moves more than a few kilobytes, regardless of set size.
 
 mod index;
 mod members;
@@ -19,14 +19,13 @@ use index::Index;
 use members::{Handle, Members};
 use order::{Item, Order, Walk};
 
-/// How far ahead of a walk the members are sent for.
+/// Prefetch distance during iteration, in members.
 const AHEAD: usize = 8;
 
-/// There are four billion members already.
+/// The error for a sorted set that has reached its limit of about four billion members.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) struct Full;
 
-/// A large sorted set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ZsetTree {
     members: Members,
@@ -35,18 +34,16 @@ pub(crate) struct ZsetTree {
 }
 
 impl ZsetTree {
-    /// How many members there are.
     pub(crate) const fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// The memory of all parts, without this struct.
     pub(crate) const fn heap_bytes(&self) -> usize {
         self.members.bytes() + self.index.bytes() + self.order.bytes()
     }
 
-    /// Sends for what a command on the member with this hash will read, one step further each time. Returns whether there
-    /// is another step.
+    /// Performs one step of prefetching for a command on the member with this hash. Returns `true`
+    /// if steps remain.
     pub(crate) fn prefetch(&self, hash: u64, step: usize) -> bool {
         match step {
             0 => prefetch_all(self),
@@ -71,20 +68,18 @@ impl ZsetTree {
             .find(hash, |handle| self.members.text(handle) == member)
     }
 
-    /// The score of a member.
     #[inline]
     pub(crate) fn score(&self, member: &[u8], hasher: &KeyHasher) -> Option<f64> {
         let handle = self.find(hasher.hash(member), member)?;
         Some(self.members.score(handle))
     }
 
-    /// The rank of a member, and its score.
     pub(crate) fn rank(&self, member: &[u8], hasher: &KeyHasher) -> Option<(usize, f64)> {
         let score = self.score(member, hasher)?;
         Some((self.rank_of(score, member), score))
     }
 
-    /// How many members lie before a score and text.
+    /// Returns the number of members that sort before `(score, member)`.
     #[inline]
     fn rank_of(&self, score: f64, member: &[u8]) -> usize {
         self.order
@@ -94,20 +89,20 @@ impl ZsetTree {
             })
     }
 
-    /// How many members lie before a place, by their scores.
+    /// Returns the number of leading members whose score satisfies `before`.
     #[inline]
     pub(crate) fn seek_score(&self, mut before: impl FnMut(f64) -> bool) -> usize {
         self.order.seek(|item| before(item.score))
     }
 
-    /// How many members lie before a place, by their texts. The scores are meant to be all the same.
+    /// Returns the number of leading members that satisfy `before`. Assumes equal scores.
     pub(crate) fn seek_text(&self, mut before: impl FnMut(&[u8]) -> bool) -> usize {
         self.order
             .seek(|item| before(self.members.text(item.handle)))
     }
 
-    /// Sets the score of a member, which must not be NaN. Returns the score that it had. Zero and minus zero are the
-    /// same score: what is there stays.
+    /// Sets the score of a member, and returns its old score. `score` must not be NaN. Zero and
+    /// negative zero are equal, so neither replaces the other.
     pub(crate) fn set(
         &mut self,
         member: &[u8],
@@ -117,7 +112,7 @@ impl ZsetTree {
         self.assign(member, score, hasher, |old| old == score)
     }
 
-    /// As [`set`](Self::set), but zero and minus zero replace each other.
+    /// Like [`set`](Self::set), but zero and negative zero replace each other.
     pub(crate) fn overwrite(
         &mut self,
         member: &[u8],
@@ -161,7 +156,7 @@ impl ZsetTree {
         self.members.set_score(handle, score);
     }
 
-    /// Removes a member. Returns the score that it had.
+    /// Removes a member and returns its score.
     pub(crate) fn remove(&mut self, member: &[u8], hasher: &KeyHasher) -> Option<f64> {
         let hash = hasher.hash(member);
         let handle = self.find(hash, member)?;
@@ -172,7 +167,7 @@ impl ZsetTree {
         Some(score)
     }
 
-    /// Removes the member of a rank.
+    /// Removes the member at `rank`. Returns `false` if there is none.
     pub(crate) fn remove_at(&mut self, rank: usize, hasher: &KeyHasher) -> bool {
         let removed = self.order.remove(rank);
         if let Some(Item { handle, .. }) = removed {
@@ -183,14 +178,13 @@ impl ZsetTree {
         removed.is_some()
     }
 
-    /// The member of a rank, and its score.
     #[cfg(test)]
     pub(crate) fn at(&self, rank: usize) -> Option<(&[u8], f64)> {
         let item = self.order.at(rank)?;
         Some((self.members.text(item.handle), item.score))
     }
 
-    /// The members from a rank on, upwards or downwards, with their scores.
+    /// Iterates over members and scores starting at rank `from`, descending if `down` is set.
     pub(crate) fn walk(&self, from: usize, down: bool) -> MemberWalk<'_> {
         MemberWalk {
             tree: self,
@@ -198,20 +192,20 @@ impl ZsetTree {
         }
     }
 
-    /// Visits a few members from a cursor on, and returns the cursor to go on with: [`END`] after the last.
+    /// Visits a few members, starting at `cursor`. Returns the next cursor, or [`END`] at the end.
     pub(crate) fn scan<'t>(&'t self, cursor: u64, mut visit: impl FnMut(&'t [u8], f64)) -> u64 {
         self.index.scan(cursor, |handle| {
             visit(self.members.text(handle), self.members.score(handle));
         })
     }
 
-    /// Of how many pieces of memory it consists.
-    pub(crate) const fn pieces(&self) -> usize {
+    /// Returns the approximate number of allocations, which is the work of freeing the set.
+    pub(crate) const fn free_cost(&self) -> usize {
         self.order.leaves() + self.members.pages() + self.index.segments()
     }
 
-    /// Frees about `budget` pieces of memory, each of a few kilobytes at most. Returns what is left of the
-    /// budget: everything is freed if that is not zero. The set is of no use afterwards.
+    /// Frees about `budget` allocations of at most a few kilobytes each, leaving the set unusable.
+    /// Returns the unused budget, which is nonzero only if the set is completely freed.
     pub(crate) fn free_some(&mut self, budget: usize) -> usize {
         let mut left = budget;
         while left > 0 {
@@ -226,7 +220,7 @@ impl ZsetTree {
     }
 }
 
-/// Members in order, with their scores.
+/// An iterator over members and scores in rank order.
 #[derive(Clone, Debug)]
 pub(crate) struct MemberWalk<'t> {
     tree: &'t ZsetTree,

@@ -1,4 +1,4 @@
-//! A large sorted set beside two plain maps.
+//! Compares a large sorted set with a map model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ struct Model {
 impl Model {
     fn sorted(&self) -> Vec<(&[u8], f64)> {
         let mut all: Vec<_> = self.scores.iter().map(|(m, &s)| (&m[..], s)).collect();
-        // Stable: members of one score stay in the order of their texts.
+        // The sort is stable, so members with equal scores stay in lexicographical order.
         all.sort_by(|a, b| a.1.partial_cmp(&b.1).unwrap());
         all
     }
@@ -60,7 +60,7 @@ fn check(tree: &ZsetTree, model: &Model, hasher: &KeyHasher) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
     #[test]
-    fn a_tree_is_a_sorted_set(
+    fn large_sorted_set_matches_model(
         steps in prop::collection::vec((0u8..8, member(), score(), any::<u16>()), 1..1500),
     ) {
         let hasher = KeyHasher::new(7);
@@ -70,7 +70,7 @@ proptest! {
                 0..5 => {
                     let old = tree.set(&member, score, &hasher);
                     prop_assert_eq!(old, Ok(model.scores.get(&member).copied()));
-                    // Zero and minus zero are the same score: the first one stays.
+                    // Zero and negative zero are equal, so the existing score is kept.
                     if old != Ok(Some(score)) {
                         model.scores.insert(member, score);
                     }
@@ -100,7 +100,7 @@ proptest! {
 }
 
 #[test]
-fn texts_decide_among_equal_scores() {
+fn equal_scores_are_ordered_lexicographically() {
     let hasher = KeyHasher::new(1);
     let mut tree = ZsetTree::default();
     for n in (0..1000).rev() {
@@ -113,7 +113,7 @@ fn texts_decide_among_equal_scores() {
 }
 
 #[test]
-fn a_member_of_sixteen_bytes_costs_less_than_sixty() {
+fn sixteen_byte_member_takes_under_sixty_bytes() {
     let hasher = KeyHasher::new(1);
     let mut tree = ZsetTree::default();
     for n in 0..200_000u32 {

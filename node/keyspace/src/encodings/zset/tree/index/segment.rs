@@ -1,21 +1,21 @@
-//! A small part of an index: cells in the order of their hashes, with gaps.
+//! A segment of the hash index: an ordered linear-probing table.
 //!
-//! The home of a hash is found by scaling, so homes have the order of the hashes. A cell whose home is taken
-//! stands a little further on, but never before one with a smaller hash. So a search ends at the first larger
-//! hash, a removal closes its gap by moving the cells behind it one back, and a scan just walks.
+//! The home cell of a hash is found by scaling, which preserves the order of hashes. On a collision
+//! an item is displaced forward, but the cells stay sorted by hash. A search thus ends at the first
+//! larger hash, a removal shifts displaced items back by one, and a scan is a linear pass.
 
 use shoal_prefetch::prefetch;
 
 use crate::encodings::zset::tree::members::Handle;
 
-/// The most cells of a segment, the margin included: two pages of memory.
+/// The usual maximum number of cells, including the margin. They fill two 4 KiB pages.
 const CELLS_MAX: usize = 1024;
-/// What cannot stand at one of the last homes stands behind them.
+/// Number of extra cells after the last home cell, for displaced items.
 const MARGIN: usize = 16;
-/// A segment that has no more cells is not worth shrinking.
+/// Minimum number of home cells.
 const CELLS_MIN: usize = 16;
 
-/// Half a hash and the number of a member; never zero.
+/// The upper 32 bits of a hash, and a member's handle plus one. Zero denotes an empty cell.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) struct Cell(u64);
 
@@ -48,22 +48,22 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// How many bits lead here.
+    /// Returns the number of hash bits that select this segment.
     pub(super) const fn depth(&self) -> u32 {
         self.depth
     }
 
-    /// The memory of the cells.
+    /// Returns the size of the cell array in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.cells.capacity() * size_of::<Cell>()
     }
 
-    /// Whether it is time to split.
+    /// Returns `true` if the segment should be split.
     pub(super) const fn is_full(&self) -> bool {
         self.len as usize >= limit(CELLS_MAX)
     }
 
-    /// Where a hash should stand.
+    /// Returns the index at which probing for `hash` starts.
     #[inline]
     const fn home(&self, hash: u32) -> usize {
         let homes = self.cells.len().saturating_sub(MARGIN);
@@ -71,42 +71,45 @@ impl Segment {
         ((inside * homes as u64) >> 32) as usize
     }
 
-    /// Sends for the cell where a hash should stand.
+    /// Prefetches the home cell of `hash`.
     pub(super) fn prefetch(&self, hash: u32) {
         if let Some(cell) = self.cells.get(self.home(hash)) {
             prefetch(core::ptr::from_ref(cell));
         }
     }
 
-    /// The number with this hash that `is_it`.
+    /// Returns the handle with this hash for which `is_match` returns `true`.
     #[inline]
-    pub(super) fn find(&self, hash: u32, mut is_it: impl FnMut(Handle) -> bool) -> Option<Handle> {
+    pub(super) fn find(
+        &self,
+        hash: u32,
+        mut is_match: impl FnMut(Handle) -> bool,
+    ) -> Option<Handle> {
         let run = self.cells.get(self.home(hash)..)?;
         for &cell in run {
             if cell.is_empty() || cell.hash() > hash {
                 return None;
             }
-            if cell.hash() == hash && is_it(cell.handle()) {
+            if cell.hash() == hash && is_match(cell.handle()) {
                 return Some(cell.handle());
             }
         }
         None
     }
 
-    /// Adds a cell.
     pub(super) fn insert(&mut self, cell: Cell) {
         if self.len as usize >= limit(self.cells.len()) {
             self.resize(cells_for(self.len as usize + 1));
         }
-        // A run may reach the end of the margin. More homes make runs shorter.
+        // A probe sequence may run past the margin. Growing the segment shortens the sequences.
         while !self.place(cell) {
             self.resize(next_size(self.cells.len()));
         }
         self.len += 1;
     }
 
-    /// Puts a cell where it belongs, moving those with larger hashes one on. False if the last cell would
-    /// fall off the end.
+    /// Inserts a cell in sorted order, shifting larger hashes forward by one. Returns `false` if no
+    /// free cell follows its home.
     fn place(&mut self, cell: Cell) -> bool {
         let home = self.home(cell.hash());
         let Some(run) = self.cells.get_mut(home..) else {
@@ -130,7 +133,7 @@ impl Segment {
         true
     }
 
-    /// Moves to so many cells, or more if a run would reach the end of the margin.
+    /// Reallocates with `size` cells, or with more if a probe sequence would run past the margin.
     fn resize(&mut self, mut size: usize) {
         loop {
             let mut new = Self {
@@ -146,7 +149,7 @@ impl Segment {
         }
     }
 
-    /// Removes a cell, and gives memory back when much is unused.
+    /// Removes a cell, and shrinks the segment if it is mostly empty.
     pub(super) fn remove(&mut self, cell: Cell) {
         let home = self.home(cell.hash());
         let run = self.cells.iter().skip(home);
@@ -166,7 +169,7 @@ impl Segment {
         }
     }
 
-    /// Closes the gap of a removed cell: those behind it that are not at home move one back.
+    /// Closes the gap at `at` by shifting the following displaced cells back by one.
     fn close(&mut self, at: usize) {
         let rest = self.cells.get(at + 1..).unwrap_or_default();
         let displaced =
@@ -180,7 +183,7 @@ impl Segment {
         }
     }
 
-    /// Gives up the half whose next bit is set. Returns it, and the first hash that belongs to it.
+    /// Splits off the hashes whose next bit is set. Returns the new segment and its lowest hash.
     pub(super) fn split(&mut self) -> (Self, u32) {
         let all = core::mem::take(&mut self.cells);
         let bit = 1 << (31 - self.depth);
@@ -206,8 +209,8 @@ impl Segment {
         segment
     }
 
-    /// Visits the members of about one home, from a hash on. Returns the hash to go on with, which may lie
-    /// behind this segment.
+    /// Visits the members with the lowest hash that is at least `from`. Returns the next hash,
+    /// which may be beyond this segment.
     pub(super) fn scan(&self, from: u32, mut visit: impl FnMut(Handle)) -> u64 {
         let shift = 32 - self.depth;
         let end = ((u64::from(from) >> shift) + 1) << shift;
@@ -218,7 +221,7 @@ impl Segment {
         let Some(first) = left.next() else {
             return end;
         };
-        // All with the same hash at once: the cursor cannot stand between them.
+        // Visit all members with the same hash together, because a cursor cannot separate them.
         visit(first.handle());
         for cell in left {
             if cell.hash() != first.hash() {
@@ -230,13 +233,13 @@ impl Segment {
     }
 }
 
-/// How many of so many cells may be taken: nine tenths of the homes.
+/// Returns the maximum number of items for `cells` cells: 90% of the home cells.
 const fn limit(cells: usize) -> usize {
     let homes = cells.saturating_sub(MARGIN);
     homes - homes / 10
 }
 
-/// The smallest usual number of cells with room for `len`.
+/// Returns the smallest standard number of cells that holds `len` items.
 const fn cells_for(len: usize) -> usize {
     let mut cells = CELLS_MIN + MARGIN;
     while limit(cells) < len {
@@ -245,7 +248,7 @@ const fn cells_for(len: usize) -> usize {
     cells
 }
 
-/// The next larger number of cells: in steps of an eighth, as allocators have them.
+/// Returns the next larger number of cells, following the size classes of common allocators.
 const fn next_size(cells: usize) -> usize {
     cells + (cells + 1).next_power_of_two() / 8
 }

@@ -1,17 +1,17 @@
-//! The members of a large sorted set: their texts and scores, each stored once.
+//! Slab storage for the members and scores of a large sorted set.
 //!
-//! A member gets a number of four bytes by which the index and the order know it. The number says in which
-//! page and in which of its slots the member lies. All slots of a page have one size, so a member that goes
-//! leaves a hole that exactly fits a later one, a page needs one allocation for 256 members, and freeing a
-//! set of millions is a matter of some thousand pages.
+//! The hash index and the B+-tree refer to a member by a four-byte handle, which encodes a page and
+//! a slot within it. All slots of a page have the same size, so a freed slot fits a later member
+//! exactly, one allocation serves 256 members, and freeing millions of members takes only a few
+//! thousand deallocations.
 //!
-//! A slot: `[score, 8 bytes][length, 1 byte][text]`. Long texts have an allocation of their own.
+//! A slot is `[score, 8 bytes][length, 1 byte][member]`. Long members are allocated separately.
 
 mod page;
 
 use page::{NONE, Page, SIZES, SLOTS, class_of};
 
-/// The number of a member. It stays the same until the member is removed.
+/// The identifier of a member, which is stable until the member is removed.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Handle(pub(super) u32);
 
@@ -29,16 +29,15 @@ impl Handle {
     }
 }
 
-/// How many pages there can be. The last number is never given out, so that the index can use it otherwise.
+/// Maximum number of pages. The highest handle is unused, because the index stores `handle + 1`.
 const PAGES_MAX: usize = (1 << 24) - 1;
 
-/// The members.
 #[derive(Clone, Debug)]
 pub(super) struct Members {
     pages: Vec<Page>,
-    /// For each size of slots, the first page with a free one.
+    /// For each size class, the head of the list of pages with a free slot.
     open: [u32; SIZES],
-    /// The memory of all pages.
+    /// Memory usage of all pages, in bytes.
     bytes: usize,
 }
 
@@ -53,17 +52,16 @@ impl Default for Members {
 }
 
 impl Members {
-    /// The memory of the members, without this struct.
+    /// Returns the heap memory in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes + self.pages.capacity() * size_of::<Page>()
     }
 
-    /// How many pages there are.
     pub(super) const fn pages(&self) -> usize {
         self.pages.len()
     }
 
-    /// Adds a member. `None` if there are four billion already.
+    /// Adds a member. Returns `None` if the roughly four billion handles are exhausted.
     pub(super) fn insert(&mut self, text: &[u8], score: f64) -> Option<Handle> {
         let class = class_of(text.len());
         let number = self.open_page(class)?;
@@ -79,7 +77,7 @@ impl Members {
         Some(Handle::new(number as usize, slot))
     }
 
-    /// A page with a free slot of a size.
+    /// Returns a page of this size class with a free slot, adding a page if necessary.
     fn open_page(&mut self, class: usize) -> Option<u32> {
         let open = self.open.get(class).copied().filter(|&page| page != NONE);
         if open.is_some() {
@@ -100,7 +98,6 @@ impl Members {
         }
     }
 
-    /// Removes a member.
     pub(super) fn remove(&mut self, handle: Handle) {
         let number = handle.page();
         let Some(page) = self.pages.get_mut(number) else {
@@ -122,7 +119,6 @@ impl Members {
         self.pages.get(handle.page())?.slot(handle.slot())
     }
 
-    /// The text of a member.
     #[inline]
     pub(super) fn text(&self, handle: Handle) -> &[u8] {
         let page = self.pages.get(handle.page());
@@ -130,7 +126,6 @@ impl Members {
             .unwrap_or_default()
     }
 
-    /// The score of a member.
     #[inline]
     pub(super) fn score(&self, handle: Handle) -> f64 {
         let bytes = self
@@ -139,7 +134,6 @@ impl Members {
         f64::from_le_bytes(bytes.unwrap_or_default())
     }
 
-    /// Sets the score of a member.
     pub(super) fn set_score(&mut self, handle: Handle, score: f64) {
         let page = self.pages.get_mut(handle.page());
         let slot = page.and_then(|page| page.slot_mut(handle.slot()));
@@ -148,7 +142,6 @@ impl Members {
         }
     }
 
-    /// Sends for the memory of a member.
     #[inline]
     pub(super) fn prefetch(&self, handle: Handle) {
         if let Some(slot) = self.slot(handle) {
@@ -156,7 +149,7 @@ impl Members {
         }
     }
 
-    /// Frees the last page, its members lost. False if there is none.
+    /// Frees the last page and its members. Returns `false` if there is none.
     pub(super) fn free_page(&mut self) -> bool {
         self.pages.pop().is_some()
     }
@@ -172,7 +165,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn members_are_found_by_their_numbers(
+        fn lookup_by_handle_matches_model(
             steps in prop::collection::vec((any::<bool>(), 0usize..400, 0usize..400), 1..1500),
         ) {
             let mut members = Members::default();
@@ -201,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn holes_are_filled_before_pages_are_added() {
+    fn freed_slots_are_reused_before_adding_pages() {
         let mut members = Members::default();
         let handles: Vec<_> = (0..1000u32)
             .map(|i| members.insert(&i.to_be_bytes(), 0.0).unwrap())
@@ -218,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_costs_its_slot_and_little_more() {
+    fn memory_per_member_is_close_to_slot_size() {
         let mut members = Members::default();
         for i in 0..100_000u32 {
             members

@@ -1,48 +1,47 @@
 //! A page: up to 256 slots of one size.
 
-/// How many members a page holds.
 pub(super) const SLOTS: usize = 256;
-/// Sizes of slots are multiples of this.
+/// Slot sizes are multiples of this number of bytes.
 const STEP: usize = 8;
-/// The largest slot inside a page. The length of its text fits a byte.
+/// The largest slot size in bytes, which keeps the length of an inline member within a `u8`.
 const SLOT_MAX: usize = 256;
-/// Sizes, and one for long texts: index 0.
+/// Number of size classes. Class 0 is for long members, which are allocated separately.
 pub(super) const SIZES: usize = SLOT_MAX / STEP + 1;
 const TEXT_AT: usize = 9;
-/// Where the text begins in an allocation of its own.
+/// Offset of the member's bytes in a separate allocation, after the score.
 const LONG_TEXT_AT: usize = 8;
-/// No page, or no slot.
+/// The end of a list of pages.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Which size of slots a text needs.
+/// Returns the size class for a member of `len` bytes.
 pub(super) const fn class_of(len: usize) -> usize {
     let class = (TEXT_AT + len).div_ceil(STEP);
     if class < SIZES { class } else { 0 }
 }
 
-/// Slots of one size.
+/// A page of slots of one size class.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
     body: Body,
-    /// The next page with free slots of this size.
+    /// The next page of this size class that has free slots.
     pub(super) next: u32,
-    /// The first free slot among those that were used before.
+    /// The head of the list of freed slots.
     free: u16,
     live: u16,
     pub(super) class: u8,
-    /// Whether it is in the list of pages with free slots.
+    /// Whether this page is in the list of pages with free slots.
     pub(super) listed: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Body {
-    /// One after the other in one piece. It grows up to 256 of them.
+    /// Contiguous slots. The buffer grows on demand, up to 256 slots.
     Slots(Vec<u8>),
-    /// Long texts, each by itself. A free one has two bytes.
+    /// One allocation per long member. A free slot holds only the two-byte link to the next one.
     Long(Vec<Box<[u8]>>),
 }
 
-/// No free slot.
+/// The end of the list of freed slots.
 const NO_SLOT: u16 = u16::MAX;
 
 impl Page {
@@ -96,7 +95,7 @@ impl Page {
         }
     }
 
-    /// The text of the member in a slot.
+    /// Returns the member in a slot.
     #[inline]
     pub(super) fn text(&self, slot: usize) -> Option<&[u8]> {
         let bytes = self.slot(slot)?;
@@ -109,7 +108,7 @@ impl Page {
         }
     }
 
-    /// Puts a member into a free slot.
+    /// Stores a member in a free slot, and returns the slot's index.
     pub(super) fn add(&mut self, text: &[u8], score: f64) -> Option<usize> {
         let slot = if self.free == NO_SLOT {
             self.append()
@@ -136,14 +135,14 @@ impl Page {
         Some(slot)
     }
 
-    /// Makes a slot behind the last one.
+    /// Appends a slot and returns its index.
     fn append(&mut self) -> usize {
         let size = self.size();
         match &mut self.body {
             Body::Slots(slots) => {
                 let count = slots.len() / size;
                 if slots.capacity() < slots.len() + size {
-                    // By half, so that a small set of few sizes does not pay for 256 of each.
+                    // Grow by half, so that a small set does not pay for 256 slots per size class.
                     let more = (count / 2).max(4).min(SLOTS - count);
                     slots.reserve_exact(more * size);
                 }
@@ -174,8 +173,8 @@ impl Page {
             }
             Body::Slots(_) => {
                 let bytes = self.slot_mut(slot);
-                if let Some(place) = bytes.and_then(|bytes| bytes.first_chunk_mut::<2>()) {
-                    *place = next;
+                if let Some(link) = bytes.and_then(|bytes| bytes.first_chunk_mut::<2>()) {
+                    *link = next;
                 }
             }
         }

@@ -1,16 +1,16 @@
-//! Keeping the parts of a branch neither too full nor too empty.
+//! Rebalancing of the children of a B+-tree branch.
 
 use super::Node;
 use super::branch::{self, Branch};
 use super::leaf::{self, Leaf};
 
-/// A branch with fewer children looks for a neighbour to join.
+/// A branch with at most this number of children tries to merge with a sibling.
 const FEW: usize = branch::CAPACITY / 3;
-/// A full leaf gives to a neighbour that has room for so many.
+/// Minimum number of free slots that a sibling needs to take members from a full leaf.
 const SPILL_MIN: usize = 8;
 
 impl Branch {
-    /// If a child is a full leaf and the one beside it has room, evens the two out.
+    /// If child `at` is a full leaf and a sibling has room, balances the two and returns `true`.
     pub(super) fn spill(&mut self, at: usize) -> bool {
         let count = |at: usize| self.counts.get(at).map_or(usize::MAX, |n| n as usize);
         let is_leaf = matches!(self.children.get(at), Some(Node::Leaf(_)));
@@ -43,8 +43,8 @@ impl Branch {
         }
     }
 
-    /// Joins a child that has become small with the one before or behind it, if both fit into one.
-    pub(super) fn join(&mut self, at: usize, gone: &mut (usize, usize)) {
+    /// Merges an underfull child with an adjacent sibling, if both fit into one node.
+    pub(super) fn join(&mut self, at: usize, freed: &mut (usize, usize)) {
         let Some(size) = self.children.get(at).map(Node::size) else {
             return;
         };
@@ -64,7 +64,7 @@ impl Branch {
             return;
         };
         if let Some(left) = self.children.get_mut(first) {
-            left.append(right, gone);
+            left.append(right, freed);
         }
         self.refresh(first);
     }
@@ -87,7 +87,7 @@ impl Branch {
 }
 
 impl Node {
-    /// How many members or children it has itself.
+    /// Returns the number of members of a leaf, or of children of a branch.
     fn size(&self) -> usize {
         match self {
             Self::Leaf(leaf) => leaf.len(),
@@ -95,16 +95,16 @@ impl Node {
         }
     }
 
-    /// Takes over everything from the next part, which is of the same kind.
-    fn append(&mut self, right: Self, gone: &mut (usize, usize)) {
+    /// Appends the contents of the right sibling, which must be the same kind of node.
+    fn append(&mut self, right: Self, freed: &mut (usize, usize)) {
         match (self, right) {
             (Self::Leaf(left), Self::Leaf(mut right)) => {
                 right.move_tail(0, left);
-                gone.0 += 1;
+                freed.0 += 1;
             }
             (Self::Branch(left), Self::Branch(mut right)) => {
                 right.move_tail(0, left);
-                gone.1 += 1;
+                freed.1 += 1;
             }
             _ => {}
         }

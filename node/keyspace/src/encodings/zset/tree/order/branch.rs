@@ -1,25 +1,25 @@
-//! A branch: for each of its children the first member and how many there are.
+//! An inner node of the B+-tree, which stores the first member and the member count of each child.
 
 use shoal_prefetch::prefetch;
 
-use super::row::Row;
+use super::row::ArrayVec;
 use super::{Edge, Grown, Item, Node};
 use crate::encodings::zset::tree::members::Handle;
 
-/// So many children make a branch of a few cache lines for each kind of knowledge.
+/// Maximum number of children. Each of a branch's arrays then spans a few cache lines.
 pub(super) const CAPACITY: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Branch {
     /// The first member of each child.
-    scores: Row<f64, CAPACITY>,
-    handles: Row<Handle, CAPACITY>,
-    pub(super) counts: Row<u32, CAPACITY>,
+    scores: ArrayVec<f64, CAPACITY>,
+    handles: ArrayVec<Handle, CAPACITY>,
+    pub(super) counts: ArrayVec<u32, CAPACITY>,
     pub(super) children: Vec<Node>,
 }
 
 impl Branch {
-    /// The memory of a branch with the list of its children.
+    /// Memory usage of a branch in bytes, including its vector of children.
     pub(super) const BYTES: usize = size_of::<Self>() + CAPACITY * size_of::<Node>();
 
     fn new() -> Self {
@@ -40,7 +40,7 @@ impl Branch {
         self.children.len()
     }
 
-    /// Sends for the beginnings of its parts: most branches have few children.
+    /// Prefetches only the start of each array, because most branches have few children.
     pub(super) fn prefetch(&self) {
         prefetch(core::ptr::from_ref(&self.scores));
         prefetch(core::ptr::from_ref(&self.handles));
@@ -69,8 +69,8 @@ impl Branch {
         self.children.get(at)
     }
 
-    /// The last child that begins before a place, and how many members lie before that child. `None` if the
-    /// place is the beginning.
+    /// Returns the last child whose first member satisfies `before`, and the number of members in
+    /// earlier children. Returns `None` if there is no such child.
     #[inline]
     pub(super) fn seek(&self, before: &mut impl FnMut(Item) -> bool) -> Option<(usize, &Node)> {
         let (mut low, mut high) = (0, self.len());
@@ -87,7 +87,7 @@ impl Branch {
         Some((skipped.map(|&n| n as usize).sum(), self.child(at)?))
     }
 
-    /// The child with the member of a rank, and the rank inside of it.
+    /// Returns the index of the child that contains `rank`, and the rank within that child.
     #[inline]
     pub(super) fn child_with(&self, mut rank: usize) -> Option<(usize, usize)> {
         for (at, &count) in self.counts.as_slice().iter().enumerate() {
@@ -99,7 +99,7 @@ impl Branch {
         None
     }
 
-    /// The child where a member of a new rank goes: the earlier one, if it could be either.
+    /// Like [`Self::child_with`], for an insertion. At a boundary, prefers the earlier child.
     fn child_for(&self, rank: usize) -> (usize, usize) {
         match rank.checked_sub(1).map(|before| self.child_with(before)) {
             None => (0, 0),
@@ -111,13 +111,13 @@ impl Branch {
         }
     }
 
-    /// Puts a member at a rank. A full branch gives up its later half, and returns it.
+    /// Inserts a member at `rank`. If that splits the branch, returns the new right sibling.
     pub(super) fn insert(
         &mut self,
         rank: usize,
         item: Item,
         edge: Edge,
-        made: &mut (usize, usize),
+        created: &mut (usize, usize),
     ) -> Option<Box<Self>> {
         let (mut at, mut inside) = self.child_for(rank);
         if self.spill(at) {
@@ -127,7 +127,10 @@ impl Branch {
             first: edge.first && at == 0,
             last: edge.last && at + 1 == self.len(),
         };
-        let grown = self.children.get_mut(at)?.insert(inside, item, edge, made);
+        let grown = self
+            .children
+            .get_mut(at)?
+            .insert(inside, item, edge, created);
         self.refresh(at);
         match grown {
             Grown::No => None,
@@ -166,7 +169,7 @@ impl Branch {
         Some(self.children.remove(at))
     }
 
-    /// Writes down anew what a child begins with and how much it holds.
+    /// Updates the cached first member and member count of a child.
     pub(super) fn refresh(&mut self, at: usize) {
         let Some(child) = self.children.get(at) else {
             return;
@@ -177,16 +180,15 @@ impl Branch {
         set(self.counts.as_mut_slice(), at, count as u32);
     }
 
-    /// Takes the member of a rank out.
-    pub(super) fn remove(&mut self, rank: usize, gone: &mut (usize, usize)) -> Option<Item> {
+    pub(super) fn remove(&mut self, rank: usize, freed: &mut (usize, usize)) -> Option<Item> {
         let (at, inside) = self.child_with(rank)?;
-        let item = self.children.get_mut(at)?.remove(inside, gone)?;
+        let item = self.children.get_mut(at)?.remove(inside, freed)?;
         self.refresh(at);
-        self.join(at, gone);
+        self.join(at, freed);
         Some(item)
     }
 
-    /// Moves the children from `at` on to the end of another branch, which has room for them.
+    /// Moves the children from `at` on to the end of another branch, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         self.scores.move_tail(at, &mut to.scores);
         self.handles.move_tail(at, &mut to.handles);
@@ -195,7 +197,7 @@ impl Branch {
         to.children.extend(self.children.drain(at..));
     }
 
-    /// The child that is alone, taken out.
+    /// Removes and returns the only child, or returns `None` if there are several.
     pub(super) fn take_only(&mut self) -> Option<Node> {
         (self.len() <= 1).then(|| self.children.pop().unwrap_or_default())
     }
@@ -208,7 +210,7 @@ impl Branch {
         child.is_some_and(|child| child.rescore(inside, score))
     }
 
-    /// Frees the last leaf, or the last branch if it has none left. False if there is nothing left.
+    /// Frees the last leaf, or the last branch if it is empty. Returns `false` if nothing remains.
     pub(super) fn free_leaf(&mut self) -> bool {
         if let Some(Node::Branch(branch)) = self.children.last_mut()
             && branch.free_leaf()
@@ -219,9 +221,9 @@ impl Branch {
     }
 }
 
-fn set<T>(row: &mut [T], at: usize, value: T) {
-    if let Some(place) = row.get_mut(at) {
-        *place = value;
+fn set<T>(items: &mut [T], at: usize, value: T) {
+    if let Some(slot) = items.get_mut(at) {
+        *slot = value;
     }
 }
 

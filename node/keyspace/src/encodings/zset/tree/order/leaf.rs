@@ -1,20 +1,20 @@
-//! A leaf: scores and numbers in order.
+//! A leaf of the B+-tree, which stores scores and member handles in sorted order.
 
-use super::row::Row;
+use super::row::ArrayVec;
 use super::{Edge, Item};
 use crate::encodings::zset::tree::members::Handle;
 
-/// So many that a leaf takes three quarters of a kilobyte, a size that allocators have.
+/// Maximum number of members. A leaf then takes 768 bytes, which is an allocator size class.
 pub(super) const CAPACITY: usize = 63;
-/// A leaf with fewer members looks for a neighbour to join.
+/// A leaf with at most this number of members tries to merge with a sibling.
 pub(super) const FEW: usize = CAPACITY / 3;
 
 const _: () = assert!(size_of::<Leaf>() == 768);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Leaf {
-    scores: Row<f64, CAPACITY>,
-    handles: Row<Handle, CAPACITY>,
+    scores: ArrayVec<f64, CAPACITY>,
+    handles: ArrayVec<Handle, CAPACITY>,
 }
 
 impl Leaf {
@@ -30,13 +30,12 @@ impl Leaf {
         })
     }
 
-    /// The numbers of all members.
     #[inline]
     pub(super) fn handles(&self) -> &[Handle] {
         self.handles.as_slice()
     }
 
-    /// How many members lie before a place.
+    /// Returns the number of leading members that satisfy `before`.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut low, mut high) = (0, self.len());
@@ -51,7 +50,7 @@ impl Leaf {
         low
     }
 
-    /// Puts a member in. A full leaf gives up its later half, and returns it.
+    /// Inserts a member at index `at`. If that splits the leaf, returns the new right sibling.
     pub(super) fn insert(&mut self, at: usize, item: Item, edge: Edge) -> Option<Box<Self>> {
         if self.len() < CAPACITY {
             self.put(at, item);
@@ -87,23 +86,24 @@ impl Leaf {
         })
     }
 
-    /// Changes a score if the members on both sides of it are here and leave room for it.
+    /// Updates a score in place and returns `true`, if both neighbors are in this leaf and the new
+    /// score is strictly between theirs.
     pub(super) fn rescore(&mut self, at: usize, score: f64) -> bool {
-        let neighbours = (
+        let neighbors = (
             at.checked_sub(1).and_then(|left| self.scores.get(left)),
             self.scores.get(at + 1),
         );
-        let (Some(left), Some(right)) = neighbours else {
+        let (Some(left), Some(right)) = neighbors else {
             return false;
         };
         let stays = left < score && score < right;
-        if let Some(place) = self.scores.as_mut_slice().get_mut(at).filter(|_| stays) {
-            *place = score;
+        if let Some(slot) = self.scores.as_mut_slice().get_mut(at).filter(|_| stays) {
+            *slot = score;
         }
         stays
     }
 
-    /// Moves the members from `at` on to the end of another leaf, which has room for them.
+    /// Moves the members from `at` on to the end of another leaf, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         self.scores.move_tail(at, &mut to.scores);
         self.handles.move_tail(at, &mut to.handles);
@@ -115,7 +115,7 @@ impl Leaf {
         self.handles.move_to_front(count, &mut right.handles);
     }
 
-    /// Moves the first `count` members to the end of the leaf before.
+    /// Moves the first `count` members to the end of the previous leaf.
     pub(super) fn give_left(&mut self, count: usize, left: &mut Self) {
         self.scores.move_to_back(count, &mut left.scores);
         self.handles.move_to_back(count, &mut left.handles);

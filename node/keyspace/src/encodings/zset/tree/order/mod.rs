@@ -1,11 +1,11 @@
-//! The members in order: a B+-tree that knows how many members lie in each of its parts.
+//! The order of a large sorted set: a B+-tree with subtree counts, for rank queries.
 //!
-//! It is a sequence more than a map. What is changed is said by rank, and a rank is found by asking each
-//! member on the way whether it lies before the place in question, so that one search serves exact members,
-//! score ranges and lexicographical ranges alike. A range is an interval of ranks.
+//! The tree behaves like a sequence: modifications take a rank, and a rank is found by a binary
+//! search with a predicate. One search function thus serves member lookups, score ranges and
+//! lexicographical ranges. A range is an interval of ranks.
 //!
-//! A leaf holds up to 63 scores and numbers, twelve bytes each. A full leaf first gives to a neighbour that
-//! has room; what comes in at either end leaves full leaves behind.
+//! A leaf holds up to 63 pairs of a score and a handle, of 12 bytes each. A full leaf moves members
+//! to a sibling before it splits, and insertions at either end of the tree produce full leaves.
 
 mod balance;
 mod branch;
@@ -21,14 +21,13 @@ use shoal_prefetch::prefetch_all;
 
 use super::members::Handle;
 
-/// A member as the order knows it.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Item {
     pub(super) score: f64,
     pub(super) handle: Handle,
 }
 
-/// The sequence of all members.
+/// A B+-tree of all members in rank order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Order {
     root: Node,
@@ -37,7 +36,6 @@ pub(super) struct Order {
     branches: usize,
 }
 
-/// A part of the tree.
 #[derive(Clone, Debug)]
 enum Node {
     Leaf(Box<Leaf>),
@@ -50,37 +48,35 @@ impl Default for Node {
     }
 }
 
-/// Whether a part lies at the beginning or the end of the whole.
+/// Whether a node is on the leftmost or the rightmost path of the tree.
 #[derive(Clone, Copy, Debug)]
 struct Edge {
     first: bool,
     last: bool,
 }
 
-/// What an insertion did to the shape of a part.
+/// Whether an insertion split a node.
 enum Grown {
     No,
-    /// A new part, to stand behind this one.
+    /// The new right sibling.
     Split(Node),
 }
 
 impl Order {
-    /// How many members there are.
     pub(super) const fn len(&self) -> usize {
         self.len
     }
 
-    /// The memory of the tree, without this struct.
+    /// Returns the heap memory in bytes.
     pub(super) const fn bytes(&self) -> usize {
         (self.leaves + 1) * size_of::<Leaf>() + self.branches * Branch::BYTES
     }
 
-    /// How many leaves there are besides the first.
+    /// Returns the number of leaves minus one.
     pub(super) const fn leaves(&self) -> usize {
         self.leaves
     }
 
-    /// Sends for the top of the tree.
     pub(super) fn prefetch_root(&self) {
         match &self.root {
             Node::Leaf(leaf) => prefetch_all(&**leaf),
@@ -88,7 +84,7 @@ impl Order {
         }
     }
 
-    /// How many members lie before a place. `before` says it of one, and must agree with the order.
+    /// Returns the number of leading members that satisfy `before`, like `slice::partition_point`.
     #[inline]
     pub(super) fn seek(&self, mut before: impl FnMut(Item) -> bool) -> usize {
         let (mut node, mut rank) = (&self.root, 0);
@@ -106,7 +102,7 @@ impl Order {
         }
     }
 
-    /// The leaf with the member of a rank, and where the member is in it.
+    /// Returns the leaf that contains `rank`, and the index within that leaf.
     #[inline]
     fn leaf_at(&self, mut rank: usize) -> Option<(&Leaf, usize)> {
         let mut node = &self.root;
@@ -122,42 +118,40 @@ impl Order {
         }
     }
 
-    /// The member of a rank.
     #[cfg(test)]
     pub(super) fn at(&self, rank: usize) -> Option<Item> {
         let (leaf, at) = self.leaf_at(rank)?;
         leaf.get(at)
     }
 
-    /// The members from a rank on, upwards or downwards.
+    /// Iterates starting at rank `from`, descending if `down` is set.
     pub(super) fn walk(&self, from: usize, down: bool) -> Walk<'_> {
         Walk::new(self, from, down)
     }
 
-    /// Puts a member at a rank. The caller knows that it belongs there.
+    /// Inserts a member at `rank`, which must be its correct position in the order.
     pub(super) fn insert(&mut self, rank: usize, item: Item) {
         let edge = Edge {
             first: true,
             last: true,
         };
-        let mut made = (0, 0);
-        if let Grown::Split(right) = self.root.insert(rank, item, edge, &mut made) {
+        let mut created = (0, 0);
+        if let Grown::Split(right) = self.root.insert(rank, item, edge, &mut created) {
             let left = core::mem::take(&mut self.root);
             self.root = Node::Branch(Box::new(Branch::of(left, right)));
-            made.1 += 1;
+            created.1 += 1;
         }
         self.len += 1;
-        self.leaves += made.0;
-        self.branches += made.1;
+        self.leaves += created.0;
+        self.branches += created.1;
     }
 
-    /// Takes the member of a rank out.
     pub(super) fn remove(&mut self, rank: usize) -> Option<Item> {
-        let mut gone = (0, 0);
-        let item = self.root.remove(rank, &mut gone)?;
+        let mut freed = (0, 0);
+        let item = self.root.remove(rank, &mut freed)?;
         self.len -= 1;
-        self.leaves -= gone.0;
-        self.branches -= gone.1;
+        self.leaves -= freed.0;
+        self.branches -= freed.1;
         while let Node::Branch(branch) = &mut self.root {
             let Some(only) = branch.take_only() else {
                 break;
@@ -168,13 +162,13 @@ impl Order {
         Some(item)
     }
 
-    /// Changes the score of the member of a rank if it keeps that rank for sure. False if that would need a
-    /// closer look.
+    /// Updates the score at `rank` in place, if that certainly preserves the order. Otherwise
+    /// returns `false`, and the caller must remove and reinsert the member.
     pub(super) fn rescore(&mut self, rank: usize, score: f64) -> bool {
         self.root.rescore(rank, score)
     }
 
-    /// Frees a leaf or so. The order is of no use afterwards. False if there is nothing left.
+    /// Frees about one leaf, leaving the tree unusable. Returns `false` if nothing remains.
     pub(super) fn free_leaf(&mut self) -> bool {
         self.len = 0;
         let Node::Branch(branch) = &mut self.root else {
@@ -196,7 +190,7 @@ impl Node {
         }
     }
 
-    /// The first member. Only the root of an empty order has none.
+    /// Returns the first member. Only the root of an empty tree has none.
     fn first(&self) -> Option<Item> {
         match self {
             Self::Leaf(leaf) => leaf.get(0),
@@ -204,31 +198,37 @@ impl Node {
         }
     }
 
-    /// Puts a member at a rank. `made` counts new leaves and branches.
-    fn insert(&mut self, rank: usize, item: Item, edge: Edge, made: &mut (usize, usize)) -> Grown {
+    /// Inserts a member at `rank`. `created` counts the new leaves and branches.
+    fn insert(
+        &mut self,
+        rank: usize,
+        item: Item,
+        edge: Edge,
+        created: &mut (usize, usize),
+    ) -> Grown {
         match self {
             Self::Leaf(leaf) => match leaf.insert(rank, item, edge) {
                 None => Grown::No,
                 Some(right) => {
-                    made.0 += 1;
+                    created.0 += 1;
                     Grown::Split(Self::Leaf(right))
                 }
             },
-            Self::Branch(branch) => match branch.insert(rank, item, edge, made) {
+            Self::Branch(branch) => match branch.insert(rank, item, edge, created) {
                 None => Grown::No,
                 Some(right) => {
-                    made.1 += 1;
+                    created.1 += 1;
                     Grown::Split(Self::Branch(right))
                 }
             },
         }
     }
 
-    /// Takes the member of a rank out. `gone` counts leaves and branches that were given up.
-    fn remove(&mut self, rank: usize, gone: &mut (usize, usize)) -> Option<Item> {
+    /// Removes the member at `rank`. `freed` counts the freed leaves and branches.
+    fn remove(&mut self, rank: usize, freed: &mut (usize, usize)) -> Option<Item> {
         match self {
             Self::Leaf(leaf) => leaf.remove(rank),
-            Self::Branch(branch) => branch.remove(rank, gone),
+            Self::Branch(branch) => branch.remove(rank, freed),
         }
     }
 

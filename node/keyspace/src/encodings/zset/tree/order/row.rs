@@ -1,13 +1,12 @@
-//! A few numbers in a row that lie inside their owner: a vector without an allocation.
+//! A fixed-capacity vector that is stored inline.
 
-/// Up to `N` items.
 #[derive(Clone, Debug)]
-pub(super) struct Row<T, const N: usize> {
+pub(super) struct ArrayVec<T, const N: usize> {
     items: [T; N],
     len: u32,
 }
 
-impl<T: Copy + Default, const N: usize> Default for Row<T, N> {
+impl<T: Copy + Default, const N: usize> Default for ArrayVec<T, N> {
     fn default() -> Self {
         Self {
             items: [T::default(); N],
@@ -16,7 +15,7 @@ impl<T: Copy + Default, const N: usize> Default for Row<T, N> {
     }
 }
 
-impl<T: Copy + Default, const N: usize> Row<T, N> {
+impl<T: Copy + Default, const N: usize> ArrayVec<T, N> {
     pub(super) const fn len(&self) -> usize {
         self.len as usize
     }
@@ -37,15 +36,15 @@ impl<T: Copy + Default, const N: usize> Row<T, N> {
         self.as_slice().get(at).copied()
     }
 
-    /// Puts an item in front of the one at `at`. There must be room.
+    /// Inserts an item at index `at`. The vector must not be full.
     #[inline]
     pub(super) fn insert(&mut self, at: usize, item: T) {
         debug_assert!(self.len() < N && at <= self.len());
         let len = self.len();
         if len < N && at <= len {
             self.items.copy_within(at..len, at + 1);
-            if let Some(place) = self.items.get_mut(at) {
-                *place = item;
+            if let Some(target) = self.items.get_mut(at) {
+                *target = item;
             }
             self.len += 1;
         }
@@ -60,19 +59,19 @@ impl<T: Copy + Default, const N: usize> Row<T, N> {
         Some(item)
     }
 
-    /// Moves the items from `at` on to the end of another row, which has room for them.
+    /// Moves the items from `at` on to the end of `to`, which must have room.
     pub(super) fn move_tail(&mut self, at: usize, to: &mut Self) {
         let tail = self.as_slice().get(at..).unwrap_or_default();
         let (start, count) = (to.len(), tail.len());
         debug_assert!(start + count <= N);
-        if let Some(place) = to.items.get_mut(start..start + count) {
-            place.copy_from_slice(tail);
+        if let Some(target) = to.items.get_mut(start..start + count) {
+            target.copy_from_slice(tail);
             to.len += count as u32;
             self.len -= count as u32;
         }
     }
 
-    /// Moves the last `count` items in front of those of another row, which has room for them.
+    /// Moves the last `count` items to the front of `to`, which must have room.
     pub(super) fn move_to_front(&mut self, count: usize, to: &mut Self) {
         let at = self.len().saturating_sub(count);
         let before = to.len();
@@ -80,7 +79,7 @@ impl<T: Copy + Default, const N: usize> Row<T, N> {
         to.as_mut_slice().rotate_left(before);
     }
 
-    /// Moves the first `count` items behind those of another row, which has room for them.
+    /// Moves the first `count` items to the end of `to`, which must have room.
     pub(super) fn move_to_back(&mut self, count: usize, to: &mut Self) {
         let count = count.min(self.len());
         self.as_mut_slice().rotate_left(count);

@@ -1,4 +1,4 @@
-//! The order beside a plain vector.
+//! Compares the B+-tree with a `Vec` model.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ fn item(n: u32) -> Item {
     }
 }
 
-/// Every branch knows its children, none of which is empty.
+/// Checks that all leaves have the same depth and that each branch matches its non-empty children.
 fn check(node: &Node, depth: usize, leaves_at: &mut Option<usize>, found: &mut (usize, usize)) {
     match node {
         Node::Leaf(_) => {
@@ -39,20 +39,20 @@ fn all(order: &Order) -> Vec<u32> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
     #[test]
-    fn an_order_is_a_sequence(
+    fn tree_matches_vec_model(
         runs in prop::collection::vec((any::<u16>(), 0u8..6, 1usize..400), 1..40),
     ) {
         let mut order = Order::default();
         let mut model: Vec<Item> = Vec::new();
         let mut next = 0;
         for (seed, kind, count) in runs {
-            let mut place = usize::from(seed);
+            let mut point = usize::from(seed);
             for _ in 0..count {
-                place = place.wrapping_mul(31).wrapping_add(17) % 65_521;
+                point = point.wrapping_mul(31).wrapping_add(17) % 65_521;
                 let rank = match kind {
                     0 => model.len(),
                     1 => 0,
-                    _ => place % (model.len() + 1),
+                    _ => point % (model.len() + 1),
                 };
                 if kind < 4 {
                     order.insert(rank, item(next));
@@ -75,18 +75,18 @@ proptest! {
     }
 
     #[test]
-    fn a_place_is_found_by_what_lies_before_it(count in 0u32..5000, place in 0u32..10_001) {
+    fn seek_returns_partition_point(count in 0u32..5000, point in 0u32..10_001) {
         let mut order = Order::default();
         for n in 0..count {
             order.insert(order.len(), item(n * 2));
         }
-        let rank = order.seek(|item| item.handle.0 < place);
-        prop_assert_eq!(rank, place.div_ceil(2).min(count) as usize);
+        let rank = order.seek(|item| item.handle.0 < point);
+        prop_assert_eq!(rank, point.div_ceil(2).min(count) as usize);
     }
 }
 
 #[test]
-fn what_comes_in_order_fills_the_leaves() {
+fn sequential_inserts_produce_full_leaves() {
     for rising in [true, false] {
         let mut order = Order::default();
         for n in 0..100_000 {
@@ -98,7 +98,7 @@ fn what_comes_in_order_fills_the_leaves() {
 }
 
 #[test]
-fn what_comes_in_any_order_leaves_little_room() {
+fn random_inserts_fill_leaves_above_78_percent() {
     let mut order = Order::default();
     for n in 0..200_000u32 {
         let score = f64::from(n.wrapping_mul(2_654_435_761));
@@ -117,7 +117,7 @@ fn what_comes_in_any_order_leaves_little_room() {
 }
 
 #[test]
-fn a_score_changes_in_place_only_between_its_neighbours() {
+fn rescore_succeeds_only_between_neighbor_scores() {
     let mut order = Order::default();
     for n in 0..1000 {
         order.insert(order.len(), item(n));
@@ -132,7 +132,7 @@ fn a_score_changes_in_place_only_between_its_neighbours() {
 }
 
 #[test]
-fn leaves_are_freed_one_by_one() {
+fn free_leaf_frees_tree_incrementally() {
     let mut order = Order::default();
     for n in 0..10_000 {
         order.insert(order.len(), item(n));

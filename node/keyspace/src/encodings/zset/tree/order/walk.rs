@@ -1,18 +1,18 @@
-//! Going through the members from a rank on.
+//! Iteration over the B+-tree in rank order.
 
 use super::leaf::Leaf;
 use super::{Item, Order};
 use crate::encodings::zset::tree::members::Handle;
 
-/// The members from a rank on, upwards or downwards.
+/// An ascending or descending iterator that starts at a given rank.
 #[derive(Clone, Debug)]
 pub(in crate::encodings::zset::tree) struct Walk<'o> {
     order: &'o Order,
-    /// The rank of the next member; wraps below zero behind the last one downwards.
+    /// The rank of the next member. Wraps below zero at the end of a descending iteration.
     next: usize,
     down: bool,
     leaf: Option<&'o Leaf>,
-    /// Where the next member is in the leaf.
+    /// The index of the next member in `leaf`.
     at: usize,
 }
 
@@ -29,7 +29,7 @@ impl<'o> Walk<'o> {
 }
 
 impl Walk<'_> {
-    /// The number of the member that comes some steps later, if it is in the same leaf.
+    /// Returns the handle that is `steps` members ahead, if it is in the current leaf.
     #[inline]
     pub(in crate::encodings::zset::tree) fn ahead(&self, steps: usize) -> Option<Handle> {
         let at = if self.down {
@@ -49,7 +49,7 @@ impl Iterator for Walk<'_> {
         let item = match self.leaf.and_then(|leaf| leaf.get(self.at)) {
             Some(item) => item,
             None => {
-                // The next leaf: looked up anew, once for some fifty members.
+                // Leaves are not linked, so search from the root. This happens once per leaf.
                 let (leaf, at) = self.order.leaf_at(self.next)?;
                 self.leaf = Some(leaf);
                 self.at = at;
