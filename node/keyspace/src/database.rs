@@ -2,10 +2,10 @@
 
 use shoal_slots::Slot;
 
-use crate::census::{GROUP, KeyCounts, KeyFilter};
 use crate::compaction::Compaction;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
+use crate::key_counts::{GROUP, KeyCounts, KeyFilter};
 use crate::table::{Cells, Position, Table};
 
 #[derive(Debug)]

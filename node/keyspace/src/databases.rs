@@ -7,9 +7,9 @@ use core::ops::Deref;
 
 use crate::database::Database;
 use crate::entry::Entry;
-use crate::graveyard::Graveyard;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Place;
+use crate::lazy_free::Graveyard;
 use crate::snapshot::{Marks, Snapshot};
 
 /// All databases. Dereferences to a slice for read access.

@@ -2,10 +2,10 @@
 
 use shoal_slots::UnixMillis;
 
-use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::effects::Effects;
 use crate::entry::Entry;
+use crate::key_counts::KeyFilter;
 use crate::keyspace::{Access, Keyspace, Place, is_expired};
 use crate::table::END;
 

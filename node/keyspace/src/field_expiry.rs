@@ -5,11 +5,11 @@
 
 use shoal_slots::UnixMillis;
 
-use crate::census::KeyFilter;
 use crate::effects::Effects;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::{Hash, HashRef, field_of};
 use crate::events::EventClass;
+use crate::key_counts::KeyFilter;
 use crate::keyspace::{Access, Keyspace};
 use crate::table::END;
 

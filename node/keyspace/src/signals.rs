@@ -1,18 +1,18 @@
 //! Reports changes of the keys that clients have registered an interest in.
 //!
 //! A blocked client must be woken when its key may have data, a `WATCH` must fail when its key is
-//! modified, and a tracking client (`copies.rs`) must be notified when its cached value is stale.
+//! modified, and a tracking client (`tracking.rs`) must be notified when its cached value is stale.
 //! Changes of other keys are not recorded, so they use no memory here.
 
 use std::collections::VecDeque;
 
 use shoal_slots::UnixMillis;
 
-use crate::attention::{InterestTable, KeyInterest};
 use crate::blocking::Awaited;
-use crate::copies::TrackingTable;
 use crate::entry::Entry;
+use crate::interest::{InterestTable, KeyInterest};
 use crate::keyspace::{Access, Keyspace, Place};
+use crate::tracking::TrackingTable;
 
 /// A key and its database.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]

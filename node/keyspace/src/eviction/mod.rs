@@ -13,10 +13,10 @@ use shoal_slots::{Slot, SlotSet, UnixMillis};
 pub use policy::EvictionPolicy;
 pub(crate) use pool::Pool;
 
-use crate::census::KeyFilter;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
+use crate::key_counts::KeyFilter;
 use crate::keyspace::{Keyspace, Place};
 use crate::table::END;
 use crate::usage;

@@ -1,6 +1,6 @@
 //! `maxmemory-policy`: which keys may be evicted, and in which order.
 
-use crate::census::KeyFilter;
+use crate::key_counts::KeyFilter;
 
 /// The values of `maxmemory-policy`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]

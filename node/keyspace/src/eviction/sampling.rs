@@ -3,10 +3,10 @@
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
 
-use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::encodings::choice::below;
 use crate::entry::Entry;
+use crate::key_counts::KeyFilter;
 use crate::table::{END, POSITION_BITS, Table};
 
 /// Number of random cells that are tried per sample. Most cells are occupied.

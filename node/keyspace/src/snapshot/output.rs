@@ -5,9 +5,9 @@ use shoal_slots::UnixMillis;
 
 use super::writer::OpenValue;
 use super::{SnapshotOptions, SnapshotProgress, SnapshotWriter};
-use crate::census::KeyFilter;
 use crate::database::Database;
 use crate::entry::Entry;
+use crate::key_counts::KeyFilter;
 use crate::keyspace::is_expired;
 use crate::options::Options;
 use crate::stored::LargeValue;

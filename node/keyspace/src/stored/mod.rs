@@ -16,7 +16,6 @@ pub use unpacking::Unpacking;
 use shoal_rdb::{Attributes, Family, Value as Stored, ValueWriter, Writer, dump as payload};
 use shoal_slots::UnixMillis;
 
-use crate::ahead::KnownKey;
 use crate::encodings::collection::Collection;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::List;
@@ -26,6 +25,7 @@ use crate::encodings::tools::Tools;
 use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::keyspace::{Access, Keyspace, Place};
+use crate::prefetch::KnownKey;
 use crate::value::Kind;
 
 /// The RDB version of `DUMP` payloads, which Redis 7.0 can read. It lacks listpack sets and the

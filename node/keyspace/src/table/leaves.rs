@@ -3,9 +3,9 @@
 use super::segment::{FEW_ENTRIES, MAX_ENTRIES, Segment};
 use super::tag_at;
 use super::volatile::{VolatileCounts, VolatileIndex};
-use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
+use crate::key_counts::KeyFilter;
 
 /// Maximum number of hash bits that index the directory. A segment at this depth grows beyond its
 /// usual size instead of splitting.

@@ -18,9 +18,9 @@ pub(crate) use iter::TableIter;
 pub(crate) use scan::{END, POSITION_BITS, mirrored, position_of};
 pub(crate) use segment::Cells;
 
-use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
+use crate::key_counts::KeyFilter;
 use leaves::Leaves;
 use segment::{MAX_ENTRIES, Segment};
 use volatile::VolatileCounts;

@@ -5,9 +5,9 @@
 //! throughout: a split only subdivides ranges that are either already scanned or still to come.
 
 use super::{Table, tag_at};
-use crate::census::KeyFilter;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
+use crate::key_counts::KeyFilter;
 
 /// Number of bits in a scan position: the maximum directory depth plus the width of a tag.
 pub(crate) const POSITION_BITS: u32 = 38;

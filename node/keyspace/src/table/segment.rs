@@ -8,8 +8,8 @@
 use shoal_prefetch::prefetch;
 
 use super::volatile::VolatileCounts;
-use crate::census::KeyFilter;
 use crate::entry::Entry;
+use crate::key_counts::KeyFilter;
 
 /// Cells per group.
 const GROUP: usize = 8;

@@ -5,8 +5,8 @@
 //! zero. A scan therefore reads only segments that hold an entry it is looking for, and the index
 //! needs no memory per entry.
 
-use crate::census::KeyFilter;
 use crate::entry::Entry;
+use crate::key_counts::KeyFilter;
 
 /// Numbers of volatile entries in a segment. Fits in the padding of the segment.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]

@@ -3,8 +3,8 @@
 //! The commands are the same as in Redis: a `SELECT` per database, a `SET` per string, up to 64
 //! elements per command for a collection, and a `PEXPIREAT` after each key with a TTL.
 
+mod batcher;
 mod parts;
-mod row;
 mod stream;
 
 use shoal_resp::{ReplyWriter, Version};
@@ -18,8 +18,8 @@ use crate::encodings::zset::Zset;
 use crate::entry::Entry;
 use crate::value::Kind;
 
+use batcher::{BatchState, Batcher};
 pub(super) use parts::OpenCollection;
-use row::{BatchState, Batcher};
 
 /// Serializes commands into a buffer, which can be drained at any time.
 #[derive(Clone, Debug, Default)]

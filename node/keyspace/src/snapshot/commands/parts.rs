@@ -2,7 +2,7 @@
 
 use shoal_rdb::listpack::Element;
 
-use super::row::{BatchState, Batcher};
+use super::batcher::{BatchState, Batcher};
 use super::{CommandWriter, stream};
 use crate::encodings::list::{Direction, ListRef};
 use crate::entry::Entry;

@@ -2,7 +2,7 @@
 
 use shoal_prefetch::prefetch;
 
-use super::row::ArrayVec;
+use super::array_vec::ArrayVec;
 use super::{Edge, Grown, Item, Node};
 use crate::encodings::zset::tree::members::Handle;
 

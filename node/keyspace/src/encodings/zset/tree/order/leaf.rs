@@ -1,6 +1,6 @@
 //! A leaf of the B+-tree, which stores scores and member handles in sorted order.
 
-use super::row::ArrayVec;
+use super::array_vec::ArrayVec;
 use super::{Edge, Item};
 use crate::encodings::zset::tree::members::Handle;
 

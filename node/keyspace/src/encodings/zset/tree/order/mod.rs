@@ -7,10 +7,10 @@
 //! A leaf holds up to 63 pairs of a score and a handle, of 12 bytes each. A full leaf moves members
 //! to a sibling before it splits, and insertions at either end of the tree produce full leaves.
 
+mod array_vec;
 mod balance;
 mod branch;
 mod leaf;
-mod row;
 mod walk;
 
 use branch::Branch;

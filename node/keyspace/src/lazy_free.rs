@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::compaction::bytes_of;
-use crate::copies::TrackingTable;
 use crate::encodings::hash::Hash;
 use crate::encodings::list::Node;
 use crate::encodings::set::Set;
@@ -18,6 +17,7 @@ use crate::encodings::stream::{Group, Stream};
 use crate::encodings::zset::{Zset, ZsetTree};
 use crate::entry::Entry;
 use crate::table::{Cells, Table};
+use crate::tracking::TrackingTable;
 use crate::value::Value;
 
 /// A queue of deleted tables and values that are freed lazily. Dropping the queue frees them all.

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use crate::graveyard::LazyFree;
 use crate::hashing::KeyHasher;
 use crate::keyspace::Keyspace;
+use crate::lazy_free::LazyFree;
 use crate::signals::KeyName;
 
 /// The IDs of the clients that have cached a key, in ascending order. The common case of a single
