@@ -24,6 +24,7 @@ use crate::failure_detector::FailureDetector;
 use crate::health::Health;
 use crate::links::{LinkInfo, LinkTable};
 use crate::lost::LostMembers;
+use crate::node_status::Standing;
 use crate::nodes::NodeTable;
 use crate::nodes_conf::{NodeLine, NodesConf};
 use crate::open_slots::SetSlot;
@@ -36,7 +37,6 @@ use crate::rosters::Rosters;
 use crate::saved_lines::SavedLines;
 use crate::search::Seeds;
 use crate::slot_table::SlotTable;
-use crate::standings::Standing;
 use crate::stats::Stats;
 use crate::wire::{Dialect, Framer};
 

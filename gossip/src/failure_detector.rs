@@ -9,12 +9,12 @@ use shoal_slots::{Instant, NodeId};
 use crate::context::Context;
 use crate::event::{Event, LinkId};
 use crate::health::reaches_majority;
+use crate::node_status::Standing;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Liveness, Peer};
 use crate::rosters;
 use crate::slot_table::SlotTable;
-use crate::standings::Standing;
 use crate::wire::{GossipEntry, NodeFlags};
 
 /// How many voters are told of a new doubt at once. One would do if it could be known that it lives.

@@ -24,9 +24,9 @@ use crate::epochs;
 use crate::error::RestoreError;
 use crate::event::{Event, LinkChange, LinkId, Output, VoteRequest};
 use crate::failure_detector as detector;
+use crate::gossip_section;
 use crate::handshake::{self, Admission};
-use crate::last_heard;
-use crate::news;
+use crate::last_seen;
 use crate::nodes_conf::{NodesConf, NodesConfText};
 use crate::peer::Peer;
 use crate::persist;
@@ -98,7 +98,7 @@ impl Gossip {
     }
 
     fn with(cluster: Cluster) -> Self {
-        let phase = last_heard::digest(&cluster.my_id()) as u16;
+        let phase = last_seen::digest(&cluster.my_id()) as u16;
         Self {
             beat: Beat::new(cluster.cx.now.instant, phase),
             cluster,
@@ -478,7 +478,7 @@ impl Gossip {
             // Before the answer, which depends on it.
             peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
             peer.reads_extensions = reads_extensions(header, news);
-            news::note_question(nodes, &header.sender, &news.gossip);
+            gossip_section::note_question(nodes, &header.sender, &news.gossip);
         }
         if kind != kind::PONG {
             own_address.learn(nodes, links, cx, kind, link);
@@ -547,7 +547,7 @@ impl Gossip {
         for entry in &news.gossip {
             self.take_entry(&sender, entry);
         }
-        news::take_extensions(&mut self.cluster, header, &news.extensions);
+        gossip_section::take_extensions(&mut self.cluster, header, &news.extensions);
         if is_answer {
             tick::end_wait(&mut self.cluster, &sender);
         }
@@ -567,10 +567,10 @@ impl Gossip {
             return;
         }
         if nodes.known(&entry.node).is_none() {
-            news::add_node(nodes, blacklist, cx, entry);
+            gossip_section::add_node(nodes, blacklist, cx, entry);
             return;
         }
-        news::note_misled(nodes, sender, entry);
+        gossip_section::note_misled(nodes, sender, entry);
         let verdict = Body::Fail(entry.node);
         let is_voter = entry.node != *sender && slots.has_slots(sender);
         if is_voter && detector::take_report(nodes, slots, cx, sender, entry) {
@@ -583,8 +583,8 @@ impl Gossip {
             self.sender.send_to(&mut self.cluster, sender, verdict);
         }
         let Cluster { cx, nodes, .. } = &mut self.cluster;
-        news::take_pong_time(nodes, cx, entry);
-        if let Some(address) = news::other_address(nodes, entry) {
+        gossip_section::take_pong_time(nodes, cx, entry);
+        if let Some(address) = gossip_section::other_address(nodes, entry) {
             self.cluster.set_address(&entry.node, address);
         }
     }

@@ -4,9 +4,9 @@ use shoal_slots::{ClusterState, Instant};
 
 use crate::context::Context;
 use crate::event::Event;
+use crate::node_status::Standing;
 use crate::nodes::NodeTable;
 use crate::slot_table::SlotTable;
-use crate::standings::Standing;
 
 /// The cluster state and what it remembers.
 #[derive(Clone, Debug, Default)]

@@ -11,14 +11,14 @@ use shoal_slots::{Instant, NodeId, Role};
 
 use crate::config::Config;
 use crate::context::Context;
+use crate::dirty::Touched;
 use crate::event::LinkId;
 use crate::ids::{Ids, same};
-use crate::last_heard::{LastHeard, Millis};
+use crate::last_seen::{LastHeard, Millis};
+use crate::node_status::{Standing, Standings};
 use crate::node_timers::NodeTimers;
 use crate::peer::{Liveness, Peer};
 use crate::prefetch::Depth;
-use crate::standings::{Standing, Standings};
-use crate::touched::Touched;
 
 /// All known nodes, this one and the handshakes included.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! Rosters: nodes of our kind tell each other which nodes they have heard of, so that not all have to ask all.
 //!
 //! The reference servers ping each node whose last pong is older than half a node timeout, and so do we. But a pong that
-//! another node got counts, too, if it said what we know already ([`crate::last_heard`]). So a large cluster is quiet, and a node
+//! another node got counts, too, if it said what we know already ([`crate::last_seen`]). So a large cluster is quiet, and a node
 //! that has something new to say is asked by all others within half a node timeout, as ever. Nodes of our own shard are
 //! always asked themselves: their offsets change all the time.
 

@@ -11,7 +11,7 @@ use shoal_slots::{ClusterAuth, Epoch, Instant, NodeId};
 
 use crate::cluster::Cluster;
 use crate::event::LinkId;
-use crate::news;
+use crate::gossip_section;
 use crate::wire::{
     Abilities, Body, Extension, Header, Heartbeat, IpText, MessageFlags, Name, NodeFlags, Packet,
     kind,
@@ -89,7 +89,7 @@ impl Sender {
             rosters.add(nodes, slots, &cluster.cx, &header, &mut extensions);
         }
         let news = Heartbeat {
-            gossip: news::select(cluster, receiver),
+            gossip: gossip_section::select(cluster, receiver),
             extensions,
             ..Heartbeat::default()
         };

@@ -17,7 +17,7 @@ use shoal_slots::{Epoch, Instant, NodeId, SLOT_COUNT, Slot, SlotSet};
 use crate::context::Context;
 use crate::error::{ImportError, SetSlotError};
 use crate::ids::{Ids, same};
-use crate::last_heard;
+use crate::last_seen;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::open_slots::{OpenSlots, SetSlot};
@@ -340,7 +340,7 @@ impl SlotTable {
         let place = self.vacant.pop().map_or(self.owners.len(), usize::from);
         let owner = Owner {
             id: *id,
-            digest: last_heard::digest(id),
+            digest: last_seen::digest(id),
             slots: Runs::default(),
             held: 0,
             count: 0,

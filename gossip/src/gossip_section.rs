@@ -13,12 +13,12 @@ use crate::blacklist::Blacklist;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::handshake::role_of;
+use crate::node_status::Standing;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Address, Liveness, Peer, is_same_name};
 use crate::rosters::LONG;
 use crate::slot_table::SlotTable;
-use crate::standings::Standing;
 use crate::wire::{Extension, GossipEntry, Header, IpText, NodeFlags};
 
 /// A heartbeat carries news about at least this many nodes, if there are so many.
