@@ -1,4 +1,4 @@
-//! One heartbeat handled, answered included, by a node of a small, a big and a huge cluster.
+//! Benchmarks handling and answering one heartbeat in clusters of 6, 100 and 1,000 nodes.
 
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use shoal_gossip::nodes_conf::{NodeLine, NodesConf};
@@ -11,7 +11,7 @@ const NOW: Now = Now {
     unix_micros: 1_700_000_000_000_000,
 };
 
-/// The file of the n-th of `size` primaries that share all slots.
+/// Returns the nodes.conf of node `n` in a cluster of `size` primaries that split all slots.
 fn conf(n: usize, size: usize) -> NodesConf {
     let line = |i: usize| {
         let id = NodeId::parse(format!("{i:040}").as_bytes()).unwrap_or_else(|_| unreachable!());

@@ -1,4 +1,5 @@
-//! What a heartbeat costs: a node of a large cluster reads and writes thousands of them per second.
+//! Benchmarks parsing and encoding a heartbeat, which large clusters do thousands of times a
+//! second.
 
 use std::hint::black_box;
 

@@ -1,6 +1,8 @@
-//! The operator's commands: CLUSTER MEET, FORGET, REPLICATE, RESET, SET-CONFIG-EPOCH, ADDSLOTS, DELSLOTS, FLUSHSLOTS,
-//! SETSLOT, the steps of an atomic migration, and faults that a test asks for. Numbers and words are parsed by the caller;
-//! nodes are given as the operator wrote them, so that errors can repeat it.
+//! Operator commands: CLUSTER MEET, FORGET, REPLICATE, RESET, SET-CONFIG-EPOCH, ADDSLOTS, DELSLOTS,
+//! FLUSHSLOTS and SETSLOT, the steps of an atomic slot migration, and DEBUG commands.
+//!
+//! The caller parses numbers and keywords. Node IDs are passed as text, so that errors can quote
+//! them.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -17,7 +19,7 @@ use crate::error::{
 use crate::event::LinkId;
 use crate::failure_detector::count_reports;
 use crate::gossip::Gossip;
-use crate::handshake::{self, Errand};
+use crate::handshake::{self, HandshakeReason};
 use crate::links::LinkDirection;
 use crate::open_slots::SetSlot;
 use crate::peer::Address;
@@ -25,11 +27,11 @@ use crate::slot_table::Change;
 use crate::wire::kind;
 
 impl Gossip {
-    /// `CLUSTER MEET host port [busport]`: dial a node and ask it to join. The host has to be an address
-    /// literal. Success means only that the attempt was started.
+    /// Starts a handshake with the node at an address (`CLUSTER MEET host port [busport]`). Success
+    /// means only that the attempt has started.
     ///
     /// # Errors
-    /// [`MeetError`] if that is no address.
+    /// Returns [`MeetError`] if `host` is not an IP address or a port is out of range.
     pub fn meet(
         &mut self,
         now: Now,
@@ -54,17 +56,16 @@ impl Gossip {
         };
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
-        handshake::start(nodes, cx, address, Errand::Meet);
+        handshake::start(nodes, cx, address, HandshakeReason::Meet);
         self.end();
         Ok(())
     }
 
-    /// `CLUSTER FORGET id`: takes a node out of the table and keeps it out for a while. Peers that
-    /// understand the note do the same.
+    /// Removes a node and blacklists it for a while (`CLUSTER FORGET`). Peers that support the
+    /// FORGOTTEN_NODE extension do the same.
     ///
     /// # Errors
-    /// [`ForgetError`] for strangers, myself and my primary. A stranger that was forgotten before is no
-    /// error.
+    /// Returns [`ForgetError`] for this node, its primary, or an unknown node not on the blacklist.
     pub fn forget(&mut self, now: Now, node: &str) -> Result<(), ForgetError> {
         let Cluster {
             cx,
@@ -92,10 +93,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER REPLICATE id`. `has_keys` says whether the dataset has any.
+    /// Makes this node a replica (`CLUSTER REPLICATE`). `has_keys` is whether the dataset has keys.
     ///
     /// # Errors
-    /// [`ReplicateError`]; nothing is changed then.
+    /// Returns [`ReplicateError`] without changing any state.
     pub fn replicate(
         &mut self,
         now: Now,
@@ -119,10 +120,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER COUNT-FAILURE-REPORTS id`.
+    /// Counts the unexpired failure reports about a node (`CLUSTER COUNT-FAILURE-REPORTS`).
     ///
     /// # Errors
-    /// [`UnknownNode`].
+    /// Returns [`UnknownNode`] if the node is not in the table.
     pub fn count_failure_reports(&mut self, now: Now, node: &str) -> Result<usize, UnknownNode> {
         let id = self.cluster.expect_node(node)?.id;
         self.begin(now);
@@ -134,10 +135,10 @@ impl Gossip {
         Ok(count)
     }
 
-    /// `CLUSTER SET-CONFIG-EPOCH`.
+    /// Sets the configEpoch of a new node (`CLUSTER SET-CONFIG-EPOCH`).
     ///
     /// # Errors
-    /// [`SetConfigEpochError`]; nothing is changed then.
+    /// Returns [`SetConfigEpochError`] without changing any state.
     pub fn set_config_epoch(&mut self, now: Now, epoch: i64) -> Result<(), SetConfigEpochError> {
         let Cluster {
             cx, nodes, epochs, ..
@@ -159,10 +160,11 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER RESET [SOFT|HARD]`: leave the cluster; hard also under a new name with all epochs zero.
+    /// Forgets all other nodes and all slots (`CLUSTER RESET`). A hard reset also generates a new
+    /// node ID and sets all epochs to zero.
     ///
     /// # Errors
-    /// [`ResetError`] if this is a primary with keys.
+    /// Returns [`ResetError`] if this node is a primary with keys.
     pub fn reset(&mut self, now: Now, hard: bool, has_keys: bool) -> Result<(), ResetError> {
         if has_keys && self.cluster.myself().is_primary() {
             return Err(ResetError::HasKeys);
@@ -189,7 +191,7 @@ impl Gossip {
                 epochs,
                 ..
             } = &mut self.cluster;
-            // What is sealed for the node that we were is not for the one that we will be.
+            // The MACs on existing links cover the old node ID, so the links cannot be reused.
             for link in links.ids().collect::<Vec<LinkId>>() {
                 links.close(nodes, cx, link);
             }
@@ -206,10 +208,11 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER ADDSLOTS`: takes slots that no node has.
+    /// Assigns unowned slots to this node (`CLUSTER ADDSLOTS`).
     ///
     /// # Errors
-    /// [`SlotsError`] about the first slot that is taken or repeated; nothing is changed then.
+    /// Returns [`SlotsError`] for the first slot that is owned or repeated, or if this node is a
+    /// replica. No state changes in that case.
     pub fn add_slots(&mut self, now: Now, slots: &[Slot]) -> Result<(), SlotsError> {
         let Cluster {
             cx,
@@ -226,7 +229,7 @@ impl Gossip {
                 return Err(SlotsError::Repeated(slot));
             }
         }
-        // Last, so that whatever the reference servers refuse is refused in their words.
+        // Checked last, so that a command that Redis also rejects gets the Redis error message.
         if !nodes.me().is_primary() {
             return Err(SlotsError::OnReplica);
         }
@@ -241,10 +244,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER DELSLOTS`: forgets, in our own table, who has these slots.
+    /// Marks slots as unassigned in the local slot table (`CLUSTER DELSLOTS`).
     ///
     /// # Errors
-    /// [`SlotsError`] about the first slot that no node has or that is repeated; nothing is changed then.
+    /// Returns [`SlotsError`] for the first unassigned or repeated slot; no state changes then.
     pub fn del_slots(&mut self, now: Now, slots: &[Slot]) -> Result<(), SlotsError> {
         let Cluster {
             cx,
@@ -270,10 +273,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER FLUSHSLOTS`: we own nothing any more.
+    /// Gives up all of this node's slots (`CLUSTER FLUSHSLOTS`).
     ///
     /// # Errors
-    /// [`FlushSlotsError`] if there are keys.
+    /// Returns [`FlushSlotsError`] if the dataset has keys.
     pub fn flush_slots(&mut self, now: Now, keys_total: u64) -> Result<(), FlushSlotsError> {
         if keys_total > 0 {
             return Err(FlushSlotsError::NotEmpty);
@@ -288,10 +291,10 @@ impl Gossip {
         Ok(())
     }
 
-    /// `CLUSTER SETSLOT`.
+    /// Changes the owner or the migration state of a slot (`CLUSTER SETSLOT`).
     ///
     /// # Errors
-    /// [`SetSlotError`]; nothing is changed then.
+    /// Returns [`SetSlotError`] without changing any state.
     pub fn set_slot(
         &mut self,
         now: Now,
@@ -306,14 +309,15 @@ impl Gossip {
         match change {
             Change::Migrating(target) => {
                 slots.open.migrate_to(slot, target);
-                // Keys leave after this. A node that forgot where they went would deny that they exist.
+                // Persist the migrating state before keys move. Without it, a restarted node would
+                // report the moved keys as missing instead of redirecting.
                 if !cx.config.late_marks {
                     cx.out.save_durably();
                 }
             }
             Change::Importing(source) => {
                 slots.open.import_from(slot, source);
-                // It has to know first which slots are ours now.
+                // The source must learn this node's current slots before the migration starts.
                 self.sender
                     .heartbeat_to(&mut self.cluster, kind::PONG, &source);
             }
@@ -321,9 +325,9 @@ impl Gossip {
                 slots.open.end_migration(slot);
                 slots.open.end_import(slot);
             }
-            // An operator tells every node, and most have heard of it before.
+            // Tools send SETSLOT NODE to every node, and most already know the new owner.
             Change::Owner { owner, .. }
-                if slots.owner(slot) == Some(owner) && !slots.open.has_mark(slot) =>
+                if slots.owner(slot) == Some(owner) && !slots.open.is_open(slot) =>
             {
                 return Ok(());
             }
@@ -357,28 +361,28 @@ impl Gossip {
             }
             return;
         }
-        // The mark is missing if the machine lost its power after it was set, and the owner if it did not come back.
+        // After a power loss the importing state may be missing, and so may the previous owner.
         if slots.open.end_import(slot) || !mine {
             let now = cx.now.instant;
             match before {
                 Some(_) if mine => {}
                 Some(source) => slots.open.note_arrival(nodes, now, slot, source),
-                // Any node without slots may have been elected its owner, in an epoch that we have
-                // not seen yet.
+                // Any node without slots may have been elected its owner in an epoch that this node
+                // has not seen yet.
                 None => {
                     let ids = nodes.iter().map(|peer| peer.id);
                     let unaware = ids.filter(|id| !slots.has_slots(id)).collect();
                     slots.open.note_arrival_from(unaware, now, slot);
                 }
             }
-            // A new epoch makes all nodes believe that the slot is ours.
+            // A new epoch makes this node's claim to the slot win on all nodes.
             epochs.bump(nodes, &mut cx.out);
             self.sender.pongs(&mut self.cluster, false);
         }
     }
 
-    /// `CLUSTER SETSLOT` as our primary tells it its replicas, before it does the same. What names nodes that we do not
-    /// know changes nothing: their heartbeats will say who owns the slot.
+    /// Applies a `CLUSTER SETSLOT` that the primary sends to its replicas before executing it.
+    /// Commands that name an unknown node are ignored; heartbeats will supply the slot's owner.
     pub fn follow_set_slot(&mut self, now: Now, slot: Slot, action: SetSlot<'_>) {
         let Cluster {
             cx, nodes, slots, ..
@@ -396,15 +400,15 @@ impl Gossip {
             }
             SetSlot::Importing(source) => {
                 if let Some(source) = find(source) {
-                    slots.open.changed_hands(slot);
+                    slots.open.owner_changed(slot);
                     slots.open.import_from(slot, source.id);
                 }
             }
             SetSlot::Stable => slots.open.close(slot),
             SetSlot::Node { id, .. } => match find(id).map(|peer| (peer.id, peer.is_primary())) {
-                // Until it says so itself, its heartbeats deny it: the table has to wait.
+                // The primary's heartbeats do not claim the slot yet, so defer the table update.
                 Some((owner, _)) if owner == primary => slots.open.promise(slot),
-                // Nor can a node own it that is a replica, for all we have heard.
+                // Only a node known to be a primary can own a slot.
                 Some((owner, true)) => {
                     slots.open.close(slot);
                     slots.give(nodes, slot, &owner);
@@ -416,7 +420,7 @@ impl Gossip {
         self.end();
     }
 
-    /// Our primary is about to tell of all its open slots: what we knew may be outdated.
+    /// Clears a replica's migrating and importing slots before its primary sends the full list.
     pub fn forget_open_slots(&mut self, now: Now) {
         let Cluster {
             cx, nodes, slots, ..
@@ -431,9 +435,9 @@ impl Gossip {
         self.end();
     }
 
-    /// The dataset was loaded and has keys of these slots. Those that no node owns become ours; those of
-    /// others are marked as being imported, so that the operator can move them where they belong. To be
-    /// called on primaries, once, before serving.
+    /// Reconciles the slot table with `loaded`, the slots that have keys in the loaded dataset.
+    /// Unassigned slots are assigned to this node. Slots of other nodes are set to importing, so
+    /// that the operator can move the keys. Call this once on a primary, before serving clients.
     pub fn adopt_loaded_slots(&mut self, now: Now, loaded: &SlotSet) {
         let Cluster {
             cx, nodes, slots, ..
@@ -457,11 +461,12 @@ impl Gossip {
         self.end();
     }
 
-    /// Prepares to take slots from their owner as a whole: clients that say ASKING may bring keys of them. Until they are taken
-    /// their owner serves them, and this is known to no other node and to no file: whatever ends this process ends it.
+    /// Starts an atomic import of `slots`, for which commands are now accepted after ASKING. The
+    /// source serves the slots until [`Self::take_import`]. The import is neither announced nor
+    /// persisted, so a restart cancels it.
     ///
     /// # Errors
-    /// [`ImportError`]; nothing is changed then.
+    /// Returns [`ImportError`] without changing any state.
     pub fn begin_import(
         &mut self,
         now: Now,
@@ -480,14 +485,14 @@ impl Gossip {
             table.open.prepare(slot, *source);
         }
         cx.out.view();
-        // It has to know first which slots are ours now.
+        // The source must learn this node's current slots before the migration starts.
         self.sender
             .heartbeat_to(&mut self.cluster, kind::PONG, source);
         self.end();
         Ok(())
     }
 
-    /// Gives up what [`Self::begin_import`] prepared.
+    /// Cancels an import started by [`Self::begin_import`].
     pub fn end_import(&mut self, now: Now, slots: &SlotSet) {
         self.begin(now);
         for slot in slots {
@@ -497,11 +502,11 @@ impl Gossip {
         self.end();
     }
 
-    /// Takes the slots, all at once, with one epoch for all of them that is greater than their owner's and on disk before
-    /// any other node learns of it.
+    /// Completes an atomic import by taking ownership of all `slots`. Returns this node's config
+    /// epoch, which exceeds the source's and is synced to disk before it is announced.
     ///
     /// # Errors
-    /// [`ImportError`] if they are not any more what they were when the import began; nothing is changed then.
+    /// Returns [`ImportError`], without changing any state, if the import is no longer valid.
     pub fn take_import(
         &mut self,
         now: Now,
@@ -539,10 +544,10 @@ impl Gossip {
         Ok(epoch)
     }
 
-    /// Cuts connections with another node (`DEBUG CLUSTERLINK KILL`). They are made again as lost ones are.
+    /// Closes connections to a node (`DEBUG CLUSTERLINK KILL`). They are reopened as usual.
     ///
     /// # Errors
-    /// [`UnknownNode`]
+    /// Returns [`UnknownNode`] if the node is not in the table.
     pub fn cut_links(
         &mut self,
         now: Now,

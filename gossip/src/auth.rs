@@ -1,15 +1,16 @@
-//! `cluster-auth`: who speaks on the bus has to know the cluster's secret.
+//! Cluster bus authentication with a shared secret (`cluster-auth`).
 //!
-//! Each side of a connection draws a number for it. A packet is sealed with the secret, both numbers and its place in the
-//! order of the connection, so that a stranger can neither make nor repeat one. The opener does not know the
-//! other number yet when it speaks first. That first word proves nothing about today, so it is answered and otherwise
-//! ignored; with the answer comes the number, and the opener says its word again, if it was the right node that answered.
+//! Each side of a connection draws a nonce. A packet's MAC covers both nonces and a sequence
+//! number, so packets cannot be forged or replayed without the secret. The opener's first packet
+//! cannot cover the acceptor's nonce and may be a replay, so the acceptor only replies to it. If
+//! the reply, which carries the nonce, comes from the intended node, the opener sends its packet
+//! again.
 //!
-//! What a packet decides is under its seal, with the node that it is for and the address of its sender. The address that a
-//! connection comes from may be that of a machine that passes packets on.
+//! The MAC also covers the receiver's ID and the sender's address, because the source address of
+//! the connection may belong to a relay.
 //!
-//! Nothing is negotiated. With `prefer` a node seals what it says and believes all others, as it must while others are
-//! being switched over or are of another make; with `require` what is not sealed does not exist.
+//! Modes are not negotiated. With `prefer`, a node adds MACs but accepts all packets, as a rolling
+//! activation or a mixed cluster requires. With `require`, it drops packets without a valid MAC.
 
 use alloc::vec::Vec;
 
@@ -20,21 +21,21 @@ use shoal_slots::{ClusterAuth, NodeId};
 
 use crate::context::Context;
 use crate::event::LinkId;
-use crate::wire::{Abilities, Header, IpText, Nonce, Place, is_sealed, nonce_of, seal};
+use crate::wire::{Abilities, Header, IpText, MacContext, Nonce, add_mac, nonce_of, verify_mac};
 
-/// The secret, and how much it is insisted on.
+/// The settings for cluster bus authentication.
 #[derive(Clone, Default, Eq, PartialEq)]
 pub struct Auth {
-    /// How much.
+    /// Whether packets carry a MAC, and whether incoming packets must have one.
     pub mode: ClusterAuth,
-    /// Secrets that are good. The first one seals; a second one makes it possible to change it node by node. Without any
-    /// no node can prove anything, so that a node that requires it is alone.
+    /// The accepted secrets. The first is used for outgoing packets; a second allows a rolling
+    /// rotation. If the list is empty, a node that requires authentication accepts no packets.
     pub secrets: Vec<Vec<u8>>,
 }
 
 impl core::fmt::Debug for Auth {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        // Secrets do not belong into logs.
+        // Keep the secrets out of logs.
         f.debug_struct("Auth")
             .field("mode", &self.mode)
             .field("secrets", &self.secrets.len())
@@ -42,40 +43,40 @@ impl core::fmt::Debug for Auth {
     }
 }
 
-/// What is known of the other side of a connection.
+/// The authentication state of one connection.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Acquaintance {
+pub(crate) struct LinkAuth {
     ours: Nonce,
     theirs: Nonce,
     sent: u64,
     received: u64,
-    /// It has sealed something with our number.
-    proven: bool,
-    /// The id of the other side, if that understands seals with the name of their receiver.
-    name: Option<NodeId>,
-    /// What we have said so far proved nothing, since we did not know its number.
-    unheard: bool,
+    /// Whether the peer has sent a valid MAC that covers the local nonce.
+    authenticated: bool,
+    /// The peer's ID, if the peer supports MACs that cover the receiver ID.
+    peer_id: Option<NodeId>,
+    /// Whether the first packet must be resent, because its MAC did not cover the peer's nonce.
+    must_resend: bool,
 }
 
-/// How far a packet is believed.
+/// The result of verifying a packet's MAC.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Belief {
-    /// As if there was no question.
-    Full,
-    /// Its sender has the secret, or repeats a node that had: it may hear our number.
-    Answer,
-    /// Not at all.
-    None,
+pub(crate) enum AuthResult {
+    /// The packet is processed normally.
+    Trusted,
+    /// The MAC is valid but the packet may be a replay. Reply with the local nonce; apply nothing.
+    ReplyOnly,
+    /// The packet is dropped.
+    Rejected,
 }
 
-impl Acquaintance {
-    /// Whether the other side has shown on this connection that it has the secret.
-    pub(crate) const fn is_proven(&self) -> bool {
-        self.proven
+impl LinkAuth {
+    /// Returns whether the peer has proved on this connection that it has the secret.
+    pub(crate) const fn is_authenticated(&self) -> bool {
+        self.authenticated
     }
 
-    /// Seals a packet for this connection, if packets are sealed. `local_ip` is our address on it.
-    pub(crate) fn seal(
+    /// Adds a MAC to `packet` if authentication is on. `local_ip` is the link's local address.
+    pub(crate) fn add_mac(
         &mut self,
         cx: &mut Context,
         link: LinkId,
@@ -93,63 +94,64 @@ impl Acquaintance {
         while self.ours == 0 {
             self.ours = cx.rng.next_u64();
         }
-        let place = Place {
+        let context = MacContext {
             from_opener: !link.is_inbound(),
             sender: self.ours,
             receiver: self.theirs,
-            addressee: self.name,
+            receiver_id: self.peer_id,
             count: self.sent,
         };
         self.sent += 1;
         let mut packet = BytesMut::from(&packet[..]);
-        // What others would take from the connection otherwise.
-        Header::place_sender(&mut packet, IpText::new(local_ip).unwrap_or_default());
-        seal(&mut packet, secret, place);
+        // Put the address under the MAC, or the receiver would use the unauthenticated source IP.
+        Header::fill_sender_ip(&mut packet, IpText::new(local_ip).unwrap_or_default());
+        add_mac(&mut packet, secret, context);
         packet.freeze()
     }
 
-    /// How far the seal of a packet shows that its sender has one of these secrets.
-    pub(crate) fn judge(
+    /// Verifies a packet's MAC against each of `secrets`, and advances the state if one matches.
+    pub(crate) fn verify(
         &mut self,
         secrets: &[Vec<u8>],
         me: NodeId,
         link: LinkId,
         packet: &[u8],
-    ) -> Belief {
-        let (Some(theirs), Some((sender, abilities))) = (nonce_of(packet), Header::speaker(packet))
+    ) -> AuthResult {
+        let (Some(theirs), Some((sender, abilities))) =
+            (nonce_of(packet), Header::peek_sender(packet))
         else {
-            return Belief::None;
+            return AuthResult::Rejected;
         };
-        let names = abilities.contains(Abilities::NAMED_SEALS);
-        let place = |receiver| Place {
+        let covers_id = abilities.contains(Abilities::NAMED_SEALS);
+        let context = |receiver| MacContext {
             from_opener: link.is_inbound(),
             sender: theirs,
             receiver,
-            // Our number came with our name.
-            addressee: (names && receiver != 0).then_some(me),
+            // A peer that has received the local nonce has also received this node's ID.
+            receiver_id: (covers_id && receiver != 0).then_some(me),
             count: self.received,
         };
-        let fits = |place| {
+        let fits = |context| {
             let mut secrets = secrets.iter();
-            secrets.any(|secret| is_sealed(packet, secret, place))
+            secrets.any(|secret| verify_mac(packet, secret, context))
         };
-        let (now, ever) = (place(self.ours), place(0));
-        let belief = match self.ours {
-            1.. if fits(now) => Belief::Full,
-            _ if !self.proven && fits(ever) => Belief::Answer,
-            _ => return Belief::None,
+        let (fresh, initial) = (context(self.ours), context(0));
+        let result = match self.ours {
+            1.. if fits(fresh) => AuthResult::Trusted,
+            _ if !self.authenticated && fits(initial) => AuthResult::ReplyOnly,
+            _ => return AuthResult::Rejected,
         };
         self.received += 1;
-        let news = self.theirs != theirs;
+        let is_new_nonce = self.theirs != theirs;
         self.theirs = theirs;
-        self.name = names.then_some(sender);
-        self.proven |= belief == Belief::Full;
-        self.unheard |= news && belief == Belief::Full && !link.is_inbound();
-        belief
+        self.peer_id = covers_id.then_some(sender);
+        self.authenticated |= result == AuthResult::Trusted;
+        self.must_resend |= is_new_nonce && result == AuthResult::Trusted && !link.is_inbound();
+        result
     }
 
-    /// Whether what we have said has to be said again, now that it proves something.
-    pub(crate) const fn take_unheard(&mut self) -> bool {
-        core::mem::replace(&mut self.unheard, false)
+    /// Returns and clears the flag that the first packet must be resent with both nonces.
+    pub(crate) const fn take_resend(&mut self) -> bool {
+        core::mem::replace(&mut self.must_resend, false)
     }
 }

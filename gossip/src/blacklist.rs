@@ -1,18 +1,18 @@
-//! Forgotten nodes: for a while gossip cannot bring them back.
+//! The blacklist of forgotten nodes, which gossip cannot add back until their entries expire.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
 use shoal_slots::{Instant, NodeId};
 
-/// Ids that were forgotten, and until when.
+/// Forgotten node IDs and their expiry times.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Blacklist {
     until: BTreeMap<NodeId, Instant>,
 }
 
 impl Blacklist {
-    /// Keeps the id out for `ttl`; a longer stay that is already noted stands.
+    /// Blacklists `id` for `ttl`. Never shortens an existing entry.
     pub(crate) fn add(&mut self, id: NodeId, now: Instant, ttl: Duration) {
         let until = self.until.entry(id).or_default();
         *until = (*until).max(now + ttl);
@@ -26,7 +26,6 @@ impl Blacklist {
         self.until.retain(|_, until| now < *until);
     }
 
-    /// The id is welcome again.
     pub(crate) fn remove(&mut self, id: &NodeId) {
         self.until.remove(id);
     }
@@ -35,7 +34,7 @@ impl Blacklist {
         self.until.clear();
     }
 
-    /// The listed ids and how many whole seconds each still stays, for FORGOTTEN_NODE notes.
+    /// Returns each ID with its remaining TTL in whole seconds, for FORGOTTEN_NODE extensions.
     pub(crate) fn remaining(&self, now: Instant) -> impl Iterator<Item = (NodeId, u64)> + '_ {
         self.until
             .iter()

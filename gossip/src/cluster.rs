@@ -1,7 +1,7 @@
-//! The cluster as this node knows it: the parts that hold it, and what others may ask about it.
+//! This node's view of the cluster: the components that store it and the read-only queries.
 //!
-//! Each part owns its state and is changed by its own methods only, which get as arguments what they need of the others. What
-//! several parts have to agree about (whether a node is there, and where) is changed here.
+//! Each component owns its state and borrows the other components as method arguments. Changes that
+//! span several components, such as removing a node or changing its address, are made here.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -24,7 +24,7 @@ use crate::failure_detector::FailureDetector;
 use crate::health::Health;
 use crate::links::{LinkInfo, LinkTable};
 use crate::lost::LostMembers;
-use crate::node_status::Standing;
+use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::nodes_conf::{NodeLine, NodesConf};
 use crate::open_slots::SetSlot;
@@ -40,20 +40,20 @@ use crate::slot_table::SlotTable;
 use crate::stats::Stats;
 use crate::wire::{Dialect, Framer};
 
-/// How slots are doing, for `CLUSTER INFO`.
+/// Slot counts by the state of their owner, as reported by `CLUSTER INFO`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct SlotCounts {
-    /// With an owner.
+    /// Slots that have an owner.
     pub assigned: usize,
-    /// Of those, with an owner that is neither PFAIL nor FAIL.
+    /// Slots whose owner is neither PFAIL nor FAIL.
     pub ok: usize,
-    /// With an owner in PFAIL.
+    /// Slots whose owner is PFAIL.
     pub suspected: usize,
-    /// With an owner in FAIL.
+    /// Slots whose owner is FAIL.
     pub failed: usize,
 }
 
-/// What a node knows of its cluster. [`Gossip`](crate::Gossip) lends it by `Deref`, to be read only.
+/// A node's read-only view of its cluster. [`Gossip`](crate::Gossip) dereferences to this type.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub(crate) cx: Context,
@@ -74,7 +74,6 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// A node that is alone.
     pub(crate) fn new(config: Config, mut rng: Pcg64Mcg, me: Peer, now: Now) -> Self {
         let [first, second, ..] = rng.next_u64().to_be_bytes();
         let mut cluster = Self {
@@ -98,19 +97,17 @@ impl Cluster {
         cluster
     }
 
-    /// Takes over what the options say about us.
     pub(crate) fn refresh_myself(&mut self) {
         let (nodes, links) = (&mut self.nodes, &self.links);
         self.own_address.refresh(nodes, links, &mut self.cx);
     }
 
-    /// Evaluates the cluster state.
     pub(crate) fn update_state(&mut self) {
         self.cx.out.take_state();
         self.health.update(&self.nodes, &self.slots, &mut self.cx);
     }
 
-    /// Takes a node out of the table, its slots, marks, reports and connections with it.
+    /// Removes a node along with its slots, open slots, failure reports and connections.
     pub(crate) fn remove(&mut self, id: &NodeId) {
         if *id == self.nodes.me().id {
             return;
@@ -128,7 +125,7 @@ impl Cluster {
         }
     }
 
-    /// Stores a node's new address; the old connection is of no use any more.
+    /// Stores a node's new address and closes the outbound connection to the old one.
     pub(crate) fn set_address(&mut self, id: &NodeId, address: Address) {
         let is_new = |peer: &Peer| peer.address != address || peer.noaddr;
         if !self.nodes.get(id).is_some_and(is_new) {
@@ -143,14 +140,14 @@ impl Cluster {
         if let Some(link) = peer.outbound {
             self.links.close(&mut self.nodes, &mut self.cx, link);
         }
-        self.nodes.look_at(id, self.cx.now.instant);
+        self.nodes.schedule(id, self.cx.now.instant);
         if self.nodes.me().primary == Some(*id) {
             self.cx.out.event(Event::PrimaryAddressChanged);
         }
         self.cx.out.cluster_changed();
     }
 
-    /// What holds between calls, whatever peers send.
+    /// Asserts the invariants that must hold between calls for any input from peers.
     pub(crate) fn check(&mut self) {
         self.nodes.check();
         self.slots.check(&self.nodes);
@@ -164,9 +161,9 @@ impl Cluster {
             me.is_primary() || !self.slots.has_slots(&me.id),
             "a replica owns nothing"
         );
-        let standings = self.nodes.standings();
-        for (place, peer) in self.nodes.iter().enumerate() {
-            debug_assert_eq!(standings.is_voter(place), self.slots.has_slots(&peer.id));
+        let statuses = self.nodes.statuses();
+        for (index, peer) in self.nodes.iter().enumerate() {
+            debug_assert_eq!(statuses.is_voter(index), self.slots.has_slots(&peer.id));
         }
         for (owner, _) in self.slots.owners() {
             debug_assert!(
@@ -176,43 +173,43 @@ impl Cluster {
         }
     }
 
-    /// The options.
+    /// Returns the configuration.
     #[must_use]
     pub const fn config(&self) -> &Config {
         &self.cx.config
     }
 
-    /// This node.
+    /// Returns this node's entry in the node table.
     #[must_use]
     pub fn myself(&self) -> &Peer {
         self.nodes.me()
     }
 
-    /// This node's id.
+    /// Returns this node's ID.
     #[must_use]
     pub fn my_id(&self) -> NodeId {
         self.nodes.me().id
     }
 
-    /// This node's shard.
+    /// Returns this node's shard ID.
     #[must_use]
     pub fn my_shard(&self) -> ShardId {
         self.nodes.me().shard
     }
 
-    /// This node's role.
+    /// Returns this node's role.
     #[must_use]
     pub fn my_role(&self) -> Role {
         self.nodes.me().role
     }
 
-    /// The primary that this node copies, if it is a replica of a node that it knows.
+    /// Returns this node's primary, if this node is a replica and the primary is known.
     #[must_use]
     pub fn my_primary(&self) -> Option<&Peer> {
         self.nodes.my_primary()
     }
 
-    /// The other replicas of our primary.
+    /// Returns the other replicas of this node's primary.
     pub fn siblings(&self) -> impl Iterator<Item = &Peer> {
         let me = self.nodes.me();
         let replicas = self.my_primary().map(|primary| primary.replicas.as_slice());
@@ -221,77 +218,79 @@ impl Cluster {
         others.filter_map(|id| self.nodes.get(id))
     }
 
-    /// Whether this replica has moved to another shard and has not got its data yet: what it has is of no use there. That is
-    /// in nodes.conf, too, because it outlives a restart.
+    /// Returns whether this replica has moved to another shard and still holds the old shard's
+    /// data. The flag is saved in nodes.conf, so it survives a restart.
     #[must_use]
     pub const fn has_foreign_data(&self) -> bool {
         self.roles.has_foreign_data()
     }
 
-    /// Whether every packet says that our clients are paused ([`Gossip::set_paused`](crate::Gossip::set_paused)).
+    /// Returns whether clients are paused ([`Gossip::set_paused`](crate::Gossip::set_paused)).
     #[must_use]
     pub const fn is_paused(&self) -> bool {
         self.roles.is_paused()
     }
 
-    /// A node by its id, handshakes included.
+    /// Returns the node with this ID, including a node in handshake.
     #[must_use]
     pub fn node(&self, id: &NodeId) -> Option<&Peer> {
         self.nodes.get(id)
     }
 
-    /// A node by its id as an operator writes it.
+    /// Parses `node` as an ID and returns that node, if it exists.
     #[must_use]
     pub fn find(&self, node: &str) -> Option<&Peer> {
         self.nodes.get(&node.parse().ok()?)
     }
 
-    /// A node by its id as an operator writes it, or the error that says so.
+    /// Parses `node` as an ID and returns that node.
     ///
     /// # Errors
-    /// [`UnknownNode`].
+    /// Returns [`UnknownNode`] if the ID is malformed or not in the node table.
     pub fn expect_node(&self, node: &str) -> Result<&Peer, UnknownNode> {
         self.find(node).ok_or_else(|| UnknownNode(node.into()))
     }
 
-    /// All nodes in the order of their ids, this one and handshakes included.
+    /// Returns all nodes in ID order, including this node and nodes in handshake.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = &Peer> {
         self.nodes.iter()
     }
 
-    /// The nodes in PFAIL, and then those in FAIL. Where all is well this takes no time, however many nodes there are.
+    /// Returns the PFAIL nodes followed by the FAIL nodes. Takes constant time if there are none.
     pub fn unwell(&self) -> impl Iterator<Item = &Peer> {
-        let nodes = |standing| self.nodes.standing(standing, &NodeId::ZERO);
-        nodes(Standing::Doubted).chain(nodes(Standing::Failed))
+        let nodes = |status| self.nodes.with_status(status, &NodeId::ZERO);
+        nodes(Status::Suspected).chain(nodes(Status::Failed))
     }
 
-    /// The ids of the nodes in PFAIL, in their order. Where hundreds are, this and the next two are quicker than [`Self::unwell`].
+    /// Returns the IDs of the PFAIL nodes in order. Faster than [`Self::unwell`] for many nodes.
     pub fn suspected_ids(&self) -> impl Iterator<Item = &NodeId> {
-        self.nodes.ids_standing(Standing::Doubted).map(|(id, _)| id)
+        self.nodes
+            .ids_with_status(Status::Suspected)
+            .map(|(id, _)| id)
     }
 
-    /// The same for FAIL.
+    /// Returns the IDs of the FAIL nodes in order. Faster than [`Self::unwell`] for many nodes.
     pub fn failed_ids(&self) -> impl Iterator<Item = &NodeId> {
-        self.nodes.ids_standing(Standing::Failed).map(|(id, _)| id)
+        self.nodes.ids_with_status(Status::Failed).map(|(id, _)| id)
     }
 
-    /// A number that two nodes of one process share if they have the same nodes in PFAIL and in FAIL, and else by chance only.
+    /// Returns a hash of the sets of PFAIL and FAIL nodes, comparable only within one process.
     #[must_use]
     pub const fn unwell_digest(&self) -> u64 {
-        self.nodes.standings().digest()
+        self.nodes.statuses().digest()
     }
 
-    /// The ids of the voters in PFAIL, and then of those in FAIL.
+    /// Returns the IDs of the PFAIL voters followed by those of the FAIL voters.
     pub fn unwell_voters(&self) -> impl Iterator<Item = &NodeId> {
-        let ids = |standing| self.nodes.ids_standing(standing);
-        let unwell = ids(Standing::Doubted).chain(ids(Standing::Failed));
+        let ids = |status| self.nodes.ids_with_status(status);
+        let unwell = ids(Status::Suspected).chain(ids(Status::Failed));
         unwell.filter_map(|(id, is_voter)| is_voter.then_some(id))
     }
 
-    /// The replicas of a primary, in the order in which they were learnt (`CLUSTER REPLICAS`).
+    /// Returns the replicas of a primary in the order of their discovery (`CLUSTER REPLICAS`).
     ///
     /// # Errors
-    /// [`ReplicasError`] for strangers and replicas.
+    /// Returns [`ReplicasError`] if the node is unknown or is a replica.
     pub fn replicas_of(&self, node: &str) -> Result<Vec<&Peer>, ReplicasError> {
         let peer = self.find(node);
         let peer = peer.ok_or_else(|| ReplicasError::UnknownNode(node.into()))?;
@@ -302,74 +301,74 @@ impl Cluster {
         Ok(replicas.filter_map(|id| self.nodes.get(id)).collect())
     }
 
-    /// The replication offset that a node announced last, and when.
+    /// Returns the replication offset that a node last announced, and when it was received.
     #[must_use]
     pub fn offset_of(&self, id: &NodeId) -> Option<(ReplOffset, Option<Instant>)> {
         let peer = self.nodes.get(id)?;
         Some((peer.repl_offset, peer.repl_offset_at))
     }
 
-    /// Whether a node has a vote: a primary with slots.
+    /// Returns whether a node is a voter: a primary that owns at least one slot.
     #[must_use]
     pub fn is_voter(&self, id: &NodeId) -> bool {
         self.slots.has_slots(id)
     }
 
-    /// How many votes make a majority of the voting primaries.
+    /// Returns the number of votes that make a majority of the voters.
     #[must_use]
     pub fn quorum(&self) -> usize {
         self.slots.quorum()
     }
 
-    /// How many primaries have slots (`cluster_size`).
+    /// Returns the number of primaries that own slots (`cluster_size`).
     #[must_use]
     pub fn size(&self) -> usize {
         self.slots.owner_count()
     }
 
-    /// Whether the cluster can serve, as this node sees it.
+    /// Returns the cluster state (`ok` or `fail`) as seen by this node.
     #[must_use]
     pub const fn state(&self) -> ClusterState {
         self.health.state()
     }
 
-    /// The highest epoch that this node has seen.
+    /// Returns currentEpoch, the highest epoch that this node has seen.
     #[must_use]
     pub const fn current_epoch(&self) -> Epoch {
         self.epochs.current()
     }
 
-    /// The epoch in which this node voted last.
+    /// Returns the epoch in which this node last voted.
     #[must_use]
     pub const fn last_vote_epoch(&self) -> Epoch {
         self.epochs.last_vote()
     }
 
-    /// Our configEpoch as others see it: our primary's, if we are a replica.
+    /// Returns the configEpoch that this node announces. A replica announces its primary's.
     #[must_use]
     pub fn config_epoch(&self) -> Epoch {
         self.my_primary().unwrap_or(self.myself()).config_epoch
     }
 
-    /// The owner of a slot.
+    /// Returns the owner of a slot.
     #[must_use]
     pub fn slot_owner(&self, slot: Slot) -> Option<NodeId> {
         self.slots.owner(slot)
     }
 
-    /// The slots of a node.
+    /// Returns the slots that a node owns.
     #[must_use]
     pub fn slots_of(&self, id: &NodeId) -> SlotSet {
         self.slots.slots_of(id)
     }
 
-    /// How many slots a node has.
+    /// Returns the number of slots that a node owns.
     #[must_use]
     pub fn slot_count_of(&self, id: &NodeId) -> usize {
         self.slots.count_of(id)
     }
 
-    /// How slots are doing.
+    /// Counts the assigned slots by the state of their owner.
     #[must_use]
     pub fn slot_counts(&self) -> SlotCounts {
         let mut counts = SlotCounts {
@@ -386,26 +385,27 @@ impl Cluster {
         counts
     }
 
-    /// A number that two nodes share if they agree about the owner of every slot, and else by chance only.
+    /// Returns a hash of the slot map. Nodes that agree on every slot's owner have the same hash.
     #[must_use]
     pub const fn slots_digest(&self) -> u64 {
         self.slots.digest()
     }
 
-    /// The same for the slots of one node.
+    /// Returns a hash of the slots that one node owns.
     #[must_use]
     pub fn slots_digest_of(&self, id: &NodeId) -> u64 {
         self.slots.digest_of(id)
     }
 
-    /// The slots whose owner has stopped claiming them: free for any node to claim, and no hindrance to a vote.
+    /// Returns the slots whose owner has stopped claiming them. Any node may claim these slots, and
+    /// they never cause a vote to be denied.
     #[must_use]
     pub const fn unclaimed_slots(&self) -> &SlotSet {
         self.slots.unclaimed()
     }
 
-    /// Whether a candidate's claim would stand: no slot of it belongs to a node with a greater configEpoch.
-    /// The last condition of a vote; returns the first slot that speaks against it.
+    /// Returns the first of a candidate's `slots` whose owner has a configEpoch greater than
+    /// `epoch`. A vote must be denied if there is such a slot.
     #[must_use]
     pub fn claim_conflict(&self, slots: &SlotSet, epoch: Epoch) -> Option<Slot> {
         let claimed = slots.difference(self.slots.unclaimed());
@@ -416,72 +416,78 @@ impl Cluster {
         })
     }
 
-    /// Slots moving away from this node, and their targets.
+    /// Returns the slots that are migrating from this node, with their targets.
     pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
         let marks = self.slots.open.migrating().iter();
         marks.map(|(slot, id)| (*slot, *id))
     }
 
-    /// Slots coming to this node, and their sources.
+    /// Returns the slots that this node is importing, with their sources.
     pub fn importing(&self) -> impl Iterator<Item = (Slot, NodeId)> {
         let marks = self.slots.open.importing().iter();
         marks.map(|(slot, id)| (*slot, *id))
     }
 
-    /// Whether [`Gossip::set_slot`](crate::Gossip::set_slot) would do it.
+    /// Checks whether [`Gossip::set_slot`](crate::Gossip::set_slot) would succeed.
     ///
     /// # Errors
-    /// [`SetSlotError`], as there.
+    /// Returns the [`SetSlotError`] that the call would return.
     pub fn may_set_slot(&self, slot: Slot, action: SetSlot<'_>) -> Result<(), SetSlotError> {
         let change = self.slots.check_change(&self.nodes, slot, action);
         change.map(|_| ())
     }
 
-    /// Whether an import that was prepared can still be completed.
+    /// Returns whether an atomic import of `slots` from `source` can still be completed.
     #[must_use]
     pub fn can_import(&self, slots: &SlotSet, source: &NodeId) -> bool {
         let checked = self.slots.check_import(&self.nodes, slots, source);
         checked.is_ok()
     }
 
-    /// The connections that have a node, outbound first for each node (`CLUSTER LINKS`).
+    /// Returns the connections of all nodes, outbound first for each node (`CLUSTER LINKS`).
     pub fn links(&self) -> impl Iterator<Item = LinkInfo> {
         let links = self.nodes.iter().flat_map(Peer::links);
         links.filter_map(|link| self.links.info(link))
     }
 
-    /// How many bytes wait to be sent on all connections, as the driver said last.
+    /// Returns the total bytes queued on all connections, as last reported by the driver.
     #[must_use]
     pub const fn send_buffers(&self) -> u64 {
-        self.links.waiting()
+        self.links.queued_bytes()
     }
 
-    /// The memory that all connections take here, in bytes, with what waits on them.
+    /// Returns the memory used by all connections in bytes, including their queued output.
     #[must_use]
     pub fn links_memory(&self) -> u64 {
         self.links.memory()
     }
 
-    /// How long a packet may be that comes on this connection now. Members publish messages of any size, and do so on
-    /// connections that they have opened. From strangers a heartbeat is all that is needed.
+    /// Returns the size limit in bytes for the next packet on `link`. Only inbound links of known
+    /// nodes carry Pub/Sub messages, which can be large. Other links, and links that lack a
+    /// required authentication, are limited to the size of a heartbeat.
     #[must_use]
     pub fn packet_max(&self, link: LinkId) -> usize {
         let peer = self.links.peer_of(link).filter(|_| link.is_inbound());
         let is_known = peer.is_some_and(|peer| self.nodes.known(&peer).is_some());
-        let is_proven = || self.links.get(link).is_some_and(|link| link.is_proven());
-        match is_known && (self.cx.config.auth.mode != ClusterAuth::Require || is_proven()) {
-            true => Framer::DEFAULT_MAX,
-            false => Framer::HEARTBEAT_MAX,
+        let is_authenticated = || {
+            self.links
+                .get(link)
+                .is_some_and(|link| link.is_authenticated())
+        };
+        if is_known && (self.cx.config.auth.mode != ClusterAuth::Require || is_authenticated()) {
+            Framer::DEFAULT_MAX
+        } else {
+            Framer::HEARTBEAT_MAX
         }
     }
 
-    /// Counters of packets.
+    /// Returns the packet counters.
     #[must_use]
     pub const fn stats(&self) -> &Stats {
         &self.stats
     }
 
-    /// What nodes.conf should hold now: every node whose name is known, with this one first.
+    /// Returns the current contents of nodes.conf: this node first, and no nodes in handshake.
     #[must_use]
     pub fn nodes_conf(&self) -> NodesConf {
         NodesConf {
@@ -494,20 +500,20 @@ impl Cluster {
         }
     }
 
-    /// The same as the text of the file.
+    /// Returns [`Self::nodes_conf`] as text.
     #[must_use]
     pub fn nodes_conf_text(&self, dialect: Dialect) -> String {
         SavedLines::default().text(self, dialect, None).concat()
     }
 
-    /// A node as a line of nodes.conf or CLUSTER NODES.
+    /// Returns a node's line for nodes.conf or `CLUSTER NODES`.
     #[must_use]
     pub fn node_line(&self, peer: &Peer) -> NodeLine {
         persist::line(self, peer)
     }
 
-    /// The picture for the data plane: everything that routing and redirections need, and nothing else. Handshakes are left
-    /// out: they have no name yet.
+    /// Builds the view that the data plane needs for routing and redirections. Nodes in handshake
+    /// are omitted, because their IDs are not known yet.
     #[must_use]
     pub fn view(&self) -> ClusterView {
         let me = self.nodes.me();
@@ -516,32 +522,36 @@ impl Cluster {
         builder.reserve(self.nodes.len());
         let myself = builder.myself();
         self.nodes.iter().for_each(prefetch_all);
-        // In the order of the table, so that a node's place is found as fast as the node.
-        let places: Vec<Option<NodeIndex>> = self
+        // Same order as the node table, so that a table index also indexes this vector.
+        let indices: Vec<Option<NodeIndex>> = self
             .nodes
             .iter()
-            .map(|peer| match core::ptr::eq(peer, me) {
-                true => Some(myself),
-                false if peer.handshake => None,
-                false => builder.add(view_node(peer, tls)),
+            .map(|peer| {
+                if core::ptr::eq(peer, me) {
+                    Some(myself)
+                } else if peer.handshake {
+                    None
+                } else {
+                    builder.add(view_node(peer, tls))
+                }
             })
             .collect();
-        let place_of = |id: &NodeId| places.get(self.nodes.place(id)?).copied().flatten();
-        for (peer, place) in self.nodes.iter().zip(&places) {
-            let primary = peer.primary.and_then(|primary| place_of(&primary));
-            if let Some(node) = place.and_then(|place| builder.node_mut(place)) {
+        let index_of = |id: &NodeId| indices.get(self.nodes.index_of(id)?).copied().flatten();
+        for (peer, index) in self.nodes.iter().zip(&indices) {
+            let primary = peer.primary.and_then(|primary| index_of(&primary));
+            if let Some(node) = index.and_then(|index| builder.node_mut(index)) {
                 node.primary = primary;
             }
         }
         let table = builder.table_mut();
         let owners = self.slots.owners();
-        for (id, owner) in owners.filter_map(|(id, _)| Some((id, place_of(id)?))) {
+        for (id, owner) in owners.filter_map(|(id, _)| Some((id, index_of(id)?))) {
             let runs = self.slots.runs_of(id).iter();
             runs.filter_map(|&(first, last)| Some(Slot::new(first)?..=Slot::new(last)?))
                 .for_each(|run| table.assign_range(run, owner));
         }
         let open = &self.slots.open;
-        let mark = |(slot, id): (&Slot, &NodeId)| Some((*slot, place_of(id)?));
+        let mark = |(slot, id): (&Slot, &NodeId)| Some((*slot, index_of(id)?));
         let coming = open.importing().iter().chain(open.arriving());
         table.set_marks(
             open.migrating().iter().filter_map(mark),

@@ -1,5 +1,4 @@
-//! What an operator can set: options named as in redis.conf, ceilings against hostile peers, and
-//! every constant of time ([`Timing`], in `timers.rs`).
+//! The configuration: redis.conf options, resource limits, and timing ([`Timing`]).
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,65 +10,66 @@ use crate::auth::Auth;
 use crate::timers::Timing;
 use crate::wire::{ClusterTag, Dialect};
 
-/// How this node behaves on the bus. [`Config::new`] gives the reference server's defaults; every field
-/// may be changed while the node runs ([`Gossip::config_mut`](crate::Gossip::config_mut)) and takes
-/// effect with the next packet or tick.
+/// The cluster bus configuration of a node. [`Config::new`] returns the Redis defaults. Any field
+/// can be changed at run time ([`Gossip::config_mut`](crate::Gossip::config_mut)), and takes effect
+/// with the next packet or tick.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Config {
-    /// `cluster-node-timeout`: how long a peer may stay silent before we doubt it (PFAIL). Lower finds
-    /// failures sooner, cries wolf more.
+    /// `cluster-node-timeout`: how long a peer may be unresponsive before it is flagged PFAIL. A
+    /// lower value detects failures sooner, but causes more false positives.
     pub node_timeout: Duration,
-    /// Every other constant of time.
+    /// All other intervals and timeouts.
     pub timing: Timing,
-    /// How packets of doubtful meaning are read (extension numbers differ between the servers).
+    /// The protocol variant to use where Redis and Valkey differ, as in extension numbers.
     pub dialect: Dialect,
-    /// What we tell others about ourselves.
+    /// The addresses and names that this node announces.
     pub announce: Announce,
-    /// `cluster-seeds`: where members may be found that have moved.
+    /// `cluster-seeds`: hosts to resolve in order to find members whose address has changed.
     pub seeds: Vec<NamedPlace>,
-    /// `cluster-name`: nodes of a cluster with another name are not let in.
+    /// `cluster-name`: unknown nodes with a different cluster name are refused.
     pub cluster: ClusterTag,
-    /// Whether others have to prove that they know the cluster's secret.
+    /// `cluster-auth` and its secrets.
     pub auth: Auth,
-    /// `tls-cluster`: the bus speaks TLS and the header's first port is the TLS port.
+    /// `tls-cluster`: whether the bus uses TLS, which makes the TLS port the header's main port.
     pub tls_cluster: bool,
-    /// `cluster-require-full-coverage`: one uncovered slot takes the whole cluster down.
+    /// `cluster-require-full-coverage`: whether one uncovered slot takes the whole cluster down.
     pub require_full_coverage: bool,
-    /// `cluster-allow-replica-migration`: may a primary that lost its last slot, or a spare replica,
-    /// change shards by itself?
+    /// `cluster-allow-replica-migration`: whether a primary that lost its last slot, or a spare
+    /// replica, may move to another shard automatically.
     pub allow_replica_migration: bool,
-    /// `cluster-replica-no-failover`: this node never stands for election.
+    /// `cluster-replica-no-failover`: whether this node never starts an automatic election.
     pub replica_no_failover: bool,
-    /// Options that only the data plane reads; they travel in the view.
+    /// Routing options, which are passed to the data plane in the view.
     pub route: RouteOptions,
-    /// `cluster-link-sendbuf-limit` in bytes; 0 means none.
+    /// `cluster-link-sendbuf-limit` in bytes; 0 means no limit.
     pub link_sendbuf_limit: u64,
-    /// How long a peer's port may refuse connections before the peer is doubted. `None`, as with the reference
-    /// servers: a process that is gone is doubted when a silent one would be.
+    /// `cluster-refused-timeout`: how long a peer's port may refuse connections before the peer is
+    /// flagged PFAIL. With `None`, as in Redis, only the node timeout applies.
     pub refused_timeout: Option<Duration>,
-    /// `cluster-rosters`: nodes that understand it tell each other in a few bytes which nodes they have heard of, and ask only
-    /// those that none has. Without it all ask all, as with the reference servers.
+    /// `cluster-rosters`: whether heartbeats carry last-seen times, so that only peers that no node
+    /// has seen recently are pinged. If `false`, every node pings every peer, as in Redis.
     pub rosters: bool,
-    /// The mark of a slot that moves away has to be on disk before a key leaves. `false`: it is asked for together with the
-    /// mark. `true`: the driver asks for it itself when the first key is about to leave, and many marks take one sync.
+    /// Whether the driver is responsible for syncing nodes.conf before the first key of a migrating
+    /// slot moves, which lets many slots share one sync. If `false`, each
+    /// `CLUSTER SETSLOT MIGRATING` requests a sync.
     pub late_marks: bool,
-    /// Ceilings that hold whatever peers send.
+    /// Resource limits that apply to any input from peers.
     pub limits: Limits,
-    /// All rules hold.
+    /// Has no effect; kept for compatibility.
     pub rules: Rules,
 }
 
-/// What a node says about itself in every packet (the `cluster-announce-*` options).
+/// The addresses and names that a node announces (the `cluster-announce-*` options).
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Announce {
-    /// `cluster-announce-ip`; `None` lets peers take the address of the connection.
+    /// `cluster-announce-ip`; with `None`, peers use the source address of the connection.
     pub ip: Option<String>,
     /// The port for plain connections; 0 if there is none.
     pub port: u16,
     /// The port for TLS connections; 0 if there is none.
     pub tls_port: u16,
-    /// The port of the bus.
+    /// The cluster bus port.
     pub bus_port: u16,
     /// `cluster-announce-hostname`; empty for none.
     pub hostname: String,
@@ -77,19 +77,19 @@ pub struct Announce {
     pub human_name: String,
 }
 
-/// Ceilings on what peers can make us remember.
+/// Limits on the resources that peers can make this node use.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Nodes in the table, handshakes included.
+    /// The maximum number of nodes in the table, including nodes in handshake.
     pub nodes_max: usize,
-    /// Handshakes running at one time because peers sent us MEET.
+    /// The maximum number of concurrent handshakes.
     pub handshakes_max: usize,
-    /// Connections opened by others that we listen to at one time.
+    /// The maximum number of inbound connections.
     pub inbound_links_max: usize,
-    /// FORGOTTEN_NODE notes in one packet.
+    /// The maximum number of FORGOTTEN_NODE extensions sent in one packet.
     pub forgotten_notes_max: usize,
-    /// Doubted nodes that one packet tells of. Where more are doubted at a time, each packet has others.
+    /// The maximum number of PFAIL entries sent in one packet. Beyond it, each has a random subset.
     pub doubts_max: usize,
 }
 
@@ -106,8 +106,7 @@ impl Default for Limits {
 }
 
 impl Config {
-    /// The reference server's defaults for a node that serves plain clients at `port` and the bus at
-    /// `bus_port`.
+    /// Returns the Redis defaults for a node with the given plaintext client port and bus port.
     #[must_use]
     pub fn new(port: u16, bus_port: u16) -> Self {
         Self {
@@ -136,37 +135,35 @@ impl Config {
         }
     }
 
-    /// How long a handshake may take, never less than the floor of [`Timing`].
     pub(crate) fn handshake_lifetime(&self) -> Duration {
         self.node_timeout.max(self.timing.handshake_lifetime_min)
     }
 
-    /// A pong older than this calls for a ping.
+    /// Returns the age of the last pong at which a peer is pinged.
     pub(crate) fn ping_interval(&self) -> Duration {
         self.timing.ping_interval.unwrap_or(self.node_timeout / 2)
     }
 
-    /// The longest pause before a peer that cannot be reached is dialled again.
     pub(crate) fn redial_pause_max(&self) -> Duration {
         let part = self.node_timeout.checked_div(self.timing.redial_parts);
         part.unwrap_or_default()
     }
 
-    /// How long a failure report counts after its last refresh.
+    /// Returns how long a failure report stays valid after its last refresh.
     pub(crate) fn report_validity(&self) -> Duration {
         self.node_timeout
             .saturating_mul(self.timing.report_validity_timeouts)
     }
 
-    /// How long FAIL sticks to a primary with slots although it answers again.
+    /// Returns how long a primary with slots stays FAIL even if it is reachable again.
     pub(crate) fn fail_undo(&self) -> Duration {
         self.node_timeout
             .saturating_mul(self.timing.fail_undo_timeouts)
     }
 
-    /// How long a primary waits after it was in a minority.
+    /// Returns how long a primary waits before serving after it was in a minority partition.
     pub(crate) fn rejoin_delay(&self) -> Duration {
-        // `clamp` panics when the bounds are crossed, and both are settings.
+        // Not `clamp`, which panics if the configured minimum exceeds the maximum.
         self.node_timeout
             .min(self.timing.rejoin_delay_max)
             .max(self.timing.rejoin_delay_min)

@@ -1,4 +1,4 @@
-//! What a call gives to every part that it calls: the options, its time, chance, and the queue for what comes of it.
+//! The context that is passed to every component.
 
 use core::time::Duration;
 
@@ -9,11 +9,11 @@ use crate::config::Config;
 use crate::outbox::Outbox;
 use crate::peer::Peer;
 
-/// See the module.
+/// The configuration, the current time, the RNG and the output queue.
 #[derive(Clone, Debug)]
 pub(crate) struct Context {
     pub(crate) config: Config,
-    /// The time of the running call.
+    /// The time passed to the current call.
     pub(crate) now: Now,
     pub(crate) rng: Pcg64Mcg,
     pub(crate) out: Outbox,
@@ -29,34 +29,32 @@ impl Context {
         }
     }
 
-    /// Starts a call.
     pub(crate) fn begin(&mut self, now: Now) {
-        // A clock that steps back would make ages negative; they stay zero until it has caught up.
+        // Keep the time monotonic even if the caller's clock steps back.
         self.now = Now {
             instant: now.instant.max(self.now.instant),
             ..now
         };
     }
 
-    /// How long ago something was.
     pub(crate) const fn since(&self, at: Instant) -> Duration {
         self.now.instant.since(at)
     }
 
-    /// An instant as unix milliseconds, by the clock of the running call.
+    /// Converts an instant to Unix milliseconds, using the wall clock of the current call.
     pub(crate) fn unix_millis(&self, at: Instant) -> u64 {
         let age = u64::try_from(self.since(at).as_micros()).unwrap_or(u64::MAX);
         self.now.unix_micros.saturating_sub(age) / 1000
     }
 
-    /// An instant as the unix seconds of a gossip entry; 0 for none.
+    /// Converts an instant to Unix seconds for a gossip entry. `None` becomes 0.
     pub(crate) fn unix_seconds(&self, at: Option<Instant>) -> u32 {
         at.map_or(0, |at| {
             u32::try_from(self.unix_millis(at) / 1000).unwrap_or(u32::MAX)
         })
     }
 
-    /// Unix seconds of a peer as an instant of ours; `None` if it lies too far in the future.
+    /// Converts a peer's Unix seconds to a local instant; `None` if it is too far in the future.
     pub(crate) fn instant_of(&self, seconds: u32) -> Option<Instant> {
         let at = u64::from(seconds).saturating_mul(1_000_000);
         let skew = self.config.timing.gossip_clock_skew.as_micros();
@@ -69,7 +67,6 @@ impl Context {
         Some(Instant::from_micros(at))
     }
 
-    /// A node about which nothing is known but a name.
     pub(crate) fn blank_peer(&mut self, id: NodeId) -> Peer {
         let shard = ShardId::random(&mut self.rng);
         Peer::new(id, shard, self.now.instant)

@@ -1,30 +1,31 @@
-//! Which nodes may have changed since nodes.conf was last written: a column beside the table of nodes, in its order.
+//! Dirty flags for the nodes that may have changed since nodes.conf was last saved.
 
 use alloc::vec;
 use alloc::vec::Vec;
 
-/// See the module. Without rows all may have: nodes have come or gone.
+/// One flag per node, in node table order. Empty means all dirty, as after an insert or removal.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Touched(Vec<bool>);
+pub(crate) struct DirtyFlags(Vec<bool>);
 
-impl Touched {
-    pub(crate) fn touch(&mut self, place: usize) {
-        if let Some(row) = self.0.get_mut(place) {
+impl DirtyFlags {
+    pub(crate) fn mark(&mut self, index: usize) {
+        if let Some(row) = self.0.get_mut(index) {
             *row = true;
         }
     }
 
-    pub(crate) fn touch_all(&mut self) {
+    pub(crate) fn mark_all(&mut self) {
         self.0.clear();
     }
 
-    /// The places that were touched, in their order; `None` for all. Then none of so many nodes is.
+    /// Returns the indices of changed nodes, or `None` if all changed. Resets the flags for a table
+    /// of `nodes` entries.
     pub(crate) fn take(&mut self, nodes: usize) -> Option<Vec<usize>> {
         let rows = core::mem::replace(&mut self.0, vec![false; nodes]);
-        let places = rows
+        let indices = rows
             .iter()
             .zip(0..)
-            .filter_map(|(row, place)| row.then_some(place));
-        (!rows.is_empty()).then(|| places.collect())
+            .filter_map(|(row, index)| row.then_some(index));
+        (!rows.is_empty()).then(|| indices.collect())
     }
 }

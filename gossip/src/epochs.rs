@@ -1,8 +1,7 @@
-//! Epochs: the cluster's logical clock, who may take a new one without asking, and what happens when two
-//! primaries have the same.
+//! Epochs, the cluster's logical clock: bumps without an election and collision resolution.
 //!
-//! Epochs only grow. No peer can push ours to the end of the counter: a packet whose epoch is implausibly
-//! far ahead is ignored as a whole, since with the counter exhausted no election could ever be won.
+//! Epochs only increase. A packet whose epoch is implausibly far ahead is ignored, because a peer
+//! could otherwise exhaust the counter and prevent all future elections.
 
 use shoal_slots::Epoch;
 
@@ -14,30 +13,30 @@ use crate::outbox::Outbox;
 use crate::slot_table::SlotTable;
 use crate::wire::{Header, MessageFlags};
 
-/// Any epoch up to here is believed; at a thousand elections a second it takes nine thousand years.
-const HONEST: u64 = 1 << 48;
+/// Epochs up to this value are always accepted. It lasts 9,000 years at 1,000 elections per second.
+const PLAUSIBLE_MAX: u64 = 1 << 48;
 
-/// Beyond that, this far ahead of ours is believed, so that the limit is no cliff for the cluster itself.
-const STEP: u64 = 1 << 32;
+/// The accepted lead over currentEpoch beyond [`PLAUSIBLE_MAX`], so that epochs can still advance.
+const LEAD_MAX: u64 = 1 << 32;
 
-/// The epochs that belong to no single node.
+/// currentEpoch and lastVoteEpoch. Config epochs are stored per node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Epochs {
     current: Epoch,
     last_vote: Epoch,
 }
 
-/// What `CLUSTER BUMPEPOCH` did.
+/// The result of `CLUSTER BUMPEPOCH`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Bump {
-    /// We have a new configEpoch.
+    /// This node took a new configEpoch.
     Bumped(Epoch),
-    /// Ours was the greatest already.
+    /// This node's configEpoch was already the greatest.
     Still(Epoch),
 }
 
 impl core::fmt::Display for Bump {
-    /// The reply of CLUSTER BUMPEPOCH.
+    /// Formats the reply to `CLUSTER BUMPEPOCH`.
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Bumped(epoch) => write!(f, "BUMPED {epoch}"),
@@ -51,37 +50,35 @@ impl Epochs {
         Self { current, last_vote }
     }
 
-    /// The highest epoch we have seen.
     pub(crate) const fn current(&self) -> Epoch {
         self.current
     }
 
-    /// The epoch of our last vote.
     pub(crate) const fn last_vote(&self) -> Epoch {
         self.last_vote
     }
 
-    /// A vote is on disk before any peer gets it.
+    /// Records a vote, and requests an fsync so that the vote is on disk before it is sent.
     pub(crate) const fn set_last_vote(&mut self, out: &mut Outbox, epoch: Epoch) {
         self.last_vote = epoch;
         out.save_durably();
     }
 
-    /// There is such an epoch.
     pub(crate) fn see(&mut self, epoch: Epoch) {
         self.current = self.current.max(epoch);
     }
 
     pub(crate) const fn is_plausible(&self, epoch: Epoch) -> bool {
-        epoch.0 <= HONEST || epoch.0 <= self.current.0.saturating_add(STEP)
+        epoch.0 <= PLAUSIBLE_MAX || epoch.0 <= self.current.0.saturating_add(LEAD_MAX)
     }
 
-    /// Takes epochs and offset from the header of any packet of a known sender. False if the packet is to be
-    /// ignored.
+    /// Applies the epochs and offset in a known sender's header. Returns `false` if the packet must
+    /// be ignored.
     ///
-    /// A configEpoch belongs to the slots beside it, and those are taken from heartbeats only. Taken alone it would make the
-    /// sender's old claims look new, and we would correct others with them.
-    pub(crate) fn take_header(
+    /// A configEpoch is valid only together with its slots, which are applied only from heartbeats.
+    /// Adopting the epoch alone would make the sender's stale claims appear current, and this node
+    /// would spread them in UPDATE messages.
+    pub(crate) fn apply_header(
         &mut self,
         nodes: &mut NodeTable,
         slots: &SlotTable,
@@ -92,7 +89,7 @@ impl Epochs {
         let sender = header.sender;
         let highest = header.current_epoch.max(header.config_epoch);
         if !self.is_plausible(highest) {
-            cx.out.complain(Notice::EpochImplausible {
+            cx.out.notice_rate_limited(Notice::EpochImplausible {
                 from: sender,
                 epoch: highest,
             });
@@ -105,16 +102,16 @@ impl Epochs {
         };
         peer.repl_offset = header.offset;
         peer.repl_offset_at = Some(cx.now.instant);
-        // A primary that was replaced shows the slots that we know as its own, and the epoch of its successor.
+        // Non-heartbeats need matching slots, as a replaced primary sends its successor's epoch.
         let is_own = || header.primary.is_none() && slots.slots_of(&sender) == *header.slots;
         if header.config_epoch > peer.config_epoch && (is_heartbeat || is_own()) {
             peer.config_epoch = header.config_epoch;
             peer.renewed = Some(cx.now.instant);
-            // The line of a replica shows the epoch of its primary.
+            // nodes.conf shows the primary's epoch for a replica, so a replica's own needs no save.
             if peer.primary.is_none() {
                 cx.out.save_durably();
             }
-            nodes.touch(&sender);
+            nodes.mark_dirty(&sender);
         }
         if follows && header.mflags.contains(MessageFlags::PAUSED) {
             cx.out.event(Event::PrimaryPaused {
@@ -124,14 +121,14 @@ impl Epochs {
         true
     }
 
-    /// One further. At the end of the counter it stays; [`Self::is_plausible`] keeps us far from there.
+    /// Increments currentEpoch, saturating at a maximum that [`Self::is_plausible`] keeps far off.
     pub(crate) fn advance(&mut self, out: &mut Outbox) -> Epoch {
         self.current = self.current.next().unwrap_or(self.current);
         out.save_durably();
         self.current
     }
 
-    /// Takes a new configEpoch without asking any peer, unless ours is the greatest.
+    /// Takes a new configEpoch without an election, unless this node's is already the greatest.
     pub(crate) fn bump(&mut self, nodes: &mut NodeTable, out: &mut Outbox) -> Bump {
         let known = nodes.iter().map(|peer| peer.config_epoch).max();
         let highest = known.unwrap_or_default().max(self.current);
@@ -143,7 +140,7 @@ impl Epochs {
         Bump::Bumped(self.take_next(nodes, out))
     }
 
-    /// Makes our configEpoch the greatest of all, and greater than this one; what it is.
+    /// Makes this node's configEpoch the greatest known and greater than `theirs`, and returns it.
     pub(crate) fn outbid(
         &mut self,
         nodes: &mut NodeTable,
@@ -163,8 +160,8 @@ impl Epochs {
         next
     }
 
-    /// Two primaries with the same configEpoch cannot both win a slot: the one with the smaller id takes a
-    /// new epoch at once. The node with the greatest id never moves, so this ends.
+    /// Resolves a configEpoch collision between two primaries: the one with the smaller ID takes a
+    /// new epoch. This terminates because the node with the greatest ID never changes its epoch.
     pub(crate) fn resolve_collision(
         &mut self,
         nodes: &mut NodeTable,
@@ -183,12 +180,13 @@ impl Epochs {
     }
 }
 
-/// Whether the sender said this before something that we know of it already. There are two connections between nodes, so the news of
-/// an election can overtake what was said before.
+/// Returns whether `header` is older than the sender's state that was already applied. Two nodes
+/// share two connections, so an election result can overtake earlier packets.
 ///
-/// No node's currentEpoch is below a configEpoch that it has told of. Where they are the same, and a primary with slots speaks as
-/// the replica of an older one, it did so between its request for votes and the last of them. After a node timeout nothing is
-/// under way any more, and whatever it says is true, however strange: it may be a replica again, or its epoch was forged.
+/// A header is outdated if its epochs are below the sender's known configEpoch. If they are equal
+/// but a primary with slots appears as a replica of an older primary, the header was sent during
+/// its election. After a node timeout no old packet can be in flight, so every header is accepted:
+/// the sender may be a replica again, or the stored epoch may have been forged.
 pub(crate) fn is_outdated(
     nodes: &NodeTable,
     slots: &SlotTable,

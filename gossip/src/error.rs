@@ -1,118 +1,118 @@
-//! Why an operator's wish is refused. One enum per command; every text is what the reference server
-//! answers (without the leading `-ERR `). A refused command has changed nothing.
+//! Errors of operator commands, one enum per command. The messages match those of Redis, without
+//! the `-ERR ` prefix. A command that fails changes no state.
 
 use alloc::string::String;
 
 use shoal_slots::{NodeId, Slot};
 use thiserror::Error;
 
-/// `CLUSTER MEET`.
+/// An error from `CLUSTER MEET`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum MeetError {
-    /// The host is no address literal, or a port is out of range.
+    /// The host is not an IP address, or a port is out of range.
     #[error("Invalid node address specified: {host}:{port}")]
     InvalidAddress {
-        /// As given.
+        /// The host argument.
         host: String,
-        /// As given.
+        /// The port argument.
         port: i64,
     },
 }
 
-/// `CLUSTER FORGET`.
+/// An error from `CLUSTER FORGET`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum ForgetError {
     /// No such node.
     #[error("Unknown node {0}")]
     UnknownNode(String),
-    /// The node is this one.
+    /// The target is this node.
     #[error("I tried hard but I can't forget myself...")]
     Myself,
-    /// The node is the primary of this one.
+    /// The target is this node's primary.
     #[error("Can't forget my master!")]
     MyPrimary,
 }
 
-/// `CLUSTER ADDSLOTS`, `DELSLOTS` and their `RANGE` forms.
+/// An error from `CLUSTER ADDSLOTS`, `DELSLOTS` or their `RANGE` forms.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum SlotsError {
-    /// This node is a replica: it cannot own slots. (The reference servers say OK and confuse themselves.)
+    /// This node is a replica and cannot own slots. Redis replies OK and becomes inconsistent.
     #[error("Please use ADDSLOTS only with masters.")]
     OnReplica,
-    /// The slot has an owner.
+    /// The slot already has an owner.
     #[error("Slot {0} is already busy")]
     Busy(Slot),
-    /// The slot has none.
+    /// The slot has no owner.
     #[error("Slot {0} is already unassigned")]
     Unassigned(Slot),
-    /// The same slot twice in one command.
+    /// The command names the slot twice.
     #[error("Slot {0} specified multiple times")]
     Repeated(Slot),
 }
 
-/// `CLUSTER SETSLOT`.
+/// An error from `CLUSTER SETSLOT`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum SetSlotError {
     /// This node is a replica.
     #[error("Please use SETSLOT only with masters.")]
     OnReplica,
-    /// MIGRATING another node's slot.
+    /// MIGRATING names a slot that this node does not own.
     #[error("I'm not the owner of hash slot {0}")]
     NotOwner(Slot),
-    /// IMPORTING one's own slot.
+    /// IMPORTING names a slot that this node already owns.
     #[error("I'm already the owner of hash slot {0}")]
     AlreadyOwner(Slot),
-    /// MIGRATING to or IMPORTING from a stranger.
+    /// MIGRATING or IMPORTING names an unknown node.
     #[error("I don't know about node {0}")]
     DontKnow(String),
-    /// NODE with a stranger.
+    /// NODE names an unknown node.
     #[error("Unknown node {0}")]
     UnknownNode(String),
-    /// The other node is a replica.
+    /// The named node is a replica.
     #[error("Target node is not a master")]
     TargetIsReplica,
-    /// The slot still has keys here.
+    /// This node still has keys in the slot.
     #[error(
         "Can't assign hashslot {0} to a different node while I still hold keys for this hash slot."
     )]
     HasKeys(Slot),
 }
 
-/// An atomic migration, on the side that takes the slots.
+/// An error on the target of an atomic slot migration.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum ImportError {
     /// This node is a replica.
     #[error("A replica takes no slots")]
     OnReplica,
-    /// We do not know who gives them, or it is we ourselves.
+    /// The source is unknown or is this node.
     #[error("I don't know about node {0}")]
     UnknownSource(NodeId),
-    /// The node that gives the slots does not own this one.
+    /// The source does not own the slot.
     #[error("Slot {0} is not served by the source node")]
     NotOfSource(Slot),
-    /// The slot is not being imported from there any more.
+    /// The slot is not being imported from this source.
     #[error("Slot {0} is not being imported")]
     NotPrepared(Slot),
 }
 
-/// `CLUSTER FLUSHSLOTS`.
+/// An error from `CLUSTER FLUSHSLOTS`.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum FlushSlotsError {
-    /// There are keys.
+    /// The dataset has keys.
     #[error("DB must be empty to perform CLUSTER FLUSHSLOTS.")]
     NotEmpty,
 }
 
-/// `CLUSTER REPLICATE`.
+/// An error from `CLUSTER REPLICATE`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum ReplicateError {
     /// No such node.
     #[error("Unknown node {0}")]
     UnknownNode(String),
-    /// The node is this one.
+    /// The target is this node.
     #[error("Can't replicate myself")]
     Myself,
-    /// The node is a replica.
+    /// The target is a replica.
     #[error("I can only replicate a master, not a replica.")]
     TargetIsReplica,
     /// This node is a primary with keys or slots.
@@ -120,7 +120,7 @@ pub enum ReplicateError {
     NotEmpty,
 }
 
-/// `CLUSTER REPLICAS`.
+/// An error from `CLUSTER REPLICAS`.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum ReplicasError {
     /// No such node.
@@ -131,41 +131,41 @@ pub enum ReplicasError {
     NotPrimary,
 }
 
-/// A command about a node that is not in the table.
+/// The error for a node ID that is not in the node table.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 #[error("Unknown node {0}")]
 pub struct UnknownNode(pub String);
 
-/// `CLUSTER RESET`.
+/// An error from `CLUSTER RESET`.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum ResetError {
-    /// A primary with keys.
+    /// This node is a primary with keys.
     #[error("CLUSTER RESET can't be called with master nodes containing keys")]
     HasKeys,
 }
 
-/// `CLUSTER SET-CONFIG-EPOCH`.
+/// An error from `CLUSTER SET-CONFIG-EPOCH`.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum SetConfigEpochError {
-    /// A negative number (or one so great that the counter could be exhausted).
+    /// The epoch is negative, or so large that the counter could be exhausted.
     #[error("Invalid config epoch specified: {0}")]
     Invalid(i64),
-    /// There are other nodes.
+    /// This node knows other nodes.
     #[error("The user can assign a config epoch only when the node does not know any other node.")]
     NotAlone,
-    /// It has one already.
+    /// This node's configEpoch is already nonzero.
     #[error("Node config epoch is already non-zero")]
     AlreadySet,
 }
 
-/// Why a nodes.conf that can be read cannot be lived with.
+/// The reason why a node cannot be restored from a parsed nodes.conf.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 #[non_exhaustive]
 pub enum RestoreError {
-    /// No line is about this node.
+    /// No line has the `myself` flag.
     #[error("no node is marked as myself")]
     NoMyself,
-    /// Two lines are about the same node.
+    /// Two lines have the same node ID.
     #[error("node {0} is listed twice")]
     Duplicate(NodeId),
 }

@@ -1,10 +1,9 @@
-//! What comes out: packets to send and facts to act upon, in one ordered queue.
+//! The outputs of the state machine: packets and events in one ordered queue.
 //!
-//! The order matters. A vote or an epoch must be on disk before it is sent, so a call that changed what
-//! nodes.conf holds yields [`Event::ConfigChanged`] *first* and the packets of that call after it. A
-//! driver that, having seen `ConfigChanged { fsync: true }`, holds back every [`Transmit`] polled later
-//! until the save is confirmed keeps the promise by construction. Within one call there is at most one
-//! `ConfigChanged` and one [`Event::ViewChanged`], and both come before everything else of the call.
+//! A vote or an epoch must be on disk before it is sent, so a call that changes nodes.conf queues
+//! [`Event::ConfigChanged`] before its packets. After `ConfigChanged { fsync: true }`, the driver
+//! must hold back every later [`Transmit`] until the save completes. Each call queues at most one
+//! `ConfigChanged` and one [`Event::ViewChanged`], ahead of all its other outputs.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -14,53 +13,53 @@ use shoal_slots::{ClusterState, Epoch, NamedPlace, NodeId, ReplOffset, SlotSet};
 
 use crate::notice::Notice;
 
-/// One TCP connection of the bus. Outbound ids are made by the machine and announced by
-/// [`Event::Connect`]; inbound ids are chosen by the driver, with [`LinkId::INBOUND`] set, and announced
-/// by [`LinkChange::Accepted`]. An id is never used twice.
+/// Identifies one TCP connection of the bus. The state machine assigns outbound IDs in
+/// [`Event::Connect`]. The driver assigns inbound IDs, with [`LinkId::INBOUND`] set, when it
+/// reports [`LinkChange::Accepted`]. IDs are never reused.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct LinkId(pub u64);
 
 impl LinkId {
-    /// The bit that every inbound id has and no outbound one.
+    /// The bit that is set in inbound IDs and clear in outbound IDs.
     pub const INBOUND: u64 = 1 << 63;
 
-    /// The n-th connection that others opened to us.
+    /// Returns the ID of the `n`th inbound connection.
     #[must_use]
     pub const fn inbound(n: u64) -> Self {
         Self(n | Self::INBOUND)
     }
 
-    /// Whether the other side opened it.
+    /// Returns whether the peer opened the connection.
     #[must_use]
     pub const fn is_inbound(self) -> bool {
         self.0 & Self::INBOUND != 0
     }
 }
 
-/// What the driver reports about a connection.
+/// A connection event that the driver reports.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LinkChange {
-    /// A peer connected to our bus port.
+    /// A peer connected to this node's bus port.
     Accepted {
-        /// The address of the other side.
+        /// The remote address of the connection.
         peer_ip: String,
-        /// Our own address on this connection.
+        /// The local address of the connection.
         local_ip: String,
     },
-    /// The connection asked for by [`Event::Connect`] is established.
+    /// The connection requested by [`Event::Connect`] is established.
     Connected {
-        /// Our own address on this connection.
+        /// The local address of the connection.
         local_ip: String,
     },
-    /// The connection asked for by [`Event::Connect`] could not be made.
+    /// The connection requested by [`Event::Connect`] failed.
     ConnectFailed,
-    /// As [`LinkChange::ConnectFailed`], and the host said that no process listens there.
+    /// Like [`LinkChange::ConnectFailed`], but the host refused the connection (`ECONNREFUSED`).
     ConnectRefused,
-    /// The connection ended: end of file or any error.
+    /// The connection was closed by end of file or an error.
     Closed,
-    /// How many bytes wait in the connection's output queue (worth telling when it is not empty).
+    /// The size of the connection's output queue. Worth reporting whenever it is not empty.
     SendBuffer {
-        /// The bytes.
+        /// The number of queued bytes.
         bytes: u64,
     },
 }
@@ -68,123 +67,124 @@ pub enum LinkChange {
 /// A packet to write to a connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Transmit {
-    /// The connection; it was established when this was queued.
+    /// The connection, which was established when the packet was queued.
     pub link: LinkId,
     /// The whole packet. Broadcasts share one buffer.
     pub packet: Bytes,
 }
 
-/// One thing to do, in order.
+/// An output that the driver must handle in queue order.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Output {
-    /// Write a packet.
+    /// A packet to write.
     Transmit(Transmit),
-    /// Take notice of a fact.
+    /// An event to handle.
     Event(Event),
 }
 
-/// What a replica asks of every primary when it stands for election.
+/// A replica's request for a vote in a failover election (FAILOVER_AUTH_REQUEST).
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct VoteRequest {
     /// The candidate.
     pub from: NodeId,
-    /// Its currentEpoch: the epoch it wants to win.
+    /// The candidate's currentEpoch, which is the epoch of the election.
     pub current_epoch: Epoch,
-    /// The configEpoch of the slots it claims (of its primary).
+    /// The configEpoch of the candidate's primary.
     pub config_epoch: Epoch,
-    /// The slots it claims.
+    /// The slots that the candidate claims.
     pub slots: SlotSet,
-    /// FORCEACK: vote although the primary is up (manual failover).
+    /// FORCEACK: whether to vote even though the primary is up, as in a manual failover.
     pub force: bool,
 }
 
-/// A fact for the driver that joins the machines.
+/// A request or notification for the driver.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Event {
-    /// Open a connection; answer with [`LinkChange::Connected`] or [`LinkChange::ConnectFailed`].
+    /// Open a connection, and report [`LinkChange::Connected`] or [`LinkChange::ConnectFailed`].
     Connect {
-        /// The id it will have.
+        /// The ID of the new connection.
         link: LinkId,
-        /// The address as text (announced; may be a host name).
+        /// The peer's announced address, which may be a hostname.
         ip: String,
         /// The bus port.
         port: u16,
     },
-    /// Close a connection. The machine has already forgotten it.
+    /// Close a connection. The state machine has already removed it.
     Close {
-        /// Which one.
+        /// The connection to close.
         link: LinkId,
     },
-    /// A member may be found by this name. Look it up, and say what it leads to:
+    /// Resolve a hostname at which a member may be found, and pass the addresses to
     /// [`Gossip::looked_up`](crate::Gossip::looked_up).
     LookUp(NamedPlace),
-    /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) has to be saved.
+    /// [`Cluster::nodes_conf`](crate::Cluster::nodes_conf) changed and must be saved.
     ConfigChanged {
-        /// Before any packet that follows in the queue is sent, the save has to be on disk.
+        /// Whether the file must be synced to disk before any later packet is sent.
         fsync: bool,
     },
-    /// [`Cluster::view`](crate::Cluster::view) would be different now.
+    /// The result of [`Cluster::view`](crate::Cluster::view) changed.
     ViewChanged,
-    /// The cluster became able or unable to serve, as this node sees it.
+    /// This node's cluster state changed between `ok` and `fail`.
     StateChanged(ClusterState),
-    /// A node was marked FAIL, by our own count or because another node said so.
+    /// A node was flagged FAIL, by a quorum of failure reports or by a FAIL message.
     NodeFailed(NodeId),
-    /// A node lost its FAIL mark.
+    /// A node's FAIL flag was cleared.
     NodeRecovered(NodeId),
     /// Another node changed its role.
     RoleChanged(NodeId),
-    /// A node left the table: forgotten, or its handshake failed.
+    /// A node was removed from the table, for example by `CLUSTER FORGET`.
     NodeRemoved(NodeId),
-    /// Slots of ours belong to another node now: keys in them are to be deleted.
+    /// Another node took over these slots from this node. Their keys must be deleted.
     SlotsLost(Box<SlotSet>),
-    /// We are a replica of another node now (our own table says so already): replicate it.
+    /// Start replicating from `primary`. The node table is already updated.
     BecomeReplicaOf {
-        /// That node.
+        /// The new primary.
         primary: NodeId,
     },
-    /// CLUSTER RESET made a primary of a replica: stop replicating, empty the dataset.
+    /// `CLUSTER RESET` turned this replica into a primary. Stop replicating and flush the dataset.
     BecomePrimary,
-    /// The primary that we replicate has another address now.
+    /// The address of this node's primary changed.
     PrimaryAddressChanged,
-    /// A replica asks for our vote.
+    /// A replica requests this node's vote.
     VoteRequested(Box<VoteRequest>),
-    /// A voting primary granted us its vote.
+    /// A voter granted its vote to this node.
     VoteReceived {
         /// The voter.
         from: NodeId,
-        /// Its currentEpoch.
+        /// The voter's currentEpoch.
         epoch: Epoch,
     },
-    /// A replica of ours asks us to pause writes for a manual failover (MFSTART).
+    /// A replica asks this primary to pause writes for a manual failover (MFSTART).
     ManualFailoverRequested {
         /// The replica.
         from: NodeId,
     },
-    /// The primary that we replicate has paused its clients: this offset is final.
+    /// This node's primary has paused its clients for a manual failover.
     PrimaryPaused {
-        /// The offset to reach.
+        /// The primary's final replication offset, which this replica must reach.
         offset: ReplOffset,
     },
-    /// Deliver to local subscribers.
+    /// A Pub/Sub message arrived for delivery to local subscribers.
     Published {
         /// The channel.
         channel: Bytes,
         /// The message.
         message: Bytes,
-        /// It came by SPUBLISH.
+        /// Whether the message was sent with SPUBLISH.
         shard: bool,
     },
-    /// Another node uses our id: a copied nodes.conf, or a forged packet. Once per connection.
+    /// A packet carried this node's own ID, which indicates a copied nodes.conf or a forgery.
+    /// Reported once per connection.
     OwnIdSeen {
-        /// Where the packet came from.
+        /// The source address of the packet.
         ip: String,
     },
-    /// Something for the log that needs no action.
+    /// A message for the server log that requires no other action.
     Notice(Notice),
 }
 
-/// A method for each [`Event`], so that a driver cannot pass over a new one by mistake.
+/// A handler with one method per [`Event`], so that a new event cannot be overlooked.
 pub trait EventHandler {
     /// [`Event::Connect`]
     fn connect(&mut self, link: LinkId, ip: String, port: u16);
@@ -231,7 +231,7 @@ pub trait EventHandler {
 }
 
 impl Event {
-    /// Calls the method that this event has.
+    /// Calls the method of `handler` that corresponds to this event.
     pub fn dispatch(self, handler: &mut impl EventHandler) {
         match self {
             Self::Connect { link, ip, port } => handler.connect(link, ip, port),

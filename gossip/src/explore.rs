@@ -1,9 +1,9 @@
-//! What an exhaustive search needs beside the public face: a digest of everything that matters. Only with the feature
-//! `explore`.
+//! The state digest for the model checker (feature `explore`).
 //!
-//! Two machines with one digest do the same from now on, as long as time stands still. So the digest leaves out times, the
-//! source of randomness (which [`Gossip::forget_chance`](crate::Gossip::forget_chance) sets back), statistics, and names of
-//! connections. The fields are taken apart one by one: who adds one has to decide here whether it matters.
+//! Two nodes with equal digests behave identically while time is frozen. The digest omits
+//! timestamps, statistics, link IDs and the RNG, which
+//! [`Gossip::forget_chance`](crate::Gossip::forget_chance) resets. Structs are destructured
+//! exhaustively, so that adding a field forces a decision on whether to hash it.
 
 use core::hash::{Hash, Hasher};
 
@@ -40,9 +40,9 @@ pub(crate) fn digest(cluster: &Cluster, state: &mut impl Hasher) {
     slots.unclaimed().hash(state);
     slots.open.digest(state);
     (epochs.current(), epochs.last_vote()).hash(state);
-    // Foreign data is left out: only who stands for election asks.
+    // The foreign-data flag is omitted, because only election candidates read it.
     (health.is_failing(), roles.is_paused(), roles.requester()).hash(state);
-    detector.has_doubted().hash(state);
+    detector.has_suspected().hash(state);
 }
 
 fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
@@ -54,7 +54,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         client_ipv4: _,
         client_ipv6: _,
         shard,
-        shard_told,
+        shard_announced,
         role,
         primary,
         replicas,
@@ -62,7 +62,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         liveness,
         handshake,
         send_meet,
-        sought,
+        is_probe,
         noaddr,
         address_lost_at: _,
         migrate_to,
@@ -80,7 +80,7 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         refusals: _,
         redial: _,
         search: _,
-        misled,
+        address_hint,
         repl_offset,
         repl_offset_at: _,
         reports,
@@ -88,17 +88,23 @@ fn digest_peer(peer: &Peer, state: &mut impl Hasher) {
         inbound: _,
     } = peer;
     (id, shard, primary, config_epoch, repl_offset).hash(state);
-    (address.port, address.bus_port, replicas.len(), shard_told).hash(state);
+    (
+        address.port,
+        address.bus_port,
+        replicas.len(),
+        shard_announced,
+    )
+        .hash(state);
     (*role == shoal_slots::Role::Primary).hash(state);
     let health: u8 = match liveness {
         Liveness::Alive => 0,
         Liveness::Suspected => 1,
         Liveness::Failed { .. } => 2,
     };
-    (health, handshake, send_meet, sought, noaddr).hash(state);
+    (health, handshake, send_meet, is_probe, noaddr).hash(state);
     (migrate_to, nofailover).hash(state);
     (extensions_supported, light_supported, renewed.is_some()).hash(state);
-    (misled, reports.len()).hash(state);
+    (address_hint, reports.len()).hash(state);
     for reporter in reports.keys() {
         reporter.hash(state);
     }

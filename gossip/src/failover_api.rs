@@ -1,5 +1,5 @@
-//! What the machines that decide about failovers want done: requests for votes, votes, the packets of a manual failover,
-//! the changes of our role, and messages for the subscribers of other nodes.
+//! The calls that the failover state machines make: vote requests, votes, manual failover messages
+//! and role changes. Also Pub/Sub broadcasts.
 
 use bytes::Bytes;
 use shoal_slots::{Epoch, NodeId, Now, ReplOffset};
@@ -11,20 +11,21 @@ use crate::peer::Peer;
 use crate::wire::{Body, MessageFlags, Publication, kind};
 
 impl Gossip {
-    /// Hands a message to the subscribers of all other nodes, or of the other nodes of this shard.
+    /// Sends a Pub/Sub message to all other nodes or, if `shard` is set, to those in this shard.
     pub fn publish(&mut self, now: Now, channel: Bytes, message: Bytes, shard: bool) {
         self.begin(now);
         let publication = Publication { channel, message };
-        let body = match shard {
-            true => Body::PublishShard(publication),
-            false => Body::Publish(publication),
+        let body = if shard {
+            Body::PublishShard(publication)
+        } else {
+            Body::Publish(publication)
         };
         let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
         self.sender.broadcast(cluster, mflags, body, shard);
         self.end();
     }
 
-    /// Asks all nodes for a vote in `epoch`; the core has raised currentEpoch to it.
+    /// Requests votes from all nodes. The caller must have raised currentEpoch to `epoch`.
     pub fn broadcast_vote_request(&mut self, now: Now, epoch: Epoch, force: bool) {
         self.begin(now);
         debug_assert!(self.cluster.epochs.current() >= epoch);
@@ -33,7 +34,7 @@ impl Gossip {
         self.end();
     }
 
-    /// Grants the vote of currentEpoch to a candidate: noted in nodes.conf, on disk before it is sent.
+    /// Votes for a candidate in currentEpoch. The vote is synced to nodes.conf before it is sent.
     pub fn send_vote(&mut self, now: Now, to: NodeId) {
         self.begin(now);
         let Cluster { cx, epochs, .. } = &mut self.cluster;
@@ -42,7 +43,7 @@ impl Gossip {
         self.end();
     }
 
-    /// Notes a vote that was decided elsewhere ([`Self::send_vote`] does it by itself).
+    /// Sets lastVoteEpoch. [`Self::send_vote`] does this automatically.
     pub fn set_last_vote_epoch(&mut self, epoch: Epoch) {
         let Cluster { cx, epochs, .. } = &mut self.cluster;
         if epochs.last_vote() != epoch {
@@ -51,7 +52,7 @@ impl Gossip {
         }
     }
 
-    /// Takes the next epoch for an election; on disk before the request for votes leaves.
+    /// Increments currentEpoch for an election and returns it. It is synced before being sent.
     pub fn raise_current_epoch(&mut self) -> Epoch {
         let Cluster { cx, epochs, .. } = &mut self.cluster;
         let epoch = epochs.advance(&mut cx.out);
@@ -59,7 +60,7 @@ impl Gossip {
         epoch
     }
 
-    /// Takes a new configEpoch without asking any peer, unless ours is the greatest.
+    /// Takes a new configEpoch without an election, unless this node's is already the greatest.
     pub fn bump_epoch(&mut self) -> Bump {
         let Cluster {
             cx, nodes, epochs, ..
@@ -69,8 +70,8 @@ impl Gossip {
         bump
     }
 
-    /// Tells all nodes once more that a node is FAIL, on the links that a request for votes will take. Does nothing if
-    /// it is not FAIL here: a failure is announced, never invented.
+    /// Broadcasts FAIL for `node` again, on the links that a vote request will use. Does nothing
+    /// unless the node is flagged FAIL locally.
     pub fn announce_failure(&mut self, now: Now, node: NodeId) {
         self.begin(now);
         if self.cluster.nodes.get(&node).is_some_and(Peer::is_failed) {
@@ -81,20 +82,20 @@ impl Gossip {
         self.end();
     }
 
-    /// Asks our primary to pause its clients for a manual failover.
+    /// Sends MFSTART, which asks the primary to pause its clients for a manual failover.
     pub fn send_mfstart(&mut self, to: NodeId) {
         self.sender.send_to(&mut self.cluster, &to, Body::MfStart);
         self.end();
     }
 
-    /// Sends unsolicited PONGs: to all nodes, or to our own shard only.
+    /// Sends an unsolicited PONG to all nodes, or only to those in this shard.
     pub fn broadcast_pong(&mut self, now: Now, shard_only: bool) {
         self.begin(now);
         self.sender.pongs(&mut self.cluster, shard_only);
         self.end();
     }
 
-    /// Sends a PING to a node, on the connection that we opened to it.
+    /// Sends a PING to a node on the outbound connection.
     pub fn ping(&mut self, now: Now, node: NodeId) {
         self.begin(now);
         let cluster = &mut self.cluster;
@@ -102,13 +103,13 @@ impl Gossip {
         self.end();
     }
 
-    /// How far our replication is: travels in every header.
+    /// Sets the replication offset that this node announces in every header.
     pub fn set_offset(&mut self, offset: ReplOffset) {
         self.cluster.nodes.me_mut().repl_offset = offset;
     }
 
-    /// Makes this node a replica of a known node; false if that cannot be (it owns slots, or the node is
-    /// unknown or itself).
+    /// Makes this node a replica of `primary`. Returns `false` if this node owns slots, or if
+    /// `primary` is unknown or is this node.
     pub fn become_replica_of(&mut self, now: Now, primary: NodeId) -> bool {
         self.begin(now);
         let Cluster {
@@ -123,7 +124,7 @@ impl Gossip {
         done
     }
 
-    /// This replica has the data of its primary.
+    /// Records that this replica has synchronized with its primary, clearing the foreign-data flag.
     pub fn set_data_copied(&mut self) {
         let Cluster { cx, roles, .. } = &mut self.cluster;
         if roles.has_foreign_data() {
@@ -133,8 +134,8 @@ impl Gossip {
         }
     }
 
-    /// This replica won: it becomes a primary with all slots of the old one, and tells all nodes. False if
-    /// it is a primary already.
+    /// Promotes this replica, takes over its primary's slots and broadcasts the change. Returns
+    /// `false` if this node is already a primary.
     pub fn promote_self(&mut self, now: Now, config_epoch: Epoch) -> bool {
         self.begin(now);
         let Cluster {
@@ -153,7 +154,7 @@ impl Gossip {
             roles.promote(nodes, slots);
             cx.out.save_durably();
             cx.out.view();
-            // Every packet shows the state.
+            // The PONGs below carry the cluster state, so update it first.
             self.cluster.update_state();
             self.sender.pongs(&mut self.cluster, false);
         }
@@ -161,9 +162,10 @@ impl Gossip {
         is_replica
     }
 
-    /// Clients are paused (or not any more). From now on every packet carries PAUSED, and the replica that
-    /// asked gets a PING at once, on the connection of its request, and one every tick. To be called only
-    /// once the data plane has confirmed the pause and [`Self::set_offset`] has its final offset.
+    /// Sets whether clients are paused for a manual failover. While they are, every packet carries
+    /// PAUSED. The requesting replica is pinged immediately on its inbound connection, and on every
+    /// tick. Call this only after the data plane has confirmed the pause and the final offset was
+    /// passed to [`Self::set_offset`].
     pub fn set_paused(&mut self, paused: bool) {
         self.cluster.roles.set_paused(paused);
         let requester = self.cluster.roles.requester();

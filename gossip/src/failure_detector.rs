@@ -1,5 +1,7 @@
-//! From doubt to certainty: PFAIL is what one node sees, FAIL is what a majority of the voting primaries
-//! has reported to one node, which then tells all others. And back.
+//! Failure detection: setting and clearing the PFAIL and FAIL flags.
+//!
+//! PFAIL is one node's suspicion. A node that has reports from a majority of the voters sets FAIL
+//! and broadcasts it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -9,7 +11,7 @@ use shoal_slots::{Instant, NodeId};
 use crate::context::Context;
 use crate::event::{Event, LinkId};
 use crate::health::reaches_majority;
-use crate::node_status::Standing;
+use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Liveness, Peer};
@@ -17,20 +19,20 @@ use crate::rosters;
 use crate::slot_table::SlotTable;
 use crate::wire::{GossipEntry, NodeFlags};
 
-/// How many voters are told of a new doubt at once. One would do if it could be known that it lives.
-const WITNESSES: usize = 3;
+/// The number of voters that get a new PFAIL report immediately; several, as some may be down.
+const REPORT_FANOUT: usize = 3;
 
-/// What this node remembers of its own doubts. The reports of others stand beside the nodes that they are about.
+/// The state of this node's own suspicions. Reports from other nodes are in `Peer::reports`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct FailureDetector {
-    /// A node came into doubt, and the others have not been told.
-    has_news: bool,
-    /// When a node came into doubt last.
-    last_doubt: Option<Instant>,
+    /// Whether a node was flagged PFAIL since the last reports were sent.
+    has_unreported: bool,
+    /// When this node last flagged a node PFAIL.
+    last_suspicion: Option<Instant>,
 }
 
 impl FailureDetector {
-    /// We have waited too long for this node. True if it is FAIL at once, and all others have to hear that.
+    /// Flags a node PFAIL. Returns `true` if it became FAIL, which the caller must broadcast.
     pub(crate) fn suspect(
         &mut self,
         nodes: &mut NodeTable,
@@ -39,52 +41,56 @@ impl FailureDetector {
         id: &NodeId,
     ) -> bool {
         nodes.set_liveness(id, Liveness::Suspected);
-        self.has_news = true;
-        self.last_doubt = Some(cx.now.instant);
+        self.has_unreported = true;
+        self.last_suspicion = Some(cx.now.instant);
         cx.out.view();
         cx.out.state();
-        // The only voter needs no second opinion.
+        // A sole voter is a quorum by itself.
         slots.owner_count() == 1
             && slots.has_slots(&nodes.me().id)
             && fail_if_agreed(nodes, slots, cx, id)
     }
 
-    /// Whether there are doubts that no heartbeat has told yet.
-    pub(crate) const fn has_news(&self) -> bool {
-        self.has_news
+    pub(crate) const fn has_unreported(&self) -> bool {
+        self.has_unreported
     }
 
-    /// A node that has a vote tells a few others at once which nodes it doubts: the same few as all voters, so that one of them soon
-    /// has the word of a majority. Heartbeats tell it, too, but in a large cluster they take long.
-    pub(crate) fn take_witnesses(&mut self, nodes: &NodeTable, slots: &SlotTable) -> Vec<LinkId> {
-        self.has_news = false;
+    /// Returns the links on which to send PFAIL reports now; empty unless this node is a voter with
+    /// suspects. All voters choose the same few receivers, so that one of them quickly collects a
+    /// quorum. Regular heartbeats also carry the reports, but are slow in a large cluster.
+    pub(crate) fn take_report_links(
+        &mut self,
+        nodes: &NodeTable,
+        slots: &SlotTable,
+    ) -> Vec<LinkId> {
+        self.has_unreported = false;
         let me = nodes.me().id;
-        if nodes.standings().count(Standing::Doubted) == 0 || !slots.has_slots(&me) {
+        if nodes.statuses().count(Status::Suspected) == 0 || !slots.has_slots(&me) {
             return Vec::new();
         }
         let voters = nodes
             .iter()
             .filter(|peer| peer.id != me && peer.is_alive() && slots.has_slots(&peer.id));
         let links = voters.filter_map(|peer| peer.outbound);
-        links.take(WITNESSES).collect()
+        links.take(REPORT_FANOUT).collect()
     }
 
-    /// Whether others may still count a doubt of ours.
-    pub(crate) fn has_doubted_lately(&self, nodes: &NodeTable, cx: &Context) -> bool {
+    /// Returns whether other nodes may still hold an unexpired failure report from this node.
+    pub(crate) fn has_suspected_recently(&self, nodes: &NodeTable, cx: &Context) -> bool {
         let validity = cx.config.report_validity();
         let counts = |at| cx.since(at) <= validity;
-        self.last_doubt.is_some_and(counts) || nodes.standings().count(Standing::Doubted) > 0
+        self.last_suspicion.is_some_and(counts) || nodes.statuses().count(Status::Suspected) > 0
     }
 
     #[cfg(feature = "explore")]
-    pub(crate) const fn has_doubted(&self) -> bool {
-        self.last_doubt.is_some()
+    pub(crate) const fn has_suspected(&self) -> bool {
+        self.last_suspicion.is_some()
     }
 }
 
-/// A voter's opinion about a node: kept while it says "failing", dropped when it does not. True if the node is FAIL now, and
-/// all others have to hear that.
-pub(crate) fn take_report(
+/// Adds or removes a voter's failure report according to a gossip entry. Returns `true` if the node
+/// became FAIL, which the caller must broadcast.
+pub(crate) fn handle_report(
     nodes: &mut NodeTable,
     slots: &SlotTable,
     cx: &mut Context,
@@ -95,9 +101,10 @@ pub(crate) fn take_report(
     let Some(peer) = nodes.contact_mut(&entry.node) else {
         return false;
     };
-    let before = match failing {
-        true => peer.reports.insert(*voter, cx.now.instant),
-        false => peer.reports.remove(voter),
+    let before = if failing {
+        peer.reports.insert(*voter, cx.now.instant)
+    } else {
+        peer.reports.remove(voter)
     };
     if before.is_some() != failing
         && let (Some(node), Some(by)) = (nodes.get(&entry.node), nodes.get(voter))
@@ -108,8 +115,9 @@ pub(crate) fn take_report(
     failing && fail_if_agreed(nodes, slots, cx, &entry.node)
 }
 
-/// Whether the sender of this entry has missed what a majority has decided: it still doubts the node.
-pub(crate) fn has_missed_verdict(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
+/// Returns whether the sender of `entry` missed a FAIL message: it reports PFAIL for a node that is
+/// flagged FAIL here and is still unresponsive.
+pub(crate) fn has_missed_fail(nodes: &NodeTable, cx: &Context, entry: &GossipEntry) -> bool {
     let is_silent = |peer: &Peer| {
         let silence = peer.silence(cx.now.instant);
         let long = silence.is_some_and(|silence| silence > cx.config.node_timeout);
@@ -119,7 +127,7 @@ pub(crate) fn has_missed_verdict(nodes: &NodeTable, cx: &Context, entry: &Gossip
     entry.flags.contains(NodeFlags::PFAIL) && failed().is_some_and(is_silent)
 }
 
-/// Drops outdated reports on a node and counts the others that come from voters.
+/// Removes the expired failure reports about a node and counts the remaining ones from voters.
 pub(crate) fn count_reports(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -135,15 +143,15 @@ pub(crate) fn count_reports(
     reporters.filter(|voter| slots.has_slots(voter)).count()
 }
 
-/// PFAIL becomes FAIL when a majority agrees. Any node may find that out, replicas too, unless it is cut off itself: then
-/// those who agree are cut off as well.
+/// Upgrades PFAIL to FAIL if a quorum agrees, and returns whether it did. Replicas may do so too. A
+/// node in a minority partition may not, because the reporters are cut off as well.
 fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) -> bool {
     if !nodes.get(id).is_some_and(Peer::is_suspected) {
         return false;
     }
     let quorum = slots.quorum();
     let mine = usize::from(slots.has_slots(&nodes.me().id));
-    // Each report of hundreds comes here: they are counted only when they could be enough.
+    // This runs for every report, so skip the exact count while a quorum is impossible.
     if nodes
         .get(id)
         .is_some_and(|peer| peer.reports.len() + mine < quorum)
@@ -169,7 +177,7 @@ fn fail_if_agreed(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id
 ///
 /// Redis never reports a NOADDR node as failing, so reports alone may never reach the quorum. A
 /// voter that can reach the node would have gossiped its address. A voter therefore counts as
-/// agreeing if it is still in contact with us half a node timeout after the address was lost.
+/// agreeing if it is still in contact half a node timeout after the address was lost.
 pub(crate) fn fail_if_lost(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -205,17 +213,17 @@ fn fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
     cx.out.cluster_changed();
 }
 
-/// A node that we know saw a majority agree. The quorum is not checked again, and no peer can tell us
-/// that we ourselves have failed.
-pub(crate) fn take_fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
+/// Handles a FAIL message from a known node, without rechecking the quorum. A FAIL message about
+/// this node itself is ignored.
+pub(crate) fn handle_fail(nodes: &mut NodeTable, cx: &mut Context, id: &NodeId) {
     let known = nodes.known(id).filter(|peer| !peer.is_failed());
     if known.is_some_and(|peer| peer.id != nodes.me().id) {
         fail(nodes, cx, id);
     }
 }
 
-/// A node answered on the connection that we opened. How long that took, if it was asked.
-pub(crate) fn take_pong(
+/// Handles a PONG on the outbound link. Returns the round-trip time if a ping was pending.
+pub(crate) fn handle_pong(
     nodes: &mut NodeTable,
     slots: &SlotTable,
     cx: &mut Context,
@@ -223,24 +231,23 @@ pub(crate) fn take_pong(
 ) -> Option<Duration> {
     nodes.set_pong(id, cx.now.instant);
     let peer = nodes.contact_mut(id)?;
-    let asked = peer.ping_sent.take();
+    let ping_sent = peer.ping_sent.take();
     match peer.liveness {
         Liveness::Alive => {}
-        // A primary with slots had a failover coming: it has to wait whether another node takes over.
+        // A primary with slots stays FAIL for a while, so that a replica can complete its failover.
         Liveness::Failed { since: Some(since) }
             if slots.has_slots(id) && cx.since(since) <= cx.config.fail_undo() => {}
-        Liveness::Suspected | Liveness::Failed { .. } => believe(nodes, slots, cx, id),
+        Liveness::Suspected | Liveness::Failed { .. } => mark_alive(nodes, slots, cx, id),
     }
-    asked.map(|at| cx.since(at))
+    ping_sent.map(|at| cx.since(at))
 }
 
-/// A node is there after all.
-pub(crate) fn believe(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) {
+pub(crate) fn mark_alive(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context, id: &NodeId) {
     let recovered = nodes.get(id).is_some_and(Peer::is_failed);
     let was_cut_off = !reaches_majority(nodes, slots);
     nodes.set_liveness(id, Liveness::Alive);
     if was_cut_off && reaches_majority(nodes, slots) {
-        begin_doubts_anew(nodes, cx.now.instant);
+        restart_timeouts(nodes, cx.now.instant);
     }
     if recovered {
         cx.out.event(Event::NodeRecovered(*id));
@@ -250,16 +257,17 @@ pub(crate) fn believe(nodes: &mut NodeTable, slots: &SlotTable, cx: &mut Context
     cx.out.state();
 }
 
-/// The network was gone, not the nodes that did not answer. They have a whole node timeout again.
-fn begin_doubts_anew(nodes: &mut NodeTable, now: Instant) {
-    let doubted = nodes.ids_standing(Standing::Doubted).map(|(id, _)| *id);
-    for id in doubted.collect::<Vec<_>>() {
+/// Clears all PFAIL flags and restarts those nodes' timeouts after this node rejoins the majority,
+/// because the partition is the likely cause of their silence.
+fn restart_timeouts(nodes: &mut NodeTable, now: Instant) {
+    let suspected = nodes.ids_with_status(Status::Suspected).map(|(id, _)| *id);
+    for id in suspected.collect::<Vec<_>>() {
         nodes.set_liveness(&id, Liveness::Alive);
         if let Some(peer) = nodes.contact_mut(&id) {
             peer.ping_sent = Some(now);
             peer.address_lost_at = now;
             peer.reports.clear();
         }
-        nodes.look_at(&id, now);
+        nodes.schedule(&id, now);
     }
 }

@@ -1,12 +1,12 @@
-//! The face: what a driver calls, and which part handles it.
+//! The entry point of the state machine, which dispatches each input to the components.
 //!
-//! The contract is *one call in, drain every poll, wait, repeat*. Each public call notes the time, lets the
-//! parts work one after the other, evaluates the cluster state if something relevant changed, orders the outputs
-//! ([`crate::outbox`]) and checks the invariants. The operator's commands are in `admin.rs`, those of the machines that
-//! decide about failovers in `failover_api.rs`.
+//! The driver passes in one input, drains the outputs, waits and repeats. Each public call records
+//! the time, runs the components in order, recomputes the cluster state if needed, orders the
+//! outputs ([`crate::outbox`]) and checks the invariants. Operator commands are in `admin.rs`, and
+//! the calls for failovers are in `failover_api.rs`.
 //!
-//! A packet is owned by the call that handles it, and nodes and links are named by id, so a packet may make
-//! us forget any node or link without anything dangling.
+//! Each call owns the packet that it handles, and nodes and links are referenced by ID. A packet
+//! can therefore remove any node or link without leaving a dangling reference.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -17,7 +17,7 @@ use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 use shoal_slots::{Epoch, Instant, NamedPlace, NodeId, Now, ShardId, SlotSet};
 
-use crate::auth::Belief;
+use crate::auth::AuthResult;
 use crate::cluster::Cluster;
 use crate::config::Config;
 use crate::epochs;
@@ -36,26 +36,26 @@ use crate::roles;
 use crate::saved_lines::{self, SavedLines};
 use crate::search;
 use crate::sender::Sender;
-use crate::tick::{self, Care};
-use crate::timers::Beat;
+use crate::tick::{self, Action};
+use crate::timers::Ticker;
 use crate::wire::{
     Abilities, Body, Dialect, Extension, GossipEntry, Header, Heartbeat, LightMessage, Message,
     MessageFlags, NodeFlags, Packet, PacketError, Publication, kind,
 };
 
-/// One node's membership machine: who is here, who is down, whose epoch wins, who owns which slot.
+/// The membership state machine of one node. It tracks nodes, failures, epochs and slot ownership.
 ///
-/// Everything that can be asked is in [`Cluster`].
+/// Dereferences to [`Cluster`], which has the read-only queries.
 #[derive(Clone, Debug)]
 pub struct Gossip {
     pub(crate) cluster: Cluster,
     pub(crate) sender: Sender,
-    beat: Beat,
+    ticker: Ticker,
     saved: SavedLines,
-    /// The next tick looks at all nodes: a duration may have changed.
-    options_touched: bool,
-    /// Packets of this kind are dropped.
-    deaf_to: Option<u16>,
+    /// Makes the next tick check all nodes, because a configured duration may have changed.
+    options_dirty: bool,
+    /// The type of incoming packets to drop (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
+    drop_filter: Option<u16>,
 }
 
 impl Deref for Gossip {
@@ -67,7 +67,7 @@ impl Deref for Gossip {
 }
 
 impl Gossip {
-    /// A node that no other knows, with a new id.
+    /// Creates a node with a new random ID and no peers.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Now) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -80,10 +80,10 @@ impl Gossip {
         gossip
     }
 
-    /// The node that a nodes.conf describes, with the cluster that it remembers.
+    /// Restores a node and its view of the cluster from a parsed nodes.conf.
     ///
     /// # Errors
-    /// [`RestoreError`] if the file names no node as its own, or one twice.
+    /// Returns [`RestoreError`] if the file has no `myself` line or lists a node twice.
     pub fn restore(
         config: Config,
         conf: NodesConf,
@@ -100,22 +100,22 @@ impl Gossip {
     fn with(cluster: Cluster) -> Self {
         let phase = last_seen::digest(&cluster.my_id()) as u16;
         Self {
-            beat: Beat::new(cluster.cx.now.instant, phase),
+            ticker: Ticker::new(cluster.cx.now.instant, phase),
             cluster,
             sender: Sender::default(),
             saved: SavedLines::default(),
-            options_touched: false,
-            deaf_to: None,
+            options_dirty: false,
+            drop_filter: None,
         }
     }
 
-    /// A packet arrived, whole (see [`Framer`](crate::wire::Framer)). Packets of unknown links are ignored:
-    /// they were on their way when the link was closed.
+    /// Handles one complete packet (see [`Framer`](crate::wire::Framer)). Packets on unknown links
+    /// are ignored, because they were in flight when the link was closed.
     ///
     /// # Errors
-    /// [`PacketError`] if the bytes are not a packet. Nothing has changed then (except the counters); if
-    /// [`PacketError::is_fatal`] the driver closes the connection and reports that it did, otherwise the
-    /// packet is skipped.
+    /// Returns [`PacketError`] if the packet is malformed; only the counters change in that case.
+    /// If [`PacketError::is_fatal`], the driver must close the connection and report
+    /// [`LinkChange::Closed`]. Otherwise the packet is skipped.
     pub fn handle_packet(
         &mut self,
         now: Now,
@@ -123,12 +123,12 @@ impl Gossip {
         packet: &[u8],
     ) -> Result<(), PacketError> {
         self.begin(now);
-        let result = self.take_packet(link, packet);
+        let result = self.process_packet(link, packet);
         self.end();
         result
     }
 
-    /// Something happened to a connection.
+    /// Handles a change in the state of a connection.
     pub fn handle_link(&mut self, now: Now, link: LinkId, change: LinkChange) {
         self.begin(now);
         let Cluster {
@@ -147,11 +147,10 @@ impl Gossip {
                     redials.reached(peer);
                     peer.refusals = Refusals::default();
                     let (id, waiting) = (peer.id, peer.ping_sent);
-                    // The first message goes out at once, MEET or PING.
-                    self.sender.speak_first(&mut self.cluster, link);
-                    self.sender.request_late(&mut self.cluster, link);
-                    // If a ping was outstanding before the reconnection its old time counts, so that reconnecting does not
-                    // hide a silent node.
+                    self.sender.send_first_packet(&mut self.cluster, link);
+                    self.sender.resend_vote_request(&mut self.cluster, link);
+                    // Keep the time of a ping that was pending before the reconnect, so that
+                    // reconnecting does not hide an unresponsive node.
                     if let Some(peer) = self.cluster.nodes.contact_mut(&id) {
                         peer.ping_sent = waiting.or(peer.ping_sent);
                     }
@@ -160,13 +159,14 @@ impl Gossip {
             LinkChange::ConnectFailed | LinkChange::ConnectRefused => {
                 let owner = links.forget(nodes, now, link).and_then(|link| link.peer());
                 if let Some(peer) = owner.and_then(|id| nodes.contact_mut(&id)) {
-                    // Without an outstanding ping the failure would go unnoticed, so the attempt counts as one.
+                    // Count the attempt as a pending ping, or the failure would go undetected.
                     peer.ping_sent.get_or_insert(now);
-                    match change == LinkChange::ConnectRefused {
-                        true => peer.refusals.add(now),
-                        false => peer.refusals = Refusals::default(),
+                    if change == LinkChange::ConnectRefused {
+                        peer.refusals.add(now)
+                    } else {
+                        peer.refusals = Refusals::default()
                     }
-                    peer.redial.put_off(cx);
+                    peer.redial.back_off(cx);
                 }
             }
             LinkChange::Closed => {
@@ -176,88 +176,89 @@ impl Gossip {
                     && let Some(peer) = ended.peer().and_then(|peer| nodes.contact_mut(&peer))
                     && peer.data_received.is_none_or(|at| at < ended.created())
                 {
-                    // A connection on which nothing ever came was no better than none.
-                    peer.redial.put_off(cx);
+                    // A connection that never received data counts as a failed attempt.
+                    peer.redial.back_off(cx);
                 }
             }
             LinkChange::SendBuffer { bytes } => {
                 if let Some(peer) = links.set_send_buffer(link, bytes) {
-                    nodes.look_at(&peer, now);
+                    nodes.schedule(&peer, now);
                 }
             }
         }
         self.end();
     }
 
-    /// The time of [`Self::poll_timeout`] has come. Early or repeated calls change nothing.
+    /// Runs the periodic work due at [`Self::poll_timeout`]. Early or repeated calls do nothing.
     pub fn handle_timeout(&mut self, now: Now) {
         self.begin(now);
         let period = self.cluster.cx.config.timing.tick;
-        if self.beat.due(now.instant, period) {
+        if self.ticker.due(now.instant, period) {
             self.tick();
         }
         self.end();
     }
 
-    /// When to call [`Self::handle_timeout`] next.
+    /// Returns the time at which to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let Cluster {
             cx, nodes, slots, ..
         } = &self.cluster;
-        // Not before the next beat, and often much later.
-        let soonest = self.beat.next();
-        let is_restless = self.options_touched
+        // The next tick is the lower bound. Ticks without work are skipped.
+        let soonest = self.ticker.next();
+        let needs_every_tick = self.options_dirty
             || self.cluster.health.is_failing()
             || self.cluster.roles.is_paused()
             || slots.open.is_waiting()
             || !self.cluster.redials.is_empty();
-        if is_restless {
+        if needs_every_tick {
             return Some(soonest);
         }
         let ping_ticks = self.cluster.rosters.ping_ticks();
-        let regular = self.beat.next_of(ping_ticks, cx.config.timing.tick);
-        let care = nodes.next_look(cx.config.ping_interval());
-        Some(care.map_or(regular, |care| care.min(regular)).max(soonest))
+        let regular = self.ticker.next_of(ping_ticks, cx.config.timing.tick);
+        let due = nodes.next_check(cx.config.ping_interval());
+        Some(due.map_or(regular, |due| due.min(regular)).max(soonest))
     }
 
-    /// The next thing to do. One queue for packets and events, because their order matters: see
+    /// Returns the next packet or event. Both share one queue because their order matters; see
     /// [`Event::ConfigChanged`](crate::Event::ConfigChanged).
     #[must_use]
     pub fn poll_output(&mut self) -> Option<Output> {
         self.cluster.cx.out.poll()
     }
 
-    /// As [`Cluster::nodes_conf_text`], and much quicker from the second time on: the line of a node that has not changed is kept,
-    /// with its last pong, and a dial that was under way, as they were then.
+    /// Returns the text of nodes.conf like [`Cluster::nodes_conf_text`], but caches the lines of
+    /// unchanged nodes. The ping time, pong time and link state in a cached line may be stale.
     #[must_use]
     pub fn text_to_save(&mut self, dialect: Dialect) -> String {
         self.parts_to_save(dialect).concat()
     }
 
-    /// The same without a copy of the lines that are kept.
+    /// Like [`Self::text_to_save`], but shares the cached lines instead of copying them.
     #[must_use]
     pub fn parts_to_save(&mut self, dialect: Dialect) -> NodesConfText {
-        let touched = self.cluster.nodes.take_touched();
-        let text = self.saved.text(&self.cluster, dialect, touched);
+        let dirty = self.cluster.nodes.take_dirty();
+        let text = self.saved.text(&self.cluster, dialect, dirty);
         debug_assert!(
-            saved_lines::say_the_same(&text.concat(), &self.nodes_conf_text(dialect)),
+            saved_lines::equal_ignoring_link_fields(&text.concat(), &self.nodes_conf_text(dialect)),
             "a line is outdated: {text:?}"
         );
         text
     }
 
-    /// The options, to change while running. What is announced changes with the next tick, the rest with the
-    /// next call.
+    /// Returns the configuration for modification at run time. Announced values take effect on the
+    /// next tick, and all others on the next call.
     pub const fn config_mut(&mut self) -> &mut Config {
         let cx = &mut self.cluster.cx;
         cx.out.state();
         cx.out.view();
-        self.options_touched = true;
+        self.options_dirty = true;
         &mut cx.config
     }
 
-    /// Options were changed through [`Self::config_mut`]: what depends on them is looked at again.
+    /// Applies changes made through [`Self::config_mut`] to this node's announced values, the
+    /// cluster state and the view.
     pub fn options_changed(&mut self, now: Now) {
         self.begin(now);
         self.cluster.refresh_myself();
@@ -266,43 +267,43 @@ impl Gossip {
         self.end();
     }
 
-    /// The data plane is stuck (or turns again): a silent node sends nothing, so that it is failed over as a
-    /// stuck reference server would be. It goes on listening.
+    /// Stops or resumes sending packets; incoming packets are still processed. Set this while the
+    /// data plane is stuck, so that the node is failed over as a stuck Redis server would be.
     pub fn set_silent(&mut self, silent: bool) {
         if self.sender.set_silent(&mut self.cluster, silent) {
             self.end();
         }
     }
 
-    /// This node cannot serve its slots, though it can speak: the cluster is down for its clients until that is over.
+    /// Forces the cluster state to `fail` on this node while `withheld` is set, for a node that
+    /// cannot serve its slots. Bus traffic continues.
     pub fn set_withheld(&mut self, withheld: bool) {
         self.cluster.health.set_withheld(withheld);
         self.cluster.cx.out.state();
         self.end();
     }
 
-    /// An [`Event::LookUp`] has led to these addresses.
+    /// Handles the addresses that the name in an [`Event::LookUp`] resolved to.
     pub fn looked_up(&mut self, now: Now, place: &NamedPlace, ips: &[IpAddr]) {
         self.begin(now);
         let Cluster { cx, nodes, .. } = &mut self.cluster;
         for ip in ips {
-            search::look_at_place(nodes, cx, place, ip);
+            search::probe_address(nodes, cx, place, ip);
         }
         self.end();
     }
 
-    /// Drops every packet of this kind that arrives from now on; `None`: nothing any more
+    /// Drops all future incoming packets of type `kind`; `None` disables the filter
     /// (`DEBUG DROP-CLUSTER-PACKET-FILTER`).
     pub const fn drop_packets(&mut self, kind: Option<u16>) {
-        self.deaf_to = kind;
+        self.drop_filter = kind;
     }
 
-    /// Starts a call.
     pub(crate) fn begin(&mut self, now: Now) {
         self.cluster.cx.begin(now);
     }
 
-    /// Ends a call.
+    /// Ends a public call: updates the cluster state, queues the outputs and checks invariants.
     pub(crate) fn end(&mut self) {
         if self.cluster.cx.out.take_state() {
             self.cluster.update_state();
@@ -313,9 +314,9 @@ impl Gossip {
         }
     }
 
-    /// What a packet does, step by step, in the order of the reference servers: counters, answer, identity,
-    /// address, liveness, role, slots, epochs, news.
-    fn take_packet(&mut self, link: LinkId, bytes: &[u8]) -> Result<(), PacketError> {
+    /// Processes a packet in the same order as Redis: counters, reply, identity, address, liveness,
+    /// role, slots, epochs, gossip.
+    fn process_packet(&mut self, link: LinkId, bytes: &[u8]) -> Result<(), PacketError> {
         let Cluster {
             cx,
             nodes,
@@ -328,38 +329,38 @@ impl Gossip {
         }
         let kind = kind_of(bytes);
         stats.count_received(kind);
-        if let Some(outbound) = links.hear(nodes.me().id, link, bytes) {
-            handshake::reach_myself(&mut self.cluster, outbound);
+        if let Some(outbound) = links.detect_loopback(nodes.me().id, link, bytes) {
+            handshake::handle_loopback(&mut self.cluster, outbound);
             return Ok(());
         }
-        if self.deaf_to == Some(kind) {
+        if self.drop_filter == Some(kind) {
             return Ok(());
         }
-        match links.judge(nodes, cx, link, bytes) {
-            Belief::Full => {}
-            // An answer changes nothing here, and its seal lets the other side prove itself.
-            Belief::Answer if matches!(kind, kind::PING | kind::MEET) => {
+        match links.verify(nodes, cx, link, bytes) {
+            AuthResult::Trusted => {}
+            // Replying changes no state, and gives the peer the nonce it needs to authenticate.
+            AuthResult::ReplyOnly if matches!(kind, kind::PING | kind::MEET) => {
                 self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
                 return Ok(());
             }
-            Belief::Answer | Belief::None => return Ok(()),
+            AuthResult::ReplyOnly | AuthResult::Rejected => return Ok(()),
         }
         match Message::parse(bytes, cx.config.dialect)? {
             Message::Full(packet) => {
                 let Packet { header, body } = *packet;
-                self.take_message(link, &header, body);
-                if self.cluster.links.take_unheard(link, header.sender) {
-                    self.sender.speak_first(&mut self.cluster, link);
+                self.process_message(link, &header, body);
+                if self.cluster.links.take_resend(link, header.sender) {
+                    self.sender.send_first_packet(&mut self.cluster, link);
                 }
             }
             Message::Light(message) => {
-                // It does not say who sends it: the link has to belong to a node that we know.
+                // A light message has no sender field, so the link must belong to a known node.
                 let owner = links.peer_of(link);
                 let Some(sender) = owner.filter(|id| nodes.known(id).is_some()) else {
                     links.close(nodes, cx, link);
                     return Ok(());
                 };
-                nodes.hear(&sender, cx.now.instant);
+                nodes.record_packet(&sender, cx.now.instant);
                 cx.out.event(match message {
                     LightMessage::Publish(publication) => published(publication, false),
                     LightMessage::PublishShard(publication) => published(publication, true),
@@ -369,8 +370,7 @@ impl Gossip {
         Ok(())
     }
 
-    /// A packet with the full header.
-    fn take_message(&mut self, link: LinkId, header: &Header, body: Body) {
+    fn process_message(&mut self, link: LinkId, header: &Header, body: Body) {
         let Cluster {
             cx,
             nodes,
@@ -380,39 +380,39 @@ impl Gossip {
             roles,
             ..
         } = &mut self.cluster;
-        // Our id belongs to us: such a packet changes nothing.
+        // A packet that carries this node's own ID must not change any state.
         if header.sender == nodes.me().id {
             links.report_own_id(nodes, cx, link);
             return;
         }
         let sender = links.sender_of(nodes, cx, link, header);
         if let Some(sender) = &sender {
-            nodes.hear(sender, cx.now.instant);
+            nodes.record_packet(sender, cx.now.instant);
             let is_heartbeat = matches!(body, Body::Ping(_) | Body::Pong(_) | Body::Meet(_));
-            if !epochs.take_header(nodes, slots, cx, header, is_heartbeat) {
+            if !epochs.apply_header(nodes, slots, cx, header, is_heartbeat) {
                 return;
             }
         }
         let kind = body.kind();
         let body = match body {
-            Body::Ping(news) | Body::Pong(news) | Body::Meet(news) => {
-                self.take_heartbeat(kind, link, sender, header, &news);
+            Body::Ping(heartbeat) | Body::Pong(heartbeat) | Body::Meet(heartbeat) => {
+                self.process_heartbeat(kind, link, sender, header, &heartbeat);
                 return;
             }
             other => other,
         };
-        // Everything else counts only from nodes that we know.
+        // Packets other than heartbeats are accepted only from known nodes.
         let Some(sender) = sender else { return };
         if matches!(body, Body::AuthRequest | Body::MfStart)
             && header.primary.is_some()
             && !epochs::is_outdated(nodes, slots, cx, header)
             && !slots.has_slots(&sender)
         {
-            // It may have become a replica a moment ago, and not have said so to all.
-            roles.take_role(nodes, slots, cx, header);
+            // The sender may have just become a replica and not yet announced it to this node.
+            roles.apply_role(nodes, slots, cx, header);
         }
         match body {
-            Body::Fail(node) => detector::take_fail(nodes, cx, &node),
+            Body::Fail(node) => detector::handle_fail(nodes, cx, &node),
             Body::Publish(publication) => cx.out.event(published(publication, false)),
             Body::PublishShard(publication) => cx.out.event(published(publication, true)),
             Body::AuthRequest => {
@@ -424,7 +424,8 @@ impl Gossip {
                     force: header.mflags.contains(MessageFlags::FORCE_ACK),
                 };
                 cx.out.event(Event::VoteRequested(Box::new(request)));
-                // A candidate that missed an epoch of its own primary would be refused for ever.
+                // Without an UPDATE, a candidate that missed its primary's latest config epoch
+                // would be refused forever.
                 self.sender.correct(&mut self.cluster, header);
             }
             Body::AuthAck if slots.has_slots(&sender) => {
@@ -443,26 +444,26 @@ impl Gossip {
                     peer.renewed = Some(cx.now.instant);
                 }
                 cx.out.save_durably();
-                self.take_claim(&id, epoch, &update.slots);
+                self.apply_claim(&id, epoch, &update.slots);
             }
-            Body::MfStart => roles.take_request(nodes, &mut cx.out, &sender),
-            // We have no modules, and of a type we do not know only the header counts.
+            Body::MfStart => roles.handle_mfstart(nodes, &mut cx.out, &sender),
+            // Modules are not supported, and only the header of an unknown type is used.
             _ => {}
         }
     }
 
-    fn take_heartbeat(
+    fn process_heartbeat(
         &mut self,
         kind: u16,
         link: LinkId,
         sender: Option<NodeId>,
         header: &Header,
-        news: &Heartbeat,
+        heartbeat: &Heartbeat,
     ) {
         match handshake::admit(&mut self.cluster, kind, link, header) {
             Admission::Granted => {}
             Admission::Refused => return,
-            Admission::Explained => {
+            Admission::RefusedWithReply => {
                 self.sender.heartbeat(&mut self.cluster, kind::PONG, link);
                 return;
             }
@@ -475,29 +476,29 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         if let Some(peer) = sender.and_then(|sender| nodes.contact_mut(&sender)) {
-            // Before the answer, which depends on it.
+            // Set these before replying, because they determine the contents of the PONG.
             peer.reads_rosters = header.abilities.contains(Abilities::ROSTER);
-            peer.reads_extensions = reads_extensions(header, news);
-            gossip_section::note_question(nodes, &header.sender, &news.gossip);
+            peer.reads_extensions = reads_extensions(header, heartbeat);
+            gossip_section::note_address_request(nodes, &header.sender, &heartbeat.gossip);
         }
         if kind != kind::PONG {
             own_address.learn(nodes, links, cx, kind, link);
             if kind == kind::MEET && sender.is_none() {
                 handshake::meet_back(&mut self.cluster, link, header);
             }
-            // After CLUSTER RESET SOFT the former peers keep pinging, and need our new shard ID.
+            // After CLUSTER RESET SOFT the former peers keep pinging, and need the new shard ID.
             let is_reset = kind == kind::PING && self.cluster.nodes.len() == 1;
-            let all_extensions = is_reset && reads_extensions(header, news);
+            let all_extensions = is_reset && reads_extensions(header, heartbeat);
             self.sender
                 .heartbeat_with(&mut self.cluster, kind::PONG, link, all_extensions);
         }
-        let goes_on = handshake::settle_identity(&mut self.cluster, kind, link, sender, header);
+        let is_confirmed = handshake::check_identity(&mut self.cluster, kind, link, sender, header);
         let Some(peer) = self.cluster.nodes.contact_mut(&header.sender) else {
             return;
         };
-        if !goes_on {
-            // It may have got its name just now.
-            peer.reads_extensions = reads_extensions(header, news);
+        if !is_confirmed {
+            // The handshake may have just completed, giving the peer its real ID.
+            peer.reads_extensions = reads_extensions(header, heartbeat);
             return;
         }
         let Some(sender) = sender else { return };
@@ -508,7 +509,7 @@ impl Gossip {
         peer.send_meet &= !link.is_inbound();
         let outbound = peer.outbound == Some(link);
         if is_changed {
-            self.cluster.nodes.touch(&sender);
+            self.cluster.nodes.mark_dirty(&sender);
             self.cluster.cx.out.save();
         }
         if kind == kind::PING && !outbound {
@@ -523,16 +524,16 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         let is_answer = kind == kind::PONG && outbound;
-        if is_answer && let Some(took) = detector::take_pong(nodes, slots, cx, &sender) {
+        if is_answer && let Some(took) = detector::handle_pong(nodes, slots, cx, &sender) {
             rosters.note_round_trip(&cx.config, took);
         }
         if epochs::is_outdated(nodes, slots, cx, header) {
             return;
         }
-        roles.take_role(nodes, slots, cx, header);
+        roles.apply_role(nodes, slots, cx, header);
         if !slots.confirm(nodes, header) {
             if nodes.get(&sender).is_some_and(Peer::is_primary) {
-                self.take_claim(&sender, header.config_epoch, &header.slots);
+                self.apply_claim(&sender, header.config_epoch, &header.slots);
             }
             self.sender.correct(&mut self.cluster, header);
         }
@@ -541,20 +542,19 @@ impl Gossip {
         } = &mut self.cluster;
         epochs.resolve_collision(nodes, &mut cx.out, header);
         for depth in [Depth::Bucket, Depth::Ids, Depth::Rows] {
-            let ids = news.gossip.iter().map(|entry| &entry.node);
+            let ids = heartbeat.gossip.iter().map(|entry| &entry.node);
             ids.for_each(|id| nodes.prefetch(id, depth));
         }
-        for entry in &news.gossip {
-            self.take_entry(&sender, entry);
+        for entry in &heartbeat.gossip {
+            self.apply_entry(&sender, entry);
         }
-        gossip_section::take_extensions(&mut self.cluster, header, &news.extensions);
+        gossip_section::apply_extensions(&mut self.cluster, header, &heartbeat.extensions);
         if is_answer {
             tick::end_wait(&mut self.cluster, &sender);
         }
     }
 
-    /// What a known node says about another one.
-    fn take_entry(&mut self, sender: &NodeId, entry: &GossipEntry) {
+    fn apply_entry(&mut self, sender: &NodeId, entry: &GossipEntry) {
         let Cluster {
             cx,
             nodes,
@@ -562,7 +562,7 @@ impl Gossip {
             blacklist,
             ..
         } = &mut self.cluster;
-        // No peer knows better than we how we are.
+        // Ignore gossip about this node itself.
         if entry.node == nodes.me().id {
             return;
         }
@@ -570,27 +570,27 @@ impl Gossip {
             gossip_section::add_node(nodes, blacklist, cx, entry);
             return;
         }
-        gossip_section::note_misled(nodes, sender, entry);
-        let verdict = Body::Fail(entry.node);
+        gossip_section::note_stale_address(nodes, sender, entry);
+        let fail_message = Body::Fail(entry.node);
         let is_voter = entry.node != *sender && slots.has_slots(sender);
-        if is_voter && detector::take_report(nodes, slots, cx, sender, entry) {
+        if is_voter && detector::handle_report(nodes, slots, cx, sender, entry) {
             let (cluster, mflags) = (&mut self.cluster, MessageFlags::empty());
             self.sender
-                .broadcast(cluster, mflags, verdict.clone(), false);
+                .broadcast(cluster, mflags, fail_message.clone(), false);
         }
         let Cluster { cx, nodes, .. } = &mut self.cluster;
-        if detector::has_missed_verdict(nodes, cx, entry) {
-            self.sender.send_to(&mut self.cluster, sender, verdict);
+        if detector::has_missed_fail(nodes, cx, entry) {
+            self.sender.send_to(&mut self.cluster, sender, fail_message);
         }
         let Cluster { cx, nodes, .. } = &mut self.cluster;
-        gossip_section::take_pong_time(nodes, cx, entry);
+        gossip_section::apply_pong_time(nodes, cx, entry);
         if let Some(address) = gossip_section::other_address(nodes, entry) {
             self.cluster.set_address(&entry.node, address);
         }
     }
 
-    /// A node says, with this configEpoch, that exactly these slots are its own.
-    fn take_claim(&mut self, claimant: &NodeId, epoch: Epoch, claimed: &SlotSet) {
+    /// Applies a claim that `claimant` owns exactly the slots in `claimed` at config epoch `epoch`.
+    fn apply_claim(&mut self, claimant: &NodeId, epoch: Epoch, claimed: &SlotSet) {
         let Cluster {
             cx,
             nodes,
@@ -598,9 +598,9 @@ impl Gossip {
             epochs,
             ..
         } = &mut self.cluster;
-        let taken = slots.take_claim(nodes, cx, claimant, epoch, claimed);
-        if taken.is_outdated {
-            // Our epoch becomes greater still, and all others hear of it.
+        let outcome = slots.apply_claim(nodes, cx, claimant, epoch, claimed);
+        if outcome.is_outdated {
+            // The claim predates a migration to this node. Override it with a greater epoch.
             epochs.outbid(nodes, &mut cx.out, epoch);
             cx.out.save_durably();
             self.sender.pongs(&mut self.cluster, false);
@@ -612,10 +612,10 @@ impl Gossip {
             roles,
             ..
         } = &mut self.cluster;
-        roles.settle_claim(nodes, slots, cx, claimant, taken);
+        roles.react_to_claim(nodes, slots, cx, claimant, outcome);
     }
 
-    /// One beat of the cron.
+    /// Runs the periodic work of one tick, like `clusterCron` in Redis.
     fn tick(&mut self) {
         self.cluster.refresh_myself();
         let Cluster {
@@ -628,23 +628,23 @@ impl Gossip {
             ..
         } = &mut self.cluster;
         let now = cx.now.instant;
-        slots.note_ours(&nodes.me().head());
+        slots.note_ours(&nodes.me().shard_primary());
         slots.open.expire_arrivals(cx);
         blacklist.remove_expired(now);
         if self.sender.is_silent() {
             return;
         }
-        redials.call_next(nodes, cx);
+        redials.admit_next(nodes, cx);
         let mut due = nodes.take_due(now, cx.config.ping_interval());
-        if core::mem::take(&mut self.options_touched) {
+        if core::mem::take(&mut self.options_dirty) {
             due = nodes.ids();
         }
-        // After a reset we are in the table under a new name, which looks like a new node.
+        // A hard reset reinserts this node under a new ID, which schedules it like a new peer.
         let me = nodes.me().id;
         due.retain(|id| *id != me);
         let ping_ticks = rosters.ping_ticks();
-        tick::keep_connections(&mut self.cluster, &due, self.beat.next());
-        if self.beat.every(ping_ticks) {
+        tick::keep_connections(&mut self.cluster, &due, self.ticker.next());
+        if self.ticker.every(ping_ticks) {
             let Cluster { cx, nodes, .. } = &mut self.cluster;
             let draws = cx.config.timing.random_ping_draws;
             if let Some(link) = nodes.draw_for_ping(&mut cx.rng, draws) {
@@ -656,30 +656,30 @@ impl Gossip {
         } = &mut self.cluster;
         rosters.update_ping_ticks(nodes, &cx.config);
         let usual = cx.config.timing.random_ping_ticks;
-        if self.beat.every(usual) {
-            cx.out.forget_complaints();
+        if self.ticker.every(usual) {
+            cx.out.reset_rate_limit();
         }
         for id in &due {
             self.cluster.nodes.focus(id);
-            match tick::care_for(&mut self.cluster, id) {
-                Care::Nothing | Care::Await => {}
-                Care::Ping(link) => self.sender.heartbeat(&mut self.cluster, kind::PING, link),
-                Care::Doubt => self.suspect(id),
-                Care::CheckLost => self.fail_if_lost(id),
-                Care::DoubtGone => {
+            match tick::check_node(&mut self.cluster, id) {
+                Action::Nothing | Action::StartTimeout => {}
+                Action::Ping(link) => self.sender.heartbeat(&mut self.cluster, kind::PING, link),
+                Action::Suspect => self.suspect(id),
+                Action::CheckLost => self.fail_if_lost(id),
+                Action::SuspectRefused => {
                     self.suspect(id);
-                    // The others find out in the same moments, and none should wait for the next ping to learn that a
-                    // majority has.
+                    // All nodes detect a dead process at about the same time. Broadcast now, so
+                    // that reaching the quorum does not have to wait for the next pings.
                     self.sender.pongs(&mut self.cluster, false);
                 }
             }
             tick::set_timer(&mut self.cluster, id);
         }
-        // What was told may have been lost.
-        if self.cluster.detector.has_news() || self.beat.every(usual.div_ceil(2)) {
-            self.sender.tell_doubts(&mut self.cluster);
+        // Also repeat the failure reports periodically, because earlier ones may have been lost.
+        if self.cluster.detector.has_unreported() || self.ticker.every(usual.div_ceil(2)) {
+            self.sender.report_suspects(&mut self.cluster);
         }
-        // The node that takes over from us waits for our offset: it is told with every tick.
+        // During a manual failover, send the final offset to the requesting replica on every tick.
         let Cluster { nodes, roles, .. } = &self.cluster;
         let requester = roles.requester().filter(|_| roles.is_paused());
         let requester = requester.and_then(|id| nodes.get(&id));
@@ -705,7 +705,7 @@ impl Gossip {
         }
     }
 
-    /// We have waited too long for this node.
+    /// Flags a node PFAIL, and broadcasts FAIL if this node alone is a quorum.
     fn suspect(&mut self, id: &NodeId) {
         let Cluster {
             cx,
@@ -734,43 +734,43 @@ impl Gossip {
     }
 }
 
-/// What an exhaustive search needs beside the public face. Not part of the API.
+/// Hooks for the model checker. Not part of the public API.
 #[cfg(feature = "explore")]
 impl Gossip {
-    /// Sets the source of randomness back to its beginning.
+    /// Resets the RNG and the roster state to fixed values.
     pub fn forget_chance(&mut self) {
         self.cluster.cx.rng = Pcg64Mcg::seed_from_u64(0);
         self.cluster.rosters = crate::rosters::Rosters::new(0);
     }
 
-    /// The wait for a sign of life of this node is over, as if a node timeout had passed.
+    /// Flags `node` PFAIL if it is alive, as if the node timeout had elapsed.
     pub fn wait_is_over(&mut self, now: Now, node: &NodeId) {
         self.begin(now);
         if self.cluster.nodes.get(node).is_some_and(Peer::is_alive) {
             self.suspect(node);
-            self.sender.tell_doubts(&mut self.cluster);
+            self.sender.report_suspects(&mut self.cluster);
         }
         self.end();
     }
 
-    /// Everything on which the future depends while time stands still.
+    /// Hashes all state that affects future behavior while time is frozen.
     pub fn digest(&self, state: &mut impl core::hash::Hasher) {
         let Self {
             cluster,
             sender,
-            beat: _,
+            ticker: _,
             saved: _,
-            options_touched: _,
-            deaf_to,
+            options_dirty: _,
+            drop_filter,
         } = self;
         crate::explore::digest(cluster, state);
         sender.digest(cluster.epochs.current(), state);
-        core::hash::Hash::hash(deaf_to, state);
+        core::hash::Hash::hash(drop_filter, state);
     }
 }
 
-/// The type of a packet, which stands in the same place in both kinds of header; read before anything is checked, for the
-/// statistics. What is too short to have one has a type that no packet has.
+/// Returns the type field of an unvalidated packet, which has the same offset in the full and light
+/// headers. Returns an unused type if the packet is too short.
 fn kind_of(packet: &[u8]) -> u16 {
     match packet.get(12..14) {
         Some(&[high, low]) => u16::from_be_bytes([high, low]),
@@ -778,12 +778,12 @@ fn kind_of(packet: &[u8]) -> u16 {
     }
 }
 
-/// Whether the sender knows more extensions than host names. Redis 7.0 does not, and logs each other one that it gets; it has
-/// the flag when it tells its own name.
-fn reads_extensions(header: &Header, news: &Heartbeat) -> bool {
+/// Returns whether the sender supports extensions other than the hostname. Redis 7.0 does not and
+/// logs each one that it receives, although it sets EXT_DATA when it sends its hostname.
+fn reads_extensions(header: &Header, heartbeat: &Heartbeat) -> bool {
     let is_host = |extension: &Extension| matches!(extension, Extension::Hostname(_));
-    let told = &news.extensions;
-    let only_hosts = !told.is_empty() && told.iter().all(is_host);
+    let extensions = &heartbeat.extensions;
+    let only_hosts = !extensions.is_empty() && extensions.iter().all(is_host);
     header.mflags.contains(MessageFlags::EXT_DATA)
         && (!only_hosts || header.abilities.contains(Abilities::EXTENSIONS))
 }

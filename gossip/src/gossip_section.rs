@@ -1,5 +1,5 @@
-//! What nodes say about others (gossip entries) and add about themselves (extensions): chosen for the packets that we
-//! send, and read from those of known nodes.
+//! The body of a heartbeat: selects outgoing gossip entries, and applies the gossip entries and
+//! extensions received from known nodes.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -13,7 +13,7 @@ use crate::blacklist::Blacklist;
 use crate::cluster::Cluster;
 use crate::context::Context;
 use crate::handshake::role_of;
-use crate::node_status::Standing;
+use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::peer::{Address, Liveness, Peer, is_same_name};
@@ -21,45 +21,46 @@ use crate::rosters::LONG;
 use crate::slot_table::SlotTable;
 use crate::wire::{Extension, GossipEntry, Header, IpText, NodeFlags};
 
-/// A heartbeat carries news about at least this many nodes, if there are so many.
-const NEWS_MIN: usize = 3;
+/// The minimum number of random gossip entries in a heartbeat, if the table has enough nodes.
+const ENTRIES_MIN: usize = 3;
 
-/// ... and about this part of the table.
-const NEWS_PART: usize = 10;
+/// A heartbeat describes 1/10 of the nodes, as in Redis.
+const ENTRIES_DIVISOR: usize = 10;
 
-/// How many draws are made for each wanted entry before we make do with fewer.
+/// The maximum number of random draws per wanted entry.
 const DRAWS_PER_ENTRY: usize = 3;
 
-/// Which nodes to tell of: a random part of the table, and all that we doubt, so that reports on failing
-/// nodes reach every node fast. Never us or the receiver, who know better.
+/// Selects the gossip entries for a heartbeat: a random sample, plus all PFAIL nodes so that
+/// failure reports spread quickly. The sample never includes this node or the receiver.
 pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<GossipEntry> {
     let Cluster {
         cx, nodes, slots, ..
     } = cluster;
     let peer = receiver.and_then(|id| nodes.get(&id));
-    // A roster says the same in less room, unless there are nodes to get to know.
+    // A roster replaces the random entries, unless some node still has members to discover.
     let brief = cluster.rosters.tables_agree(cx)
         && peer.is_some_and(|peer| cx.config.rosters && peer.reads_rosters);
     let total = nodes.len();
     let mut fresh = total.saturating_sub(2);
-    // A node that has not spoken yet may be one of us: all the rest can wait until it has answered. When a large cluster starts,
-    // all ask all.
-    let unheard = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
-    let wanted = match brief {
-        false if unheard && total >= LONG => 0,
-        false if unheard => NEWS_MIN,
-        // Voters that have believed us in a doubt must hear when it is over.
-        true if cluster.detector.has_doubted_lately(nodes, cx) => NEWS_MIN,
-        // So the nodes of a shard hear a little of servers that write no rosters, too.
-        true if peer.is_some_and(|peer| nodes.is_mate(peer)) => NEWS_MIN,
-        true => 0,
-        false => NEWS_MIN.max(total / NEWS_PART),
+    // A peer that has sent nothing yet may support rosters, so send little until it replies. This
+    // matters when a large cluster starts and every node pings all others.
+    let is_new = peer.is_some_and(|peer| !peer.handshake && peer.data_received.is_none());
+    let wanted = if brief {
+        // Voters need entries without PFAIL to withdraw this node's earlier failure reports.
+        // Within a shard, entries keep some gossip flowing about nodes without roster support.
+        let needs_entries = cluster.detector.has_suspected_recently(nodes, cx)
+            || peer.is_some_and(|peer| nodes.is_in_my_shard(peer));
+        if needs_entries { ENTRIES_MIN } else { 0 }
+    } else if is_new {
+        if total >= LONG { 0 } else { ENTRIES_MIN }
+    } else {
+        ENTRIES_MIN.max(total / ENTRIES_DIVISOR)
     };
     let wanted = wanted.min(fresh);
-    let mut news = Vec::with_capacity(wanted + nodes.standings().count(Standing::Doubted));
+    let mut entries = Vec::with_capacity(wanted + nodes.statuses().count(Status::Suspected));
     let mut drawn = BTreeSet::new();
     for _ in 0..wanted * DRAWS_PER_ENTRY {
-        if news.len() >= wanted || fresh == 0 {
+        if entries.len() >= wanted || fresh == 0 {
             break;
         }
         let Some(peer) = nodes.draw(&mut cx.rng) else {
@@ -70,57 +71,57 @@ pub(crate) fn select(cluster: &mut Cluster, receiver: Option<NodeId>) -> Vec<Gos
             continue;
         }
         fresh -= 1;
-        if is_newsworthy(slots, peer) {
+        if is_worth_gossiping(slots, peer) {
             drawn.insert(peer.id);
-            news.push(entry_about(nodes, cx, peer));
+            entries.push(entry_about(nodes, cx, peer));
         }
     }
-    // Before the suspected nodes, because older versions answer only the first NOADDR entry.
+    // Put the address request before the PFAIL entries: older versions answer one NOADDR entry.
     let asked = brief.then(|| cluster.lost.next(nodes)).flatten();
-    news.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
-    add_doubted(nodes, cx, asked.map(|lost| lost.id), &mut news);
-    set_right(nodes, slots, cx, receiver, &mut news);
-    news
+    entries.extend(asked.map(|lost| entry_about(nodes, cx, lost)));
+    add_suspected(nodes, cx, asked.map(|lost| lost.id), &mut entries);
+    add_address_hint(nodes, slots, cx, receiver, &mut entries);
+    entries
 }
 
-/// Appends the nodes in PFAIL, except `listed`. If there are more than fit into a packet, each
-/// packet starts at a random one.
-fn add_doubted(
+/// Appends the PFAIL nodes except `listed`, starting at a random one if they exceed the limit.
+fn add_suspected(
     nodes: &NodeTable,
     cx: &mut Context,
     listed: Option<NodeId>,
-    news: &mut Vec<GossipEntry>,
+    entries: &mut Vec<GossipEntry>,
 ) {
     let most = cx.config.limits.doubts_max;
-    let start = match nodes.standings().count(Standing::Doubted) > most {
-        true => NodeId::random(&mut cx.rng),
-        false => nodes.me().id,
+    let start = if nodes.statuses().count(Status::Suspected) > most {
+        NodeId::random(&mut cx.rng)
+    } else {
+        nodes.me().id
     };
-    let doubted = nodes.standing(Standing::Doubted, &start);
-    doubted.take(most).for_each(prefetch_all);
-    let doubted = nodes.standing(Standing::Doubted, &start);
-    let named = doubted.filter(|peer| !peer.handshake && Some(peer.id) != listed);
-    news.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
+    let suspected = nodes.with_status(Status::Suspected, &start);
+    suspected.take(most).for_each(prefetch_all);
+    let suspected = nodes.with_status(Status::Suspected, &start);
+    let named = suspected.filter(|peer| !peer.handshake && Some(peer.id) != listed);
+    entries.extend(named.take(most).map(|peer| entry_about(nodes, cx, peer)));
 }
 
-/// Tells the receiver where a node is that it looks for in the wrong place, or has asked for.
-fn set_right(
+/// Adds an entry for the node whose address the receiver has wrong or has requested.
+fn add_address_hint(
     nodes: &mut NodeTable,
     slots: &SlotTable,
     cx: &Context,
     receiver: Option<NodeId>,
-    news: &mut Vec<GossipEntry>,
+    entries: &mut Vec<GossipEntry>,
 ) {
     let receiver = receiver.and_then(|id| nodes.contact_mut(&id));
-    let missed = receiver.and_then(|peer| peer.misled.take());
+    let missed = receiver.and_then(|peer| peer.address_hint.take());
     let missed = missed.and_then(|id| nodes.get(&id));
-    if let Some(peer) = missed.filter(|peer| peer.is_alive() && is_newsworthy(slots, peer)) {
-        news.retain(|entry| entry.node != peer.id);
-        news.push(entry_about(nodes, cx, peer));
+    if let Some(peer) = missed.filter(|peer| peer.is_alive() && is_worth_gossiping(slots, peer)) {
+        entries.retain(|entry| entry.node != peer.id);
+        entries.push(entry_about(nodes, cx, peer));
     }
 }
 
-fn is_newsworthy(slots: &SlotTable, peer: &Peer) -> bool {
+fn is_worth_gossiping(slots: &SlotTable, peer: &Peer) -> bool {
     let is_idle = || peer.outbound.is_none() && !slots.has_slots(&peer.id);
     !peer.handshake && !peer.noaddr && !is_idle()
 }
@@ -138,21 +139,22 @@ fn entry_about(nodes: &NodeTable, cx: &Context, peer: &Peer) -> GossipEntry {
     }
 }
 
-/// The sender asks where a member is ([`crate::lost`]). If that member answers our pings, our next packet tells its address.
-pub(crate) fn note_question(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
-    let is_question = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
-    let asked = gossip.iter().filter(is_question);
+/// Handles an address request, which is a NOADDR entry ([`crate::lost`]). If the requested node is
+/// reachable, the next heartbeat to the sender includes its address.
+pub(crate) fn note_address_request(nodes: &mut NodeTable, sender: &NodeId, gossip: &[GossipEntry]) {
+    let is_request = |entry: &&GossipEntry| entry.flags.contains(NodeFlags::NOADDR);
+    let asked = gossip.iter().filter(is_request);
     let mut known = asked.filter_map(|entry| nodes.known(&entry.node));
     let found = known.find(|peer| peer.outbound.is_some() && peer.ping_sent.is_none());
     if let Some(found) = found.map(|peer| peer.id)
         && let Some(sender) = nodes.contact_mut(sender)
     {
-        sender.misled = Some(found);
+        sender.address_hint = Some(found);
     }
 }
 
-/// Another node misses one at another address than that where we reach it. Our next packet tells.
-pub(crate) fn note_misled(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
+/// Queues an address hint if the sender reports a node as failing at an outdated IP address.
+pub(crate) fn note_stale_address(nodes: &mut NodeTable, sender: &NodeId, entry: &GossipEntry) {
     if !entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL) {
         return;
     }
@@ -161,12 +163,12 @@ pub(crate) fn note_misled(nodes: &mut NodeTable, sender: &NodeId, entry: &Gossip
         peer.is_alive() && !peer.noaddr && peer.address.ip != entry.ip.as_str()
     });
     if elsewhere && let Some(sender) = nodes.contact_mut(sender) {
-        sender.misled = Some(entry.node);
+        sender.address_hint = Some(entry.node);
     }
 }
 
-/// A node that answers others needs no ping of ours: their pong counts, unless we doubt the node.
-pub(crate) fn take_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &GossipEntry) {
+/// Adopts a gossiped pong time, which saves a ping, unless the node may be failing.
+pub(crate) fn apply_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &GossipEntry) {
     let failing = entry.flags.intersects(NodeFlags::PFAIL | NodeFlags::FAIL);
     let Some(at) = cx.instant_of(entry.pong_received).filter(|_| !failing) else {
         return;
@@ -174,17 +176,17 @@ pub(crate) fn take_pong_time(nodes: &mut NodeTable, cx: &Context, entry: &Gossip
     let Some(peer) = nodes.get(&entry.node) else {
         return;
     };
-    // A roster has said so more exactly, and the node that we asked longest ago is the next that we ask.
+    // Rosters are more precise, and the random ping must be chosen by direct pongs only.
     if peer.reads_rosters && cx.config.rosters {
         return;
     }
-    let doubted = peer.ping_sent.is_some() || !peer.reports.is_empty();
-    if !doubted && peer.pong_received.is_none_or(|pong| pong < at) {
+    let suspected = peer.ping_sent.is_some() || !peer.reports.is_empty();
+    if !suspected && peer.pong_received.is_none_or(|pong| pong < at) {
         nodes.set_pong(&entry.node, at);
     }
 }
 
-/// A node that we cannot reach is reported alive elsewhere: where to try.
+/// Returns the gossiped address of an unreachable node, if `entry` reports it alive elsewhere.
 pub(crate) fn other_address(nodes: &NodeTable, entry: &GossipEntry) -> Option<Address> {
     let bad = NodeFlags::PFAIL | NodeFlags::FAIL | NodeFlags::NOADDR;
     let peer = nodes.get(&entry.node)?;
@@ -198,7 +200,7 @@ pub(crate) fn other_address(nodes: &NodeTable, entry: &GossipEntry) -> Option<Ad
     (moved && address.is_dialable()).then_some(address)
 }
 
-/// A node that a known peer knows, we know too, unless it was forgotten on purpose.
+/// Adds a node discovered through gossip, unless it is blacklisted or has no usable address.
 pub(crate) fn add_node(
     nodes: &mut NodeTable,
     blacklist: &Blacklist,
@@ -241,12 +243,11 @@ fn address_of(entry: &GossipEntry) -> Address {
     }
 }
 
-/// Reads the extensions of a known sender.
-pub(crate) fn take_extensions(cluster: &mut Cluster, header: &Header, extensions: &[Extension]) {
+pub(crate) fn apply_extensions(cluster: &mut Cluster, header: &Header, extensions: &[Extension]) {
     let sender = &header.sender;
     for extension in extensions {
         if let Extension::ForgottenNode { node, ttl_secs } = extension {
-            take_forgotten(cluster, sender, node, *ttl_secs);
+            handle_forgotten(cluster, sender, node, *ttl_secs);
         }
     }
     let Cluster {
@@ -256,31 +257,36 @@ pub(crate) fn take_extensions(cluster: &mut Cluster, header: &Header, extensions
         rosters,
         ..
     } = cluster;
-    take_names(nodes, cx, sender, extensions);
+    apply_names(nodes, cx, sender, extensions);
     for extension in extensions {
         if let Extension::Roster(roster) = extension {
-            rosters.take(nodes, slots, cx, header, roster);
+            rosters.receive(nodes, slots, cx, header, roster);
         }
     }
 }
 
-/// What a node does not mention it does not have, if it told all that it could.
-fn take_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
+/// Applies the name and shard ID extensions. An omitted name is cleared, provided that the sender
+/// sent its full set of extensions.
+fn apply_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensions: &[Extension]) {
     let mut names: [&str; 4] = [""; 4];
-    let mut told = None;
+    let mut announced = None;
     for extension in extensions {
         match extension {
             Extension::Hostname(name) => names[0] = name.as_str(),
             Extension::HumanNodename(name) => names[1] = name.as_str(),
             Extension::ClientIpv4(name) => names[2] = name.as_str(),
             Extension::ClientIpv6(name) => names[3] = name.as_str(),
-            Extension::ShardId(id) => told = Some(*id),
+            Extension::ShardId(id) => announced = Some(*id),
             _ => {}
         }
     }
-    // A peer that does not know yet what we understand tells its host name only.
-    let names = if told.is_some() { &names } else { &names[..1] };
-    let shard = told.or_else(|| Some(nodes.get(&nodes.get(sender)?.primary?)?.shard));
+    // A peer sends only its hostname until it knows that this node supports more extensions.
+    let names = if announced.is_some() {
+        &names
+    } else {
+        &names[..1]
+    };
+    let shard = announced.or_else(|| Some(nodes.get(&nodes.get(sender)?.primary?)?.shard));
     let Some(peer) = nodes.contact_mut(sender) else {
         return;
     };
@@ -298,26 +304,26 @@ fn take_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensio
             cx.out.view();
         }
     }
-    let was_told = peer.shard_told;
-    peer.shard_told |= told.is_some();
+    let was_announced = peer.shard_announced;
+    peer.shard_announced |= announced.is_some();
     if let Some(shard) = shard.filter(|shard| *shard != peer.shard) {
         peer.shard = shard;
         is_changed = true;
     }
     let (shard, primary) = (peer.shard, peer.primary);
     if is_changed {
-        nodes.touch(sender);
+        nodes.mark_dirty(sender);
         cx.out.save();
     }
-    // A primary that never told its shard is of that of its replicas: it may be gone for good. The first of them counts, until it speaks
-    // itself.
-    let primary = primary.filter(|_| told.is_some() && (is_changed || !was_told));
-    let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_told));
+    // A primary that never announced its shard ID may be down permanently. Use the ID from the
+    // first of its replicas until the primary announces one.
+    let primary = primary.filter(|_| announced.is_some() && (is_changed || !was_announced));
+    let primary = primary.filter(|id| nodes.get(id).is_some_and(|peer| !peer.shard_announced));
     if let Some(primary) = primary.and_then(|primary| nodes.get_mut(&primary)) {
-        (primary.shard, primary.shard_told) = (shard, true);
+        (primary.shard, primary.shard_announced) = (shard, true);
         cx.out.save();
     }
-    // A replica is of its primary's shard, whatever it said before it became one. The same goes for us.
+    // If this node is a replica of the sender, adopt the sender's shard ID.
     let me = nodes.me();
     if me.primary == Some(*sender) && me.shard != shard {
         nodes.me_mut().shard = shard;
@@ -325,10 +331,10 @@ fn take_names(nodes: &mut NodeTable, cx: &mut Context, sender: &NodeId, extensio
     }
 }
 
-/// A peer forgot a node and tells all others. It cannot make us forget itself (it is right here), us, or
-/// the primary that we replicate; a node that we do not know is not worth a note. A node that was met after it was
-/// forgotten is wanted again: all others hear of it from us when the time is over.
-fn take_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
+/// Handles a FORGOTTEN_NODE extension. It is ignored for the sender, this node, this node's primary
+/// and unknown nodes. It is also ignored for a node that was met again after being forgotten;
+/// gossip reintroduces that node to the others when their blacklist entries expire.
+fn handle_forgotten(cluster: &mut Cluster, sender: &NodeId, node: &NodeId, ttl_secs: u64) {
     let Cluster {
         cx,
         nodes,
@@ -362,8 +368,8 @@ mod tests {
     use crate::{Config, Gossip};
 
     #[test]
-    fn a_first_ping_names_other_nodes_in_small_clusters_only() {
-        for (count, named) in [(LONG - 1, NEWS_MIN), (LONG, 0)] {
+    fn first_ping_has_gossip_entries_only_in_small_clusters() {
+        for (count, named) in [(LONG - 1, ENTRIES_MIN), (LONG, 0)] {
             let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
             let mut receiver = None;
             while cluster.nodes.len() < count {

@@ -1,14 +1,14 @@
-//! MEET until the name is known, who may join, and what addresses turn out to be.
+//! Handshakes, admission of new nodes, and address updates.
 //!
-//! A handshake is a node of the table under a random name. It is dialled like any other node; the first
-//! PING, PONG or MEET that comes back on that connection tells the real name. If that name is known
-//! already, the handshake has only confirmed an address.
+//! A node in handshake is in the table under a random ID and is dialed like any other node. The
+//! first PING, PONG or MEET on that connection supplies the real ID. If that ID is already known,
+//! the handshake only confirms an address.
 //!
-//! Two clusters become one when an operator sends MEET to a wrong address, or when an address is given to
-//! another machine; afterwards each loses the slots that the other has a greater epoch for. So a node that is not in the table
-//! is kept out when it says another `cluster-name` than ours. Nodes that we know are not asked: a name may change while the
-//! cluster runs. Slots say nothing: a node of our own cluster that joined and was promoted while we were cut off claims what
-//! another node owns in our table, and we would never hear of it.
+//! A MEET to a wrong address, or a reused address, can merge two clusters, and each then loses the
+//! slots for which the other has a greater epoch. To prevent this, an unknown node with a different
+//! `cluster-name` is refused. Known nodes are not checked, because the name can change at run time.
+//! Conflicting slot claims cannot identify a foreign node: a member that joined and was promoted
+//! during a partition also makes such claims, and would be locked out.
 
 use alloc::format;
 use alloc::string::String;
@@ -23,20 +23,25 @@ use crate::notice::Notice;
 use crate::peer::Address;
 use crate::wire::{Abilities, Header, NodeFlags, kind};
 
-/// Why a node without a name is dialled.
+/// The reason for starting a handshake.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Errand {
-    /// The operator wants it here.
+pub(crate) enum HandshakeReason {
+    /// An operator ran `CLUSTER MEET`.
     Meet,
-    /// It wants us, and has sent MEET.
+    /// An unknown node sent MEET.
     MeetBack,
-    /// A member may be there.
+    /// A DNS lookup returned an address at which an unreachable member may be.
     Search,
 }
 
-/// Adds a node under a random name to be dialled. Nothing happens if a handshake with this address is
-/// running, so repeated requests cost nothing; the answer to the operator is OK in any case.
-pub(crate) fn start(nodes: &mut NodeTable, cx: &mut Context, address: Address, errand: Errand) {
+/// Adds a node in handshake under a random ID, for the next tick to dial. Does nothing if this
+/// address is already in handshake or a limit is reached; `CLUSTER MEET` still replies OK.
+pub(crate) fn start(
+    nodes: &mut NodeTable,
+    cx: &mut Context,
+    address: Address,
+    reason: HandshakeReason,
+) {
     let (mut count, mut known) = (0, false);
     for peer in nodes.iter().filter(|peer| peer.handshake) {
         count += 1;
@@ -48,7 +53,7 @@ pub(crate) fn start(nodes: &mut NodeTable, cx: &mut Context, address: Address, e
         return;
     }
     if count >= cx.config.limits.handshakes_max {
-        cx.out.complain(Notice::TableFull);
+        cx.out.notice_rate_limited(Notice::TableFull);
         return;
     }
     if !nodes.has_room(cx) {
@@ -58,12 +63,12 @@ pub(crate) fn start(nodes: &mut NodeTable, cx: &mut Context, address: Address, e
     let mut peer = cx.blank_peer(name);
     peer.address = address;
     peer.handshake = true;
-    peer.send_meet = errand == Errand::Meet;
-    peer.sought = errand == Errand::Search;
+    peer.send_meet = reason == HandshakeReason::Meet;
+    peer.is_probe = reason == HandshakeReason::Search;
     nodes.insert(peer);
 }
 
-/// A stranger sent MEET: dial back, with PING.
+/// Starts a handshake, using PING, with an unknown node that sent MEET.
 pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let address = address_in(cluster, link, header);
     if address.is_dialable() {
@@ -71,12 +76,11 @@ pub(crate) fn meet_back(cluster: &mut Cluster, link: LinkId, header: &Header) {
             &mut cluster.nodes,
             &mut cluster.cx,
             address,
-            Errand::MeetBack,
+            HandshakeReason::MeetBack,
         );
     }
 }
 
-/// A handshake that was not answered within its lifetime ends.
 pub(crate) fn expire(cluster: &mut Cluster, id: &NodeId) {
     if let Some(peer) = cluster.nodes.get(id) {
         let address = format!("{}:{}", peer.address.ip, peer.address.bus_port);
@@ -85,16 +89,16 @@ pub(crate) fn expire(cluster: &mut Cluster, id: &NodeId) {
     cluster.remove(id);
 }
 
-/// Whether the sender of a heartbeat may speak to us.
+/// The result of checking a heartbeat's cluster name.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Admission {
     Granted,
     Refused,
-    /// It is refused, and answered: it compares names as we do, and so can tell its operator why nothing came of MEET.
-    Explained,
+    /// Refused, but answered with a PONG so that the sender can log the name mismatch too.
+    RefusedWithReply,
 }
 
-/// A heartbeat is ignored if its sender is not in the table and belongs elsewhere.
+/// Refuses a heartbeat from an unknown node that has a different cluster name.
 pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Header) -> Admission {
     let Cluster {
         cx, nodes, links, ..
@@ -105,24 +109,24 @@ pub(crate) fn admit(cluster: &mut Cluster, kind: u16, link: LinkId, header: &Hea
         return Admission::Granted;
     }
     links.report_foreign(nodes, cx, link, header.sender);
-    let dialled = links.peer_of(link).filter(|_| !link.is_inbound());
-    match dialled.and_then(|id| nodes.get(&id)) {
-        // We asked it to join.
+    let dialed = links.peer_of(link).filter(|_| !link.is_inbound());
+    match dialed.and_then(|id| nodes.get(&id)) {
+        // This node started the handshake, so abort it.
         Some(peer) if peer.handshake => {
             let id = peer.id;
             cluster.remove(&id);
             Admission::Refused
         }
-        // It has the address of a node of ours, which is to lose it.
+        // A foreign node answered at a member's address. The identity check will set NOADDR.
         Some(_) => Admission::Granted,
         None if kind == kind::PONG => Admission::Refused,
-        None => Admission::Explained,
+        None => Admission::RefusedWithReply,
     }
 }
 
-/// Compares the node that answers on a connection that we opened with the one that we dialled. False if the packet has
-/// nothing more to say.
-pub(crate) fn settle_identity(
+/// Checks that the sender on an outbound link is the node that was dialed, and completes a pending
+/// handshake. Returns `false` if the rest of the packet must be skipped.
+pub(crate) fn check_identity(
     cluster: &mut Cluster,
     kind: u16,
     link: LinkId,
@@ -136,7 +140,7 @@ pub(crate) fn settle_identity(
     let Some(peer) = owner.and_then(|owner| cluster.nodes.get(&owner)) else {
         return false;
     };
-    let (id, sought) = (peer.id, peer.sought);
+    let (id, is_probe) = (peer.id, peer.is_probe);
     if peer.handshake {
         match sender {
             Some(_) => {
@@ -145,20 +149,20 @@ pub(crate) fn settle_identity(
                 }
                 cluster.remove(&id);
             }
-            None if sought => cluster.remove(&id),
+            None if is_probe => cluster.remove(&id),
             None => finish(cluster, &id, header),
         }
         return false;
     }
     if id != header.sender {
-        find_by_chance(cluster, link, header);
+        update_moved_sender(cluster, link, header);
         lose_address(cluster, &id, header.sender);
         return false;
     }
     true
 }
 
-/// The handshake node gets its real name and role. Everything else comes with its next packets.
+/// Gives a node in handshake its real ID and role. Later packets supply the rest of its state.
 fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     let id = header.sender;
     if !cluster.nodes.rename(handshake, id) {
@@ -179,17 +183,17 @@ fn finish(cluster: &mut Cluster, handshake: &NodeId, header: &Header) {
     cluster.cx.out.cluster_changed();
 }
 
-/// A node that answers in the place of another one is at home there, if we have missed it: members change places when they all get new
-/// addresses.
-fn find_by_chance(cluster: &mut Cluster, link: LinkId, header: &Header) {
+/// Updates the address of a disconnected member that answered at another member's address. Members
+/// can swap addresses when all of them are reassigned.
+fn update_moved_sender(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let found = cluster.nodes.known(&header.sender);
     if found.is_some_and(|found| cluster.links.connected_to(found).is_none()) {
         update_address(cluster, link, header);
     }
 }
 
-/// Another node answers at a node's address (it was reset, or the address was given away): we do not
-/// know where the node is until another one tells.
+/// Flags a node NOADDR because a different ID answered at its address, after a reset or an address
+/// reuse. The address stays unknown until another node supplies it.
 fn lose_address(cluster: &mut Cluster, id: &NodeId, seen: NodeId) {
     let Cluster {
         cx, nodes, links, ..
@@ -207,15 +211,15 @@ fn lose_address(cluster: &mut Cluster, id: &NodeId, seen: NodeId) {
     cx.out.view();
 }
 
-/// A connection that we opened leads back to us.
-pub(crate) fn reach_myself(cluster: &mut Cluster, link: LinkId) {
+/// Handles an outbound connection that leads back to this node.
+pub(crate) fn handle_loopback(cluster: &mut Cluster, link: LinkId) {
     let peer = cluster.links.peer_of(link);
     let Some(peer) = peer.and_then(|peer| cluster.nodes.get(&peer)) else {
         return;
     };
     let (id, handshake) = (peer.id, peer.handshake);
-    // A name may stand for all members.
-    if !peer.sought {
+    // A seed name may resolve to all members, including this node, so that case is not logged.
+    if !peer.is_probe {
         let address = format!("{}:{}", peer.address.ip, peer.address.bus_port);
         let node = (!handshake).then_some(id);
         let notice = Notice::ReachedMyself { address, node };
@@ -226,7 +230,6 @@ pub(crate) fn reach_myself(cluster: &mut Cluster, link: LinkId) {
     }
 }
 
-/// A known node speaks: it is where it says it is, or where its packet comes from.
 pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Header) {
     let address = address_in(cluster, link, header);
     if address.is_dialable() {
@@ -234,14 +237,15 @@ pub(crate) fn update_address(cluster: &mut Cluster, link: LinkId, header: &Heade
     }
 }
 
-/// Where the sender of a packet says it is, or where the packet came from. A sender that seals packets says it always, so
-/// with `cluster-auth` a machine that passes packets on does not become the sender's address.
+/// Returns the sender's announced address, or else the connection's remote address. A sender that
+/// uses MACs always announces one, so with `cluster-auth` a relay's address is never recorded.
 fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
-    let is_sealed = header.abilities.contains(Abilities::NAMED_SEALS);
+    let has_mac = header.abilities.contains(Abilities::NAMED_SEALS);
     let is_required = cluster.cx.config.auth.mode == ClusterAuth::Require;
-    let ip = match header.ip.is_empty() && !(is_sealed && is_required) {
-        true => cluster.links.address_behind(&cluster.nodes, link),
-        false => String::from(header.ip.as_str()),
+    let ip = if header.ip.is_empty() && !(has_mac && is_required) {
+        cluster.links.remote_address(&cluster.nodes, link)
+    } else {
+        String::from(header.ip.as_str())
     };
     Address {
         ip,
@@ -251,10 +255,11 @@ fn address_in(cluster: &Cluster, link: LinkId, header: &Header) -> Address {
     }
 }
 
-/// The role that flags from the wire claim. Contradictory ones make a replica, which has fewer rights.
+/// Returns the role in `flags`. If both roles are set, picks replica, which has fewer rights.
 pub(crate) fn role_of(flags: NodeFlags) -> Role {
-    match flags.contains(NodeFlags::REPLICA) {
-        true => Role::Replica,
-        false => Role::Primary,
+    if flags.contains(NodeFlags::REPLICA) {
+        Role::Replica
+    } else {
+        Role::Primary
     }
 }

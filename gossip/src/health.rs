@@ -1,22 +1,22 @@
-//! Is the cluster able to serve, and is our side of a partition the majority?
+//! The cluster state (`ok` or `fail`), which depends on slot coverage and on reaching a majority.
 
 use shoal_slots::{ClusterState, Instant};
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::node_status::Standing;
+use crate::node_status::Status;
 use crate::nodes::NodeTable;
 use crate::slot_table::SlotTable;
 
-/// The cluster state and what it remembers.
+/// The cluster state and the timestamps that delay its return to `ok`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Health {
     state: ClusterState,
-    /// When the state was evaluated first.
+    /// When the state was first computed.
     first: Option<Instant>,
-    /// When we were last seen on the side of a minority.
+    /// When this node was last in a minority partition.
     minority: Option<Instant>,
-    /// This node cannot serve.
+    /// Forces the state to `fail`, because this node cannot serve its slots.
     withheld: bool,
 }
 
@@ -33,12 +33,11 @@ impl Health {
         self.withheld = withheld;
     }
 
-    /// Evaluates the state.
     pub(crate) fn update(&mut self, nodes: &NodeTable, slots: &SlotTable, cx: &mut Context) {
         let now = cx.now.instant;
         let is_primary = nodes.me().is_primary();
         let first = *self.first.get_or_insert(now);
-        // A primary that just started first lets others tell it what it missed.
+        // A primary that just started waits for peers to send the updates that it missed.
         let is_new = now.since(first) < cx.config.timing.writable_delay;
         if is_primary && self.is_failing() && is_new {
             return;
@@ -47,17 +46,17 @@ impl Health {
         if !majority {
             self.minority = Some(now);
         }
-        // Every slot has an owner that is not FAIL, or coverage is not asked for.
         let covered = !cx.config.require_full_coverage
-            || slots.is_covered() && nodes.standings().voters(Standing::Failed) == 0;
-        let state = match majority && covered && !self.withheld {
-            true => ClusterState::Ok,
-            false => ClusterState::Fail,
+            || slots.is_covered() && nodes.statuses().voters(Status::Failed) == 0;
+        let state = if majority && covered && !self.withheld {
+            ClusterState::Ok
+        } else {
+            ClusterState::Fail
         };
         if state == self.state {
             return;
         }
-        // A primary that comes back from a minority waits until it has heard of a failover.
+        // A primary that rejoins the majority waits, so that it can learn of a failover first.
         let rejoining = self.minority.map(|at| now.since(at));
         let rejoining = rejoining.is_some_and(|ago| ago < cx.config.rejoin_delay());
         if state == ClusterState::Ok && is_primary && rejoining {
@@ -69,7 +68,7 @@ impl Health {
     }
 }
 
-/// The voters that are neither FAIL nor PFAIL, we included, make a quorum.
+/// Returns whether the voters that are neither PFAIL nor FAIL, including this node, are a quorum.
 pub(crate) fn reaches_majority(nodes: &NodeTable, slots: &SlotTable) -> bool {
-    nodes.standings().voters(Standing::Alive) >= slots.quorum()
+    nodes.statuses().voters(Status::Alive) >= slots.quorum()
 }

@@ -1,5 +1,5 @@
-//! A sorted list of ids in which one is found without touching much memory: a table of a thousand nodes is searched many
-//! times for every packet, and seldom is any of it in the processor's cache then.
+//! A sorted list of node IDs whose lookups touch few cache lines. A table of a thousand nodes is
+//! searched many times per packet and is rarely in the CPU cache.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -9,23 +9,22 @@ use core::ops::Range;
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::NodeId;
 
-/// See the module.
+/// Sorted node IDs with a bucket index on their leading digits.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ids {
     ids: Vec<NodeId>,
-    /// Ids are random, so their first digits divide them evenly into buckets, few of which have more than one.
-    /// This is where each bucket ends.
+    /// The end index in `ids` of each bucket. IDs are random, so most buckets hold at most one.
     ends: Vec<u32>,
 }
 
-/// The first four digits as a number, which never falls from one id to the next.
+/// Returns the first four hex digits as a number, which is monotonic in ID order.
 #[inline]
 fn prefix(id: &NodeId) -> usize {
     let [first, second, third, fourth, ..] = *id.as_bytes();
     let text = u32::from_be_bytes([first, second, third, fourth]);
-    // All four at once: the processor cannot guess between digits and letters.
+    // Decode all four digits without branches, which would be unpredictable.
     let values = (text & 0x0f0f_0f0f) + 9 * (text >> 6 & 0x0101_0101);
-    // A letter beyond `f` counts as `f`, and so does all behind it.
+    // Clamp a letter above `f`, and all digits after it, to `f`.
     let beyond = (text + 0x1919_1919) & 0x8080_8080;
     let values = values | u32::MAX.checked_shr(beyond.leading_zeros()).unwrap_or(0);
     let pairs = values & 0x0f0f_0f0f;
@@ -33,14 +32,14 @@ fn prefix(id: &NodeId) -> usize {
     (pairs >> 8 & 0xff00 | pairs & 0xff) as usize
 }
 
-/// As `==`, which calls the C library for so many bytes.
+/// Compares two IDs inline; `==` would call `memcmp` for this length.
 #[inline]
 pub(crate) fn same(one: &NodeId, other: &NodeId) -> bool {
     let pairs = one.as_bytes().iter().zip(other.as_bytes());
     pairs.fold(0, |differs, (one, other)| differs | (one ^ other)) == 0
 }
 
-/// A number that two ids share by chance only. It never leaves the process.
+/// Returns a fast hash of an ID, for use within this process only.
 pub(crate) fn quick_digest(id: &NodeId) -> u64 {
     foldhash::quality::FixedState::default().hash_one(id)
 }
@@ -58,7 +57,7 @@ impl Ids {
         (prefix(id) * self.ends.len()) >> 16
     }
 
-    /// The places at which an id can be.
+    /// Returns the index range of the bucket for `id`.
     #[inline]
     fn candidates(&self, id: &NodeId) -> Range<usize> {
         let bucket = self.bucket(id);
@@ -70,27 +69,26 @@ impl Ids {
         prefetch(self.ends.as_ptr().wrapping_add(self.bucket(id)));
     }
 
-    /// The place of the first id that is fetched.
+    /// Prefetches the start of the bucket for `id`, and returns its first index.
     pub(crate) fn prefetch_ids(&self, id: &NodeId) -> usize {
         let Range { start, end } = self.candidates(id);
         prefetch_all(&self.ids[start..end.min(start + 4)]);
         start
     }
 
-    /// Its place, or where it belongs.
+    /// Returns the index of `id`, or the index at which to insert it, like `binary_search`.
     #[inline]
     pub(crate) fn find(&self, id: &NodeId) -> Result<usize, usize> {
-        let places = self.candidates(id);
-        let (start, bucket) = (places.start, &self.ids[places]);
-        // The processor guesses that it is the first, and fetches what the caller wants of it meanwhile.
+        let range = self.candidates(id);
+        let (start, bucket) = (range.start, &self.ids[range]);
+        // This branch predicts well, so the CPU can already load the caller's data at `start`.
         if bucket.first().is_some_and(|first| same(first, id)) {
             return Ok(start);
         }
         search(bucket, start, id)
     }
 
-    /// Adds an id where [`Self::find`] said.
-    pub(crate) fn insert(&mut self, place: usize, id: NodeId) {
+    pub(crate) fn insert(&mut self, index: usize, id: NodeId) {
         if self.ends.len() <= 2 * self.ids.len() {
             self.ends = vec![0; (4 * self.ids.len()).max(1)];
             for (id, end) in self.ids.iter().zip(1..) {
@@ -103,17 +101,17 @@ impl Ids {
         }
         let bucket = self.bucket(&id);
         self.ends[bucket..].iter_mut().for_each(|end| *end += 1);
-        self.ids.insert(place, id);
+        self.ids.insert(index, id);
     }
 
-    pub(crate) fn remove(&mut self, place: usize) {
-        let id = self.ids.remove(place);
+    pub(crate) fn remove(&mut self, index: usize) {
+        let id = self.ids.remove(index);
         let bucket = self.bucket(&id);
         self.ends[bucket..].iter_mut().for_each(|end| *end -= 1);
     }
 }
 
-/// In a bucket that begins at `start`.
+/// Searches a bucket that begins at index `start`; the slow path of [`Ids::find`].
 #[inline(never)]
 fn search(bucket: &[NodeId], start: usize, id: &NodeId) -> Result<usize, usize> {
     let found = match bucket {
@@ -132,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_id_is_found_whatever_the_ids_are_like() {
+    fn find_locates_every_id_for_any_id_distribution() {
         let mut rng = Pcg64Mcg::seed_from_u64(1);
         for shape in 0..5 {
             let mut ids = Ids::default();
@@ -149,8 +147,8 @@ mod tests {
                     _ => alloc::format!("{}{n:032}", n % 3 * 11_111_111 + 10_000_000),
                 };
                 let id = NodeId::parse(text.as_bytes()).unwrap();
-                let place = ids.find(&id).unwrap_err();
-                ids.insert(place, id);
+                let index = ids.find(&id).unwrap_err();
+                ids.insert(index, id);
                 all.push(id);
             }
             for id in all.split_off(200) {
@@ -158,16 +156,16 @@ mod tests {
             }
             assert!(ids.as_slice().is_sorted());
             for id in &all {
-                let place = ids.find(id).unwrap();
-                assert_eq!(ids.as_slice()[place], *id);
+                let index = ids.find(id).unwrap();
+                assert_eq!(ids.as_slice()[index], *id);
             }
-            let stranger = NodeId::random(&mut rng);
-            assert_eq!(ids.find(&stranger), ids.as_slice().binary_search(&stranger));
+            let absent = NodeId::random(&mut rng);
+            assert_eq!(ids.find(&absent), ids.as_slice().binary_search(&absent));
         }
     }
 
     #[test]
-    fn a_prefix_never_falls_from_one_id_to_the_next() {
+    fn prefix_is_monotonic_in_id_order() {
         let digits = b"09afgz";
         let prefixes = (0..digits.len().pow(4)).map(|number| {
             let mut text = [b'0'; 40];

@@ -1,7 +1,7 @@
-//! When each node was last heard of, by us or by others, in columns beside the table of nodes.
+//! The last-seen times: when this node or any peer last received a heartbeat from each node.
 //!
-//! It is what [`Roster`]s are made from and what they are entered into. Passes over it are made all the time, for
-//! every heartbeat and with many ticks, so it is laid out for them: a thousand nodes take less than a microsecond.
+//! [`Roster`]s are built from these times and merged into them. Every heartbeat and many ticks scan
+//! the data, so it is stored in columns; a scan of a thousand nodes takes under a microsecond.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -12,41 +12,41 @@ use shoal_slots::{Instant, NodeId};
 
 use crate::wire::{NO_REVISION, Revision, Roster, TOO_OLD, Unit};
 
-/// Milliseconds since the origin. Half the size of an [`Instant`], and so is the time of a pass.
+/// Milliseconds since [`LastSeen::origin`]. Half the size of an [`Instant`], for faster scans.
 pub(crate) type Millis = u32;
 
-/// The origin is moved when it is this far back, long before the milliseconds run out.
+/// The age at which the origin is moved forward, well before [`Millis`] overflows.
 const ORIGIN_AGE_MAX: Millis = Millis::MAX / 2;
 
-/// As far back it is then: a node that was heard before was heard at the origin.
+/// The age of the origin after it is moved. Earlier times are clamped to the origin.
 const ORIGIN_AGE_MIN: Millis = Millis::MAX / 4;
 
-/// In the last seventh of a rest any tick looks whether the node was heard meanwhile. Of the usual 7.5 seconds that is more than the
-/// second between two random pings.
+/// Any tick in the last 1/7 of the ping interval refreshes the earliest idle-peer deadline. By
+/// default this window exceeds one second, so the once-per-second ping falls inside it.
 const EARLY_PART: Millis = 7;
 
-/// One row for each node, in the order of the table.
+/// Last-seen times and related columns, with one row per node in node table order.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LastHeard {
-    /// The sum of the digests of all ids.
+pub(crate) struct LastSeen {
+    /// The membership digest: the wrapping sum of the digests of all IDs.
     members: u64,
     origin: Instant,
-    /// Zero: never.
-    heard: Vec<Millis>,
-    /// When each node answered ourselves last; zero: never.
+    /// The last-seen time of each node; zero means never.
+    seen: Vec<Millis>,
+    /// When each node last sent a pong to this node; zero means never.
     pongs: Vec<Millis>,
-    /// Which state of the node we know, in its own count.
+    /// The known revision of each node's announced state.
     revisions: Vec<Revision>,
-    /// How many nodes have told us a revision, and so understand rosters.
+    /// The number of nodes with a known revision, all of which support rosters.
     readers: usize,
-    /// Nothing has to be done about the node as long as it is heard of.
-    resting: Vec<bool>,
-    /// No resting node was heard before.
-    rests_since: Millis,
+    /// Whether each node is idle: it needs no check while its last-seen time is recent.
+    idle: Vec<bool>,
+    /// A lower bound on the last-seen times of all idle nodes.
+    oldest_idle: Millis,
 }
 
-/// Two tables have the same sum by chance once in 2^64. A member that makes up ids can bring about more, and gains
-/// nothing: a peer that believes its rosters would have believed the ages that it makes up, too.
+/// Returns an ID's term of the membership digest. Different tables collide with probability 2^-64.
+/// A member can craft IDs that collide, but gains nothing, since it could also forge the ages.
 pub(crate) fn digest(id: &NodeId) -> u64 {
     let digest: [u8; 32] = Sha256::digest(id.as_bytes()).into();
     digest
@@ -54,186 +54,182 @@ pub(crate) fn digest(id: &NodeId) -> u64 {
         .map_or(0, |head| u64::from_be_bytes(*head))
 }
 
-/// Every x86-64 processor compares signed numbers four at a time, but not unsigned ones. No time in a column is beyond
-/// [`ORIGIN_AGE_MAX`], so all fit.
+/// Converts to `i32`, because baseline x86-64 SIMD has only signed comparisons. Stored times never
+/// exceed [`ORIGIN_AGE_MAX`], so they fit.
 fn signed(millis: Millis) -> i32 {
     i32::try_from(millis).unwrap_or(i32::MAX)
 }
 
-impl LastHeard {
-    pub(crate) fn insert(&mut self, place: usize, id: &NodeId) {
+impl LastSeen {
+    pub(crate) fn insert(&mut self, index: usize, id: &NodeId) {
         self.members = self.members.wrapping_add(digest(id));
-        self.heard.insert(place, 0);
-        self.pongs.insert(place, 0);
-        self.revisions.insert(place, NO_REVISION);
-        self.resting.insert(place, false);
+        self.seen.insert(index, 0);
+        self.pongs.insert(index, 0);
+        self.revisions.insert(index, NO_REVISION);
+        self.idle.insert(index, false);
     }
 
-    pub(crate) fn remove(&mut self, place: usize, id: &NodeId) {
+    pub(crate) fn remove(&mut self, index: usize, id: &NodeId) {
         self.members = self.members.wrapping_sub(digest(id));
-        self.heard.remove(place);
-        self.pongs.remove(place);
-        self.revise(place, NO_REVISION);
-        self.revisions.remove(place);
-        self.resting.remove(place);
+        self.seen.remove(index);
+        self.pongs.remove(index);
+        self.revise(index, NO_REVISION);
+        self.revisions.remove(index);
+        self.idle.remove(index);
     }
 
-    pub(crate) fn prefetch(&self, place: usize) {
-        prefetch(self.heard.as_ptr().wrapping_add(place));
-        prefetch(self.revisions.as_ptr().wrapping_add(place));
+    pub(crate) fn prefetch(&self, index: usize) {
+        prefetch(self.seen.as_ptr().wrapping_add(index));
+        prefetch(self.revisions.as_ptr().wrapping_add(index));
     }
 
     fn millis(&self, at: Instant) -> Millis {
         Millis::try_from(at.since(self.origin).as_millis()).unwrap_or(Millis::MAX)
     }
 
-    /// We have heard a node ourselves.
-    pub(crate) fn hear(&mut self, place: usize, now: Instant) {
+    /// Records that this node saw the node at `index` directly.
+    pub(crate) fn record(&mut self, index: usize, now: Instant) {
         if self.millis(now) > ORIGIN_AGE_MAX {
             self.move_origin(now);
         }
         let now = self.millis(now);
-        if let Some(heard) = self.heard.get_mut(place) {
-            *heard = now;
+        if let Some(seen) = self.seen.get_mut(index) {
+            *seen = now;
         }
     }
 
-    pub(crate) fn set_pong(&mut self, place: usize, at: Option<Instant>) {
+    pub(crate) fn set_pong(&mut self, index: usize, at: Option<Instant>) {
         let at = at.map_or(0, |at| self.millis(at).max(1));
-        if let Some(pong) = self.pongs.get_mut(place) {
+        if let Some(pong) = self.pongs.get_mut(index) {
             *pong = at;
         }
     }
 
-    /// Greater for a node that has answered ourselves later.
-    pub(crate) fn pong(&self, place: usize) -> Millis {
-        self.pongs.get(place).copied().unwrap_or_default()
+    /// Returns the time of a node's last pong, for use as a sort key.
+    pub(crate) fn pong(&self, index: usize) -> Millis {
+        self.pongs.get(index).copied().unwrap_or_default()
     }
 
     fn move_origin(&mut self, now: Instant) {
         let by = self.millis(now) - ORIGIN_AGE_MIN;
         self.origin += Duration::from_millis(by.into());
-        let times = self.heard.iter_mut().chain(&mut self.pongs);
-        for heard in times.filter(|heard| **heard > 0) {
-            *heard = heard.saturating_sub(by).max(1);
+        let times = self.seen.iter_mut().chain(&mut self.pongs);
+        for seen in times.filter(|seen| **seen > 0) {
+            *seen = seen.saturating_sub(by).max(1);
         }
-        self.rests_since = self.longest_rest();
+        self.oldest_idle = self.find_oldest_idle();
     }
 
-    /// What a node says about itself has this number now.
-    pub(crate) fn revise(&mut self, place: usize, revision: Revision) {
-        if let Some(known) = self.revisions.get_mut(place) {
+    pub(crate) fn revise(&mut self, index: usize, revision: Revision) {
+        if let Some(known) = self.revisions.get_mut(index) {
             self.readers += usize::from(revision != NO_REVISION);
             self.readers -= usize::from(*known != NO_REVISION);
             *known = revision;
         }
     }
 
-    /// When any node last heard a node, if one did.
-    pub(crate) fn heard(&self, place: usize) -> Option<Instant> {
-        let heard = self.heard.get(place).filter(|heard| **heard > 0)?;
-        Some(self.origin + Duration::from_millis((*heard).into()))
+    pub(crate) fn seen(&self, index: usize) -> Option<Instant> {
+        let seen = self.seen.get(index).filter(|seen| **seen > 0)?;
+        Some(self.origin + Duration::from_millis((*seen).into()))
     }
 
     pub(crate) const fn readers(&self) -> usize {
         self.readers
     }
 
-    /// Lets a node rest until no node has heard of it for too long.
-    pub(crate) fn rest(&mut self, place: usize) {
-        if let Some((resting, heard)) = self.resting.get_mut(place).zip(self.heard.get(place)) {
-            *resting = true;
-            self.rests_since = self.rests_since.min(*heard);
+    /// Marks a node idle until its last-seen time becomes too old.
+    pub(crate) fn set_idle(&mut self, index: usize) {
+        if let Some((idle, seen)) = self.idle.get_mut(index).zip(self.seen.get(index)) {
+            *idle = true;
+            self.oldest_idle = self.oldest_idle.min(*seen);
         }
     }
 
-    /// The places of resting nodes that no node has heard for longer than that. They rest no more.
-    pub(crate) fn wake(&mut self, now: Instant, patience: Duration) -> Vec<usize> {
-        let patience = Millis::try_from(patience.as_millis()).unwrap_or(Millis::MAX);
-        let limit = self.millis(now).saturating_sub(patience);
-        // The one that rested longest has nearly always been heard since. Found out a little early, that needs no tick of its own.
-        if self.rests_since < limit.saturating_add(patience / EARLY_PART) {
-            self.rests_since = self.longest_rest();
+    /// Returns the indices of idle nodes not seen for over `max_age`, and clears their idle flags.
+    pub(crate) fn wake(&mut self, now: Instant, max_age: Duration) -> Vec<usize> {
+        let max_age = Millis::try_from(max_age.as_millis()).unwrap_or(Millis::MAX);
+        let limit = self.millis(now).saturating_sub(max_age);
+        // The oldest idle node has usually been seen since. Refreshing early saves a separate tick.
+        if self.oldest_idle < limit.saturating_add(max_age / EARLY_PART) {
+            self.oldest_idle = self.find_oldest_idle();
         }
-        if self.rests_since >= limit {
+        if self.oldest_idle >= limit {
             return Vec::new();
         }
-        let rows = self.heard.iter().zip(&mut self.resting).enumerate();
-        let overdue = rows.filter(|(_, (heard, resting))| **resting && **heard < limit);
-        let woken = overdue.map(|(place, (_, resting))| {
-            *resting = false;
-            place
+        let rows = self.seen.iter().zip(&mut self.idle).enumerate();
+        let overdue = rows.filter(|(_, (seen, idle))| **idle && **seen < limit);
+        let woken = overdue.map(|(index, (_, idle))| {
+            *idle = false;
+            index
         });
         let woken = woken.collect();
-        self.rests_since = self.longest_rest();
+        self.oldest_idle = self.find_oldest_idle();
         woken
     }
 
-    /// When the resting node was heard that no node has heard for longest; as it was when that was last looked for, so perhaps it
-    /// has been heard since.
-    pub(crate) fn rest_until(&self) -> Option<Instant> {
-        let since = (self.rests_since != Millis::MAX).then_some(self.rests_since)?;
-        // Only what is older than the limit is overdue.
+    /// Returns a time just after the oldest last-seen time of any idle node. The value is cached
+    /// and may be too early.
+    pub(crate) fn oldest_idle_time(&self) -> Option<Instant> {
+        let since = (self.oldest_idle != Millis::MAX).then_some(self.oldest_idle)?;
+        // Add 1 ms, because a node is due only when its age is strictly greater than the limit.
         Some(self.origin + Duration::from_millis(u64::from(since) + 1))
     }
 
-    fn longest_rest(&self) -> Millis {
-        let rows = self.heard.iter().zip(&self.resting);
-        // See `signed`.
-        let since = |(heard, resting): (&Millis, &bool)| match resting {
-            true => heard.cast_signed(),
-            false => i32::MAX,
-        };
+    fn find_oldest_idle(&self) -> Millis {
+        let rows = self.seen.iter().zip(&self.idle);
+        // Signed values let this loop vectorize; see `signed`.
+        let since =
+            |(seen, idle): (&Millis, &bool)| if *idle { seen.cast_signed() } else { i32::MAX };
         match rows.map(since).fold(i32::MAX, i32::min) {
             i32::MAX => Millis::MAX,
             since => since.cast_unsigned(),
         }
     }
 
-    /// What we tell others. No peer asks whether an age beyond `longest` is right.
+    /// Builds a roster whose unit can express ages up to `longest`. Peers need no greater ages.
     pub(crate) fn roster(&self, mine: Revision, now: Instant, longest: Duration) -> Roster {
         let longest = Millis::try_from(longest.as_millis()).unwrap_or(Millis::MAX);
         let unit = Unit::for_ages_up_to(longest);
         let now = signed(self.millis(now));
-        let age = |heard: &Millis| {
-            let age = now.wrapping_sub(heard.cast_signed()) >> unit.shift();
-            let age = if *heard == 0 { TOO_OLD.into() } else { age };
+        let age = |seen: &Millis| {
+            let age = now.wrapping_sub(seen.cast_signed()) >> unit.shift();
+            let age = if *seen == 0 { TOO_OLD.into() } else { age };
             age.clamp(0, TOO_OLD.into()) as u8
         };
-        let ages = self.heard.iter().map(age);
+        let ages = self.seen.iter().map(age);
         Roster::new(self.members, mine, unit, ages, &self.revisions)
     }
 
-    /// A roster without ages: it tells only which nodes we know, and our revision. A release that does not expect one takes it for
-    /// that of other nodes, and gossips more for a moment.
+    /// Builds a bare roster, which has only the membership digest and this node's revision. Older
+    /// releases treat it as a membership mismatch and briefly send more gossip.
     pub(crate) fn bare_roster(&self, mine: Revision) -> Roster {
         Roster::new(self.members, mine, Unit::default(), [], &[])
     }
 
-    /// Whether it is such a one, of a node that knows the same nodes as we.
+    /// Returns whether `roster` has no rows and its membership digest matches this table.
     pub(crate) fn is_bare(&self, roster: &Roster) -> bool {
         roster.members == self.members && roster.ages().is_empty()
     }
 
-    /// Takes over what another node has heard and told at that time; false if it knows other nodes than we.
+    /// Merges a roster that was sent at `sent`. Returns `false` if its membership differs.
     ///
-    /// A word counts only if it says what we know already: else the node itself has to be asked, which happens when its
-    /// last word that counts has become old.
+    /// A row is used only if its revision equals the known one. Otherwise the node's last-seen time
+    /// grows old, which makes this node ping it directly and learn its new state.
     pub(crate) fn merge(&mut self, roster: &Roster, sent: Instant) -> bool {
-        if roster.members != self.members || roster.ages().len() != self.heard.len() {
+        if roster.members != self.members || roster.ages().len() != self.seen.len() {
             return false;
         }
         let sent = signed(self.millis(sent));
         let unit = roster.unit.shift();
         let theirs = roster.ages().iter().zip(roster.revisions());
-        let ours = self.heard.iter_mut().zip(&self.revisions);
-        for ((heard, known), (age, revision)) in ours.zip(theirs) {
+        let ours = self.seen.iter_mut().zip(&self.revisions);
+        for ((seen, known), (age, revision)) in ours.zip(theirs) {
             let [revision, known, none] = [*revision, *known, NO_REVISION].map(u16::from_ne_bytes);
-            let counts = (*age != TOO_OLD) & (revision == known) & (known != none);
-            // Ages are rounded down.
+            let is_usable = (*age != TOO_OLD) & (revision == known) & (known != none);
+            // Ages are rounded down, so add one unit to never overestimate the time.
             let at = sent.wrapping_sub((i32::from(*age) + 1) << unit);
-            let is_later = counts & (at > heard.cast_signed());
-            *heard = if is_later { at.cast_unsigned() } else { *heard };
+            let is_later = is_usable & (at > seen.cast_signed());
+            *seen = if is_later { at.cast_unsigned() } else { *seen };
         }
         true
     }
@@ -249,97 +245,97 @@ mod tests {
         Instant::from_micros(millis * 1000)
     }
 
-    fn heard(letters: &[u8]) -> LastHeard {
-        let mut table = LastHeard::default();
-        for (place, letter) in letters.iter().enumerate() {
-            table.insert(place, &NodeId::parse(&[*letter; 40]).unwrap());
+    fn table_of(letters: &[u8]) -> LastSeen {
+        let mut table = LastSeen::default();
+        for (index, letter) in letters.iter().enumerate() {
+            table.insert(index, &NodeId::parse(&[*letter; 40]).unwrap());
         }
         table
     }
 
     #[test]
-    fn what_others_heard_counts_if_it_is_no_news() {
-        let (mut ours, mut theirs) = (heard(b"abc"), heard(b"abc"));
-        for place in 0..3 {
-            ours.revise(place, [1, 1]);
-            theirs.revise(place, if place == 1 { [2, 2] } else { [1, 1] });
-            theirs.hear(place, at(100));
+    fn merge_uses_only_rows_with_known_revision() {
+        let (mut ours, mut theirs) = (table_of(b"abc"), table_of(b"abc"));
+        for index in 0..3 {
+            ours.revise(index, [1, 1]);
+            theirs.revise(index, if index == 1 { [2, 2] } else { [1, 1] });
+            theirs.record(index, at(100));
         }
         assert!(ours.merge(&theirs.roster([1, 1], at(120), LONGEST), at(130)));
-        assert_eq!(ours.heard(0), Some(at(109)));
-        assert_eq!(ours.heard(1), None, "it has something new to say");
-        // Older words take nothing back.
-        ours.hear(2, at(128));
+        assert_eq!(ours.seen(0), Some(at(109)));
+        assert_eq!(ours.seen(1), None, "it has something new to say");
+        // An older time does not overwrite a newer one.
+        ours.record(2, at(128));
         assert!(ours.merge(&theirs.roster([1, 1], at(121), LONGEST), at(130)));
-        assert_eq!(ours.heard(2), Some(at(128)));
+        assert_eq!(ours.seen(2), Some(at(128)));
     }
 
     #[test]
-    fn a_bare_roster_tells_whether_tables_agree() {
-        let ours = heard(b"abc");
-        assert!(ours.is_bare(&heard(b"abc").bare_roster([1, 1])));
-        assert!(!ours.is_bare(&heard(b"abd").bare_roster([1, 1])));
+    fn bare_roster_matches_only_same_membership() {
+        let ours = table_of(b"abc");
+        assert!(ours.is_bare(&table_of(b"abc").bare_roster([1, 1])));
+        assert!(!ours.is_bare(&table_of(b"abd").bare_roster([1, 1])));
         assert!(!ours.is_bare(&ours.roster([1, 1], at(1), LONGEST)));
     }
 
     #[test]
-    fn other_nodes_make_another_roster() {
-        let mut ours = heard(b"abc");
-        assert!(!ours.merge(&heard(b"abd").roster([1, 1], at(1), LONGEST), at(1)));
-        assert!(!ours.merge(&heard(b"ab").roster([1, 1], at(1), LONGEST), at(1)));
+    fn merge_rejects_different_membership() {
+        let mut ours = table_of(b"abc");
+        assert!(!ours.merge(&table_of(b"abd").roster([1, 1], at(1), LONGEST), at(1)));
+        assert!(!ours.merge(&table_of(b"ab").roster([1, 1], at(1), LONGEST), at(1)));
         ours.remove(1, &NodeId::parse(&[b'b'; 40]).unwrap());
-        assert!(ours.merge(&heard(b"ac").roster([1, 1], at(1), LONGEST), at(1)));
+        assert!(ours.merge(&table_of(b"ac").roster([1, 1], at(1), LONGEST), at(1)));
     }
 
     #[test]
-    fn a_resting_node_wakes_once_when_nobody_hears_it() {
-        let mut table = heard(b"ab");
-        table.hear(0, at(1000));
-        table.hear(1, at(1000));
-        table.rest(1);
-        let patience = Duration::from_millis(450);
-        assert_eq!(table.wake(at(1450), patience), []);
-        assert_eq!(table.rest_until(), Some(at(1001)));
-        assert_eq!(table.wake(at(1451), patience), [1]);
-        assert_eq!(table.wake(at(1452), patience), []);
+    fn idle_node_not_seen_for_max_age_wakes_once() {
+        let mut table = table_of(b"ab");
+        table.record(0, at(1000));
+        table.record(1, at(1000));
+        table.set_idle(1);
+        let max_age = Duration::from_millis(450);
+        assert_eq!(table.wake(at(1450), max_age), []);
+        assert_eq!(table.oldest_idle_time(), Some(at(1001)));
+        assert_eq!(table.wake(at(1451), max_age), [1]);
+        assert_eq!(table.wake(at(1452), max_age), []);
     }
 
     #[test]
-    fn a_tick_shortly_before_a_rest_ends_finds_that_it_goes_on() {
-        let mut table = heard(b"a");
-        table.hear(0, at(1000));
-        table.rest(0);
-        table.hear(0, at(1500));
+    fn tick_shortly_before_idle_deadline_refreshes_it() {
+        let mut table = table_of(b"a");
+        table.record(0, at(1000));
+        table.set_idle(0);
+        table.record(0, at(1500));
         assert_eq!(table.wake(at(1650), Duration::from_millis(700)), []);
-        assert_eq!(table.rest_until(), Some(at(1501)));
+        assert_eq!(table.oldest_idle_time(), Some(at(1501)));
     }
 
     #[test]
-    fn an_age_comes_out_older_by_a_unit_at_most_and_never_younger() {
-        let (mut ours, mut theirs) = (heard(b"a"), heard(b"a"));
+    fn merged_age_is_rounded_up_by_at_most_one_unit() {
+        let (mut ours, mut theirs) = (table_of(b"a"), table_of(b"a"));
         ours.revise(0, [1, 1]);
         theirs.revise(0, [1, 1]);
-        for heard in 10_000..10_100 {
-            theirs.hear(0, at(heard));
+        for seen in 10_000..10_100 {
+            theirs.record(0, at(seen));
             let roster = theirs.roster([1, 1], at(12_000), Duration::from_secs(15));
             assert!(ours.merge(&roster, at(12_000)));
-            let read = ours.heard(0).unwrap();
-            assert!(read <= at(heard) && read + Duration::from_millis(64) >= at(heard));
+            let read = ours.seen(0).unwrap();
+            assert!(read <= at(seen) && read + Duration::from_millis(64) >= at(seen));
         }
     }
 
     #[test]
-    fn times_go_on_when_the_origin_moves() {
+    fn moving_the_origin_preserves_recent_times() {
         let day = 24 * 3600 * 1000;
-        let mut table = heard(b"abc");
-        table.hear(0, at(5));
-        table.hear(1, at(day * 24));
-        table.rest(1);
-        table.hear(2, at(day * 26));
-        assert_eq!(table.heard(1), Some(at(day * 24)));
-        assert_eq!(table.heard(2), Some(at(day * 26)));
-        assert!(table.heard(0).is_some_and(|heard| heard < at(day * 24)));
-        assert_eq!(table.rest_until(), Some(at(day * 24 + 1)));
+        let mut table = table_of(b"abc");
+        table.record(0, at(5));
+        table.record(1, at(day * 24));
+        table.set_idle(1);
+        table.record(2, at(day * 26));
+        assert_eq!(table.seen(1), Some(at(day * 24)));
+        assert_eq!(table.seen(2), Some(at(day * 26)));
+        assert!(table.seen(0).is_some_and(|seen| seen < at(day * 24)));
+        assert_eq!(table.oldest_idle_time(), Some(at(day * 24 + 1)));
         assert_eq!(table.wake(at(day * 26), Duration::from_secs(1)), [1]);
     }
 }

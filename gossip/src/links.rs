@@ -1,7 +1,7 @@
-//! The connections of the bus: whose they are, what waits on them, and what was said on them.
+//! The bus connections (links): their peers, queued bytes and authentication state.
 //!
-//! Nodes and links name each other by id, never by reference, and both ends of that are written here only, so whatever a
-//! packet makes us forget, nothing dangles.
+//! Nodes and links refer to each other by ID, and only this module updates both directions, so
+//! removing either leaves no dangling reference.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -14,7 +14,7 @@ use hashbrown::HashMap;
 use shoal_prefetch::prefetch;
 use shoal_slots::{ClusterAuth, Instant, NodeId, Now, UnixMillis};
 
-use crate::auth::{Acquaintance, Belief};
+use crate::auth::{AuthResult, LinkAuth};
 use crate::context::Context;
 use crate::event::{Event, LinkId};
 use crate::nodes::NodeTable;
@@ -22,77 +22,74 @@ use crate::notice::Notice;
 use crate::peer::Peer;
 use crate::wire::Header;
 
-/// A connection as `CLUSTER LINKS` shows it.
+/// A connection as reported by `CLUSTER LINKS`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct LinkInfo {
-    /// Which connection.
+    /// The ID of the connection.
     pub link: LinkId,
     /// The node at the other end.
     pub node: NodeId,
-    /// We opened it (`to`), or the node did (`from`).
+    /// Whether this node opened the connection (`to`), rather than the peer (`from`).
     pub outbound: bool,
-    /// Unix milliseconds.
+    /// The creation time in Unix milliseconds.
     pub created: u64,
     /// Bytes waiting to be sent.
     pub send_buffer: u64,
 }
 
-/// Which of the two connections between this node and another one.
+/// Selects among the two connections between this node and a peer.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum LinkDirection {
-    /// The one that the other node opened.
+    /// The inbound connection, opened by the peer.
     From,
-    /// The one that this node opened.
+    /// The outbound connection, opened by this node.
     To,
-    /// Both.
+    /// Both connections.
     All,
 }
 
-/// One connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Link {
-    /// Whose it is. An outbound link always has an owner; an inbound one gets it with the first packet of
-    /// a known sender.
+    /// The node at the other end. Always set on an outbound link; set on an inbound link by the
+    /// first packet from a known sender.
     peer: Option<NodeId>,
-    /// The address of the other side (of inbound links).
+    /// The remote address; set only on inbound links.
     peer_ip: String,
-    /// Our own address on it; empty until it is established.
+    /// The local address; empty until the link is established.
     local_ip: String,
     created: Instant,
-    /// The same in milliseconds since 1970, kept because the two clocks drift: it names the link to operators.
+    /// `created` as Unix time, stored so that clock drift cannot change it in `CLUSTER LINKS`.
     created_unix: UnixMillis,
     connected: bool,
     /// Bytes waiting in the driver's output queue.
     send_buffer: u64,
-    /// Strange things about the other side that were reported.
     reported: Reported,
-    /// What both sides have proven to each other.
-    acquaintance: Acquaintance,
-    /// What we said first, until something is heard.
-    first_word: FirstWord,
+    auth: LinkAuth,
+    first_packet: FirstPacket,
 }
 
-/// What is reported once for each connection.
+/// The problems that were already logged for a connection; each is logged only once.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reported {
     own_id: bool,
     foreign: bool,
-    unproven: bool,
+    unauthenticated: bool,
 }
 
-/// By what we say first we know ourselves, if a connection that we open leads back to us.
+/// The first packet sent on an outbound link, remembered until a reply arrives. Receiving the same
+/// packet on an inbound link shows that this node has connected to itself.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-enum FirstWord {
+enum FirstPacket {
     #[default]
-    Unsaid,
-    /// A digest of the packet.
-    Said(u64),
+    Unsent,
+    /// A hash of the packet.
+    Sent(u64),
     Answered,
 }
 
-impl FirstWord {
+impl FirstPacket {
     fn of(packet: &[u8]) -> Self {
-        Self::Said(foldhash::quality::FixedState::default().hash_one(packet))
+        Self::Sent(foldhash::quality::FixedState::default().hash_one(packet))
     }
 }
 
@@ -107,8 +104,8 @@ impl Link {
             connected: false,
             send_buffer: 0,
             reported: Reported::default(),
-            acquaintance: Acquaintance::default(),
-            first_word: FirstWord::Unsaid,
+            auth: LinkAuth::default(),
+            first_packet: FirstPacket::Unsent,
         }
     }
 
@@ -130,21 +127,20 @@ impl Link {
         self.send_buffer
     }
 
-    /// Whether the other side has shown that it has the cluster's secret.
-    pub(crate) const fn is_proven(&self) -> bool {
-        self.acquaintance.is_proven()
+    pub(crate) const fn is_authenticated(&self) -> bool {
+        self.auth.is_authenticated()
     }
 }
 
-/// All connections, and the source of outbound ids.
+/// All connections, and the counter for outbound link IDs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LinkTable {
-    /// Each packet looks its link up several times. What depends on an order goes through [`Self::ids`].
+    /// A hash map, as each packet needs several lookups. Use [`Self::ids`] where order matters.
     links: HashMap<LinkId, Box<Link>, FixedState>,
     last: u64,
     inbound: usize,
-    /// What waits on all of them.
-    waiting: u64,
+    /// The total bytes queued on all links.
+    queued_bytes: u64,
 }
 
 impl LinkTable {
@@ -152,22 +148,18 @@ impl LinkTable {
         self.links.get(&id).map(|link| &**link)
     }
 
-    /// Whether packets can be sent on it.
     pub(crate) fn is_connected(&self, id: LinkId) -> bool {
         self.get(id).is_some_and(|link| link.connected)
     }
 
-    /// Whose it is.
     pub(crate) fn peer_of(&self, id: LinkId) -> Option<NodeId> {
         self.get(id)?.peer
     }
 
-    /// The connection that we opened to a node, if it stands.
     pub(crate) fn connected_to(&self, peer: &Peer) -> Option<LinkId> {
         peer.outbound.filter(|link| self.is_connected(*link))
     }
 
-    /// Asks for a connection to a node; its id was never used before.
     pub(crate) fn connect(&mut self, nodes: &mut NodeTable, cx: &mut Context, node: &NodeId) {
         let Some(peer) = nodes.contact_mut(node) else {
             return;
@@ -177,12 +169,11 @@ impl LinkTable {
         let entry = Link::new(Some(*node), cx.now);
         self.links.insert(link, Box::new(entry));
         peer.outbound = Some(link);
-        peer.redial.take_turn();
+        peer.redial.mark_dialed();
         let (ip, port) = (peer.address.ip.clone(), peer.address.bus_port);
         cx.out.event(Event::Connect { link, ip, port });
     }
 
-    /// Another node has connected to us. Its connection is closed if there are too many.
     pub(crate) fn accept(
         &mut self,
         cx: &mut Context,
@@ -202,13 +193,13 @@ impl LinkTable {
             peer_ip,
             local_ip,
             connected: true,
-            first_word: FirstWord::Answered,
+            first_packet: FirstPacket::Answered,
             ..Link::new(None, cx.now)
         };
         self.links.insert(id, Box::new(link));
     }
 
-    /// A connection that was asked for stands. The node at its other end.
+    /// Marks an outbound link as established and returns its peer.
     pub(crate) fn establish(&mut self, id: LinkId, local_ip: String) -> Option<NodeId> {
         let link = self.links.get_mut(&id).filter(|link| !link.connected)?;
         link.connected = true;
@@ -216,15 +207,15 @@ impl LinkTable {
         link.peer
     }
 
-    /// So many bytes wait in the driver's output queue of this link. The node at its other end.
+    /// Records the size of a link's output queue and returns the link's peer.
     pub(crate) fn set_send_buffer(&mut self, id: LinkId, bytes: u64) -> Option<NodeId> {
         let link = self.links.get_mut(&id)?;
-        self.waiting = (self.waiting - link.send_buffer).saturating_add(bytes);
+        self.queued_bytes = (self.queued_bytes - link.send_buffer).saturating_add(bytes);
         link.send_buffer = bytes;
         link.peer
     }
 
-    /// The driver says that a link is gone, or we close it: its node does not name it any more.
+    /// Removes a link and its node's reference to it, without emitting [`Event::Close`].
     pub(crate) fn forget(
         &mut self,
         nodes: &mut NodeTable,
@@ -233,15 +224,16 @@ impl LinkTable {
     ) -> Option<Link> {
         let link = self.remove(id)?;
         if let Some(peer) = link.peer.and_then(|peer| nodes.contact_mut(&peer)) {
-            let named = match id.is_inbound() {
-                true => &mut peer.inbound,
-                false => &mut peer.outbound,
+            let named = if id.is_inbound() {
+                &mut peer.inbound
+            } else {
+                &mut peer.outbound
             };
             named.take_if(|named| *named == id);
             let node = peer.id;
-            nodes.look_at(&node, now);
+            nodes.schedule(&node, now);
             if link.connected && !id.is_inbound() {
-                nodes.touch(&node);
+                nodes.mark_dirty(&node);
             }
         }
         Some(link)
@@ -253,7 +245,6 @@ impl LinkTable {
         }
     }
 
-    /// Closes the connections of a node that has left the table.
     pub(crate) fn close_all_of(&mut self, gone: &Peer, cx: &mut Context) {
         for link in gone.links() {
             self.remove(link);
@@ -263,13 +254,14 @@ impl LinkTable {
 
     fn remove(&mut self, id: LinkId) -> Option<Link> {
         let link = self.links.remove(&id)?;
-        self.waiting -= link.send_buffer;
+        self.queued_bytes -= link.send_buffer;
         self.inbound -= usize::from(id.is_inbound());
         Some(*link)
     }
 
-    /// The known node that a packet comes from. On an outbound link only the node that we dialled may speak (a
-    /// handshake may turn out to be any); an inbound link belongs to the node that spoke last.
+    /// Returns the sender of a packet if it is known and may use `link`. An outbound link accepts
+    /// only the dialed node, or any node during a handshake. An inbound link is assigned to its
+    /// latest sender.
     pub(crate) fn sender_of(
         &mut self,
         nodes: &mut NodeTable,
@@ -289,7 +281,7 @@ impl LinkTable {
         (owner.handshake || owner.id == sender).then_some(sender)
     }
 
-    /// Makes an inbound link the one of its sender; the one it had before is closed.
+    /// Assigns an inbound link to `sender`, and closes the sender's previous inbound link.
     fn attach(&mut self, nodes: &mut NodeTable, cx: &mut Context, id: LinkId, sender: NodeId) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -305,7 +297,7 @@ impl LinkTable {
         }
     }
 
-    /// The node at the other end of these has got its name.
+    /// Updates the links of `peer` after a handshake has changed its ID.
     pub(crate) fn rename(&mut self, peer: &Peer) {
         for link in peer.links() {
             if let Some(link) = self.links.get_mut(&link) {
@@ -314,8 +306,8 @@ impl LinkTable {
         }
     }
 
-    /// The address of the other side of a link.
-    pub(crate) fn address_behind(&self, nodes: &NodeTable, id: LinkId) -> String {
+    /// Returns the remote address of a link, or an empty string if it is unknown.
+    pub(crate) fn remote_address(&self, nodes: &NodeTable, id: LinkId) -> String {
         let Some(link) = self.get(id) else {
             return String::new();
         };
@@ -326,16 +318,16 @@ impl LinkTable {
         peer.map(|peer| peer.address.ip.clone()).unwrap_or_default()
     }
 
-    /// Our own address on a link, if it is known.
     pub(crate) fn own_address_on(&self, id: LinkId) -> Option<&str> {
         let ip = self.get(id)?.local_ip.as_str();
         (!ip.is_empty()).then_some(ip)
     }
 
-    /// Where a node of the table has reached us or, if none has, where we speak to one from. Empty without any connection.
+    /// Returns the local address of the newest link to a known node, preferring inbound links.
+    /// Returns an empty string if there is none.
     pub(crate) fn own_ip(&self) -> String {
         let known = |link: &Link| link.peer.is_some() && !link.local_ip.is_empty();
-        // Those that others opened come last.
+        // Inbound IDs have the top bit set, so they compare greater.
         let latest = self
             .links
             .iter()
@@ -346,73 +338,81 @@ impl LinkTable {
             .unwrap_or_default()
     }
 
-    /// A packet goes out. What is to be sent.
-    pub(crate) fn seal(&mut self, cx: &mut Context, id: LinkId, packet: Bytes) -> Bytes {
+    /// Adds a MAC to an outgoing packet if enabled, and records the link's first packet.
+    pub(crate) fn add_mac(&mut self, cx: &mut Context, id: LinkId, packet: Bytes) -> Bytes {
         let Some(link) = self.links.get_mut(&id) else {
             return packet;
         };
-        let packet = link.acquaintance.seal(cx, id, &link.local_ip, packet);
-        if link.first_word == FirstWord::Unsaid {
-            link.first_word = FirstWord::of(&packet);
+        let packet = link.auth.add_mac(cx, id, &link.local_ip, packet);
+        if link.first_packet == FirstPacket::Unsent {
+            link.first_packet = FirstPacket::of(&packet);
         }
         packet
     }
 
-    /// How far a packet is to be believed. Asked before anything of it is read.
-    pub(crate) fn judge(
+    /// Verifies an incoming packet according to `cluster-auth`. Must be called before parsing.
+    pub(crate) fn verify(
         &mut self,
         nodes: &NodeTable,
         cx: &mut Context,
         id: LinkId,
         packet: &[u8],
-    ) -> Belief {
+    ) -> AuthResult {
         let auth = &cx.config.auth;
         if auth.mode == ClusterAuth::Off {
-            return Belief::Full;
+            return AuthResult::Trusted;
         }
         let Some(link) = self.links.get_mut(&id) else {
-            return Belief::None;
+            return AuthResult::Rejected;
         };
-        let known = &mut link.acquaintance;
-        let belief = known.judge(&auth.secrets, nodes.me().id, id, packet);
+        let known = &mut link.auth;
+        let result = known.verify(&auth.secrets, nodes.me().id, id, packet);
         let is_required = auth.mode == ClusterAuth::Require;
-        if belief == Belief::None && !core::mem::replace(&mut link.reported.unproven, true) {
-            let ip = self.address_behind(nodes, id);
+        if result == AuthResult::Rejected
+            && !core::mem::replace(&mut link.reported.unauthenticated, true)
+        {
+            let ip = self.remote_address(nodes, id);
             cx.out.notice(Notice::Unproven { ip });
         }
-        match is_required {
-            true => belief,
-            false => Belief::Full,
+        if is_required {
+            result
+        } else {
+            AuthResult::Trusted
         }
     }
 
-    /// Whether we have to say the first word again, now that it counts. Not before it is sure that the node which we dialled has answered:
-    /// else a machine in between could take to one node what we say to another one.
-    pub(crate) fn take_unheard(&mut self, id: LinkId, sender: NodeId) -> bool {
+    /// Returns whether the first packet must be resent with both nonces. This waits for a reply
+    /// from the dialed node, or a relay could deliver the authenticated packet to a different node.
+    pub(crate) fn take_resend(&mut self, id: LinkId, sender: NodeId) -> bool {
         let link = self.links.get_mut(&id);
         let link = link.filter(|link| link.peer == Some(sender));
-        link.is_some_and(|link| link.acquaintance.take_unheard())
+        link.is_some_and(|link| link.auth.take_resend())
     }
 
-    /// A packet has come. If it is what we have just said on a connection of ours, that leads back to us: which one it is. Another node
-    /// that uses our id says other things.
-    pub(crate) fn hear(&mut self, me: NodeId, id: LinkId, packet: &[u8]) -> Option<LinkId> {
+    /// Returns the outbound link on which this node sent `packet`, if the node has connected to
+    /// itself. Another node that uses this node's ID sends different bytes and does not match.
+    pub(crate) fn detect_loopback(
+        &mut self,
+        me: NodeId,
+        id: LinkId,
+        packet: &[u8],
+    ) -> Option<LinkId> {
         if !id.is_inbound() {
-            self.links.get_mut(&id)?.first_word = FirstWord::Answered;
+            self.links.get_mut(&id)?.first_packet = FirstPacket::Answered;
             return None;
         }
-        Header::speaker(packet).filter(|(sender, _)| *sender == me)?;
-        let word = FirstWord::of(packet);
+        Header::peek_sender(packet).filter(|(sender, _)| *sender == me)?;
+        let first = FirstPacket::of(packet);
         let links = self
             .links
             .iter()
-            .filter(|(_, link)| link.first_word == word);
+            .filter(|(_, link)| link.first_packet == first);
         links.map(|(id, _)| *id).min()
     }
 
-    /// Another node uses our id: it has a copy of our nodes.conf, or forges packets.
+    /// Reports, once per link, a packet with this node's ID: a copied nodes.conf or a forgery.
     pub(crate) fn report_own_id(&mut self, nodes: &NodeTable, cx: &mut Context, id: LinkId) {
-        let ip = self.address_behind(nodes, id);
+        let ip = self.remote_address(nodes, id);
         if let Some(link) = self.links.get_mut(&id)
             && !core::mem::replace(&mut link.reported.own_id, true)
         {
@@ -420,7 +420,6 @@ impl LinkTable {
         }
     }
 
-    /// A node of another cluster speaks.
     pub(crate) fn report_foreign(
         &mut self,
         nodes: &NodeTable,
@@ -428,7 +427,7 @@ impl LinkTable {
         id: LinkId,
         node: NodeId,
     ) {
-        let ip = self.address_behind(nodes, id);
+        let ip = self.remote_address(nodes, id);
         if let Some(link) = self.links.get_mut(&id)
             && !core::mem::replace(&mut link.reported.foreign, true)
         {
@@ -436,7 +435,7 @@ impl LinkTable {
         }
     }
 
-    /// How it is shown to operators, if its node is known.
+    /// Returns the `CLUSTER LINKS` entry for a link, or `None` if its peer is unknown.
     pub(crate) fn info(&self, id: LinkId) -> Option<LinkInfo> {
         let link = self.get(id)?;
         Some(LinkInfo {
@@ -448,23 +447,23 @@ impl LinkTable {
         })
     }
 
-    pub(crate) const fn waiting(&self) -> u64 {
-        self.waiting
+    pub(crate) const fn queued_bytes(&self) -> u64 {
+        self.queued_bytes
     }
 
-    /// In bytes. The places of the table are small beside what they lead to.
+    /// Returns the memory used in bytes, ignoring the comparatively small hash table.
     pub(crate) fn memory(&self) -> u64 {
-        self.waiting + (self.links.len() * size_of::<Link>()) as u64
+        self.queued_bytes + (self.links.len() * size_of::<Link>()) as u64
     }
 
-    /// All ids, those of outbound links first.
+    /// Returns all link IDs in ascending order, which puts outbound links first.
     pub(crate) fn ids(&self) -> impl Iterator<Item = LinkId> {
         let mut ids: Vec<LinkId> = self.links.keys().copied().collect();
         ids.sort_unstable();
         ids.into_iter()
     }
 
-    /// Links and nodes name each other.
+    /// Asserts that links and nodes refer to each other consistently.
     pub(crate) fn check(&self, nodes: &NodeTable) {
         for peer in nodes.iter() {
             for link in peer.links() {
@@ -476,9 +475,10 @@ impl LinkTable {
                 debug_assert!(id.is_inbound() && link.peer.is_none());
                 continue;
             };
-            let named = match id.is_inbound() {
-                true => peer.inbound,
-                false => peer.outbound,
+            let named = if id.is_inbound() {
+                peer.inbound
+            } else {
+                peer.outbound
             };
             debug_assert_eq!(named, Some(*id));
         }

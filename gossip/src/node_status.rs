@@ -1,7 +1,7 @@
-//! Which nodes are doubted or have failed, and which have a vote: a column beside the table of nodes, in its order.
+//! The failure status and voter flag of each node, stored as a column of the node table.
 //!
-//! Where hundreds fail, every packet asks whether a majority is left and which voters are missed. A byte for each node and a count
-//! of each kind answer that without a look at any node.
+//! Every packet may need to know whether a majority is reachable and which voters are not. Compact
+//! rows and per-status counts answer that without loading any `Peer`, even if hundreds have failed.
 
 use alloc::vec::Vec;
 
@@ -10,108 +10,107 @@ use shoal_slots::NodeId;
 use crate::ids::quick_digest;
 use crate::peer::Liveness;
 
-/// [`Liveness`] without its time.
+/// [`Liveness`] without the timestamp.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Standing {
+pub(crate) enum Status {
     Alive,
-    Doubted,
+    Suspected,
     Failed,
 }
 
-impl Standing {
-    /// What a node that stands so adds to the digest.
-    fn mark(self, id: &NodeId) -> u64 {
+impl Status {
+    fn digest_term(self, id: &NodeId) -> u64 {
         match self {
             Self::Alive => 0,
-            Self::Doubted => quick_digest(id),
+            Self::Suspected => quick_digest(id),
             Self::Failed => quick_digest(id).rotate_left(32),
         }
     }
 }
 
-impl From<Liveness> for Standing {
+impl From<Liveness> for Status {
     fn from(liveness: Liveness) -> Self {
         match liveness {
             Liveness::Alive => Self::Alive,
-            Liveness::Suspected => Self::Doubted,
+            Liveness::Suspected => Self::Suspected,
             Liveness::Failed { .. } => Self::Failed,
         }
     }
 }
 
-/// See the module.
+/// One status and voter flag per node, in node table order.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Standings {
-    /// With whether the node has a vote.
-    rows: Vec<(Standing, bool)>,
-    /// How many there are of each row.
+pub(crate) struct NodeStatuses {
+    /// The status of each node, and whether it is a voter.
+    rows: Vec<(Status, bool)>,
+    /// The number of rows by status and voter flag.
     counts: [[usize; 2]; 3],
-    /// The sum of all marks.
+    /// The wrapping sum of [`Status::digest_term`] over all nodes.
     digest: u64,
 }
 
-impl Standings {
-    /// A node without a vote takes this place in the table.
-    pub(crate) fn insert(&mut self, place: usize, id: &NodeId, standing: Standing) {
-        self.digest = self.digest.wrapping_add(standing.mark(id));
-        self.rows.insert(place, (standing, false));
-        *self.count_mut((standing, false)) += 1;
+impl NodeStatuses {
+    pub(crate) fn insert(&mut self, index: usize, id: &NodeId, status: Status) {
+        self.digest = self.digest.wrapping_add(status.digest_term(id));
+        self.rows.insert(index, (status, false));
+        *self.count_mut((status, false)) += 1;
     }
 
-    pub(crate) fn remove(&mut self, place: usize, id: &NodeId) {
-        self.set(place, id, Standing::Alive);
-        let row = self.rows.remove(place);
+    pub(crate) fn remove(&mut self, index: usize, id: &NodeId) {
+        self.set(index, id, Status::Alive);
+        let row = self.rows.remove(index);
         *self.count_mut(row) -= 1;
     }
 
-    pub(crate) fn set(&mut self, place: usize, id: &NodeId, standing: Standing) {
-        let change = standing.mark(id).wrapping_sub(self.of(place).mark(id));
+    pub(crate) fn set(&mut self, index: usize, id: &NodeId, status: Status) {
+        let change = status
+            .digest_term(id)
+            .wrapping_sub(self.of(index).digest_term(id));
         self.digest = self.digest.wrapping_add(change);
-        self.replace(place, (standing, self.is_voter(place)));
+        self.replace(index, (status, self.is_voter(index)));
     }
 
-    pub(crate) fn set_voter(&mut self, place: usize, is_voter: bool) {
-        self.replace(place, (self.of(place), is_voter));
+    pub(crate) fn set_voter(&mut self, index: usize, is_voter: bool) {
+        self.replace(index, (self.of(index), is_voter));
     }
 
-    fn replace(&mut self, place: usize, row: (Standing, bool)) {
-        let before = core::mem::replace(&mut self.rows[place], row);
+    fn replace(&mut self, index: usize, row: (Status, bool)) {
+        let before = core::mem::replace(&mut self.rows[index], row);
         *self.count_mut(before) -= 1;
         *self.count_mut(row) += 1;
     }
 
-    fn count_mut(&mut self, (standing, is_voter): (Standing, bool)) -> &mut usize {
-        &mut self.counts[standing as usize][usize::from(is_voter)]
+    fn count_mut(&mut self, (status, is_voter): (Status, bool)) -> &mut usize {
+        &mut self.counts[status as usize][usize::from(is_voter)]
     }
 
-    pub(crate) fn of(&self, place: usize) -> Standing {
-        self.rows[place].0
+    pub(crate) fn of(&self, index: usize) -> Status {
+        self.rows[index].0
     }
 
-    pub(crate) fn is_voter(&self, place: usize) -> bool {
-        self.rows[place].1
+    pub(crate) fn is_voter(&self, index: usize) -> bool {
+        self.rows[index].1
     }
 
-    /// The same for tables that doubt the same nodes, and hold the same for failed.
+    /// Returns a hash of the sets of PFAIL and FAIL nodes.
     pub(crate) const fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// How many nodes stand so.
-    pub(crate) fn count(&self, standing: Standing) -> usize {
-        self.counts[standing as usize].iter().sum()
+    pub(crate) fn count(&self, status: Status) -> usize {
+        self.counts[status as usize].iter().sum()
     }
 
-    /// How many voters do.
-    pub(crate) const fn voters(&self, standing: Standing) -> usize {
-        self.counts[standing as usize][1]
+    pub(crate) const fn voters(&self, status: Status) -> usize {
+        self.counts[status as usize][1]
     }
 
-    /// The places of the nodes that stand so, once round the table from `start`. If there are none it takes no time.
-    pub(crate) fn places(&self, standing: Standing, start: usize) -> impl Iterator<Item = usize> {
+    /// Returns the indices of the nodes with `status`, from `start` and wrapping around. Takes
+    /// constant time if there are none.
+    pub(crate) fn indices(&self, status: Status, start: usize) -> impl Iterator<Item = usize> {
         let round = (start..self.rows.len()).chain(0..start);
-        let places = round.filter(move |place| self.of(*place) == standing);
-        places.take(self.count(standing))
+        let indices = round.filter(move |index| self.of(*index) == status);
+        indices.take(self.count(status))
     }
 }
 
@@ -120,21 +119,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_digest_tells_who_is_unwell_and_how() {
+    fn digest_distinguishes_nodes_and_failure_states() {
         let [one, other] = [b'a', b'b'].map(|letter| NodeId::parse(&[letter; 40]).unwrap());
-        let mut standings = Standings::default();
-        standings.insert(0, &one, Standing::Alive);
-        standings.insert(1, &other, Standing::Doubted);
-        let doubted = standings.digest();
-        standings.set(1, &other, Standing::Failed);
-        let failed = standings.digest();
-        standings.set(0, &one, Standing::Failed);
-        standings.remove(1, &other);
-        let mut all = Vec::from([0, doubted, failed, standings.digest()]);
+        let mut statuses = NodeStatuses::default();
+        statuses.insert(0, &one, Status::Alive);
+        statuses.insert(1, &other, Status::Suspected);
+        let suspected = statuses.digest();
+        statuses.set(1, &other, Status::Failed);
+        let failed = statuses.digest();
+        statuses.set(0, &one, Status::Failed);
+        statuses.remove(1, &other);
+        let mut all = Vec::from([0, suspected, failed, statuses.digest()]);
         all.sort_unstable();
         all.dedup();
         assert_eq!(all.len(), 4);
-        standings.set(0, &one, Standing::Alive);
-        assert_eq!(standings.digest(), 0);
+        statuses.set(0, &one, Status::Alive);
+        assert_eq!(statuses.digest(), 0);
     }
 }

@@ -1,7 +1,7 @@
-//! When a tick has to look at each node: a column beside the table of nodes, in its order.
+//! Per-node timers that determine when a tick must next check each node.
 //!
-//! A timer is a promise that nothing has to be done about a node before. Whatever makes something due earlier sets it to an
-//! earlier time; to look too early costs nothing.
+//! A node needs no work before its timer expires. Any change that makes work due sooner must move
+//! the timer earlier; an early check is harmless.
 
 use alloc::vec::Vec;
 
@@ -10,16 +10,16 @@ use shoal_slots::Instant;
 
 const NEVER: Instant = Instant::from_micros(u64::MAX);
 
-/// So many neighbours are gone through when one of them is due.
+/// The number of adjacent timers that are scanned together when one of them is due.
 const BLOCK: usize = 32;
 
-/// See the module.
+/// One deadline per node, in node table order.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTimers {
     times: Vec<Instant>,
-    /// The earliest of each block, so that nothing is gone through before it has come.
+    /// The earliest deadline in each block, so that blocks without a due timer are skipped.
     blocks: Vec<Instant>,
-    /// The earliest of all.
+    /// The earliest deadline overall.
     next: Instant,
 }
 
@@ -34,46 +34,45 @@ impl Default for NodeTimers {
 }
 
 impl NodeTimers {
-    /// A node without a timer takes this place in the table.
-    pub(crate) fn insert(&mut self, place: usize) {
-        self.times.insert(place, NEVER);
-        self.find_earliest(place);
+    pub(crate) fn insert(&mut self, index: usize) {
+        self.times.insert(index, NEVER);
+        self.find_earliest(index);
     }
 
-    pub(crate) fn remove(&mut self, place: usize) {
-        self.times.remove(place);
-        self.find_earliest(place);
+    pub(crate) fn remove(&mut self, index: usize) {
+        self.times.remove(index);
+        self.find_earliest(index);
         self.next = earliest(&self.blocks);
     }
 
-    /// The timers have moved from this place on.
-    fn find_earliest(&mut self, place: usize) {
-        let first = place / BLOCK;
+    /// Recomputes the block minimums after the rows from `index` on have shifted.
+    fn find_earliest(&mut self, index: usize) {
+        let first = index / BLOCK;
         self.blocks.truncate(first);
         self.blocks
             .extend(self.times[first * BLOCK..].chunks(BLOCK).map(earliest));
     }
 
-    pub(crate) fn prefetch(&self, place: usize) {
-        prefetch(self.times.as_ptr().wrapping_add(place));
-        prefetch(self.blocks.as_ptr().wrapping_add(place / BLOCK));
+    pub(crate) fn prefetch(&self, index: usize) {
+        prefetch(self.times.as_ptr().wrapping_add(index));
+        prefetch(self.blocks.as_ptr().wrapping_add(index / BLOCK));
     }
 
-    /// A tick looks at the node by then. An earlier time stays.
-    pub(crate) fn set(&mut self, place: usize, at: Instant) {
-        if let Some(time) = self.times.get_mut(place) {
+    /// Sets a timer to `at`, unless it is already set to an earlier time.
+    pub(crate) fn set(&mut self, index: usize, at: Instant) {
+        if let Some(time) = self.times.get_mut(index) {
             *time = at.min(*time);
-            self.blocks[place / BLOCK] = at.min(self.blocks[place / BLOCK]);
+            self.blocks[index / BLOCK] = at.min(self.blocks[index / BLOCK]);
             self.next = at.min(self.next);
         }
     }
 
-    /// Takes a timer back. One that is due stays: it was set because something has happened.
-    pub(crate) fn cancel(&mut self, place: usize, now: Instant) {
-        let Some(time) = self.times.get_mut(place).filter(|time| **time > now) else {
+    /// Cancels a timer unless it is already due, because a due timer indicates pending work.
+    pub(crate) fn cancel(&mut self, index: usize, now: Instant) {
+        let Some(time) = self.times.get_mut(index).filter(|time| **time > now) else {
             return;
         };
-        let block = place / BLOCK;
+        let block = index / BLOCK;
         if core::mem::replace(time, NEVER) == self.blocks[block] {
             self.blocks[block] = self.times.chunks(BLOCK).nth(block).map_or(NEVER, earliest);
             self.next = earliest(&self.blocks);
@@ -84,7 +83,7 @@ impl NodeTimers {
         (self.next != NEVER).then_some(self.next)
     }
 
-    /// The places whose time has come, in their order. They have no timers any more.
+    /// Returns the indices of the due timers in ascending order, and clears those timers.
     pub(crate) fn take_due(&mut self, now: Instant) -> Vec<usize> {
         let mut due = Vec::new();
         if self.next > now {
@@ -92,10 +91,10 @@ impl NodeTimers {
         }
         let blocks = self.blocks.iter_mut().zip(self.times.chunks_mut(BLOCK));
         for (block, (next, times)) in blocks.enumerate().filter(|(_, (next, _))| **next <= now) {
-            for (time, place) in times.iter_mut().zip(block * BLOCK..) {
+            for (time, index) in times.iter_mut().zip(block * BLOCK..) {
                 if *time <= now {
                     *time = NEVER;
-                    due.push(place);
+                    due.push(index);
                 }
             }
             *next = earliest(times);
@@ -114,11 +113,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_earliest_time_counts_once() {
+    fn timer_fires_once_at_earliest_deadline() {
         let at = Instant::from_micros;
         let mut timers = NodeTimers::default();
-        for place in 0..3 {
-            timers.insert(place);
+        for index in 0..3 {
+            timers.insert(index);
         }
         timers.set(1, at(5));
         timers.set(0, at(9));
@@ -135,9 +134,9 @@ mod tests {
     }
 
     #[test]
-    fn timers_that_move_into_another_block_are_still_due() {
+    fn timer_shifted_into_another_block_still_fires() {
         let mut timers = NodeTimers::default();
-        (0..3 * BLOCK).for_each(|place| timers.insert(place));
+        (0..3 * BLOCK).for_each(|index| timers.insert(index));
         let now = Instant::from_micros(5);
         timers.set(BLOCK - 1, now);
         timers.insert(0);
@@ -149,12 +148,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_timer_that_is_not_due_is_taken_back() {
+    fn cancel_keeps_due_timer() {
         let at = Instant::from_micros;
         let mut timers = NodeTimers::default();
-        (0..2 * BLOCK).for_each(|place| timers.insert(place));
-        for (place, time) in [(0, 5), (BLOCK, 7), (BLOCK + 1, 9)] {
-            timers.set(place, at(time));
+        (0..2 * BLOCK).for_each(|index| timers.insert(index));
+        for (index, time) in [(0, 5), (BLOCK, 7), (BLOCK + 1, 9)] {
+            timers.set(index, at(time));
         }
         timers.cancel(0, at(5));
         assert_eq!(timers.next(), Some(at(5)));

@@ -1,5 +1,6 @@
-//! The table of nodes: ordered by id, indexable (so that a random node is one draw), and the only place
-//! where the two directions of "replica of" are changed, so that they always agree.
+//! The node table, sorted by ID and indexable so that a random node takes one draw.
+//!
+//! Only this module changes `Peer::primary` and `Peer::replicas`, which keeps the two consistent.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -11,31 +12,31 @@ use shoal_slots::{Instant, NodeId, Role};
 
 use crate::config::Config;
 use crate::context::Context;
-use crate::dirty::Touched;
+use crate::dirty::DirtyFlags;
 use crate::event::LinkId;
 use crate::ids::{Ids, same};
-use crate::last_seen::{LastHeard, Millis};
-use crate::node_status::{Standing, Standings};
+use crate::last_seen::{LastSeen, Millis};
+use crate::node_status::{NodeStatuses, Status};
 use crate::node_timers::NodeTimers;
 use crate::peer::{Liveness, Peer};
 use crate::prefetch::Depth;
 
-/// All known nodes, this one and the handshakes included.
+/// All known nodes, including this node and nodes in handshake.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTable {
-    /// `peers[i]` is the node `ids[i]`; the columns below have the same order.
+    /// `peers[i]` is the node `ids[i]`. The columns below use the same order.
     ids: Ids,
     peers: Vec<Peer>,
     timers: NodeTimers,
-    last_heard: LastHeard,
-    standings: Standings,
-    touched: Touched,
-    /// The place of this node, which is always there.
+    last_seen: LastSeen,
+    statuses: NodeStatuses,
+    dirty: DirtyFlags,
+    /// The index of this node, which is always in the table.
     me: usize,
-    /// Where to look for its primary first.
+    /// A cached index of this node's primary; verified before use.
     my_primary: Option<usize>,
-    /// The place of the node that is dealt with: the sender of a packet, or the node that a tick looks at. Most look-ups are about
-    /// it.
+    /// A cached index of the node being processed: a packet's sender or the node that a tick is
+    /// checking. Most lookups are for this node.
     recent: usize,
 }
 
@@ -45,17 +46,17 @@ impl NodeTable {
             ids: Ids::default(),
             peers: Vec::new(),
             timers: NodeTimers::default(),
-            last_heard: LastHeard::default(),
+            last_seen: LastSeen::default(),
             me: 0,
             my_primary: None,
             recent: 0,
-            standings: Standings::default(),
-            touched: Touched::default(),
+            statuses: NodeStatuses::default(),
+            dirty: DirtyFlags::default(),
         };
         table.ids.insert(0, me.id);
         table.timers.insert(0);
-        table.last_heard.insert(0, &me.id);
-        table.standings.insert(0, &me.id, me.liveness.into());
+        table.last_seen.insert(0, &me.id);
+        table.statuses.insert(0, &me.id, me.liveness.into());
         table.peers.push(me);
         table
     }
@@ -64,19 +65,19 @@ impl NodeTable {
         &self.peers[self.me]
     }
 
-    pub(crate) const fn my_place(&self) -> usize {
+    pub(crate) const fn my_index(&self) -> usize {
         self.me
     }
 
     pub(crate) fn me_mut(&mut self) -> &mut Peer {
-        self.touched.touch(self.me);
+        self.dirty.mark(self.me);
         &mut self.peers[self.me]
     }
 
-    /// The primary that this node copies. Every call asks for it several times.
+    /// Returns this node's primary. Tries the cached index first, because this is a hot path.
     pub(crate) fn my_primary(&self) -> Option<&Peer> {
         let id = self.me().primary.as_ref()?;
-        let before = self.my_primary.and_then(|place| self.peers.get(place));
+        let before = self.my_primary.and_then(|index| self.peers.get(index));
         before
             .filter(|peer| same(&peer.id, id))
             .or_else(|| self.get(id))
@@ -87,84 +88,82 @@ impl NodeTable {
     }
 
     pub(crate) fn get(&self, id: &NodeId) -> Option<&Peer> {
-        self.peers.get(self.place(id)?)
+        self.peers.get(self.index_of(id)?)
     }
 
     pub(crate) fn get_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
-        let place = self.place(id)?;
-        self.touched.touch(place);
-        self.peers.get_mut(place)
+        let index = self.index_of(id)?;
+        self.dirty.mark(index);
+        self.peers.get_mut(index)
     }
 
-    /// The same to change only how we are in touch with it: dials, times, reports. Its line of nodes.conf is not written anew for that.
+    /// Like [`Self::get_mut`], but does not mark the node's nodes.conf line dirty. Use this only to
+    /// change connection state, timestamps and failure reports.
     pub(crate) fn contact_mut(&mut self, id: &NodeId) -> Option<&mut Peer> {
-        let place = self.place(id)?;
-        self.peers.get_mut(place)
+        let index = self.index_of(id)?;
+        self.peers.get_mut(index)
     }
 
-    /// More than that was changed after all.
-    pub(crate) fn touch(&mut self, id: &NodeId) {
+    pub(crate) fn mark_dirty(&mut self, id: &NodeId) {
         self.get_mut(id);
     }
 
-    pub(crate) fn at(&self, place: usize) -> Option<&Peer> {
-        self.peers.get(place)
+    pub(crate) fn at(&self, index: usize) -> Option<&Peer> {
+        self.peers.get(index)
     }
 
-    /// See [`crate::prefetch`].
     pub(crate) fn prefetch(&self, id: &NodeId, depth: Depth) {
         match depth {
             Depth::Bucket => self.ids.prefetch_bucket(id),
             Depth::Ids => _ = self.ids.prefetch_ids(id),
             Depth::Rows => {
-                if let Ok(place) = self.ids.find(id) {
-                    prefetch_all(&self.peers[place]);
-                    self.timers.prefetch(place);
-                    self.last_heard.prefetch(place);
+                if let Ok(index) = self.ids.find(id) {
+                    prefetch_all(&self.peers[index]);
+                    self.timers.prefetch(index);
+                    self.last_seen.prefetch(index);
                 }
             }
             Depth::Heap => {
-                if let Ok(place) = self.ids.find(id) {
-                    prefetch(self.peers[place].address.ip.as_ptr());
+                if let Ok(index) = self.ids.find(id) {
+                    prefetch(self.peers[index].address.ip.as_ptr());
                 }
             }
         }
     }
 
-    /// The rows of this node and its primary.
     pub(crate) fn prefetch_own(&self) {
         prefetch_all(self.me());
-        let primary = self.my_primary.and_then(|place| self.peers.get(place));
+        let primary = self.my_primary.and_then(|index| self.peers.get(index));
         primary.into_iter().for_each(prefetch_all);
     }
 
-    /// The next look-ups are about this node.
+    /// Caches the index of `id` to speed up the lookups that follow.
     pub(crate) fn focus(&mut self, id: &NodeId) {
-        self.recent = self.place(id).unwrap_or(self.recent);
+        self.recent = self.index_of(id).unwrap_or(self.recent);
     }
 
     pub(crate) fn contains(&self, id: &NodeId) -> bool {
-        self.place(id).is_some()
+        self.index_of(id).is_some()
     }
 
-    /// The place of a node, in all columns.
-    pub(crate) fn place(&self, id: &NodeId) -> Option<usize> {
+    /// Returns the index of a node, which is valid for all columns.
+    pub(crate) fn index_of(&self, id: &NodeId) -> Option<usize> {
         let recent = self.peers.get(self.recent);
-        match recent.is_some_and(|recent| same(&recent.id, id)) {
-            true => Some(self.recent),
-            false => self.ids.find(id).ok(),
+        if recent.is_some_and(|recent| same(&recent.id, id)) {
+            Some(self.recent)
+        } else {
+            self.ids.find(id).ok()
         }
     }
 
-    /// The same for a node that this table has lent, without a search.
-    fn place_of(&self, peer: &Peer) -> Option<usize> {
+    /// Returns the index of a node borrowed from this table, computed from its memory address.
+    fn index_of_ref(&self, peer: &Peer) -> Option<usize> {
         let offset = core::ptr::from_ref(peer)
             .addr()
             .checked_sub(self.peers.as_ptr().addr())?;
-        Some(offset / size_of::<Peer>()).filter(|place| *place < self.len())
+        Some(offset / size_of::<Peer>()).filter(|index| *index < self.len())
     }
 
-    /// A node whose name is known, i.e. not a handshake.
     pub(crate) fn known(&self, id: &NodeId) -> Option<&Peer> {
         self.get(id).filter(|peer| !peer.handshake)
     }
@@ -173,70 +172,69 @@ impl NodeTable {
         self.peers.iter()
     }
 
-    /// A copy of all ids, for passes during which the table changes.
+    /// Returns a copy of all IDs, for loops that modify the table.
     pub(crate) fn ids(&self) -> Vec<NodeId> {
         self.ids.as_slice().to_vec()
     }
 
-    /// Any node, each with the same probability.
     pub(crate) fn draw(&self, rng: &mut impl Rng) -> Option<&Peer> {
-        self.peers.get(self.draw_place(rng)?)
+        self.peers.get(self.draw_index(rng)?)
     }
 
-    fn draw_place(&self, rng: &mut impl Rng) -> Option<usize> {
+    fn draw_index(&self, rng: &mut impl Rng) -> Option<usize> {
         let len = u64::try_from(self.peers.len()).unwrap_or(u64::MAX);
-        // The modulo favours low places by less than 2^-50 for any table that exists.
-        let place = rng.next_u64().checked_rem(len)?;
-        usize::try_from(place).ok()
+        // The modulo bias is below 2^-50 for any realistic table size.
+        let index = rng.next_u64().checked_rem(len)?;
+        usize::try_from(index).ok()
     }
 
-    /// Draws a few nodes, and gives the connection to the one whose last pong is oldest. The next look-ups are about it.
+    /// Samples `draws` nodes and returns the outbound link of the one with the oldest pong. Skips
+    /// nodes that are in handshake or have a pending ping.
     pub(crate) fn draw_for_ping(&mut self, rng: &mut impl Rng, draws: u32) -> Option<LinkId> {
-        // Drawn are places in columns: of the nodes themselves only one is looked at, nearly always.
+        // Sort by the compact pong column, so that usually only one `Peer` is loaded from memory.
         let mut drawn: Vec<(Millis, usize)> = Vec::new();
         for _ in 0..draws {
-            if let Some(place) = self.draw_place(rng) {
-                drawn.push((self.last_heard.pong(place), place));
+            if let Some(index) = self.draw_index(rng) {
+                drawn.push((self.last_seen.pong(index), index));
             }
         }
         drawn.sort_by_key(|(pong, _)| *pong);
-        drawn.into_iter().find_map(|(_, place)| {
-            self.recent = place;
-            let peer = self.peers.get(place);
+        drawn.into_iter().find_map(|(_, index)| {
+            self.recent = index;
+            let peer = self.peers.get(index);
             peer.filter(|peer| peer.ping_sent.is_none() && !peer.handshake)?
                 .outbound
         })
     }
 
-    /// So many more nodes are going to be added.
     pub(crate) fn reserve(&mut self, nodes: usize) {
         self.peers.reserve_exact(nodes);
     }
 
-    /// Adds a node, unless its id is taken. A tick looks at it soon.
+    /// Adds a node and schedules it for the next tick. Returns `false` if its ID already exists.
     pub(crate) fn insert(&mut self, peer: Peer) -> bool {
-        let Err(place) = self.ids.find(&peer.id) else {
+        let Err(index) = self.ids.find(&peer.id) else {
             return false;
         };
-        self.standings.insert(place, &peer.id, peer.liveness.into());
-        self.touched.touch_all();
-        self.timers.insert(place);
-        self.timers.set(place, Instant::ORIGIN);
-        self.last_heard.insert(place, &peer.id);
-        self.last_heard.set_pong(place, peer.pong_received);
-        self.ids.insert(place, peer.id);
-        self.peers.insert(place, peer);
-        for own in self.own_places() {
-            *own += usize::from(place <= *own);
+        self.statuses.insert(index, &peer.id, peer.liveness.into());
+        self.dirty.mark_all();
+        self.timers.insert(index);
+        self.timers.set(index, Instant::ORIGIN);
+        self.last_seen.insert(index, &peer.id);
+        self.last_seen.set_pong(index, peer.pong_received);
+        self.ids.insert(index, peer.id);
+        self.peers.insert(index, peer);
+        for own in self.cached_indices() {
+            *own += usize::from(index <= *own);
         }
         true
     }
 
-    /// Takes a node out, and every mention of it in the other nodes. This node stays.
+    /// Removes a node and all references to it from other nodes. Never removes this node itself.
     pub(crate) fn remove(&mut self, id: &NodeId) -> Option<Peer> {
-        let place = self.place(id).filter(|&place| place != self.me)?;
+        let index = self.index_of(id).filter(|&index| index != self.me)?;
         self.set_primary(id, None);
-        let gone = self.take_out(place);
+        let gone = self.take_out(index);
         for peer in &mut self.peers {
             peer.reports.remove(id);
             if peer.primary == Some(*id) {
@@ -246,16 +244,16 @@ impl NodeTable {
         Some(gone)
     }
 
-    /// Gives a node another name. False if there is no such node or the name is taken.
+    /// Changes a node's ID. Returns `false` if `from` does not exist or `to` already does.
     pub(crate) fn rename(&mut self, from: &NodeId, to: NodeId) -> bool {
-        let Some(place) = self.place(from) else {
+        let Some(index) = self.index_of(from) else {
             return false;
         };
         if self.contains(&to) {
             return false;
         }
-        let mine = place == self.me;
-        let mut peer = self.take_out(place);
+        let mine = index == self.me;
+        let mut peer = self.take_out(index);
         peer.id = to;
         for other in &mut self.peers {
             if other.primary == Some(*from) {
@@ -269,160 +267,159 @@ impl NodeTable {
             }
         }
         let inserted = self.insert(peer);
-        if mine && let Some(place) = self.place(&to) {
-            self.me = place;
+        if mine && let Some(index) = self.index_of(&to) {
+            self.me = index;
         }
         inserted
     }
 
-    fn take_out(&mut self, place: usize) -> Peer {
-        let peer = self.peers.remove(place);
-        self.standings.remove(place, &peer.id);
-        self.touched.touch_all();
-        self.timers.remove(place);
-        self.last_heard.remove(place, &peer.id);
-        self.ids.remove(place);
-        for own in self.own_places() {
-            *own -= usize::from(place < *own);
+    fn take_out(&mut self, index: usize) -> Peer {
+        let peer = self.peers.remove(index);
+        self.statuses.remove(index, &peer.id);
+        self.dirty.mark_all();
+        self.timers.remove(index);
+        self.last_seen.remove(index, &peer.id);
+        self.ids.remove(index);
+        for own in self.cached_indices() {
+            *own -= usize::from(index < *own);
         }
         peer
     }
 
-    fn own_places(&mut self) -> impl Iterator<Item = &mut usize> {
+    fn cached_indices(&mut self) -> impl Iterator<Item = &mut usize> {
         self.my_primary.iter_mut().chain([&mut self.me])
     }
 
-    /// Says how a node is. Nothing else may write that.
+    /// Sets a node's liveness. All changes must go through here to keep the status column in sync.
     pub(crate) fn set_liveness(&mut self, id: &NodeId, liveness: Liveness) {
-        if let Some(place) = self.place(id) {
-            self.peers[place].liveness = liveness;
-            self.standings.set(place, id, liveness.into());
-            self.touched.touch(place);
+        if let Some(index) = self.index_of(id) {
+            self.peers[index].liveness = liveness;
+            self.statuses.set(index, id, liveness.into());
+            self.dirty.mark(index);
         }
     }
 
-    /// The slots of a node have changed. It has a vote as long as it has any.
+    /// Records that a node's slots changed. A node is a voter while it owns any slot.
     pub(crate) fn note_slots(&mut self, id: &NodeId, has_slots: bool) {
-        if let Some(place) = self.place(id) {
-            self.standings.set_voter(place, has_slots);
-            self.touched.touch(place);
+        if let Some(index) = self.index_of(id) {
+            self.statuses.set_voter(index, has_slots);
+            self.dirty.mark(index);
         }
     }
 
-    pub(crate) const fn standings(&self) -> &Standings {
-        &self.standings
+    pub(crate) const fn statuses(&self) -> &NodeStatuses {
+        &self.statuses
     }
 
-    /// The nodes that stand so, once round the table from where `start` is or would be.
-    pub(crate) fn standing(
+    /// Returns the nodes with `status` in ID order, beginning at `start` and wrapping around.
+    pub(crate) fn with_status(
         &self,
-        standing: Standing,
+        status: Status,
         start: &NodeId,
     ) -> impl Iterator<Item = &Peer> + use<'_> {
-        let any = self.standings.count(standing) > 0;
-        let start = any.then(|| self.ids.find(start).unwrap_or_else(|place| place));
-        let places = self.standings.places(standing, start.unwrap_or(0));
-        places.map(|place| &self.peers[place])
+        let any = self.statuses.count(status) > 0;
+        let start = any.then(|| self.ids.find(start).unwrap_or_else(|index| index));
+        let indices = self.statuses.indices(status, start.unwrap_or(0));
+        indices.map(|index| &self.peers[index])
     }
 
-    /// Their ids in order, each with whether it has a vote. The nodes themselves are not looked at.
-    pub(crate) fn ids_standing(&self, standing: Standing) -> impl Iterator<Item = (&NodeId, bool)> {
-        let places = self.standings.places(standing, 0);
-        places.map(|place| (&self.ids.as_slice()[place], self.standings.is_voter(place)))
+    /// Returns the ID and voter flag of each node with `status`, without loading the `Peer`s.
+    pub(crate) fn ids_with_status(&self, status: Status) -> impl Iterator<Item = (&NodeId, bool)> {
+        let indices = self.statuses.indices(status, 0);
+        indices.map(|index| (&self.ids.as_slice()[index], self.statuses.is_voter(index)))
     }
 
-    /// The places of the nodes that may have changed since this was asked last; `None` for all.
-    pub(crate) fn take_touched(&mut self) -> Option<Vec<usize>> {
-        self.touched.take(self.len())
+    /// Returns the indices of nodes that may have changed since the last call; `None` means all.
+    pub(crate) fn take_dirty(&mut self) -> Option<Vec<usize>> {
+        self.dirty.take(self.len())
     }
 
-    pub(crate) const fn last_heard(&self) -> &LastHeard {
-        &self.last_heard
+    pub(crate) const fn last_seen(&self) -> &LastSeen {
+        &self.last_seen
     }
 
-    pub(crate) const fn last_heard_mut(&mut self) -> &mut LastHeard {
-        &mut self.last_heard
+    pub(crate) const fn last_seen_mut(&mut self) -> &mut LastSeen {
+        &mut self.last_seen
     }
 
-    /// A node answered us, or another one whose word counts. Nothing else may write that.
+    /// Sets a node's pong time. All changes must go through here to keep the pong column in sync.
     pub(crate) fn set_pong(&mut self, id: &NodeId, at: Instant) {
-        let Some(place) = self.place(id) else {
+        let Some(index) = self.index_of(id) else {
             return;
         };
-        self.last_heard.set_pong(place, Some(at));
-        if let Some(peer) = self.peers.get_mut(place) {
+        self.last_seen.set_pong(index, Some(at));
+        if let Some(peer) = self.peers.get_mut(index) {
             peer.pong_received = Some(at);
         }
     }
 
-    /// When a node of this table last answered us, or others whose word counts.
+    /// Returns the later of a node's pong time and, if rosters cover the node, its last-seen time.
     pub(crate) fn last_pong(&self, peer: &Peer, config: &Config) -> Option<Instant> {
-        let place = self.place_of(peer);
-        let heard = place.filter(|_| self.is_vouched_for(peer, config));
-        let heard = heard.and_then(|place| self.last_heard.heard(place));
-        peer.pong_received.max(heard)
+        let index = self.index_of_ref(peer);
+        let seen = index.filter(|_| self.is_covered_by_rosters(peer, config));
+        let seen = seen.and_then(|index| self.last_seen.seen(index));
+        peer.pong_received.max(seen)
     }
 
-    /// Whether others may answer for a node ([`crate::rosters`]).
-    pub(crate) fn is_vouched_for(&self, peer: &Peer, config: &Config) -> bool {
-        config.rosters && peer.reads_rosters && !self.is_mate(peer)
+    /// Returns whether other nodes' rosters may replace pings to `peer` ([`crate::rosters`]).
+    pub(crate) fn is_covered_by_rosters(&self, peer: &Peer, config: &Config) -> bool {
+        config.rosters && peer.reads_rosters && !self.is_in_my_shard(peer)
     }
 
-    /// Whether a node has the same primary as we, or is it.
-    pub(crate) fn is_mate(&self, peer: &Peer) -> bool {
-        let head = self.me().head();
+    /// Returns whether `peer` is the primary of this node's shard or one of its replicas.
+    pub(crate) fn is_in_my_shard(&self, peer: &Peer) -> bool {
+        let head = self.me().shard_primary();
         peer.id == head || peer.primary == Some(head)
     }
 
-    /// A packet of this node has come. It is there, so there is no reason to wait before it is dialled.
-    pub(crate) fn hear(&mut self, id: &NodeId, now: Instant) {
-        let Some(place) = self.place(id) else {
+    /// Records a packet from a node. The node is evidently up, so its reconnect backoff is reset.
+    pub(crate) fn record_packet(&mut self, id: &NodeId, now: Instant) {
+        let Some(index) = self.index_of(id) else {
             return;
         };
-        self.recent = place;
-        if let Some(peer) = self.peers.get_mut(place) {
+        self.recent = index;
+        if let Some(peer) = self.peers.get_mut(index) {
             peer.data_received = Some(now);
-            if peer.redial.reset() && place != self.me {
-                self.timers.set(place, now);
+            if peer.redial.reset() && index != self.me {
+                self.timers.set(index, now);
             }
         }
     }
 
-    /// A tick looks at the node by then.
-    pub(crate) fn look_at(&mut self, id: &NodeId, at: Instant) {
-        if let Some(place) = self.place(id).filter(|place| *place != self.me) {
-            self.timers.set(place, at);
+    /// Schedules a check of the node no later than `at`.
+    pub(crate) fn schedule(&mut self, id: &NodeId, at: Instant) {
+        if let Some(index) = self.index_of(id).filter(|index| *index != self.me) {
+            self.timers.set(index, at);
         }
     }
 
-    /// A tick looks at the node only when no node has heard of it for a while.
-    pub(crate) fn rest(&mut self, id: &NodeId, now: Instant) {
-        if let Some(place) = self.place(id) {
-            self.timers.cancel(place, now);
-            self.last_heard.rest(place);
+    /// Marks a node idle: ticks skip it until its last-seen time becomes too old.
+    pub(crate) fn set_idle(&mut self, id: &NodeId, now: Instant) {
+        if let Some(index) = self.index_of(id) {
+            self.timers.cancel(index, now);
+            self.last_seen.set_idle(index);
         }
     }
 
-    /// When a tick has to look at a node next.
-    pub(crate) fn next_look(&self, patience: Duration) -> Option<Instant> {
-        let rest = self.last_heard.rest_until().map(|heard| heard + patience);
-        self.timers.next().into_iter().chain(rest).min()
+    pub(crate) fn next_check(&self, max_age: Duration) -> Option<Instant> {
+        let idle = self.last_seen.oldest_idle_time().map(|seen| seen + max_age);
+        self.timers.next().into_iter().chain(idle).min()
     }
 
-    /// The nodes that a tick has to look at now, in the order of ids. They need new timers, or rest. Of those that rest the
-    /// ones are due which no node has heard for longer than `patience`.
-    pub(crate) fn take_due(&mut self, now: Instant, patience: Duration) -> Vec<NodeId> {
-        for place in self.last_heard.wake(now, patience) {
-            self.timers.set(place, now);
+    /// Returns the nodes that are due for a check, in ID order, including idle nodes not seen for
+    /// longer than `max_age`. The caller must reschedule each node or mark it idle.
+    pub(crate) fn take_due(&mut self, now: Instant, max_age: Duration) -> Vec<NodeId> {
+        for index in self.last_seen.wake(now, max_age) {
+            self.timers.set(index, now);
         }
         let due = self.timers.take_due(now).into_iter();
-        due.inspect(|place| prefetch_all(&self.peers[*place]))
-            .filter_map(|place| self.ids.as_slice().get(place).copied())
+        due.inspect(|index| prefetch_all(&self.peers[*index]))
+            .filter_map(|index| self.ids.as_slice().get(index).copied())
             .collect()
     }
 
-    /// Makes `id` a copy of `primary`, or of no node, in both directions. Its role is not touched, except
-    /// that a primary copies no node. The MIGRATE_TO mark of the primaries follows.
+    /// Sets or clears the primary of `id`, and updates the replica lists and MIGRATE_TO flags of
+    /// the old and new primaries. Does not change the node's role.
     pub(crate) fn set_primary(&mut self, id: &NodeId, primary: Option<NodeId>) {
         let Some(old) = self.get(id).map(|peer| peer.primary) else {
             return;
@@ -445,39 +442,39 @@ impl NodeTable {
             peer.primary = target;
         }
         if *id == self.me().id {
-            self.my_primary = target.and_then(|it| self.place(&it));
+            self.my_primary = target.and_then(|it| self.index_of(&it));
         }
-        self.look_at_new_mates(id, target);
+        self.schedule_after_shard_change(id, target);
     }
 
-    /// Others may answer for nodes of other shards only (`crate::rosters`), so a rest ends where a shard changes.
-    fn look_at_new_mates(&mut self, id: &NodeId, primary: Option<NodeId>) {
-        let mut mates = vec![*id];
+    /// Schedules a check of the nodes affected by a shard change. Rosters cover only nodes in other
+    /// shards, so these nodes may no longer be allowed to stay idle.
+    fn schedule_after_shard_change(&mut self, id: &NodeId, primary: Option<NodeId>) {
+        let mut affected = vec![*id];
         if *id == self.me().id
             && let Some(primary) = primary.and_then(|primary| self.get(&primary))
         {
-            mates.push(primary.id);
-            mates.extend(&primary.replicas);
+            affected.push(primary.id);
+            affected.extend(&primary.replicas);
         }
-        for mate in mates {
-            self.look_at(&mate, Instant::ORIGIN);
+        for mate in affected {
+            self.schedule(&mate, Instant::ORIGIN);
         }
     }
 
-    /// A member's place for one more, or a complaint.
+    /// Returns whether another node fits in the table, and logs a notice if not.
     pub(crate) fn has_room(&self, cx: &mut Context) -> bool {
         let has_room = self.len() < cx.config.limits.nodes_max;
         if !has_room {
-            cx.out.complain(crate::notice::Notice::TableFull);
+            cx.out.notice_rate_limited(crate::notice::Notice::TableFull);
         }
         has_room
     }
 
-    /// Invariants of the table itself.
     pub(crate) fn check(&self) {
         debug_assert!(self.ids.as_slice().is_sorted() && self.ids.len() == self.peers.len());
-        let standings = (0..self.len()).map(|place| self.standings.of(place));
-        debug_assert!(standings.eq(self.iter().map(|peer| peer.liveness.into())));
+        let statuses = (0..self.len()).map(|index| self.statuses.of(index));
+        debug_assert!(statuses.eq(self.iter().map(|peer| peer.liveness.into())));
         for (id, peer) in self.ids.as_slice().iter().zip(&self.peers) {
             debug_assert_eq!(id, &peer.id);
             debug_assert!(
@@ -500,24 +497,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_of_shard_ends_the_rest_of_all_whom_it_concerns() {
+    fn shard_change_schedules_check_of_affected_nodes() {
         let peer = |letter: u8| {
             let id = NodeId::parse(&[letter; 40]).unwrap();
             let shard = shoal_slots::ShardId::parse(&[letter; 40]).unwrap();
             Peer::new(id, shard, Instant::ORIGIN)
         };
-        let [me, primary, sibling, stranger] = [b'a', b'b', b'c', b'd'].map(peer);
+        let [me, primary, sibling, unrelated] = [b'a', b'b', b'c', b'd'].map(peer);
         let ids = [me.id, primary.id, sibling.id];
         let mut table = NodeTable::new(me);
-        for peer in [primary, sibling, stranger] {
+        for peer in [primary, sibling, unrelated] {
             table.insert(peer);
         }
-        let (now, patience) = (Instant::from_micros(1), Duration::from_secs(1));
-        assert_eq!(table.take_due(now, patience).len(), 3);
+        let (now, max_age) = (Instant::from_micros(1), Duration::from_secs(1));
+        assert_eq!(table.take_due(now, max_age).len(), 3);
         let [me, primary, sibling] = ids;
         table.set_primary(&sibling, Some(primary));
-        assert_eq!(table.take_due(now, patience), [sibling]);
+        assert_eq!(table.take_due(now, max_age), [sibling]);
         table.set_primary(&me, Some(primary));
-        assert_eq!(table.take_due(now, patience), [primary, sibling]);
+        assert_eq!(table.take_due(now, max_age), [primary, sibling]);
     }
 }

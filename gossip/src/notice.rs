@@ -1,4 +1,4 @@
-//! What is worth a line in the log though no operator has to act on it.
+//! Informational messages for the server log.
 
 use alloc::string::String;
 use core::fmt;
@@ -7,97 +7,97 @@ use shoal_slots::{Epoch, NodeId};
 
 use crate::peer::Peer;
 
-/// Things an operator may want to read in the log.
+/// An informational message for the server log.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Notice {
-    /// A handshake ended without an answer.
+    /// A handshake timed out.
     HandshakeTimedOut {
-        /// Where we tried.
+        /// The bus address that was dialed.
         address: String,
     },
-    /// A node answers under another id: its address is not its own any more.
+    /// A different node answered at a known node's address.
     WrongId {
-        /// The node that we expected.
+        /// The node that was dialed.
         expected: NodeId,
-        /// Who answered.
+        /// The node that answered.
         seen: NodeId,
     },
-    /// A connection that we opened led back to us.
+    /// An outbound connection led back to this node.
     ReachedMyself {
-        /// Where we dialled.
+        /// The bus address that was dialed.
         address: String,
-        /// The node that should be there; `None` if the operator named the address (`CLUSTER MEET`).
+        /// The node expected at the address; `None` if the address came from `CLUSTER MEET`.
         node: Option<NodeId>,
     },
-    /// A peer has the same configEpoch; we took a new one.
+    /// A peer had the same configEpoch, so this node took a new one.
     EpochCollision {
         /// The peer.
         with: NodeId,
-        /// Our new configEpoch.
+        /// This node's new configEpoch.
         epoch: Epoch,
     },
-    /// A peer's epoch is too far ahead to be honest; its packet was ignored.
+    /// A packet was ignored because its epoch is implausibly far ahead.
     EpochImplausible {
         /// The peer.
         from: NodeId,
-        /// What it said.
+        /// The epoch in the packet.
         epoch: Epoch,
     },
-    /// FAIL was decided here.
+    /// This node flagged a node FAIL after collecting a quorum of failure reports.
     FailDecided {
-        /// About whom.
+        /// The failed node.
         node: NodeId,
-        /// How many voted, ourselves included.
+        /// The number of agreeing voters, including this node if it is a voter.
         votes: usize,
-        /// How many were needed.
+        /// The number of voters required.
         quorum: usize,
     },
-    /// A slot owner of a newer epoch took slots.
+    /// A node's claim to slots was accepted.
     SlotsTaken {
         /// The new owner.
         by: NodeId,
-        /// How many.
+        /// The number of slots that changed owner.
         count: usize,
     },
-    /// Slots that we were importing are ours: their owner had given them up, and no other node wanted them.
+    /// This node took slots that it was importing, because no node claimed them any longer.
     ImportsClosed {
-        /// How many.
+        /// The number of slots.
         count: usize,
     },
-    /// A voter began, or stopped, to say that it cannot reach a node.
+    /// A voter added or withdrew a failure report.
     Reported {
-        /// About whom.
+        /// The subject of the report.
         node: NodeLabel,
         /// The voter.
         by: NodeLabel,
-        /// What it says now.
+        /// `true` if the report was added, `false` if it was withdrawn.
         failing: bool,
     },
-    /// A node of a cluster with another name was not let in.
+    /// A node with a different `cluster-name` was refused.
     KeptOut {
-        /// Who it is.
+        /// The refused node.
         node: NodeId,
-        /// Where it is.
+        /// The node's IP address.
         ip: String,
     },
-    /// A peer speaks on the bus and has not shown that it knows the secret (`cluster-auth`).
+    /// A peer sent a packet without a valid MAC (`cluster-auth`).
     Unproven {
-        /// Where it is.
+        /// The peer's IP address.
         ip: String,
     },
-    /// The table is full; a node was not added.
+    /// A node was not added because the node or handshake limit was reached.
     TableFull,
-    /// A peer told us to forget a node, and we did.
+    /// A node was removed because of a peer's FORGOTTEN_NODE extension.
     ForgottenByPeer {
-        /// Whom.
+        /// The removed node.
         node: NodeId,
-        /// Who said so.
+        /// The peer that sent the extension.
         told_by: NodeId,
     },
-    /// A connection's output queue was over `cluster-link-sendbuf-limit`.
+    /// A connection was closed because its output queue exceeded `cluster-link-sendbuf-limit`.
     SendBufferExceeded {
-        /// To whom.
+        /// The peer of the connection.
         node: NodeId,
     },
     /// A node was marked FAIL because no member supplied its address for a node timeout.
@@ -107,10 +107,10 @@ pub enum Notice {
     },
 }
 
-/// A node as an operator knows it: its id, and the name that it announces for humans.
+/// A node's ID and human-readable name, for log messages.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct NodeLabel {
-    /// Its id.
+    /// The node ID.
     pub id: NodeId,
     /// `cluster-announce-human-nodename`; often empty.
     pub name: String,

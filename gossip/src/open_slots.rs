@@ -1,16 +1,17 @@
-//! Slots on the move: their marks, what is half done about them, and claims that are older than a move.
+//! Open (migrating or importing) slots, and protection from claims that predate a migration.
 //!
-//! A slot is open while it has a mark: at its owner where it goes, at the other end where it comes from. The marks belong
-//! to the shard, not to the node: a replica hears of them before its primary acts upon them, and goes on with them when
-//! it takes over. What both ends agree about is closed without an operator.
+//! The migration state belongs to the shard: replicas receive it before their primary acts on it,
+//! and keep it when promoted. A slot is closed automatically once both sides agree on its owner.
 //!
-//! A node that gets a slot takes a new epoch without asking any peer. So does its old owner when it gets another slot, or has the epoch
-//! of another node; and whichever node is elected in its place has a new one, too. If they have not heard of the move by then, they claim
-//! the slot with the greater epoch, and the keys that were moved here would be deleted.
+//! The target of a migration takes a new epoch without an election. The source shard can also get a
+//! new epoch, through another import, an epoch collision or a failover. If it has not yet learned
+//! of the migration, it then claims the slot with the greater epoch, and the target would delete
+//! the migrated keys.
 //!
-//! But a claim that has never stopped is no news. As long as a node of the old shard has not once left the slot out, we answer
-//! its claim with an epoch that is greater still. A node that takes the slot back on purpose has left it out before: it says so
-//! when it prepares to import. (Replicas say which slots their primary has, so it is known what they know.)
+//! The target therefore treats a claim as stale until the claimant has omitted the slot at least
+//! once, and overrides it with a still greater epoch. A node that deliberately takes the slot back
+//! has omitted it before, in the heartbeat that it sends when it starts importing. Replicas
+//! announce their primary's slots, so the same test applies to them.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +20,7 @@ use shoal_slots::{Instant, NodeId, Slot, SlotSet};
 use crate::context::Context;
 use crate::nodes::NodeTable;
 
-/// What `CLUSTER SETSLOT` should do to a slot.
+/// The subcommand of `CLUSTER SETSLOT`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SetSlot<'a> {
     /// `MIGRATING <id>`.
@@ -32,33 +33,33 @@ pub enum SetSlot<'a> {
     Node {
         /// The new owner.
         id: &'a str,
-        /// How many keys of the slot are here.
+        /// The number of keys that this node has in the slot.
         keys_here: u64,
     },
 }
 
-/// Which nodes may not know that a slot has moved here, and when it did.
+/// A completed import: when it finished, and which nodes may not know of it yet.
 #[derive(Clone, Debug)]
 struct Arrival {
     unaware: BTreeSet<NodeId>,
     at: Instant,
 }
 
-/// The marks of all open slots, and what is known of these beside.
+/// The state of all slots that are being migrated, or were recently.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OpenSlots {
-    /// On their way from us to another node.
+    /// Migrating slots and their targets.
     migrating: BTreeMap<Slot, NodeId>,
-    /// On their way from another node to us.
+    /// Importing slots and their sources.
     importing: BTreeMap<Slot, NodeId>,
-    /// The same for an atomic migration: no other node is told, it does not outlive the process, and it is no reason to
-    /// leave a slot with a node that has lost it.
+    /// Slots in an atomic import, and their sources. Unlike `importing`, this state is neither
+    /// announced nor persisted, and never keeps a slot with a node that has lost it.
     arriving: BTreeMap<Slot, NodeId>,
-    /// On a replica: slots that our primary is about to take. Should it fail before, they are its successor's.
+    /// On a replica: slots that the primary is about to take. The replica takes them if promoted.
     promised: BTreeSet<Slot>,
-    /// Slots that we import and that no node has, and since when.
+    /// Importing slots that no node claims, and since when.
     released: BTreeMap<Slot, Instant>,
-    /// Slots that were moved to us, and whose old owner has not shown that it knows.
+    /// Recently imported slots whose source shard has not yet acknowledged the migration.
     arrived: BTreeMap<Slot, Arrival>,
 }
 
@@ -75,16 +76,16 @@ impl OpenSlots {
         &self.arriving
     }
 
-    /// Whether any slot has a mark that others know.
+    /// Returns whether any slot is migrating or importing. Atomic imports do not count.
     pub(crate) fn any(&self) -> bool {
         !self.migrating.is_empty() || !self.importing.is_empty()
     }
 
-    pub(crate) fn has_mark(&self, slot: Slot) -> bool {
+    pub(crate) fn is_open(&self, slot: Slot) -> bool {
         self.migrating.contains_key(&slot) || self.importing.contains_key(&slot)
     }
 
-    /// Whether something happens if nothing else does.
+    /// Returns whether an unclaimed importing slot is waiting for its timeout.
     pub(crate) fn is_waiting(&self) -> bool {
         !self.released.is_empty()
     }
@@ -101,7 +102,7 @@ impl OpenSlots {
         self.arriving.insert(slot, source);
     }
 
-    /// Our primary is about to take the slot.
+    /// Records that this replica's primary is about to take the slot.
     pub(crate) fn promise(&mut self, slot: Slot) {
         self.promised.insert(slot);
     }
@@ -114,7 +115,7 @@ impl OpenSlots {
         self.migrating.remove(&slot);
     }
 
-    /// The keys of the slot are here, or will not come. Whether they were awaited.
+    /// Clears a slot's importing state and returns whether it was set.
     pub(crate) fn end_import(&mut self, slot: Slot) -> bool {
         self.importing.remove(&slot).is_some()
     }
@@ -127,21 +128,19 @@ impl OpenSlots {
         self.arriving.clear();
     }
 
-    /// The slot is not open any more.
     pub(crate) fn close(&mut self, slot: Slot) {
         self.migrating.remove(&slot);
         self.importing.remove(&slot);
-        self.changed_hands(slot);
+        self.owner_changed(slot);
     }
 
-    /// Only the slots of this set still go away from here.
     pub(crate) fn keep_migrating(&mut self, mine: &SlotSet) {
         self.migrating.retain(|slot, _| mine.contains(*slot));
     }
 
-    /// What was half done about the slot is of no use with another owner. The marks stay.
-    pub(crate) fn changed_hands(&mut self, slot: Slot) {
-        // Nearly always there is nothing, and this is called for every slot that changes hands.
+    /// Drops a slot's pending records when its owner changes. The slot stays open.
+    pub(crate) fn owner_changed(&mut self, slot: Slot) {
+        // This runs for every slot that changes owner, and the maps are nearly always empty.
         if !self.promised.is_empty() {
             self.promised.remove(&slot);
         }
@@ -157,14 +156,13 @@ impl OpenSlots {
         *self = Self::default();
     }
 
-    /// Removes every mark that names the node.
     pub(crate) fn forget_node(&mut self, id: &NodeId) {
         self.migrating.retain(|_, target| target != id);
         self.importing.retain(|_, source| source != id);
         self.arriving.retain(|_, source| source != id);
     }
 
-    /// A slot changed hands by its new owner's epoch: what was to be reached by moving it is reached, or is out of reach.
+    /// Updates a slot's migration state after `owner` has won the slot by a claim.
     pub(crate) fn follow_owner(&mut self, nodes: &NodeTable, slot: Slot, owner: &NodeId) {
         let me = nodes.me();
         let is_of_my_shard = || nodes.get(owner).is_some_and(|peer| peer.shard == me.shard);
@@ -172,7 +170,7 @@ impl OpenSlots {
         if !ours {
             self.migrating.remove(&slot);
         }
-        // Keys that came already are still here, so an import goes on, from the node that has the slot now.
+        // Keys that were already imported remain here, so continue importing from the new owner.
         if let Some(source) = self.importing.get_mut(&slot) {
             *source = *owner;
             if ours {
@@ -181,7 +179,7 @@ impl OpenSlots {
         }
     }
 
-    /// Another node of its shard stands in a node's place: what moves to or from the one moves to or from the other.
+    /// Redirects migrations from or to `old` to its successor `new`, if both are in the same shard.
     pub(crate) fn replace(&mut self, nodes: &NodeTable, old: &NodeId, new: &NodeId) {
         let shard = |id| nodes.get(id).map(|peer| peer.shard);
         if shard(old) != shard(new) {
@@ -194,7 +192,7 @@ impl OpenSlots {
         }
     }
 
-    /// Notes which slots that we import are free. Since when each of them has been.
+    /// Sets the importing slots that are unclaimed, and returns since when each has been.
     pub(crate) fn note_free(&mut self, free: &[Slot], now: Instant) -> &BTreeMap<Slot, Instant> {
         self.released.retain(|slot, _| free.contains(slot));
         for slot in free {
@@ -203,7 +201,7 @@ impl OpenSlots {
         &self.released
     }
 
-    /// A slot of this node is ours now.
+    /// Records that a slot was imported, and that `source` and its replicas may still claim it.
     pub(crate) fn note_arrival(
         &mut self,
         nodes: &NodeTable,
@@ -217,7 +215,7 @@ impl OpenSlots {
         self.note_arrival_from(unaware, now, slot);
     }
 
-    /// Records that a slot is ours now, and that the nodes in `unaware` may still claim it.
+    /// Records that this node now owns a slot, and that the nodes in `unaware` may still claim it.
     pub(crate) fn note_arrival_from(
         &mut self,
         unaware: BTreeSet<NodeId>,
@@ -234,9 +232,8 @@ impl OpenSlots {
             .retain(|_, arrival| cx.since(arrival.at) < timeout);
     }
 
-    /// A node says which slots its shard has. What it leaves out it knows to have moved.
-    pub(crate) fn note_admission(&mut self, sender: &NodeId, claimed: &SlotSet) {
-        // Nearly always there is nothing.
+    /// Records that `sender` knows of the migration of each imported slot that its claim omits.
+    pub(crate) fn note_claim(&mut self, sender: &NodeId, claimed: &SlotSet) {
         self.arrived.retain(|slot, arrival| {
             if !claimed.contains(*slot) {
                 arrival.unaware.remove(sender);
@@ -245,8 +242,9 @@ impl OpenSlots {
         });
     }
 
-    /// Whether a node claims a slot of ours only because it does not know that it has moved. All have heard of it after a node
-    /// timeout; and a node that was cut off for longer may have been replaced itself, and has to yield.
+    /// Returns whether `claimant` claims an imported slot only because it has missed the migration.
+    /// This protection lasts one node timeout. By then all peers know, or this node was partitioned
+    /// for so long that it may have been replaced and must yield.
     pub(crate) fn is_old_claim(&self, cx: &Context, slot: Slot, claimant: &NodeId) -> bool {
         let leaves = self.migrating.contains_key(&slot);
         self.arrived.get(&slot).is_some_and(|arrival| {
@@ -278,7 +276,6 @@ impl OpenSlots {
         }
     }
 
-    /// Marks name nodes of the table.
     pub(crate) fn check(&self, nodes: &NodeTable) {
         for (slot, target) in &self.migrating {
             debug_assert!(nodes.contains(target), "{slot} migrates to a stranger");

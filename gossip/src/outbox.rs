@@ -1,4 +1,4 @@
-//! The queue of outputs, and the order within a call: first what must be on disk, then what depends on it.
+//! The output queue. Within a call, the request to save nodes.conf precedes all other outputs.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -10,18 +10,18 @@ use shoal_prefetch::prefetch;
 use crate::event::{Event, LinkId, Output, Transmit};
 use crate::notice::Notice;
 
-/// What a call has produced, until the driver polls it.
+/// The outputs that the driver has not polled yet.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox {
     ready: VecDeque<Output>,
-    /// Of the call that is running; goes behind its `ConfigChanged` when the call ends.
+    /// The outputs of the current call, queued after its `ConfigChanged` when the call ends.
     round: Vec<Output>,
     save: bool,
     fsync: bool,
     view: bool,
-    /// The cluster state depends on something that has changed.
+    /// Whether the cluster state must be recomputed.
     state: bool,
-    complaints: Vec<Discriminant<Notice>>,
+    rate_limited: Vec<Discriminant<Notice>>,
 }
 
 impl Outbox {
@@ -33,58 +33,56 @@ impl Outbox {
         self.event(Event::Notice(notice));
     }
 
-    /// A notice that a hostile peer could cause with every packet: there is one of its kind until
-    /// [`Self::forget_complaints`].
-    pub(crate) fn complain(&mut self, notice: Notice) {
+    /// Queues a notice that a hostile peer could trigger with every packet. At most one of each
+    /// variant is queued until [`Self::reset_rate_limit`].
+    pub(crate) fn notice_rate_limited(&mut self, notice: Notice) {
         let kind = discriminant(&notice);
-        if !self.complaints.contains(&kind) {
-            self.complaints.push(kind);
+        if !self.rate_limited.contains(&kind) {
+            self.rate_limited.push(kind);
             self.notice(notice);
         }
     }
 
-    pub(crate) fn forget_complaints(&mut self) {
-        self.complaints.clear();
+    pub(crate) fn reset_rate_limit(&mut self) {
+        self.rate_limited.clear();
     }
 
     pub(crate) fn transmit(&mut self, link: LinkId, packet: Bytes) {
         self.round.push(Output::Transmit(Transmit { link, packet }));
     }
 
-    /// nodes.conf would be different now.
+    /// Requests a save of nodes.conf.
     pub(crate) const fn save(&mut self) {
         self.save = true;
     }
 
-    /// The same, and it has to be on disk before this call's packets leave.
+    /// Requests a save of nodes.conf that is synced before this call's packets are sent.
     pub(crate) const fn save_durably(&mut self) {
         self.save = true;
         self.fsync = true;
     }
 
-    /// The view would be different now.
+    /// Requests an [`Event::ViewChanged`].
     pub(crate) const fn view(&mut self) {
         self.view = true;
     }
 
-    /// The cluster state has to be evaluated again.
+    /// Requests a recomputation of the cluster state.
     pub(crate) const fn state(&mut self) {
         self.state = true;
     }
 
-    /// nodes.conf, the view and perhaps the cluster state would be different now.
     pub(crate) const fn cluster_changed(&mut self) {
         self.save = true;
         self.view = true;
         self.state = true;
     }
 
-    /// Whether [`Self::state`] was asked for since the last time.
     pub(crate) const fn take_state(&mut self) -> bool {
         core::mem::replace(&mut self.state, false)
     }
 
-    /// Ends a call: orders its outputs.
+    /// Moves the outputs of the current call to the queue, in the required order.
     pub(crate) fn end_round(&mut self) {
         if take(&mut self.save) {
             let fsync = take(&mut self.fsync);
@@ -97,7 +95,6 @@ impl Outbox {
         self.ready.extend(self.round.drain(..));
     }
 
-    /// See [`crate::prefetch`].
     pub(crate) fn prefetch(&self) {
         prefetch(self.round.as_ptr());
         prefetch(self.ready.as_slices().0.as_ptr());

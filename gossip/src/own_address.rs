@@ -1,5 +1,5 @@
-//! Where this node is, and what else it says about itself: from the options or, if they name no address, from the
-//! connections of others.
+//! This node's own address and names. They come from the configuration or, if no IP address is
+//! announced, from inbound connections.
 
 use alloc::string::String;
 
@@ -10,18 +10,18 @@ use crate::nodes::NodeTable;
 use crate::peer::{Address, is_same_name};
 use crate::wire::kind;
 
-/// Where our address in the table comes from.
+/// The source of this node's own IP address.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct OwnAddress {
-    /// Another node has shown it to us since the start.
-    is_learnt: bool,
-    /// It is that of `cluster-announce-ip`.
+    /// Whether the address was learned from a connection since startup.
+    is_learned: bool,
+    /// Whether the address comes from `cluster-announce-ip`.
     is_announced: bool,
 }
 
 impl OwnAddress {
-    /// Our own address is where others reach us: learnt from every MEET, and from the first PING after a
-    /// start. (What nodes.conf remembers may be outdated: the node may have moved while it was down.)
+    /// Learns this node's IP from the local address of `link`, on every MEET and on the first PING
+    /// after startup. The IP in nodes.conf may be outdated if the node moved while it was down.
     pub(crate) fn learn(
         &mut self,
         nodes: &mut NodeTable,
@@ -30,13 +30,13 @@ impl OwnAddress {
         kind: u16,
         link: LinkId,
     ) {
-        if cx.config.announce.ip.is_some() || (kind != kind::MEET && self.is_learnt) {
+        if cx.config.announce.ip.is_some() || (kind != kind::MEET && self.is_learned) {
             return;
         }
         let Some(ip) = links.own_address_on(link) else {
             return;
         };
-        self.is_learnt = true;
+        self.is_learned = true;
         if ip != nodes.me().address.ip {
             nodes.me_mut().address.ip = String::from(ip);
             cx.out.save();
@@ -44,17 +44,19 @@ impl OwnAddress {
         }
     }
 
-    /// Takes over what the options say about us. An address that is not announced any more is found anew.
+    /// Updates this node's entry from the configuration. If `cluster-announce-ip` was unset, the IP
+    /// is learned again.
     pub(crate) fn refresh(&mut self, nodes: &mut NodeTable, links: &LinkTable, cx: &mut Context) {
         let announce = &cx.config.announce;
         let announces = announce.ip.is_some();
         if core::mem::replace(&mut self.is_announced, announces) && !announces {
-            self.is_learnt = false;
+            self.is_learned = false;
             nodes.me_mut().address.ip = links.own_ip();
         }
-        let (port, other_port) = match cx.config.tls_cluster {
-            true => (announce.tls_port, announce.port),
-            false => (announce.port, announce.tls_port),
+        let (port, other_port) = if cx.config.tls_cluster {
+            (announce.tls_port, announce.port)
+        } else {
+            (announce.port, announce.tls_port)
         };
         let nofailover = cx.config.replica_no_failover;
         let me = nodes.me();

@@ -1,4 +1,4 @@
-//! One node as this node knows it, itself included.
+//! An entry of the node table: the state of one node, which may be the local node.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -12,122 +12,120 @@ use crate::redial::{Redial, Refusals};
 use crate::search::Search;
 use crate::wire::NodeFlags;
 
-/// Where a node can be reached.
+/// The network address of a node.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Address {
-    /// The address as text; empty while unknown.
+    /// The IP address as text; empty while unknown.
     pub ip: String,
-    /// The client port of the kind the cluster uses (TLS port in a TLS cluster).
+    /// The main client port: the TLS port in a TLS cluster, otherwise the plaintext port.
     pub port: u16,
-    /// The other client port, 0 if there is none.
+    /// The secondary client port: plaintext in a TLS cluster, otherwise TLS; 0 if none.
     pub other_port: u16,
-    /// The port of the bus.
+    /// The cluster bus port.
     pub bus_port: u16,
 }
 
 impl Address {
-    /// Whether one could connect to it.
     pub(crate) fn is_dialable(&self) -> bool {
         !self.ip.is_empty() && self.bus_port != 0
     }
 }
 
-/// Whether a node answers. PFAIL and FAIL exclude each other by construction.
+/// The failure state of a node. PFAIL and FAIL are mutually exclusive.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Liveness {
-    /// It answers, as far as we know.
+    /// The node is neither PFAIL nor FAIL.
     #[default]
     Alive,
-    /// PFAIL: we alone doubt it.
+    /// PFAIL: the local node cannot reach the node, but no majority has confirmed the failure.
     Suspected,
-    /// FAIL: the majority says it is down.
+    /// FAIL: a majority of the voters reported the node as unreachable.
     Failed {
-        /// Since when; `None` if it was learnt from gossip together with the node.
+        /// When the flag was set; `None` if the node was already FAIL when gossip introduced it.
         since: Option<Instant>,
     },
 }
 
-/// A node of the table. Read-only outside of this crate, since it is only ever lent.
+/// An entry of the node table. Other crates only ever get shared references to it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Peer {
-    /// Its name (a random one during a handshake).
+    /// The node ID; a random placeholder during a handshake.
     pub id: NodeId,
-    /// Its address; empty ip and port 0 after NOADDR.
+    /// The address; an empty IP and port 0 while `noaddr` is set.
     pub address: Address,
-    /// Its announced host name; empty if it has none.
+    /// The announced hostname; empty if none.
     pub hostname: String,
-    /// Its announced human name; empty if it has none.
+    /// The announced human-readable name; empty if none.
     pub human_name: String,
-    /// What clients should use instead of the address (Valkey 8); empty if nothing.
+    /// The IPv4 address that clients should use instead of `address` (Valkey 8); empty if none.
     pub client_ipv4: String,
-    /// The same for IPv6.
+    /// The IPv6 address that clients should use instead of `address` (Valkey 8); empty if none.
     pub client_ipv6: String,
-    /// Its shard. Made up by us until it tells.
+    /// The shard ID; a locally generated placeholder until the real one is received.
     pub shard: ShardId,
-    /// Its shard was told: by itself, a replica of it, or nodes.conf.
-    pub(crate) shard_told: bool,
-    /// What it is in its shard.
+    /// Whether `shard` came from the node, one of its replicas or nodes.conf.
+    pub(crate) shard_announced: bool,
+    /// Whether the node is a primary or a replica.
     pub role: Role,
-    /// The primary it copies, if it is a replica of a node that we know.
+    /// The node's primary, if the node is a replica and the primary is known.
     pub primary: Option<NodeId>,
-    /// Its replicas, in the order in which they were learnt.
+    /// The node's replicas, in the order of their discovery.
     pub replicas: Vec<NodeId>,
-    /// Its own configEpoch (a replica's line shows its primary's instead).
+    /// The node's own configEpoch. `CLUSTER NODES` shows the primary's epoch for a replica.
     pub config_epoch: Epoch,
-    /// Whether it answers.
+    /// The failure state: alive, PFAIL or FAIL.
     pub liveness: Liveness,
-    /// Its name is not known yet: a handshake with its address was asked for.
+    /// Whether a handshake is in progress, so that the real ID is not known yet.
     pub handshake: bool,
-    /// We asked it to join, and it has not come to us by itself yet: it is sent MEET instead of PING.
+    /// Whether to send MEET instead of PING. Set by `CLUSTER MEET` until the node connects back.
     pub send_meet: bool,
-    /// A handshake that is to find a member, not to make one.
-    pub(crate) sought: bool,
-    /// Its address turned out to be wrong; it is not connected to.
+    /// Whether the handshake only probes an address for an existing member, and adds no new node.
+    pub(crate) is_probe: bool,
+    /// NOADDR: the address turned out to be wrong, so no connection is attempted.
     pub noaddr: bool,
     /// When the node last lost its address, or when it entered the table.
     pub(crate) address_lost_at: Instant,
-    /// A primary that may receive migrating replicas.
+    /// Whether the node is a primary that is a valid target for replica migration.
     pub migrate_to: bool,
-    /// A replica that never stands for election.
+    /// Whether the node has `cluster-replica-no-failover` set, and so starts no automatic election.
     pub nofailover: bool,
-    /// It sent packets with the EXT_DATA flag.
+    /// Whether the node has sent packets with the EXT_DATA flag.
     pub extensions_supported: bool,
-    /// It understands light messages (Valkey 8).
+    /// Whether the node supports light messages (Valkey 8).
     pub light_supported: bool,
-    /// It understands more extensions than host names.
+    /// Whether the node supports extensions other than the hostname.
     pub(crate) reads_extensions: bool,
-    /// It understands rosters (Shoal).
+    /// Whether the node supports the roster extension.
     pub(crate) reads_rosters: bool,
-    /// When it entered the table.
+    /// When the node was added to the table.
     pub created: Instant,
-    /// When we learnt its configEpoch, or that it is a primary.
+    /// When the node was last seen to raise its configEpoch or to become a primary.
     pub(crate) renewed: Option<Instant>,
-    /// When a handshake with it ended: an operator wants it here.
+    /// When a handshake with the node completed, which shows that an operator added it.
     pub(crate) met: Option<Instant>,
-    /// Since when a ping waits for its pong.
+    /// When the pending ping was sent; `None` if no ping is pending.
     pub ping_sent: Option<Instant>,
-    /// The last pong, our own or gossiped.
+    /// When the last pong was received, directly or according to gossip.
     pub pong_received: Option<Instant>,
-    /// The last packet of any kind.
+    /// When the last packet of any type was received.
     pub data_received: Option<Instant>,
-    /// How often no process listened at its address.
     pub(crate) refusals: Refusals,
-    /// When to dial it again.
+    /// The reconnect backoff.
     pub(crate) redial: Redial,
-    /// How we look for it.
+    /// The DNS lookup schedule while the node is unreachable.
     pub(crate) search: Option<Search>,
-    /// A node that it misses at an address where that node is not, or whose address it has lost.
-    pub(crate) misled: Option<NodeId>,
-    /// How far its replication is.
+    /// Another node whose address this peer lacks or has wrong. The next heartbeat supplies it.
+    pub(crate) address_hint: Option<NodeId>,
+    /// The replication offset that the node last announced.
     pub repl_offset: ReplOffset,
-    /// When it said so.
+    /// When `repl_offset` was received.
     pub repl_offset_at: Option<Instant>,
-    /// Who reported it as failing, and when last.
+    /// The failure reports about the node: each reporter and the time of its latest report.
     pub reports: BTreeMap<NodeId, Instant>,
-    /// The connection that we opened.
+    /// The connection opened by the local node.
     pub outbound: Option<LinkId>,
-    /// The connection that it opened.
+    /// The connection opened by the peer.
     pub inbound: Option<LinkId>,
 }
 
@@ -141,7 +139,7 @@ impl Peer {
             client_ipv4: String::new(),
             client_ipv6: String::new(),
             shard,
-            shard_told: false,
+            shard_announced: false,
             role: Role::Primary,
             primary: None,
             replicas: Vec::new(),
@@ -149,7 +147,7 @@ impl Peer {
             liveness: Liveness::Alive,
             handshake: false,
             send_meet: false,
-            sought: false,
+            is_probe: false,
             noaddr: false,
             address_lost_at: now,
             migrate_to: false,
@@ -167,7 +165,7 @@ impl Peer {
             refusals: Refusals::default(),
             redial: Redial::default(),
             search: None,
-            misled: None,
+            address_hint: None,
             repl_offset: ReplOffset(0),
             repl_offset_at: None,
             reports: BTreeMap::new(),
@@ -176,37 +174,37 @@ impl Peer {
         }
     }
 
-    /// Whether it is a primary.
+    /// Returns whether the node is a primary.
     #[must_use]
     pub fn is_primary(&self) -> bool {
         self.role == Role::Primary
     }
 
-    /// Whether it is a replica.
+    /// Returns whether the node is a replica.
     #[must_use]
     pub fn is_replica(&self) -> bool {
         self.role == Role::Replica
     }
 
-    /// Whether it is marked FAIL.
+    /// Returns whether the node is flagged FAIL.
     #[must_use]
     pub const fn is_failed(&self) -> bool {
         matches!(self.liveness, Liveness::Failed { .. })
     }
 
-    /// Whether it is marked PFAIL.
+    /// Returns whether the node is flagged PFAIL.
     #[must_use]
     pub const fn is_suspected(&self) -> bool {
         matches!(self.liveness, Liveness::Suspected)
     }
 
-    /// Whether it is marked neither FAIL nor PFAIL.
+    /// Returns whether the node is flagged neither FAIL nor PFAIL.
     #[must_use]
     pub const fn is_alive(&self) -> bool {
         matches!(self.liveness, Liveness::Alive)
     }
 
-    /// The port for plain clients, 0 if there is none.
+    /// Returns the plaintext client port, or 0 if there is none.
     #[must_use]
     pub const fn plain_port(&self, tls_cluster: bool) -> u16 {
         if tls_cluster {
@@ -216,7 +214,7 @@ impl Peer {
         }
     }
 
-    /// The port for TLS clients, 0 if there is none.
+    /// Returns the TLS client port, or 0 if there is none.
     #[must_use]
     pub const fn tls_port(&self, tls_cluster: bool) -> u16 {
         if tls_cluster {
@@ -226,7 +224,7 @@ impl Peer {
         }
     }
 
-    /// Its flag word, as gossip entries and nodes.conf carry it. MYSELF is the caller's to add.
+    /// Returns the node's flags for gossip entries and nodes.conf. Never includes MYSELF.
     #[must_use]
     pub fn flags(&self) -> NodeFlags {
         let mut flags = match self.role {
@@ -234,7 +232,7 @@ impl Peer {
             Role::Replica => NodeFlags::REPLICA,
         };
         if self.handshake {
-            // Nothing else is known about a node whose name is not known.
+            // The role is unknown until the handshake completes.
             flags = NodeFlags::HANDSHAKE;
         }
         flags.set(NodeFlags::PFAIL, self.is_suspected());
@@ -248,36 +246,36 @@ impl Peer {
         flags
     }
 
-    /// How long nothing has come from it while a ping waits; `None` if no ping waits.
+    /// Returns the time since the pending ping or the last received packet, whichever is later.
+    /// Returns `None` if no ping is pending.
     pub(crate) fn silence(&self, now: Instant) -> Option<Duration> {
         let ping = now.since(self.ping_sent?);
         let data = self.data_received.map_or(Duration::MAX, |at| now.since(at));
         Some(ping.min(data))
     }
 
-    /// Whether its process seems to be gone: connections were refused for that long, and nothing came from it meanwhile.
-    pub(crate) fn is_gone(&self, now: Instant, patience: Duration) -> bool {
-        // A node that still sends has only lost its listener.
-        let heard = self.data_received;
-        heard.is_none_or(|at| now.since(at) >= patience) && self.refusals.last(now, patience)
+    /// Returns whether the node's process appears to have exited: for `timeout`, connections were
+    /// refused and no packet arrived.
+    pub(crate) fn is_gone(&self, now: Instant, timeout: Duration) -> bool {
+        // A node that still sends packets has only lost its listener.
+        let received = self.data_received;
+        received.is_none_or(|at| now.since(at) >= timeout)
+            && self.refusals.persisted_for(now, timeout)
     }
 
-    /// The primary of its shard: the one that it copies, or itself.
-    pub(crate) fn head(&self) -> NodeId {
+    pub(crate) fn shard_primary(&self) -> NodeId {
         self.primary.unwrap_or(self.id)
     }
 
-    /// Its connections, ours first.
+    /// Returns the node's connections, outbound first.
     pub(crate) fn links(&self) -> impl Iterator<Item = LinkId> + use<> {
         [self.outbound, self.inbound].into_iter().flatten()
     }
 
-    /// Returns whether the node has an address that can be dialed.
     pub(crate) fn has_address(&self) -> bool {
         !self.noaddr && self.address.is_dialable()
     }
 
-    /// Clears the address and sets NOADDR.
     pub(crate) fn lose_address(&mut self, now: Instant) {
         self.noaddr = true;
         self.address_lost_at = now;
@@ -285,8 +283,8 @@ impl Peer {
     }
 }
 
-/// Most names are empty. An empty string points nowhere, and the C library compares it much more slowly than a short one
-/// on processors with AVX-512: it reads there with a mask.
+/// Compares two strings without `memcmp`. Most names are empty and so have a dangling pointer, for
+/// which the masked load in the C library's AVX-512 `memcmp` is very slow.
 pub(crate) fn is_same_name(one: &str, other: &str) -> bool {
     one.len() == other.len() && one.bytes().eq(other.bytes())
 }

@@ -1,4 +1,4 @@
-//! From and to nodes.conf, and the lines of CLUSTER NODES, which are the same lines.
+//! Conversion between the cluster state and the lines of nodes.conf and `CLUSTER NODES`.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -16,7 +16,6 @@ use crate::nodes_conf::{AuxFields, NodeLine, NodesConf, SlotMark};
 use crate::peer::{Liveness, Peer};
 use crate::wire::{IpText, Name, NodeFlags};
 
-/// The cluster that a nodes.conf remembers.
 pub(crate) fn restore(
     config: Config,
     conf: &NodesConf,
@@ -31,7 +30,7 @@ pub(crate) fn restore(
     me.ping_sent = None;
     let mine = me.id;
     let mut cluster = Cluster::new(config, rng, me, now);
-    // The table is sorted: in any other order each node would push others aside.
+    // Insert in ID order, so that the sorted table does not shift entries on every insert.
     let mut others: Vec<&NodeLine> = conf.nodes.iter().filter(|line| line.id != mine).collect();
     others.sort_by_key(|line| line.id);
     cluster.nodes.reserve(others.len());
@@ -52,8 +51,8 @@ pub(crate) fn restore(
     Ok(cluster)
 }
 
-/// Which node copies which, and who owns what. Nodes that are mentioned but have no line of their own are
-/// created, with nothing but their name.
+/// Restores primaries, replicas and slot owners. A referenced node without a line of its own is
+/// created with only its ID.
 fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
     let of_role = |role| move |line: &&NodeLine| role_of(line.flags) == role;
     for line in conf.nodes.iter().filter(of_role(Role::Replica)) {
@@ -66,7 +65,7 @@ fn restore_relations(cluster: &mut Cluster, conf: &NodesConf) {
         let slots = line.slots.iter();
         cluster.slots.give_all(&mut cluster.nodes, slots, &line.id);
     }
-    // A replica belongs to its primary's shard, whatever the file says.
+    // A replica takes its primary's shard ID, even if the file differs.
     for id in cluster.nodes.ids() {
         let primary = cluster.nodes.get(&id).and_then(|peer| peer.primary);
         let primary = primary.and_then(|primary| cluster.nodes.get(&primary));
@@ -101,7 +100,7 @@ fn ensure_known(cluster: &mut Cluster, id: NodeId) {
     }
 }
 
-/// All nodes whose name is known, with this one first.
+/// Returns the nodes to list in nodes.conf: this node first, and no nodes in handshake.
 pub(crate) fn listed(cluster: &Cluster) -> impl Iterator<Item = &Peer> {
     let me = cluster.nodes.me();
     let others = cluster.nodes.iter();
@@ -116,7 +115,7 @@ pub(crate) fn line(cluster: &Cluster, peer: &Peer) -> NodeLine {
     line
 }
 
-/// Sets all of a line but its slots.
+/// Fills in every field of `line` except the slots.
 pub(crate) fn describe(cluster: &Cluster, peer: &Peer, line: &mut NodeLine) {
     let Cluster {
         cx, nodes, slots, ..
@@ -164,17 +163,14 @@ fn aux_fields(peer: &Peer, tls: bool) -> AuxFields {
 }
 
 fn name(text: &str, parse: fn(&str) -> Option<Name>) -> Option<Name> {
-    match text.is_empty() {
-        true => None,
-        false => parse(text),
-    }
+    if text.is_empty() { None } else { parse(text) }
 }
 
-/// A node as its line tells it, without its relations to others.
+/// Creates a peer from its line, without its primary and slots.
 fn restored_peer(line: &NodeLine, tls_cluster: bool, rng: &mut Pcg64Mcg, now: Now) -> Peer {
     let shard = line.aux.shard_id.unwrap_or_else(|| ShardId::random(rng));
     let mut peer = Peer::new(line.id, shard, now.instant);
-    peer.shard_told = line.aux.shard_id.is_some();
+    peer.shard_announced = line.aux.shard_id.is_some();
     let text = |name: &Option<Name>| {
         name.as_ref()
             .map(|name| String::from(name.as_str()))
@@ -207,7 +203,7 @@ fn restored_peer(line: &NodeLine, tls_cluster: bool, rng: &mut Pcg64Mcg, now: No
     };
     peer.ping_sent = (line.ping_sent != UnixMillis(0)).then_some(now.instant);
     peer.pong_received = (line.pong_received != UnixMillis(0)).then_some(now.instant);
-    // A replica's line shows its primary's epoch; its own is not known.
+    // A replica's line has its primary's epoch, so its own epoch is unknown.
     if peer.is_primary() {
         peer.config_epoch = line.config_epoch;
     }

@@ -1,8 +1,8 @@
-//! Fetching what the next calls will read, side by side.
+//! CPU cache prefetching for a batch of inputs.
 //!
-//! A packet leads from its link to its sender, and from there to slots and addresses: each of these is found through the one before,
-//! and in a large cluster none is in the processor's cache. A driver that has several inputs at hand lets them wait for memory
-//! together instead of one after the other.
+//! Handling a packet follows a chain of dependent loads, from the link to the sender to its slots
+//! and addresses. In a large cluster each load misses the cache. A driver that has several inputs
+//! ready can overlap these misses.
 
 use shoal_prefetch::{prefetch, prefetch_all};
 use shoal_slots::NodeId;
@@ -12,38 +12,39 @@ use crate::event::LinkId;
 use crate::links::Link;
 use crate::wire::Header;
 
-/// How far the way from an id to what is known of it has been fetched.
+/// A stage in the chain of dependent loads from a node ID to the node's data.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Depth {
-    /// Where to look for the id.
+    /// The ID's bucket in the index.
     Bucket,
-    /// The ids that stand there.
+    /// The IDs in that bucket.
     Ids,
     /// The node's rows in the tables.
     Rows,
-    /// What these point to.
+    /// The heap data that those rows point to.
     Heap,
 }
 
-/// The memory that one input is going to need. It changes nothing but the time that the input takes.
+/// Prefetches the memory that one input will need. This affects only performance.
 ///
-/// Make one for each of about sixteen inputs, and call [`Self::step`] on all of them in turn, [`Self::STEPS`] times.
+/// Create one for each of about 16 inputs, then call [`Self::step`] on all of them in turn, for
+/// [`Self::STEPS`] rounds.
 #[derive(Clone, Debug)]
 pub struct Prefetch<'a> {
     cluster: &'a Cluster,
-    /// `None`: it is about this node.
+    /// The link and packet, or `None` to prefetch this node's own state.
     input: Option<(LinkId, &'a [u8])>,
     link: Option<&'a Link>,
-    /// A node and its primary.
+    /// The sender and its primary.
     nodes: [Option<NodeId>; 2],
     steps: u8,
 }
 
 impl<'a> Prefetch<'a> {
-    /// After so many steps there is nothing more to fetch.
+    /// The number of steps after which nothing is left to prefetch.
     pub const STEPS: usize = 5;
 
-    /// What every input needs: this node's own part of the cluster.
+    /// Creates a prefetcher for this node's own state, which every input needs.
     #[must_use]
     pub const fn own(cluster: &'a Cluster) -> Self {
         Self {
@@ -55,7 +56,7 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// What a packet needs, which may be any bytes; without bytes, what a change of the link needs.
+    /// Creates a prefetcher for an unvalidated packet, or for a link change if `packet` is empty.
     #[must_use]
     pub const fn link(cluster: &'a Cluster, link: LinkId, packet: &'a [u8]) -> Self {
         Self {
@@ -64,7 +65,7 @@ impl<'a> Prefetch<'a> {
         }
     }
 
-    /// Asks for the memory that can be found by what the last step has asked for.
+    /// Prefetches the next stage, using the data that the previous step prefetched.
     pub fn step(&mut self) {
         self.steps = self.steps.saturating_add(1);
         match self.input {
@@ -120,7 +121,7 @@ impl<'a> Prefetch<'a> {
             return;
         };
         nodes.prefetch(node, depth);
-        // Of its primary only the slots are looked at.
+        // A replica's heartbeat is compared with its primary's slots.
         slots.prefetch(primary.as_ref().unwrap_or(node), depth);
     }
 }

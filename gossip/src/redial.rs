@@ -1,10 +1,10 @@
-//! How attempts to reach a peer have gone, and what follows: when it is dialled again, and whether its process is gone.
+//! Reconnect backoff, and detection of exited processes from refused connections.
 //!
-//! The reference servers dial ten times a second. Where half of a large cluster is gone, that is most of what the other
-//! half does, so here the pauses double, up to a part of the node timeout, and no two nodes keep the same time. A peer
-//! that is heard of is dialled at once: a process that comes back dials us first.
+//! Redis reconnects ten times per second, which dominates the load when half of a large cluster is
+//! down. Here the delay doubles, with jitter, up to a fraction of the node timeout. A packet from
+//! the peer resets the delay, so a restarted node, which connects first, is dialed immediately.
 //!
-//! Where many peers cannot be reached they take turns ([`RedialQueue`]).
+//! When many peers are unreachable, [`RedialQueue`] also limits the attempts per tick.
 
 use alloc::collections::BTreeSet;
 use core::time::Duration;
@@ -16,41 +16,40 @@ use crate::context::Context;
 use crate::nodes::NodeTable;
 use crate::peer::Peer;
 
-/// Beyond that many doublings every pause is at its limit.
+/// The cap on the backoff exponent, at which any delay has reached its maximum.
 const DOUBLINGS_MAX: u32 = 16;
 
-/// One refusal may be a listener that is being replaced.
+/// The refusals needed to consider a process dead. One alone may be a listener being replaced.
 const REFUSALS_MIN: u32 = 2;
 
-/// So many peers that could not be reached are dialled with one tick, as long as none of them answers.
-pub(crate) const TURNS_PER_TICK: usize = 4;
+/// The number of unreachable peers dialed per tick while none of them answers.
+pub(crate) const REDIALS_PER_TICK: usize = 4;
 
-/// So many more for each that does: after a partition, all are reached within a few ticks.
-const TURNS_PER_SUCCESS: usize = 4;
+/// The extra attempts granted per success, so that a healed partition reconnects in a few ticks.
+const REDIALS_PER_SUCCESS: usize = 4;
 
-/// A peer that was dialled in vain less often than this goes before the others.
+/// Peers with fewer failed attempts than this are dialed before the others.
 const FAILURES_RANKED: u32 = 5;
 
-/// How often a peer was dialled in vain, and when it may be dialled again.
+/// The reconnect backoff of one peer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Redial {
     failures: u32,
     not_before: Option<Instant>,
-    turn: Turn,
+    state: QueueState,
 }
 
-/// Where a peer is in the [`RedialQueue`].
+/// A peer's state in the [`RedialQueue`].
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-enum Turn {
+enum QueueState {
     #[default]
     Outside,
     Waiting,
-    /// The next dial need not wait.
-    Come,
+    /// The peer may be dialed without queueing.
+    Admitted,
 }
 
 impl Redial {
-    /// Before this time there is nothing to be gained.
     pub(crate) const fn not_before(&self) -> Option<Instant> {
         self.not_before
     }
@@ -59,28 +58,26 @@ impl Redial {
         self.not_before.is_none_or(|at| at <= now)
     }
 
-    /// Whether the peer waits in the queue.
     pub(crate) fn waits(&self) -> bool {
-        self.turn == Turn::Waiting
+        self.state == QueueState::Waiting
     }
 
-    /// The peer is there. Whether it was held back until now.
+    /// Clears the backoff. Returns whether the peer was backing off or queued.
     pub(crate) fn reset(&mut self) -> bool {
         let was_held = self.failures > 0 || self.waits();
         *self = Self {
-            turn: Turn::Come,
+            state: QueueState::Admitted,
             ..Self::default()
         };
         was_held
     }
 
-    /// The peer is dialled now.
-    pub(crate) const fn take_turn(&mut self) {
-        self.turn = Turn::Outside;
+    pub(crate) const fn mark_dialed(&mut self) {
+        self.state = QueueState::Outside;
     }
 
-    /// Nothing came of a connection to this peer.
-    pub(crate) fn put_off(&mut self, cx: &mut Context) {
+    /// Records a failed attempt and sets the next delay, with exponential backoff and jitter.
+    pub(crate) fn back_off(&mut self, cx: &mut Context) {
         let longest = cx.config.redial_pause_max();
         let first = cx.config.timing.tick;
         let doublings = self.failures.min(DOUBLINGS_MAX);
@@ -93,17 +90,18 @@ impl Redial {
     }
 }
 
-/// The peers that could not be reached, and whose pause is over.
+/// A rate limiter for dialing unreachable peers whose backoff has expired.
 ///
-/// Of five hundred dead nodes each would be dialled three times a second by five hundred others. Here a node dials few of them with
-/// a tick, and more only when one answers. Some node still reaches a peer that is back at once, and that peer then dials all.
+/// Without it, each of 500 live nodes would dial each of 500 dead nodes three times per second.
+/// With it, a node dials a few per tick, and more only after a success. Some node still reaches a
+/// restarted peer promptly, and that peer then dials all others.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RedialQueue {
-    /// By failures, then by the end of the pause. A peer that was heard meanwhile does not wait any more, and is skipped.
+    /// Ordered by failure count, then by backoff expiry. Peers that were since reset are skipped.
     waiting: BTreeSet<(u32, Option<Instant>, NodeId)>,
-    /// How many may be dialled until the next tick.
-    turns: usize,
-    /// How many more with the next one.
+    /// The attempts left in the current tick.
+    budget: usize,
+    /// The extra attempts earned for the next tick.
     earned: usize,
 }
 
@@ -112,57 +110,56 @@ impl RedialQueue {
         self.waiting.is_empty()
     }
 
-    /// A tick begins: it is to look at the peers whose turn has come.
-    pub(crate) fn call_next(&mut self, nodes: &mut NodeTable, cx: &Context) {
+    /// Refills the budget at the start of a tick, and schedules as many queued peers as it allows.
+    pub(crate) fn admit_next(&mut self, nodes: &mut NodeTable, cx: &Context) {
         let earned = core::mem::take(&mut self.earned);
-        self.turns = match cx.config.timing.redial_parts {
+        self.budget = match cx.config.timing.redial_parts {
             0 => usize::MAX,
-            _ => TURNS_PER_TICK + earned,
+            _ => REDIALS_PER_TICK + earned,
         };
-        while self.turns > 0
+        while self.budget > 0
             && let Some((.., id)) = self.waiting.pop_first()
         {
             if let Some(peer) = nodes.contact_mut(&id).filter(|peer| peer.redial.waits()) {
-                peer.redial.turn = Turn::Come;
-                nodes.look_at(&id, cx.now.instant);
-                self.turns -= 1;
+                peer.redial.state = QueueState::Admitted;
+                nodes.schedule(&id, cx.now.instant);
+                self.budget -= 1;
             }
         }
     }
 
-    /// Whether a peer whose pause is over may be dialled. If not, it waits here.
+    /// Returns whether a peer whose backoff has expired may be dialed now, and queues it if not.
     pub(crate) fn admit(&mut self, peer: &mut Peer) -> bool {
         let is_lost = !peer.is_alive() || peer.redial.failures >= REFUSALS_MIN;
         let redial = &mut peer.redial;
-        match redial.turn {
-            Turn::Outside if is_lost && self.turns == 0 => {
+        match redial.state {
+            QueueState::Outside if is_lost && self.budget == 0 => {
                 let rank = redial.failures.min(FAILURES_RANKED);
                 self.waiting.insert((rank, redial.not_before, peer.id));
-                redial.turn = Turn::Waiting;
+                redial.state = QueueState::Waiting;
             }
-            Turn::Outside if is_lost => {
-                self.turns -= 1;
-                redial.turn = Turn::Come;
+            QueueState::Outside if is_lost => {
+                self.budget -= 1;
+                redial.state = QueueState::Admitted;
             }
-            Turn::Outside | Turn::Waiting | Turn::Come => {}
+            QueueState::Outside | QueueState::Waiting | QueueState::Admitted => {}
         }
         !redial.waits()
     }
 
-    /// A connection to a peer stands.
+    /// Records a successful connection, which earns extra attempts if the peer was unreachable.
     pub(crate) fn reached(&mut self, peer: &Peer) {
         if !peer.is_alive() || peer.redial.failures > 0 {
-            self.earned += TURNS_PER_SUCCESS;
+            self.earned += REDIALS_PER_SUCCESS;
         }
     }
 }
 
-/// How often, and since when, attempts to connect were refused without anything in between.
+/// A run of consecutive refused connection attempts.
 ///
-/// A process that is gone is not a silent one: its host answers that no process listens. A node that is refused again
-/// and again, and hears nothing from the peer meanwhile, doubts it without waiting for the whole node timeout. It is
-/// a doubt like any other: only a majority makes FAIL of it. (`cluster-refused-timeout`; the reference servers do not
-/// have it.)
+/// A refusal shows that the host is up but the process is not. With `cluster-refused-timeout`,
+/// which Redis lacks, a peer that keeps refusing and sends nothing is flagged PFAIL before the node
+/// timeout. FAIL still requires a majority.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Refusals {
     count: u32,
@@ -179,9 +176,9 @@ impl Refusals {
         self.since
     }
 
-    /// Whether it was refused for that long.
-    pub(crate) fn last(&self, now: Instant, patience: Duration) -> bool {
-        let long = self.since.is_some_and(|since| now.since(since) >= patience);
+    /// Returns whether connections were refused repeatedly for at least `timeout`.
+    pub(crate) fn persisted_for(&self, now: Instant, timeout: Duration) -> bool {
+        let long = self.since.is_some_and(|since| now.since(since) >= timeout);
         long && self.count >= REFUSALS_MIN
     }
 }

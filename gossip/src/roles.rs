@@ -1,7 +1,7 @@
-//! Which node copies which: what others say about their own role, and the changes of ours.
+//! Role changes of this node and of its peers.
 //!
-//! Elections are decided elsewhere (`shoal-replication`); here are the table's part of them and what
-//! packets show of a manual failover.
+//! `shoal-replication` runs the elections. This module applies their results to the node table, and
+//! holds the manual failover state that packets announce.
 
 use alloc::boxed::Box;
 
@@ -14,17 +14,17 @@ use crate::nodes::NodeTable;
 use crate::notice::Notice;
 use crate::outbox::Outbox;
 use crate::peer::Peer;
-use crate::slot_table::{SlotTable, Taken};
+use crate::slot_table::{ClaimOutcome, SlotTable};
 use crate::wire::Header;
 
-/// What this node is in its shard, beside its line in the table.
+/// This node's manual failover and replica state that is not part of its table entry.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Roles {
-    /// Our clients are paused for a manual failover and our offset is final: every packet says so.
+    /// Whether clients are paused for a manual failover, so that the announced offset is final.
     paused: bool,
-    /// The replica that asked for it; it is pinged every tick.
+    /// The replica that requested the manual failover. It is pinged on every tick.
     requester: Option<NodeId>,
-    /// See [`Self::has_foreign_data`].
+    /// Whether this replica has moved to another shard and still holds the old shard's data.
     has_foreign_data: bool,
 }
 
@@ -37,7 +37,7 @@ impl Roles {
         self.requester
     }
 
-    /// Without a pause there is no request any more.
+    /// Sets the pause flag. Unpausing also clears the manual failover request.
     pub(crate) const fn set_paused(&mut self, paused: bool) {
         self.paused = paused;
         if !paused {
@@ -45,7 +45,6 @@ impl Roles {
         }
     }
 
-    /// Whether this replica has moved to another shard and has not got its data yet.
     pub(crate) const fn has_foreign_data(&self) -> bool {
         self.has_foreign_data
     }
@@ -54,15 +53,14 @@ impl Roles {
         self.has_foreign_data = foreign;
     }
 
-    /// What a known sender says about its own role.
-    pub(crate) fn take_role(
+    pub(crate) fn apply_role(
         &mut self,
         nodes: &mut NodeTable,
         slots: &mut SlotTable,
         cx: &mut Context,
         header: &Header,
     ) {
-        // No node copies itself.
+        // A node that names itself as its primary is treated as a primary.
         match header.primary.filter(|primary| *primary != header.sender) {
             None => {
                 if header.slots.is_empty() {
@@ -74,7 +72,7 @@ impl Roles {
         }
     }
 
-    /// A node says that it copies `primary`, which we may not know.
+    /// Records that node `id` is a replica of `primary`, which may be unknown.
     fn set_as_replica(
         &mut self,
         nodes: &mut NodeTable,
@@ -109,14 +107,14 @@ impl Roles {
         if was_primary || relinked.is_some() {
             role_changed(&mut cx.out, id);
         }
-        // The node that we copy copies another one itself now: so do we.
+        // This node's primary became a replica, so follow its new primary.
         if relinked.is_some() && nodes.me().primary == Some(*id) {
             self.follow_primarys_primary(nodes, slots, cx);
         }
     }
 
-    /// Makes this node a replica of a known node; false if that cannot be (it owns slots, or the node is
-    /// unknown or itself).
+    /// Makes this node a replica of `primary`. Returns `false` if this node owns slots, or if
+    /// `primary` is unknown or is this node.
     pub(crate) fn follow(
         &mut self,
         nodes: &mut NodeTable,
@@ -149,7 +147,7 @@ impl Roles {
         true
     }
 
-    /// Copies the primary of our primary, if that has become a replica itself.
+    /// Follows the primary's primary if this node is a sub-replica. Returns whether it did.
     fn follow_primarys_primary(
         &mut self,
         nodes: &mut NodeTable,
@@ -164,28 +162,29 @@ impl Roles {
         grand != me.id && self.follow(nodes, slots, cx, &grand)
     }
 
-    /// What it means for us that slots changed hands: follow the node that took our shard's last slot, or
-    /// drop the keys of what we lost.
-    pub(crate) fn settle_claim(
+    /// Reacts to an applied slot claim: follows the claimant if it took this shard's last slot, and
+    /// otherwise reports the slots that this node lost.
+    pub(crate) fn react_to_claim(
         &mut self,
         nodes: &mut NodeTable,
         slots: &mut SlotTable,
         cx: &mut Context,
         claimant: &NodeId,
-        taken: Taken,
+        outcome: ClaimOutcome,
     ) {
-        if taken.count > 0 {
-            let (by, count) = (*claimant, taken.count);
+        if outcome.count > 0 {
+            let (by, count) = (*claimant, outcome.count);
             cx.out.notice(Notice::SlotsTaken { by, count });
             cx.out.cluster_changed();
         }
-        // To forget what moved between other shards is no worse than to hear of it later. And the end of a marked move is not
-        // synced either if `CLUSTER SETSLOT` comes before the heartbeat.
-        if taken.is_unforeseen {
+        // Sync only for unexpected changes to this shard. Other shards' changes can be relearned,
+        // and a planned migration is not synced when `CLUSTER SETSLOT` ends it either.
+        if outcome.is_unexpected {
             cx.out.save_durably();
         }
-        let emptied = taken.my_shards > 0 && !slots.has_slots(&taken.my_head);
-        let may_move = cx.config.allow_replica_migration || taken.claimed == taken.my_shards;
+        let emptied = outcome.from_my_shard > 0 && !slots.has_slots(&outcome.shard_primary);
+        let may_move =
+            cx.config.allow_replica_migration || outcome.claimed == outcome.from_my_shard;
         let loses = emptied && may_move;
         if (loses || is_left_behind(nodes, slots, claimant))
             && self.follow(nodes, slots, cx, claimant)
@@ -195,12 +194,12 @@ impl Roles {
         if self.follow_primarys_primary(nodes, slots, cx) {
             return;
         }
-        if !taken.mine.is_empty() {
-            cx.out.event(Event::SlotsLost(Box::new(taken.mine)));
+        if !outcome.mine.is_empty() {
+            cx.out.event(Event::SlotsLost(Box::new(outcome.mine)));
         }
     }
 
-    /// This replica has been elected: it is a primary with all slots of the old one.
+    /// Makes this replica a primary that owns all slots of its former primary.
     pub(crate) fn promote(&mut self, nodes: &mut NodeTable, slots: &mut SlotTable) {
         let (id, old) = (nodes.me().id, nodes.me().primary);
         let inherited = old.map(|old| slots.slots_of(&old));
@@ -213,7 +212,7 @@ impl Roles {
         slots.take_promised(nodes);
     }
 
-    /// A node that is reset is an empty primary, in a shard of its own if it was a replica.
+    /// Handles `CLUSTER RESET`: ends any pause, and turns a replica into a primary of a new shard.
     pub(crate) fn reset(&mut self, nodes: &mut NodeTable, cx: &mut Context) {
         self.set_paused(false);
         let me = nodes.me().id;
@@ -227,8 +226,8 @@ impl Roles {
         cx.out.event(Event::BecomePrimary);
     }
 
-    /// A replica of ours wants to take over.
-    pub(crate) fn take_request(&mut self, nodes: &NodeTable, out: &mut Outbox, sender: &NodeId) {
+    /// Handles MFSTART, which is valid only from a replica of this node.
+    pub(crate) fn handle_mfstart(&mut self, nodes: &NodeTable, out: &mut Outbox, sender: &NodeId) {
         let me = nodes.me();
         let primary = nodes.get(sender).and_then(|peer| peer.primary);
         if me.is_primary() && primary == Some(me.id) {
@@ -237,13 +236,13 @@ impl Roles {
         }
     }
 
-    /// A node has left the table.
+    /// Drops the manual failover request of a node that was removed from the table.
     pub(crate) fn forget(&mut self, id: &NodeId) {
         self.requester.take_if(|requester| requester == id);
     }
 }
 
-/// A node became a primary.
+/// Records that a replica became a primary. Does nothing if it already is one.
 pub(crate) fn set_as_primary(
     nodes: &mut NodeTable,
     slots: &SlotTable,
@@ -253,9 +252,9 @@ pub(crate) fn set_as_primary(
     let Some(replica) = nodes.get(id).filter(|peer| peer.is_replica()) else {
         return;
     };
-    // It failed as a replica, and a majority has elected it since.
+    // The FAIL flag is stale: a majority has elected the node since it was set.
     if replica.is_failed() {
-        detector::believe(nodes, slots, cx, id);
+        detector::mark_alive(nodes, slots, cx, id);
     }
     nodes.set_primary(id, None);
     if let Some(peer) = nodes.get_mut(id) {
@@ -284,13 +283,14 @@ fn role_changed(out: &mut Outbox, id: &NodeId) {
     out.cluster_changed();
 }
 
-/// Whether we copy a node that is gone and has nothing, while this one has the slots of our shard.
+/// Returns whether this node's primary is FAIL and has no slots, while `claimant` is in the same
+/// shard and has slots.
 fn is_left_behind(nodes: &NodeTable, slots: &SlotTable, claimant: &NodeId) -> bool {
     let me = nodes.me();
     let former = me.primary.and_then(|primary| nodes.get(&primary));
     let is_lost = |former: &Peer| former.is_failed() && !slots.has_slots(&former.id);
-    let is_mate = |claimant: &Peer| claimant.shard == me.shard;
+    let is_in_my_shard = |claimant: &Peer| claimant.shard == me.shard;
     former.is_some_and(is_lost)
-        && nodes.get(claimant).is_some_and(is_mate)
+        && nodes.get(claimant).is_some_and(is_in_my_shard)
         && slots.has_slots(claimant)
 }

@@ -1,9 +1,10 @@
-//! Rosters: nodes of our kind tell each other which nodes they have heard of, so that not all have to ask all.
+//! Rosters: a heartbeat extension with last-seen times, which replaces most pings.
 //!
-//! The reference servers ping each node whose last pong is older than half a node timeout, and so do we. But a pong that
-//! another node got counts, too, if it said what we know already ([`crate::last_seen`]). So a large cluster is quiet, and a node
-//! that has something new to say is asked by all others within half a node timeout, as ever. Nodes of our own shard are
-//! always asked themselves: their offsets change all the time.
+//! As in Redis, a node is pinged when its last pong is older than half the node timeout. Here a
+//! heartbeat received by another node counts too, if the sender's revision is unchanged
+//! ([`crate::last_seen`]). A stable cluster therefore sends few pings, while a node whose state
+//! changed is still pinged by all others within half the node timeout. Nodes in the same shard are
+//! always pinged directly, because their offsets change constantly.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -21,51 +22,52 @@ use crate::wire::{
     Abilities, ClusterTag, Extension, Header, IpText, NO_REVISION, NodeFlags, Roster,
 };
 
-/// No cluster has more nodes than this many binary digits can count.
+/// An upper bound on the number of bits in the node count, and so on [`exchanges`].
 const DIGITS_MAX: usize = 16;
 
-/// In so many rounds news get from most nodes to all.
+/// The extra gossip rounds needed to spread an update from most nodes to all nodes.
 const LAST_ROUNDS: usize = 2;
 
-/// So many rosters tell ages in the time of a tick, if they are long. That is several times what a quiet node sends. When all
-/// nodes connect at once, or hear of a failover, each hears the others itself, and ages would be half of all that is sent.
+/// The maximum number of long rosters with rows per tick; several times the steady-state rate. In a
+/// burst, such as startup or a failover, nodes see each other directly and rows would be half of
+/// all traffic.
 const FULL_PER_TICK: u32 = 16;
 
-/// A roster of so many nodes is long.
+/// The node count from which a roster counts as long.
 pub(crate) const LONG: usize = 100;
 
-/// What we have said about ourselves, how often that has changed, and what is known of the rosters of others.
+/// The revision of this node's announced state, and statistics about received rosters.
 #[derive(Clone, Debug)]
 pub(crate) struct Rosters {
     revision: u16,
-    said: Option<Said>,
-    /// When a table of another node was last found to be another one than ours.
+    announced: Option<Announced>,
+    /// When a received roster last had a different membership.
     differed: Option<Instant>,
-    /// When we last learnt what others have heard, the latest last.
-    learnt: VecDeque<Instant>,
-    /// How long an answer has taken lately, at most.
+    /// The times at which the most recent rosters were merged, oldest first.
+    merge_times: VecDeque<Instant>,
+    /// A decaying maximum of recent ping round-trip times.
     round_trip: Duration,
-    /// After how many ticks a node is pinged at random.
+    /// The interval between random pings, in ticks.
     ping_ticks: u64,
-    /// Until when rosters are counted, and how many there were.
+    /// The end of the current rate-limit window, and the number of full rosters sent in it.
     counted: (Instant, u32),
 }
 
 impl Rosters {
-    /// After a restart the count must not go on where it began before, so it begins somewhere.
+    /// Creates the state. `revision` should be random, so that a restart does not reuse revisions.
     pub(crate) const fn new(revision: u16) -> Self {
         Self {
             revision,
-            said: None,
+            announced: None,
             differed: None,
-            learnt: VecDeque::new(),
+            merge_times: VecDeque::new(),
             round_trip: Duration::ZERO,
             ping_ticks: 1,
             counted: (Instant::ORIGIN, 0),
         }
     }
 
-    /// Adds to a heartbeat, if its receiver understands that, which nodes we have heard of.
+    /// Appends a roster to `extensions`, with a new revision if the announced state changed.
     pub(crate) fn add(
         &mut self,
         nodes: &mut NodeTable,
@@ -75,20 +77,20 @@ impl Rosters {
         extensions: &mut Vec<Extension>,
     ) {
         let shown = header.primary.unwrap_or(header.sender);
-        let says = Said::new(header, slots.digest_of(&shown), extensions);
-        if self.said.as_ref() != Some(&says) {
-            self.said = Some(says);
+        let current = Announced::new(header, slots.digest_of(&shown), extensions);
+        if self.announced.as_ref() != Some(&current) {
+            self.announced = Some(current);
             self.revision = self.revision.wrapping_add(1).max(1);
         }
         let revision = self.revision.to_be_bytes();
         let now = cx.now.instant;
-        let me = nodes.my_place();
-        nodes.last_heard_mut().hear(me, now);
-        nodes.last_heard_mut().revise(me, revision);
+        let me = nodes.my_index();
+        nodes.last_seen_mut().record(me, now);
+        nodes.last_seen_mut().revise(me, revision);
         extensions.push(Extension::Roster(self.next_roster(nodes, cx)));
     }
 
-    /// With ages, unless there were enough of those lately.
+    /// Returns a full roster, or a bare one if the rate limit for long rosters is reached.
     fn next_roster(&mut self, nodes: &NodeTable, cx: &Context) -> Roster {
         let (now, revision) = (cx.now.instant, self.revision.to_be_bytes());
         let (until, count) = &mut self.counted;
@@ -96,23 +98,22 @@ impl Rosters {
             (*until, *count) = (now + cx.config.timing.tick, 0);
         }
         if nodes.len() >= LONG && *count == FULL_PER_TICK {
-            return nodes.last_heard().bare_roster(revision);
+            return nodes.last_seen().bare_roster(revision);
         }
         *count = FULL_PER_TICK.min(*count + 1);
         nodes
-            .last_heard()
-            .roster(revision, now, self.longest_silence(&cx.config))
+            .last_seen()
+            .roster(revision, now, self.silence_limit(&cx.config))
     }
 
-    /// A ping was answered. What was long ago is forgotten step by step.
     pub(crate) fn note_round_trip(&mut self, config: &Config, took: Duration) {
-        // A lost ping that is answered later says nothing about the way.
+        // Cap the sample: a late answer to a lost ping does not reflect the network latency.
         let took = took.min(config.ping_interval() / 4);
         self.round_trip = took.max(self.round_trip * 15 / 16);
     }
 
-    /// A node of our kind tells which nodes it has heard of.
-    pub(crate) fn take(
+    /// Processes a received roster: records the sender as seen and merges the rows.
+    pub(crate) fn receive(
         &mut self,
         nodes: &mut NodeTable,
         slots: &SlotTable,
@@ -120,58 +121,63 @@ impl Rosters {
         header: &Header,
         roster: &Roster,
     ) {
-        let place = nodes.place(&header.sender);
-        let Some(place) = place.filter(|_| cx.config.rosters) else {
+        let index = nodes.index_of(&header.sender);
+        let Some(index) = index.filter(|_| cx.config.rosters) else {
             return;
         };
-        let revision = match agrees_with(nodes, slots, header) {
-            true => roster.revision,
-            false => NO_REVISION,
+        let revision = if agrees_with(nodes, slots, header) {
+            roster.revision
+        } else {
+            NO_REVISION
         };
         let now = cx.now.instant;
-        let heard = nodes.last_heard_mut();
-        heard.revise(place, revision);
-        heard.hear(place, now);
-        if heard.is_bare(roster) {
+        let last_seen = nodes.last_seen_mut();
+        last_seen.revise(index, revision);
+        last_seen.record(index, now);
+        if last_seen.is_bare(roster) {
             return;
         }
-        // When it was sent, or earlier. If it was taken for younger than it is, ages would shrink from hop
-        // to hop, and a silent node would be heard of for ever.
+        // Use a lower bound on the send time. A later estimate would shrink ages on every hop, and
+        // keep a dead node alive forever.
         let sent = Instant::ORIGIN + now.since(Instant::ORIGIN + self.round_trip);
-        if !heard.merge(roster, sent) {
+        if !last_seen.merge(roster, sent) {
             self.differed = Some(now);
             return;
         }
-        if self.learnt.len() >= DIGITS_MAX {
-            self.learnt.pop_front();
+        if self.merge_times.len() >= DIGITS_MAX {
+            self.merge_times.pop_front();
         }
-        self.learnt.push_back(now);
+        self.merge_times.push_back(now);
     }
 
-    /// Whether a node has said nothing to any other for a whole node timeout although it should have. Our own ping has proved
-    /// half of that; of the time before we know because others would have told us, if enough of them spoke since.
-    pub(crate) fn is_silent_to_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
+    /// Returns whether no node has seen `peer` within the silence limit. This requires a ping
+    /// unanswered for half the node timeout, and enough rosters merged during that wait to have
+    /// reported any sighting.
+    pub(crate) fn is_unseen_by_all(&self, nodes: &NodeTable, cx: &Context, peer: &Peer) -> bool {
         let silence = proven_silence(nodes, cx, peer);
         let last = nodes.last_pong(peer, &cx.config);
         let (Some(silence), Some(last)) = (silence, last) else {
             return false;
         };
-        let learnt = self.learnt.iter().rev();
-        let told = learnt.take_while(|at| cx.since(**at) <= silence).count();
-        cx.since(last) > self.longest_silence(&cx.config) && told >= exchanges(nodes, &cx.config)
+        let merge_times = self.merge_times.iter().rev();
+        let merged = merge_times
+            .take_while(|at| cx.since(**at) <= silence)
+            .count();
+        cx.since(last) > self.silence_limit(&cx.config) && merged >= exchanges(nodes, &cx.config)
     }
 
-    /// A living node says something with each of its random pings, so it owes a word only when the next one is due. It has
-    /// nearly always answered another one since the last one, too: so a tick less.
-    pub(crate) fn longest_silence(&self, config: &Config) -> Duration {
+    /// Returns the silence limit: the node timeout plus one random-ping interval, since a live node
+    /// need not send sooner. One tick is subtracted, as it has almost always also answered a ping.
+    pub(crate) fn silence_limit(&self, config: &Config) -> Duration {
         let ticks = self.ping_ticks.saturating_sub(1);
         let ticks = u32::try_from(ticks).unwrap_or(u32::MAX);
         config.node_timeout + config.timing.tick.saturating_mul(ticks)
     }
 
-    /// Whether all tables have had the same nodes lately, so that no node waits to hear of one.
+    /// Returns whether all recent rosters matched the local membership, so all nodes are known.
     pub(crate) fn tables_agree(&self, cx: &Context) -> bool {
-        // A node whose table differs says so with each heartbeat, and these are some ticks apart however short a node timeout is.
+        // Wait for at least one random-ping interval, even if the node timeout is very short,
+        // because a mismatch shows only once per heartbeat.
         let timing = &cx.config.timing;
         let ticks = u32::try_from(timing.random_ping_ticks).unwrap_or(u32::MAX);
         let lately = timing.tick.saturating_mul(ticks);
@@ -179,12 +185,12 @@ impl Rosters {
         self.differed.is_none_or(|at| cx.since(at) > lately)
     }
 
-    /// After how many ticks a node is pinged at random.
     pub(crate) const fn ping_ticks(&self) -> u64 {
         self.ping_ticks
     }
 
-    /// News have to be everywhere before all nodes ask for themselves.
+    /// Recomputes the random-ping interval, so that last-seen times reach all nodes before direct
+    /// pings become due.
     pub(crate) fn update_ping_ticks(&mut self, nodes: &NodeTable, config: &Config) {
         let usual = config.timing.random_ping_ticks;
         let rounds = config.timing.tick.as_micros() * rounds(nodes, config) as u128;
@@ -194,45 +200,46 @@ impl Rosters {
     }
 }
 
-/// How long a ping has waited, if that is half a node timeout and others may speak for the node.
+/// Returns how long a ping has been unanswered, if that exceeds half the node timeout and rosters
+/// cover the peer.
 pub(crate) fn proven_silence(nodes: &NodeTable, cx: &Context, peer: &Peer) -> Option<Duration> {
     let silence = peer.silence(cx.now.instant)?;
     let is_long = silence > cx.config.node_timeout / 2;
-    (is_long && nodes.is_vouched_for(peer, &cx.config)).then_some(silence)
+    (is_long && nodes.is_covered_by_rosters(peer, &cx.config)).then_some(silence)
 }
 
-/// Whether we believe all that a node says about itself. As long as we do not, it has to be asked again and again:
-/// what is wrong today may be right when others have given up their claims.
+/// Returns whether the local tables match the role and slots in `header`. Until they do, the sender
+/// must be pinged directly, because a rejected claim may become valid later.
 fn agrees_with(nodes: &NodeTable, slots: &SlotTable, header: &Header) -> bool {
     let Some(peer) = nodes.get(&header.sender) else {
         return false;
     };
-    peer.primary == header.primary && slots.slots_of(&peer.head()) == *header.slots
+    peer.primary == header.primary && slots.slots_of(&peer.shard_primary()) == *header.slots
 }
 
-/// What one node hears all know after about as many exchanges as their number has binary digits.
-/// Without rosters news go round by themselves.
+/// Returns the number of exchanges that spread an update to all nodes: the bit length of the number
+/// of nodes with roster support. Returns 0 if rosters are disabled.
 fn exchanges(nodes: &NodeTable, config: &Config) -> usize {
     if !config.rosters {
         return 0;
     }
-    let digits = nodes.last_heard().readers().checked_ilog2();
+    let digits = nodes.last_seen().readers().checked_ilog2();
     digits.map_or(0, |digits| digits as usize + 1)
 }
 
-/// How often every node has to ping another until news are everywhere. In a round each is also pinged once, which makes two
-/// exchanges; the last nodes need a few rounds more. A node that is missed all the same asks for itself.
+/// Returns the number of ping rounds that spread an update to all nodes. A round is two exchanges
+/// per node: one ping sent, one received. A node that is still missed pings directly.
 fn rounds(nodes: &NodeTable, config: &Config) -> usize {
     let exchanges = exchanges(nodes, config);
     exchanges.min(exchanges.div_ceil(2) + LAST_ROUNDS)
 }
 
-/// What a node says about itself, without what changes all the time: that is no news.
+/// The announced state that the revision covers. Constantly changing fields are excluded.
 #[derive(Clone, Debug, Eq, PartialEq)]
-struct Said {
+struct Announced {
     sender: NodeId,
     primary: Option<NodeId>,
-    /// A digest.
+    /// A digest of the slots.
     slots: u64,
     config_epoch: Epoch,
     ip: IpText,
@@ -240,11 +247,11 @@ struct Said {
     flags: NodeFlags,
     cluster: ClusterTag,
     abilities: Abilities,
-    /// Mostly the shard alone.
+    /// Usually only the shard ID.
     extensions: SmallVec<[Extension; 1]>,
 }
 
-impl Said {
+impl Announced {
     fn new(header: &Header, slots: u64, extensions: &[Extension]) -> Self {
         Self {
             sender: header.sender,
@@ -278,7 +285,7 @@ mod tests {
     use super::*;
     use crate::{Cluster, Gossip};
 
-    /// So many nodes that write rosters, as one of them sees them.
+    /// Returns one node's view of a cluster of `count` nodes that all support rosters.
     fn cluster_of(count: usize) -> Cluster {
         let mut cluster = Gossip::new(Config::new(1, 2), 1, Now::default()).cluster;
         let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
@@ -286,12 +293,12 @@ mod tests {
             let id = NodeId::random(&mut cx.rng);
             nodes.insert(cx.blank_peer(id));
         }
-        (0..count).for_each(|place| nodes.last_heard_mut().revise(place, [1, 1]));
+        (0..count).for_each(|index| nodes.last_seen_mut().revise(index, [1, 1]));
         cluster
     }
 
     #[test]
-    fn a_thousand_nodes_ping_once_a_second_unless_their_timeout_is_short() {
+    fn random_ping_interval_is_one_second_unless_node_timeout_is_short() {
         for (count, seconds, ticks) in [(6, 15, 10), (1000, 15, 10), (6, 2, 3), (1000, 2, 1)] {
             let mut cluster = cluster_of(count);
             let config = &mut cluster.cx.config;
@@ -302,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_burst_of_long_rosters_goes_without_ages() {
+    fn rosters_are_bare_only_in_bursts_in_large_clusters() {
         for (count, with_ages) in [(LONG - 1, 50), (LONG, FULL_PER_TICK as usize)] {
             let mut cluster = cluster_of(count);
             let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);

@@ -1,16 +1,16 @@
-//! The slots of one node as runs of neighbours. A bitmap takes 2 KiB for each owner, which in a large cluster is most of what a
-//! node remembers of the others, and slots are nearly always given out in runs.
+//! A node's slots stored as ranges (runs). A 2 KiB bitmap per owner would dominate memory use in a
+//! large cluster, and slots are nearly always assigned in contiguous ranges.
 
 use shoal_slots::{Slot, SlotSet};
 use smallvec::SmallVec;
 
-/// First and last slot of each run, ascending; between two runs a slot is missing. The usual few stand in the owner itself,
-/// so that a heartbeat follows no pointer to them.
+/// Inclusive slot ranges, ascending and never adjacent. Up to four are stored inline, which saves a
+/// pointer dereference per heartbeat.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Runs(SmallVec<[(u16, u16); 4]>);
 
 impl Runs {
-    /// The run that has the slot, or the first one behind it.
+    /// Returns the index of the run that contains `slot`, or of the first run after it.
     fn at(&self, slot: u16) -> usize {
         self.0.partition_point(|(_, last)| *last < slot)
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn runs_hold_what_a_bitmap_holds() {
+    fn runs_match_bitmap_under_random_updates() {
         let mut rng = Pcg64Mcg::seed_from_u64(3);
         let (mut runs, mut set) = (Runs::default(), SlotSet::new());
         for _ in 0..20_000 {

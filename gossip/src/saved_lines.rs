@@ -1,7 +1,7 @@
-//! The text of nodes.conf, kept from one save to the next.
+//! A cache of the text of nodes.conf between saves.
 //!
-//! Every vote waits for a save. To describe a thousand nodes takes longer than the disk does, so only the lines
-//! of nodes are written anew that were touched since.
+//! Every vote waits for a save, and formatting a thousand nodes takes longer than the disk write.
+//! Only the lines of changed nodes are therefore formatted again.
 
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -18,45 +18,45 @@ use crate::peer::Peer;
 use crate::persist;
 use crate::wire::Dialect;
 
-/// A line that grows moves so many others at most.
+/// The number of lines per page, which bounds the text moved when a line changes length.
 const PAGE_LINES: usize = 32;
 
-/// The lines of all other nodes, as they were saved last.
+/// The lines of all other nodes as of the last save.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SavedLines {
-    /// A line for each place in the table. That of this node, and that of a handshake, is empty.
+    /// One line per node table index. The lines of this node and of nodes in handshake are empty.
     pages: Vec<Page>,
-    /// The configEpoch of each place.
+    /// The configEpoch of each node as of the last save.
     epochs: Vec<Epoch>,
-    /// The dialect, and whether the cluster speaks TLS.
+    /// The dialect and the `tls-cluster` setting that the cached lines were formatted with.
     form: Option<(Dialect, bool)>,
 }
 
 impl SavedLines {
-    /// The whole file. `touched` are the places of nodes that may have changed since the last call, in their order; `None` if
-    /// any may have.
+    /// Returns the whole file. `dirty` has the indices of the nodes that may have changed since the
+    /// last call, or is `None` if any may have.
     pub(crate) fn text(
         &mut self,
         cluster: &Cluster,
         dialect: Dialect,
-        touched: Option<Vec<usize>>,
+        dirty: Option<Vec<usize>>,
     ) -> NodesConfText {
         let nodes = &cluster.nodes;
         let form = Some((dialect, cluster.cx.config.tls_cluster));
-        let touched = touched.filter(|_| self.form == form).unwrap_or_else(|| {
+        let dirty = dirty.filter(|_| self.form == form).unwrap_or_else(|| {
             self.form = form;
             self.pages = vec![Page::default(); nodes.len().div_ceil(PAGE_LINES)];
             self.epochs = nodes.iter().map(|peer| peer.config_epoch).collect();
             (0..nodes.len()).collect()
         });
         let mut lines = Lines::new(cluster, dialect);
-        let peers = touched.iter().filter_map(|place| nodes.at(*place));
+        let peers = dirty.iter().filter_map(|index| nodes.at(*index));
         peers.for_each(prefetch_all);
-        for place in self.with_replicas(nodes, touched) {
-            let peer = nodes.at(place);
+        for index in self.with_replicas(nodes, dirty) {
+            let peer = nodes.at(index);
             let peer = peer.filter(|peer| !core::ptr::eq(*peer, nodes.me()) && !peer.handshake);
             let line = peer.map_or("", |peer| lines.of(peer));
-            self.pages[place / PAGE_LINES].set(place % PAGE_LINES, line);
+            self.pages[index / PAGE_LINES].set(index % PAGE_LINES, line);
         }
         let vars = Vars {
             current_epoch: cluster.epochs.current(),
@@ -64,7 +64,7 @@ impl SavedLines {
             has_foreign_data: cluster.roles.has_foreign_data(),
         };
         let pages = self.pages.iter().map(|page| &page.text);
-        // A count is raised by an atomic instruction, which would wait for each page by itself.
+        // Cloning an `Arc` is atomic, which would serialize the cache misses without a prefetch.
         pages.clone().map(Arc::as_ptr).for_each(prefetch);
         let mut parts = Vec::with_capacity(self.pages.len() + 2);
         parts.push(lines.of(nodes.me()).to_string().into());
@@ -73,30 +73,30 @@ impl SavedLines {
         NodesConfText::new(parts)
     }
 
-    /// Adds the replicas of nodes with a new configEpoch: their lines show it, too.
-    fn with_replicas(&mut self, nodes: &NodeTable, mut touched: Vec<usize>) -> Vec<usize> {
+    /// Adds to `dirty` the replicas of nodes whose configEpoch changed, as their lines show it too.
+    fn with_replicas(&mut self, nodes: &NodeTable, mut dirty: Vec<usize>) -> Vec<usize> {
         let mut replicas = Vec::new();
-        for (place, peer) in touched
+        for (index, peer) in dirty
             .iter()
-            .filter_map(|place| Some((*place, nodes.at(*place)?)))
+            .filter_map(|index| Some((*index, nodes.at(*index)?)))
         {
-            if core::mem::replace(&mut self.epochs[place], peer.config_epoch) != peer.config_epoch {
-                replicas.extend(peer.replicas.iter().filter_map(|id| nodes.place(id)));
+            if core::mem::replace(&mut self.epochs[index], peer.config_epoch) != peer.config_epoch {
+                replicas.extend(peer.replicas.iter().filter_map(|id| nodes.index_of(id)));
             }
         }
-        touched.append(&mut replicas);
-        touched.sort_unstable();
-        touched.dedup();
-        touched
+        dirty.append(&mut replicas);
+        dirty.sort_unstable();
+        dirty.dedup();
+        dirty
     }
 }
 
-/// The lines of neighbours in the table.
+/// The lines of up to [`PAGE_LINES`] adjacent nodes.
 #[derive(Clone, Debug, Default)]
 struct Page {
-    /// Shared with the texts that were saved, as long as it is the same.
+    /// Shared with previously returned texts, and copied on write.
     text: Arc<String>,
-    /// Where each line ends.
+    /// The end offset of each line in `text`.
     ends: Vec<usize>,
 }
 
@@ -121,7 +121,7 @@ impl Page {
     }
 }
 
-/// Writes single lines, without a bitmap of slots for each.
+/// Formats single lines without building a slot bitmap for each.
 struct Lines<'a> {
     cluster: &'a Cluster,
     line: NodeLine,
@@ -144,8 +144,8 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Whether two texts say the same but for pings, pongs and dials, which a kept line shows as they were.
-pub(crate) fn say_the_same(one: &str, other: &str) -> bool {
+/// Compares two files, ignoring the ping time, pong time and link state, which may be stale.
+pub(crate) fn equal_ignoring_link_fields(one: &str, other: &str) -> bool {
     fn lasting(line: &str) -> impl Iterator<Item = &str> {
         let is_vars = line.starts_with("vars ");
         let fields = line.split(' ').zip(0..);

@@ -1,8 +1,9 @@
-//! Members that cannot be reached may have moved, as all containers do when they are made anew. Where to is asked of the names that they
-//! announced, and of the seeds that the operator named. The driver looks the names up; here it is decided when.
+//! DNS-based discovery of unreachable members, which may have moved as recreated containers do.
 //!
-//! The node that answers at such an address is asked who it is. A member is at home there from then on, and a stranger is left alone: names lead
-//! to other clusters, too.
+//! This module schedules lookups of the members' announced hostnames and of `cluster-seeds`; the
+//! driver resolves them. A handshake identifies the node at each resulting address. A known member
+//! gets the new address. An unknown node is ignored, because a name may also resolve to other
+//! clusters.
 
 use alloc::string::ToString;
 use core::net::IpAddr;
@@ -12,17 +13,17 @@ use shoal_slots::{Instant, NamedPlace, NodeId};
 
 use crate::context::Context;
 use crate::event::Event;
-use crate::handshake::{self, Errand};
+use crate::handshake::{self, HandshakeReason};
 use crate::links::LinkTable;
 use crate::nodes::NodeTable;
 use crate::peer::Address;
 
-/// How the search for one node goes.
+/// The lookup schedule for one unreachable node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Search {
-    /// When names are asked for next.
+    /// The time of the next lookup.
     next: Instant,
-    /// The pause after that. It doubles each time: the node may be gone for good.
+    /// The delay after the next lookup. It doubles each time, as the node may never return.
     pause: Duration,
 }
 
@@ -32,15 +33,15 @@ impl Search {
     }
 }
 
-/// The seeds, however many nodes are missed, are asked once in a while.
+/// A rate limit on seed lookups, shared by all unreachable nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Seeds {
-    /// Until when they are not asked again.
+    /// The earliest time for the next seed lookup.
     asked_until: Option<Instant>,
 }
 
 impl Seeds {
-    /// Looks for a node if it has been out of touch for a while.
+    /// Requests lookups of a node's hostname and the seeds if it has been unreachable for a while.
     pub(crate) fn search_for(
         &mut self,
         nodes: &mut NodeTable,
@@ -91,8 +92,8 @@ impl Seeds {
     }
 }
 
-/// An [`Event::LookUp`] has led to this address: asks who is there, unless a node is dialled there anyway.
-pub(crate) fn look_at_place(
+/// Starts a handshake with a resolved address, unless a node in the table already has that address.
+pub(crate) fn probe_address(
     nodes: &mut NodeTable,
     cx: &mut Context,
     place: &NamedPlace,
@@ -108,6 +109,6 @@ pub(crate) fn look_at_place(
     };
     let is_here = |known: &Address| known.ip == address.ip && known.bus_port == address.bus_port;
     if !nodes.iter().any(|peer| is_here(&peer.address)) {
-        handshake::start(nodes, cx, address, Errand::Search);
+        handshake::start(nodes, cx, address, HandshakeReason::Search);
     }
 }

@@ -1,8 +1,8 @@
-//! How packets are written and to whom they go.
+//! Builds outgoing packets and chooses their links.
 //!
-//! Broadcasts, votes, UPDATE and MFSTART use the connections that we opened; answers use the connection of the
-//! question, and so do votes and UPDATE where we have none. A broadcast to a node without an established connection is
-//! dropped, as the reference servers drop it: whatever matters is repeated by heartbeats.
+//! Broadcasts, votes, UPDATE and MFSTART use outbound links, and replies use the link of the
+//! request. Messages to a single node fall back to the inbound link. As in Redis, a broadcast skips
+//! nodes without an established link; heartbeats repeat all essential state.
 
 use alloc::vec::Vec;
 
@@ -17,20 +17,20 @@ use crate::wire::{
     kind,
 };
 
-/// When we last asked for votes.
+/// This node's most recent vote request.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct SentVoteRequest {
     at: Instant,
     epoch: Epoch,
     mflags: MessageFlags,
 }
 
-/// Says what this node has to say, which is all that it knows: each packet shows the cluster as it is at that moment.
+/// Sends packets, each built from the cluster state at the time of sending.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sender {
-    /// Nothing is sent: the data plane is stuck, and a node that cannot serve should look dead.
+    /// Suppresses all packets while the data plane is stuck, so that peers consider this node down.
     silent: bool,
-    asked: Option<Asked>,
+    request: Option<SentVoteRequest>,
 }
 
 impl Sender {
@@ -38,22 +38,22 @@ impl Sender {
         self.silent
     }
 
-    /// When the silence ends, the PINGs that were swallowed are answered: the nodes that sent them wait for their PONGs on these
-    /// connections and send no others before. Whether it has ended.
+    /// Stops or resumes sending, and returns whether sending resumed. On resuming, sends a PONG on
+    /// each peer's inbound link, because a peer sends no new PING while one is unanswered.
     pub(crate) fn set_silent(&mut self, cluster: &mut Cluster, silent: bool) -> bool {
         let was_silent = core::mem::replace(&mut self.silent, silent);
         if !was_silent || silent {
             return false;
         }
         let links = cluster.links.ids().filter(|link| link.is_inbound());
-        let heard = links.filter(|link| cluster.links.peer_of(*link).is_some());
-        for link in heard.collect::<Vec<_>>() {
+        let known = links.filter(|link| cluster.links.peer_of(*link).is_some());
+        for link in known.collect::<Vec<_>>() {
             self.heartbeat(cluster, kind::PONG, link);
         }
         true
     }
 
-    /// Sends a PING, PONG or MEET. A PING on a link that we opened starts the wait for its pong.
+    /// Sends a PING, PONG or MEET. A PING on an outbound link starts the pong timeout.
     pub(crate) fn heartbeat(&self, cluster: &mut Cluster, kind: u16, link: LinkId) {
         self.heartbeat_with(cluster, kind, link, false);
     }
@@ -74,7 +74,8 @@ impl Sender {
         let peer = receiver.and_then(|receiver| cluster.nodes.get(&receiver));
         let reads_extensions = all_extensions || peer.is_some_and(|peer| peer.reads_extensions);
         let reads_rosters = peer.is_some_and(|peer| peer.reads_rosters);
-        // A node that has not come to us by itself may not know us: it ended, or could not reach us, before it did.
+        // Keep sending MEET until the peer connects back. It may have restarted or failed to
+        // connect before it added this node.
         let is_unmet = !link.is_inbound() && peer.is_some_and(|peer| peer.send_meet);
         let mut mflags = MessageFlags::empty();
         mflags.set(
@@ -88,16 +89,16 @@ impl Sender {
             let rosters = &mut cluster.rosters;
             rosters.add(nodes, slots, &cluster.cx, &header, &mut extensions);
         }
-        let news = Heartbeat {
+        let heartbeat = Heartbeat {
             gossip: gossip_section::select(cluster, receiver),
             extensions,
             ..Heartbeat::default()
         };
         let body = match kind {
-            kind::PING if is_unmet => Body::Meet(news),
-            kind::PING => Body::Ping(news),
-            kind::MEET => Body::Meet(news),
-            _ => Body::Pong(news),
+            kind::PING if is_unmet => Body::Meet(heartbeat),
+            kind::PING => Body::Ping(heartbeat),
+            kind::MEET => Body::Meet(heartbeat),
+            _ => Body::Pong(heartbeat),
         };
         if kind == kind::PING
             && !link.is_inbound()
@@ -107,33 +108,31 @@ impl Sender {
             peer.ping_sent = Some(now);
             let id = peer.id;
             let half = cluster.cx.config.node_timeout / 2;
-            cluster.nodes.look_at(&id, now + half);
+            cluster.nodes.schedule(&id, now + half);
         }
         transmit(cluster, link, kind, Packet { header, body }.encode());
     }
 
-    /// The first word on a connection that we opened, MEET or PING.
-    pub(crate) fn speak_first(&self, cluster: &mut Cluster, link: LinkId) {
+    pub(crate) fn send_first_packet(&self, cluster: &mut Cluster, link: LinkId) {
         let peer = cluster.links.peer_of(link);
         let Some(peer) = peer.and_then(|peer| cluster.nodes.get(&peer)) else {
             return;
         };
-        let first = match peer.send_meet && peer.handshake {
-            true => kind::MEET,
-            false => kind::PING,
+        let first = if peer.send_meet && peer.handshake {
+            kind::MEET
+        } else {
+            kind::PING
         };
         self.heartbeat(cluster, first, link);
     }
 
-    /// Sends a heartbeat to a node, on the connection that we opened to it.
     pub(crate) fn heartbeat_to(&self, cluster: &mut Cluster, kind: u16, node: &NodeId) {
         if let Some(link) = cluster.nodes.known(node).and_then(|peer| peer.outbound) {
             self.heartbeat(cluster, kind, link);
         }
     }
 
-    /// Unsolicited PONGs: news that should not wait for the next heartbeat. With `shard_only`, to the nodes
-    /// of our own shard.
+    /// Broadcasts a PONG to announce a change immediately; only within this shard if `shard_only`.
     pub(crate) fn pongs(&self, cluster: &mut Cluster, shard_only: bool) {
         for link in links_to(cluster, shard_only) {
             self.heartbeat(cluster, kind::PONG, link);
@@ -147,8 +146,8 @@ impl Sender {
         }
     }
 
-    /// Sends a packet to a node: on the connection that we opened to it or, as long as that does not stand, on the one that
-    /// it opened. A node that has just started asks for votes before any other has dialled it again.
+    /// Sends a packet on the outbound link, or on the inbound link if the former is not
+    /// established. A restarted node can request votes before its peers have reconnected to it.
     pub(crate) fn send_to(&self, cluster: &mut Cluster, node: &NodeId, body: Body) {
         let links = cluster.nodes.known(node).map(|peer| peer.links());
         let mut links = links.into_iter().flatten();
@@ -157,7 +156,7 @@ impl Sender {
         }
     }
 
-    /// Tells a node whose claims are older than those of others what it has missed.
+    /// Sends an UPDATE if `header` claims slots whose owner has a greater configEpoch.
     pub(crate) fn correct(&self, cluster: &mut Cluster, header: &Header) {
         if let Some(update) = cluster.slots.correction(&cluster.nodes, header) {
             let body = Body::Update(update.into());
@@ -165,15 +164,14 @@ impl Sender {
         }
     }
 
-    /// Tells a few voters at once which nodes we doubt.
-    pub(crate) fn tell_doubts(&self, cluster: &mut Cluster) {
+    /// Sends this node's PFAIL reports to a few voters immediately.
+    pub(crate) fn report_suspects(&self, cluster: &mut Cluster) {
         let (nodes, slots) = (&cluster.nodes, &cluster.slots);
-        for link in cluster.detector.take_witnesses(nodes, slots) {
+        for link in cluster.detector.take_report_links(nodes, slots) {
             self.heartbeat(cluster, kind::PONG, link);
         }
     }
 
-    /// Sends one packet to all nodes, or to those of our own shard.
     pub(crate) fn broadcast(
         &self,
         cluster: &mut Cluster,
@@ -195,56 +193,56 @@ impl Sender {
         }
     }
 
-    /// Asks all nodes for a vote.
+    /// Broadcasts a vote request, and remembers it for peers that connect later.
     pub(crate) fn request_votes(&mut self, cluster: &mut Cluster, epoch: Epoch, force: bool) {
         let mut mflags = MessageFlags::empty();
         mflags.set(MessageFlags::FORCE_ACK, force);
         self.broadcast(cluster, mflags, Body::AuthRequest, false);
         let at = cluster.cx.now.instant;
-        self.asked = Some(Asked { at, epoch, mflags });
+        self.request = Some(SentVoteRequest { at, epoch, mflags });
     }
 
-    /// A node that could not be reached when we asked for votes is asked as soon as it is: no voter votes twice, and a node that has
-    /// just started may stand before it has found the others.
-    pub(crate) fn request_late(&self, cluster: &mut Cluster, link: LinkId) {
-        let stands = cluster.nodes.me().is_replica();
+    /// Repeats a current vote request on a newly established link, because a restarted node may
+    /// start an election before it is connected. This is safe, as no voter votes twice in an epoch.
+    pub(crate) fn resend_vote_request(&self, cluster: &mut Cluster, link: LinkId) {
+        let is_replica = cluster.nodes.me().is_replica();
         let current = cluster.epochs.current();
-        if let Some(asked) = self.asked
-            && stands
-            && asked.epoch == current
-            && cluster.cx.since(asked.at) <= cluster.cx.config.node_timeout
+        if let Some(request) = self.request
+            && is_replica
+            && request.epoch == current
+            && cluster.cx.since(request.at) <= cluster.cx.config.node_timeout
         {
-            self.send(cluster, link, asked.mflags, Body::AuthRequest);
+            self.send(cluster, link, request.mflags, Body::AuthRequest);
         }
     }
 
     #[cfg(feature = "explore")]
     pub(crate) fn digest(&self, current: Epoch, state: &mut impl core::hash::Hasher) {
         use core::hash::Hash;
-        let Self { silent, asked } = self;
+        let Self { silent, request } = self;
         silent.hash(state);
-        // An older question is not asked again.
-        let asked = asked.map(|asked| asked.epoch);
-        asked.filter(|epoch| *epoch == current).hash(state);
+        // A request from an older epoch is never repeated, so it does not affect behavior.
+        let request = request.map(|request| request.epoch);
+        request.filter(|epoch| *epoch == current).hash(state);
     }
 }
 
-/// The established connections that we opened to nodes whose name we know.
+/// Returns the established outbound links, except those of nodes in handshake.
 fn links_to(cluster: &Cluster, shard_only: bool) -> Vec<LinkId> {
     let peers = cluster.nodes.iter().filter(|peer| !peer.handshake);
-    let wanted = peers.filter(|peer| !shard_only || cluster.nodes.is_mate(peer));
+    let wanted = peers.filter(|peer| !shard_only || cluster.nodes.is_in_my_shard(peer));
     let links = wanted.filter_map(|peer| cluster.links.connected_to(peer));
     links.collect()
 }
 
 fn transmit(cluster: &mut Cluster, link: LinkId, kind: u16, packet: Bytes) {
     cluster.stats.count_sent(kind);
-    let packet = cluster.links.seal(&mut cluster.cx, link, packet);
+    let packet = cluster.links.add_mac(&mut cluster.cx, link, packet);
     cluster.cx.out.transmit(link, packet);
 }
 
-/// What every packet says about us. A replica shows the slots and the configEpoch of its primary: that is
-/// what is voted on.
+/// Builds the packet header. A replica announces its primary's slots and configEpoch, which voters
+/// check in an election.
 fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     let config = &cluster.cx.config;
     let me = cluster.myself();
@@ -255,8 +253,8 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     abilities.set(Abilities::ROSTER, config.rosters);
     let all = config.dialect.always_flags_extensions();
     abilities.set(Abilities::EXTENSIONS, all);
-    let seals = config.auth.mode != ClusterAuth::Off;
-    abilities.set(Abilities::NAMED_SEALS, seals);
+    let has_macs = config.auth.mode != ClusterAuth::Off;
+    abilities.set(Abilities::NAMED_SEALS, has_macs);
     let ip = config.announce.ip.as_deref().and_then(IpText::new);
     Header {
         port: me.address.port,
@@ -277,8 +275,8 @@ fn header(cluster: &Cluster, mut mflags: MessageFlags) -> Header {
     }
 }
 
-/// What we add about ourselves, in wire order. The shard comes last, as from Redis 7.2. A peer that has not shown that it
-/// understands all of it gets the host name, which every server with extensions knows.
+/// Returns this node's extensions in wire order, with the shard ID last as in Redis 7.2. Unless
+/// `all` is set, returns only the hostname, which every server with extensions supports.
 fn own_extensions(cluster: &Cluster, all: bool) -> Vec<Extension> {
     let config = &cluster.cx.config;
     let is_set = |name: &Name| !name.as_str().is_empty();

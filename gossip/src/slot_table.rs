@@ -1,10 +1,10 @@
-//! Which node owns which slot: 16384 small indices, the slots of every owner in runs, and the open slots beside them.
+//! Slot ownership: an owner index for each of the 16384 slots, and each owner's slot ranges.
 //!
-//! One rule decides about claims: a slot goes to the claimant with the greater configEpoch. It also goes to any claimant
-//! if no node has it, or if its owner has stopped claiming it.
+//! A claim wins a slot if the claimant has a greater configEpoch than the owner, if the slot is
+//! unassigned, or if the owner has stopped claiming it.
 //!
-//! Heartbeats are compared with all slots of an owner at once, and a rebound slot changes one index and two runs, so the
-//! common case (nothing changed) costs one comparison of 2048 bytes.
+//! A heartbeat that changes nothing costs one comparison of 2048 bytes. Reassigning a slot updates
+//! one index and two runs.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -26,7 +26,7 @@ use crate::prefetch::Depth;
 use crate::runs::Runs;
 use crate::wire::{Header, Update};
 
-/// The index of no owner.
+/// The owner index of an unassigned slot.
 const FREE: u16 = u16::MAX;
 
 #[derive(Clone, Debug)]
@@ -34,13 +34,13 @@ struct Owner {
     id: NodeId,
     digest: u64,
     slots: Runs,
-    /// Of the slots.
+    /// The XOR of [`Self::digest_with`] over the owner's slots.
     held: u64,
     count: usize,
 }
 
 impl Owner {
-    /// Every bit of both goes everywhere.
+    /// Hashes this owner together with `slot`, using the SplitMix64 finalizer.
     const fn digest_with(&self, slot: Slot) -> u64 {
         let step = (slot.get() as u64 + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let mut bits = self.digest.wrapping_add(step);
@@ -50,25 +50,25 @@ impl Owner {
     }
 }
 
-/// What a claim took.
-pub(crate) struct Taken {
-    /// How many slots were claimed.
+/// The effects of applying a slot claim.
+pub(crate) struct ClaimOutcome {
+    /// The number of slots in the claim.
     pub(crate) claimed: usize,
-    /// How many of them changed hands.
+    /// The number of slots that changed owner.
     pub(crate) count: usize,
-    /// Those that were mine.
+    /// The slots taken from this node.
     pub(crate) mine: SlotSet,
-    /// How many were my shard's (mine, or my primary's).
-    pub(crate) my_shards: usize,
-    /// My shard has lost or gained one that was not marked as on that way.
-    pub(crate) is_unforeseen: bool,
-    /// I, or my primary.
-    pub(crate) my_head: NodeId,
-    /// Slots that have moved here were claimed by a node that does not know it: it has to hear a greater epoch.
+    /// The number of slots taken from the primary of this node's shard.
+    pub(crate) from_my_shard: usize,
+    /// Whether this node's shard lost or gained a slot that was not being migrated that way.
+    pub(crate) is_unexpected: bool,
+    /// The primary of this node's shard, which may be this node.
+    pub(crate) shard_primary: NodeId,
+    /// Whether the claim has slots already migrated here, so a greater epoch must override it.
     pub(crate) is_outdated: bool,
 }
 
-/// What `CLUSTER SETSLOT` does to a slot, with nodes that exist.
+/// A validated `CLUSTER SETSLOT` action, with its node ID resolved.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Change {
     Migrating(NodeId),
@@ -77,29 +77,27 @@ pub(crate) enum Change {
     Owner { owner: NodeId, keys_here: u64 },
 }
 
-/// The slot table of this node.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotTable {
     by_slot: Vec<u16>,
-    /// Owners by index; `None` is a free place.
+    /// Owners by index; `None` is a vacant entry.
     owners: Vec<Option<Owner>>,
-    /// The free places.
+    /// The indices of the vacant entries in `owners`.
     vacant: Vec<u16>,
-    index: Ids,
-    /// In the order of `index`.
-    places: Vec<u16>,
-    /// Where the owner of this node's shard was at the last tick: every packet that we send shows its slots.
+    owner_ids: Ids,
+    /// The index in `owners` for each ID in `owner_ids`.
+    indices: Vec<u16>,
+    /// The cached owner index of this shard's primary, whose slots are in every outgoing packet.
     ours: u16,
     assigned: usize,
-    /// Of every slot with its owner, combined so that each can be taken out again.
+    /// The XOR of the hashes of all (slot, owner) pairs, which can be updated incrementally.
     digest: u64,
-    /// Slots whose owner has stopped claiming them: still its own, free for any node to claim.
+    /// Slots that their owner has stopped claiming. They stay assigned, but any claim wins them.
     unclaimed: Box<SlotSet>,
-    /// There may be unclaimed slots.
+    /// Whether `unclaimed` may be nonempty.
     any_unclaimed: bool,
-    /// Slots on the move.
     pub(crate) open: OpenSlots,
-    /// Slots have changed hands since [`Self::check`].
+    /// Whether any slot changed owner since the last [`Self::check`].
     unchecked: bool,
 }
 
@@ -109,8 +107,8 @@ impl SlotTable {
             by_slot: vec![FREE; usize::from(SLOT_COUNT)],
             owners: Vec::new(),
             vacant: Vec::new(),
-            index: Ids::default(),
-            places: Vec::new(),
+            owner_ids: Ids::default(),
+            indices: Vec::new(),
             ours: FREE,
             assigned: 0,
             digest: 0,
@@ -127,21 +125,20 @@ impl SlotTable {
         owner.map(|owner| owner.id)
     }
 
-    /// The slots of a node; the empty set for a node without.
     pub(crate) fn slots_of(&self, id: &NodeId) -> SlotSet {
         let mut set = SlotSet::new();
         self.entry(id).inspect(|owner| owner.slots.add_to(&mut set));
         set
     }
 
-    /// The same without a copy of the bitmap, which every packet would pay for.
+    /// Like [`Self::slots_of`], but builds the bitmap on the heap to save a copy per packet.
     pub(crate) fn boxed_slots_of(&self, id: &NodeId) -> Box<SlotSet> {
         let mut set = Box::<SlotSet>::default();
         self.entry(id).inspect(|owner| owner.slots.add_to(&mut set));
         set
     }
 
-    /// The same as the first and last slot of each run.
+    /// Returns the slots of a node as inclusive ranges.
     pub(crate) fn runs_of(&self, id: &NodeId) -> &[(u16, u16)] {
         self.entry(id).map_or(&[], |owner| owner.slots.as_slice())
     }
@@ -150,22 +147,19 @@ impl SlotTable {
         self.entry(id).map_or(0, |owner| owner.count)
     }
 
-    /// Whether a node has slots. It has a vote then.
+    /// Returns whether a node owns any slot, which makes it a voter.
     pub(crate) fn has_slots(&self, id: &NodeId) -> bool {
-        self.index.find(id).is_ok()
+        self.owner_ids.find(id).is_ok()
     }
 
-    /// The same for tables with the same owners.
     pub(crate) const fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The same for the slots of one node.
     pub(crate) fn digest_of(&self, id: &NodeId) -> u64 {
         self.entry(id).map_or(0, |owner| owner.held)
     }
 
-    /// How many slots have an owner.
     pub(crate) const fn assigned(&self) -> usize {
         self.assigned
     }
@@ -174,36 +168,32 @@ impl SlotTable {
         self.assigned == usize::from(SLOT_COUNT)
     }
 
-    /// Slots whose owner has stopped claiming them.
     pub(crate) const fn unclaimed(&self) -> &SlotSet {
         &self.unclaimed
     }
 
-    /// All nodes with at least one slot, and how many.
     pub(crate) fn owners(&self) -> impl Iterator<Item = (&NodeId, usize)> {
-        let owners = self.index.as_slice().iter().zip(&self.places);
-        owners.filter_map(|(id, &place)| {
-            let owner = self.owners.get(usize::from(place))?.as_ref()?;
+        let owners = self.owner_ids.as_slice().iter().zip(&self.indices);
+        owners.filter_map(|(id, &index)| {
+            let owner = self.owners.get(usize::from(index))?.as_ref()?;
             Some((id, owner.count))
         })
     }
 
-    /// How many nodes have at least one slot (`cluster_size`).
     pub(crate) fn owner_count(&self) -> usize {
-        self.index.len()
+        self.owner_ids.len()
     }
 
-    /// How many votes make a majority of them.
     pub(crate) fn quorum(&self) -> usize {
         self.owner_count() / 2 + 1
     }
 
-    /// Gives a slot to a node, whichever had it.
     pub(crate) fn give(&mut self, nodes: &mut NodeTable, slot: Slot, id: &NodeId) {
         self.give_all(nodes, [slot], id);
     }
 
-    /// The same for several. A primary that gets its first slot may receive migrating replicas if there are replicas at all.
+    /// Assigns slots to a node. A primary that gets its first slot becomes a target for replica
+    /// migration if any primary has replicas.
     pub(crate) fn give_all(
         &mut self,
         nodes: &mut NodeTable,
@@ -211,15 +201,15 @@ impl SlotTable {
         id: &NodeId,
     ) {
         let is_first = !self.has_slots(id);
-        let mut place = None;
+        let mut index = None;
         for slot in slots {
             if self.owner(slot) != Some(*id) {
                 self.unassign(nodes, slot);
-                let place = *place.get_or_insert_with(|| self.place_of(id));
-                self.assign(slot, place);
+                let index = *index.get_or_insert_with(|| self.index_for(id));
+                self.assign(slot, index);
             }
         }
-        if place.is_none() {
+        if index.is_none() {
             return;
         }
         nodes.note_slots(id, true);
@@ -232,81 +222,76 @@ impl SlotTable {
         }
     }
 
-    /// Gives a slot that is free to the owner at this place.
-    fn assign(&mut self, slot: Slot, place: u16) {
-        let Some(Some(owner)) = self.owners.get_mut(usize::from(place)) else {
+    fn assign(&mut self, slot: Slot, index: u16) {
+        let Some(Some(owner)) = self.owners.get_mut(usize::from(index)) else {
             return;
         };
         owner.slots.insert(slot);
         owner.count += 1;
-        let mark = owner.digest_with(slot);
-        owner.held ^= mark;
-        self.digest ^= mark;
+        let hash = owner.digest_with(slot);
+        owner.held ^= hash;
+        self.digest ^= hash;
         self.assigned += 1;
         if let Some(entry) = self.by_slot.get_mut(slot.index()) {
-            *entry = place;
+            *entry = index;
         }
     }
 
-    /// Takes a slot from its owner.
     pub(crate) fn unassign(&mut self, nodes: &mut NodeTable, slot: Slot) {
         self.unchecked = true;
         self.unclaimed.remove(slot);
-        self.open.changed_hands(slot);
+        self.open.owner_changed(slot);
         let Some(entry) = self.by_slot.get_mut(slot.index()) else {
             return;
         };
-        let place = core::mem::replace(entry, FREE);
-        let Some(spot) = self.owners.get_mut(usize::from(place)) else {
+        let index = core::mem::replace(entry, FREE);
+        let Some(entry_of) = self.owners.get_mut(usize::from(index)) else {
             return;
         };
-        let Some(owner) = spot else { return };
+        let Some(owner) = entry_of else { return };
         owner.slots.remove(slot);
         owner.count -= 1;
-        let mark = owner.digest_with(slot);
-        owner.held ^= mark;
-        self.digest ^= mark;
+        let hash = owner.digest_with(slot);
+        owner.held ^= hash;
+        self.digest ^= hash;
         self.assigned -= 1;
         nodes.note_slots(&owner.id, owner.count > 0);
         if owner.count == 0 {
-            let at = self.index.find(&owner.id);
-            *spot = None;
-            self.vacant.push(place);
+            let at = self.owner_ids.find(&owner.id);
+            *entry_of = None;
+            self.vacant.push(index);
             if let Ok(at) = at {
-                self.index.remove(at);
-                self.places.remove(at);
+                self.owner_ids.remove(at);
+                self.indices.remove(at);
             }
         }
     }
 
-    /// Takes all slots from a node.
     pub(crate) fn unassign_all(&mut self, nodes: &mut NodeTable, id: &NodeId) {
         for slot in &self.slots_of(id) {
             self.unassign(nodes, slot);
         }
     }
 
-    /// See [`crate::prefetch`].
     pub(crate) fn prefetch(&self, id: &NodeId, depth: Depth) {
         match depth {
-            Depth::Bucket => self.index.prefetch_bucket(id),
+            Depth::Bucket => self.owner_ids.prefetch_bucket(id),
             Depth::Ids => prefetch(
-                self.places
+                self.indices
                     .as_ptr()
-                    .wrapping_add(self.index.prefetch_ids(id)),
+                    .wrapping_add(self.owner_ids.prefetch_ids(id)),
             ),
-            Depth::Rows => self.spot(id).into_iter().for_each(prefetch_all),
+            Depth::Rows => self.entry_of(id).into_iter().for_each(prefetch_all),
             Depth::Heap => {}
         }
     }
 
-    /// See [`crate::prefetch`].
     pub(crate) fn prefetch_ours(&self) {
         let ours = self.owners.get(usize::from(self.ours));
         ours.into_iter().for_each(prefetch_all);
     }
 
-    /// Remembers where the primary of our shard is, so that its slots are found without a search.
+    /// Caches the owner index of this shard's primary, to find its slots without a search.
     pub(crate) fn note_ours(&mut self, primary: &NodeId) {
         if self.ours(primary).is_none() {
             self.ours = self.find(primary).unwrap_or(FREE);
@@ -319,25 +304,25 @@ impl SlotTable {
     }
 
     fn entry(&self, id: &NodeId) -> Option<&Owner> {
-        self.ours(id).or_else(|| self.spot(id)?.as_ref())
+        self.ours(id).or_else(|| self.entry_of(id)?.as_ref())
     }
 
     fn find(&self, id: &NodeId) -> Option<u16> {
-        self.places.get(self.index.find(id).ok()?).copied()
+        self.indices.get(self.owner_ids.find(id).ok()?).copied()
     }
 
-    fn spot(&self, id: &NodeId) -> Option<&Option<Owner>> {
+    fn entry_of(&self, id: &NodeId) -> Option<&Option<Owner>> {
         self.owners.get(usize::from(self.find(id)?))
     }
 
-    /// The index of a node that is about to own a slot. There are at most 16384 owners at a time, one per
-    /// slot, so places never run out.
-    fn place_of(&mut self, id: &NodeId) -> u16 {
-        let at = match self.index.find(id) {
-            Ok(at) => return self.places.get(at).copied().unwrap_or(FREE),
+    /// Returns the owner index of a node, allocating one if needed. There are at most 16384 owners,
+    /// so the index always fits.
+    fn index_for(&mut self, id: &NodeId) -> u16 {
+        let at = match self.owner_ids.find(id) {
+            Ok(at) => return self.indices.get(at).copied().unwrap_or(FREE),
             Err(at) => at,
         };
-        let place = self.vacant.pop().map_or(self.owners.len(), usize::from);
+        let index = self.vacant.pop().map_or(self.owners.len(), usize::from);
         let owner = Owner {
             id: *id,
             digest: last_seen::digest(id),
@@ -345,24 +330,24 @@ impl SlotTable {
             held: 0,
             count: 0,
         };
-        match self.owners.get_mut(place) {
-            Some(spot) => *spot = Some(owner),
+        match self.owners.get_mut(index) {
+            Some(entry_of) => *entry_of = Some(owner),
             None => self.owners.push(Some(owner)),
         }
-        let place = u16::try_from(place).unwrap_or(FREE);
-        self.index.insert(at, *id);
-        self.places.insert(at, place);
-        place
+        let index = u16::try_from(index).unwrap_or(FREE);
+        self.owner_ids.insert(at, *id);
+        self.indices.insert(at, index);
+        index
     }
 
-    /// Whether a heartbeat shows the slots that its sender, or the primary of that, has here. Then the owner claims again what
-    /// it had stopped claiming.
+    /// Returns whether the slots in a heartbeat equal the recorded slots of the sender or its
+    /// primary. If a primary's slots match, they are no longer considered unclaimed.
     pub(crate) fn confirm(&mut self, nodes: &NodeTable, header: &Header) -> bool {
         let Some(peer) = nodes.get(&header.sender) else {
             return true;
         };
-        self.open.note_admission(&peer.id, &header.slots);
-        let owner = peer.head();
+        self.open.note_claim(&peer.id, &header.slots);
+        let owner = peer.shard_primary();
         if self.slots_of(&owner) != *header.slots {
             return false;
         }
@@ -373,29 +358,29 @@ impl SlotTable {
         true
     }
 
-    /// Applies a claim: `claimant` says, with this configEpoch, that exactly these slots are its own.
-    pub(crate) fn take_claim(
+    /// Applies a claim that `claimant` owns exactly the slots in `claimed` at config epoch `epoch`.
+    pub(crate) fn apply_claim(
         &mut self,
         nodes: &mut NodeTable,
         cx: &Context,
         claimant: &NodeId,
         epoch: Epoch,
         claimed: &SlotSet,
-    ) -> Taken {
+    ) -> ClaimOutcome {
         let me = nodes.me().id;
-        let my_head = nodes.me().head();
+        let shard_primary = nodes.me().shard_primary();
         let held = self.slots_of(claimant);
         self.unclaimed.subtract(&held.intersection(claimed));
         let dropped = held.difference(claimed);
         self.unclaimed.union_with(&dropped);
         self.any_unclaimed |= !dropped.is_empty();
-        let mut taken = Taken {
+        let mut outcome = ClaimOutcome {
             claimed: claimed.len(),
             count: 0,
             mine: SlotSet::new(),
-            my_shards: 0,
-            is_unforeseen: false,
-            my_head,
+            from_my_shard: 0,
+            is_unexpected: false,
+            shard_primary,
             is_outdated: false,
         };
         for slot in &claimed.difference(&held) {
@@ -404,28 +389,27 @@ impl SlotTable {
                 continue;
             }
             if owner == Some(me) && self.open.is_old_claim(cx, slot, claimant) {
-                taken.is_outdated = true;
+                outcome.is_outdated = true;
                 continue;
             }
             if owner == Some(me) {
-                taken.mine.insert(slot);
+                outcome.mine.insert(slot);
             }
-            taken.my_shards += usize::from(owner == Some(my_head));
-            taken.is_unforeseen |= match *claimant == my_head {
-                true => !self.open.has_mark(slot),
-                false => {
-                    owner == Some(my_head) && self.open.migrating().get(&slot) != Some(claimant)
-                }
+            outcome.from_my_shard += usize::from(owner == Some(shard_primary));
+            outcome.is_unexpected |= if *claimant == shard_primary {
+                !self.open.is_open(slot)
+            } else {
+                owner == Some(shard_primary) && self.open.migrating().get(&slot) != Some(claimant)
             };
-            taken.count += 1;
+            outcome.count += 1;
             self.give(nodes, slot, claimant);
             self.open.follow_owner(nodes, slot, claimant);
-            // It has lost its last slot.
+            // If the previous owner lost its last slot, the claimant may be its successor.
             if let Some(owner) = owner.filter(|owner| !self.has_slots(owner)) {
                 self.open.replace(nodes, &owner, claimant);
             }
         }
-        taken
+        outcome
     }
 
     fn may_take(&self, nodes: &NodeTable, slot: Slot, owner: Option<NodeId>, epoch: Epoch) -> bool {
@@ -434,8 +418,8 @@ impl SlotTable {
         theirs.unwrap_or_default() < epoch || self.unclaimed.contains(slot)
     }
 
-    /// The sender claims a slot that here belongs to a node with a greater configEpoch: it missed
-    /// something. What it should know about the first such owner; it will claim again if there is more.
+    /// Returns an UPDATE for the first slot in `header` whose owner has a greater configEpoch. Any
+    /// further conflicts are corrected after the sender's next heartbeat.
     pub(crate) fn correction(&self, nodes: &NodeTable, header: &Header) -> Option<Update> {
         let foreign = header.slots.difference(&self.slots_of(&header.sender));
         let owner = foreign.iter().find_map(|slot| {
@@ -450,7 +434,7 @@ impl SlotTable {
         })
     }
 
-    /// What `CLUSTER SETSLOT` would change.
+    /// Validates a `CLUSTER SETSLOT` command and returns the change to make.
     pub(crate) fn check_change(
         &self,
         nodes: &NodeTable,
@@ -461,13 +445,14 @@ impl SlotTable {
         if !me.is_primary() {
             return Err(SetSlotError::OnReplica);
         }
-        // The other side of a slot move: a known primary.
+        // The other side of a migration must be a known primary.
         let partner = |node: &str, unknown: fn(String) -> SetSlotError| {
             let peer = node.parse().ok().and_then(|id| nodes.get(&id));
             let peer = peer.ok_or_else(|| unknown(node.into()))?;
-            match peer.is_replica() {
-                true => Err(SetSlotError::TargetIsReplica),
-                false => Ok(peer.id),
+            if peer.is_replica() {
+                Err(SetSlotError::TargetIsReplica)
+            } else {
+                Ok(peer.id)
             }
         };
         let mine = self.owner(slot) == Some(me.id);
@@ -487,7 +472,7 @@ impl SlotTable {
         })
     }
 
-    /// Whether these slots could be taken from their owner as a whole.
+    /// Checks that this node can import all of `slots` atomically from `source`.
     pub(crate) fn check_import(
         &self,
         nodes: &NodeTable,
@@ -504,7 +489,7 @@ impl SlotTable {
         foreign.map_or(Ok(()), |slot| Err(ImportError::NotOfSource(slot)))
     }
 
-    /// This replica has become the primary: it finishes what its primary was about to do.
+    /// Takes the slots that the former primary was about to take, after this replica's promotion.
     pub(crate) fn take_promised(&mut self, nodes: &mut NodeTable) {
         let me = nodes.me().id;
         for slot in self.open.take_promised() {
@@ -515,20 +500,21 @@ impl SlotTable {
         self.open.keep_migrating(&mine);
     }
 
-    /// Takes slots that we import and that are free, when all nodes that could have got them instead have had the time to
-    /// say so. Without it each end would send clients to the other for ever. Whether there were any.
+    /// Takes importing slots that have been unclaimed for a node timeout, once every other primary
+    /// has had a chance to claim them. Otherwise source and target would redirect clients to each
+    /// other forever. Returns whether any slot was taken.
     pub(crate) fn take_released(&mut self, nodes: &mut NodeTable, cx: &mut Context) -> bool {
         if self.open.importing().is_empty() || !nodes.me().is_primary() {
             return false;
         }
-        let (now, patience) = (cx.now.instant, cx.config.node_timeout);
-        // Given up by their owner, or lost with it.
+        let (now, timeout) = (cx.now.instant, cx.config.node_timeout);
+        // The owner either gave up the slot or was removed.
         let is_free = |slot: &Slot| self.unclaimed.contains(*slot) || self.owner(*slot).is_none();
         let imports = self.open.importing().keys().copied();
         let free: Vec<Slot> = imports.filter(is_free).collect();
         let released = self.open.note_free(&free, now).iter();
         let ready: Vec<Slot> = released
-            .filter(|(_, since)| now.since(**since) > patience && all_spoke_after(nodes, **since))
+            .filter(|(_, since)| now.since(**since) > timeout && all_seen_after(nodes, **since))
             .map(|(slot, _)| *slot)
             .collect();
         let me = nodes.me().id;
@@ -543,7 +529,7 @@ impl SlotTable {
         !ready.is_empty()
     }
 
-    /// The indices, the bitmaps and the counts say the same; owners are primaries. Looked at when something has changed.
+    /// Asserts that the indices, runs and counts agree. Skips that scan if no slot changed owner.
     pub(crate) fn check(&mut self, nodes: &NodeTable) {
         self.open.check(nodes);
         if !core::mem::take(&mut self.unchecked) {
@@ -558,13 +544,13 @@ impl SlotTable {
             total += count;
         }
         debug_assert_eq!(total, self.assigned);
-        let assigned = self.by_slot.iter().filter(|&&place| place != FREE);
+        let assigned = self.by_slot.iter().filter(|&&index| index != FREE);
         debug_assert_eq!(assigned.count(), self.assigned);
     }
 }
 
-/// Whether every other primary was heard after this time. Those that have failed cannot claim anything.
-fn all_spoke_after(nodes: &NodeTable, since: Instant) -> bool {
+/// Returns whether every other primary that is not FAIL has sent a packet after `since`.
+fn all_seen_after(nodes: &NodeTable, since: Instant) -> bool {
     let me = nodes.me().id;
     let mut others = nodes.iter().filter(|peer| peer.id != me);
     others.all(|peer| {
@@ -594,7 +580,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slot_has_one_owner_and_an_empty_owner_vanishes() {
+    fn slot_has_one_owner_and_owner_without_slots_is_removed() {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);
@@ -634,7 +620,7 @@ mod tests {
     }
 
     #[test]
-    fn another_owner_in_the_place_of_ours_is_not_taken_for_it() {
+    fn cached_owner_index_is_ignored_after_reuse() {
         let mut table = SlotTable::new();
         let (a, b, nodes) = (id(b'a'), id(b'b'), &mut alone());
         table.give(nodes, slot(1), &a);

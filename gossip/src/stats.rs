@@ -1,6 +1,6 @@
-//! Counters of packets by type, as `CLUSTER INFO` prints them. CLUSTER RESET does not clear them.
+//! Packet counters by type, for `CLUSTER INFO`. `CLUSTER RESET` does not clear them.
 
-/// How many types of packets are counted: those of numbers 0 to 10.
+/// The number of counted packet types, which are numbered 0 to 10.
 pub const PACKET_TYPES: usize = 11;
 
 /// The names of the packet types in the statistics, by type number.
@@ -18,25 +18,25 @@ pub const PACKET_NAMES: [&str; PACKET_TYPES] = [
     "publishshard",
 ];
 
-/// What was sent and received since the start.
+/// Cluster bus counters since startup.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Stats {
     /// Packets sent, by type number.
     pub sent: [u64; PACKET_TYPES],
-    /// Packets received, by type number, the malformed ones included.
+    /// Packets received, by type number, including malformed ones.
     pub received: [u64; PACKET_TYPES],
-    /// Connections freed because their output queue was over `cluster-link-sendbuf-limit`.
+    /// Connections closed because their output queue exceeded `cluster-link-sendbuf-limit`.
     pub links_over_limit: u64,
 }
 
 impl Stats {
-    /// All packets sent.
+    /// Returns the total number of packets sent.
     #[must_use]
     pub fn total_sent(&self) -> u64 {
         self.sent.iter().sum()
     }
 
-    /// All packets received.
+    /// Returns the total number of packets received.
     #[must_use]
     pub fn total_received(&self) -> u64 {
         self.received.iter().sum()
@@ -51,7 +51,7 @@ impl Stats {
     }
 }
 
-/// Types that no server knows have no row. The bit of light messages does not make another type.
+/// Increments the counter for `kind`, ignoring the light-message bit. Skips unknown types.
 fn count(rows: &mut [u64; PACKET_TYPES], kind: u16) {
     if let Some(row) = rows.get_mut(usize::from(kind & 0x7fff)) {
         *row += 1;

@@ -1,7 +1,7 @@
-//! What a tick does about single nodes: which to connect to, which to ping, which to doubt.
+//! The per-node work of a tick: connecting, pinging and detecting timeouts.
 //!
-//! Only those are looked at for which something may be due ([`crate::node_timers`]), so a quiet tick costs next to nothing,
-//! however many nodes there are.
+//! A tick checks only the nodes whose timers are due ([`crate::node_timers`]), so an idle tick is
+//! cheap for any cluster size.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -15,35 +15,36 @@ use crate::notice::Notice;
 use crate::peer::Peer;
 use crate::rosters::proven_silence;
 
-/// Ages have to be greater than their limit, so a timer for the limit itself would come too early.
-const BEYOND: Duration = Duration::from_micros(1);
+/// Added to each deadline, because timeouts trigger only when an age is strictly above its limit.
+const EPSILON: Duration = Duration::from_micros(1);
 
-/// So many connections are opened with one tick. A node that starts in a large cluster has all of them after a second, and
-/// they are not all made at the same time everywhere.
+/// The maximum number of connections opened per tick. This spreads out the load when a large
+/// cluster starts, and still connects to a thousand nodes in a second.
 const DIALS_MAX: usize = 100;
 
-/// What there is to do about a node whose connection is in order.
+/// The action that a tick must take for a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Care {
+pub(crate) enum Action {
     Nothing,
     Ping(LinkId),
     /// A ping is due, but the node is not connected yet or has no address. The timeout starts now.
-    Await,
-    Doubt,
-    /// No process listens there any more.
-    DoubtGone,
+    StartTimeout,
+    Suspect,
+    /// Flag the node PFAIL because its port keeps refusing connections.
+    SuspectRefused,
     /// The node is in PFAIL and has no address, so it may have to be marked FAIL without reports.
     CheckLost,
 }
 
-/// Makes the connections that are missing, and ends those that are of no use. What is left for a later tick is
-/// looked at then.
+/// Opens missing connections and closes unusable ones for the nodes in `due`. Connections over the
+/// per-tick limit are scheduled for later ticks.
 pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick: Instant) {
     let me = cluster.my_id();
-    // Where there are many, every node begins behind itself: else all would dial the same ones first.
-    let first = match due.len() > DIALS_MAX {
-        true => due.partition_point(|id| *id < me),
-        false => 0,
+    // Start after this node's own ID, so that all nodes do not dial the same peers first.
+    let first = if due.len() > DIALS_MAX {
+        due.partition_point(|id| *id < me)
+    } else {
+        0
     };
     let (last, first) = due.split_at(first);
     let mut wanted: Vec<(Option<Instant>, &NodeId)> = Vec::new();
@@ -57,7 +58,7 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
         }
     }
     if wanted.len() > DIALS_MAX {
-        // The one that has waited longest comes first. A node that is never dialled would never be doubted.
+        // Dial the longest-waiting node first, as a node is suspected only after being dialed.
         wanted.sort_by_key(|(since, _)| *since);
     }
     let Cluster {
@@ -69,13 +70,13 @@ pub(crate) fn keep_connections(cluster: &mut Cluster, due: &[NodeId], next_tick:
     }
     for (later, ticks) in ticks.zip(0..) {
         for (_, id) in later {
-            nodes.look_at(id, next_tick + cx.config.timing.tick.saturating_mul(ticks));
+            nodes.schedule(id, next_tick + cx.config.timing.tick.saturating_mul(ticks));
         }
     }
 }
 
-/// Frees links that cannot drain, ends an old handshake, and looks for a node that is out of touch. Whether it is to be
-/// dialled then.
+/// Returns whether a node should be dialed. First closes its overfull links, expires its handshake
+/// and schedules DNS lookups, as needed.
 fn needs_connection(cluster: &mut Cluster, id: &NodeId) -> bool {
     free_overfull_links(cluster, id);
     let Cluster {
@@ -116,27 +117,27 @@ fn free_overfull_links(cluster: &mut Cluster, id: &NodeId) {
     }
 }
 
-/// Frees a dead connection, and says what else there is to do.
-pub(crate) fn care_for(cluster: &mut Cluster, id: &NodeId) -> Care {
+/// Closes a node's outbound link if it appears dead, and returns the action to take for the node.
+pub(crate) fn check_node(cluster: &mut Cluster, id: &NodeId) -> Action {
     let peer = cluster.nodes.get(id);
     let Some(peer) = peer.filter(|peer| !peer.handshake) else {
-        return Care::Nothing;
+        return Action::Nothing;
     };
     if let Some(link) = peer.outbound.filter(|_| has_dead_link(cluster, peer)) {
         let (nodes, cx) = (&mut cluster.nodes, &mut cluster.cx);
         cluster.links.close(nodes, cx, link);
     }
     let peer = cluster.nodes.get(id);
-    let care = peer.map_or(Care::Nothing, |peer| care_needed(cluster, peer));
-    if care == Care::Await
+    let action = peer.map_or(Action::Nothing, |peer| needed_action(cluster, peer));
+    if action == Action::StartTimeout
         && let Some(peer) = cluster.nodes.contact_mut(id)
     {
         peer.ping_sent = Some(cluster.cx.now.instant);
     }
-    care
+    action
 }
 
-fn care_needed(cluster: &Cluster, peer: &Peer) -> Care {
+fn needed_action(cluster: &Cluster, peer: &Peer) -> Action {
     let Cluster {
         cx, nodes, links, ..
     } = cluster;
@@ -146,39 +147,41 @@ fn care_needed(cluster: &Cluster, peer: &Peer) -> Care {
     {
         let last = nodes.last_pong(peer, config);
         if last.is_none_or(|at| cx.since(at) > config.ping_interval()) {
-            return match links.is_connected(link) {
-                true => Care::Ping(link),
-                false => Care::Await,
+            return if links.is_connected(link) {
+                Action::Ping(link)
+            } else {
+                Action::StartTimeout
             };
         }
     }
     if !peer.has_address() {
         if peer.ping_sent.is_none() {
-            return Care::Await;
+            return Action::StartTimeout;
         }
         if peer.is_suspected() {
-            return Care::CheckLost;
+            return Action::CheckLost;
         }
     }
     if !peer.is_alive() {
-        return Care::Nothing;
+        return Action::Nothing;
     }
     let now = cx.now.instant;
-    let patience = config.refused_timeout;
-    if patience.is_some_and(|patience| peer.is_gone(now, patience)) {
-        return Care::DoubtGone;
+    let limit = config.refused_timeout;
+    if limit.is_some_and(|limit| peer.is_gone(now, limit)) {
+        return Action::SuspectRefused;
     }
     let is_silent = |silence| {
-        silence > config.node_timeout || cluster.rosters.is_silent_to_all(nodes, cx, peer)
+        silence > config.node_timeout || cluster.rosters.is_unseen_by_all(nodes, cx, peer)
     };
-    match peer.silence(now).is_some_and(is_silent) {
-        true => Care::Doubt,
-        false => Care::Nothing,
+    if peer.silence(now).is_some_and(is_silent) {
+        Action::Suspect
+    } else {
+        Action::Nothing
     }
 }
 
-/// A connection on which a ping has waited for half the timeout is given up and made anew: perhaps only the connection
-/// is dead. If the node speaks on its own connection meanwhile, ours gets a whole timeout.
+/// Returns whether to reconnect because a ping is unanswered for half the node timeout; only the
+/// connection may be dead. If the peer still sends on its own link, the full timeout applies.
 fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
     let cx = &cluster.cx;
     let timeout = cx.config.node_timeout;
@@ -190,38 +193,41 @@ fn has_dead_link(cluster: &Cluster, peer: &Peer) -> bool {
     is_old && (is_silent || is_unanswered)
 }
 
-/// Sets the timer of a node that a tick has looked at. One about which nothing is open needs none while others hear of it, and
-/// one that cannot be reached needs none while it waits for its turn to be dialled.
+/// Reschedules a node after a check. An idle node needs no timer while rosters report it as seen,
+/// and neither does an unreachable node while it waits in the redial queue.
 pub(crate) fn set_timer(cluster: &mut Cluster, id: &NodeId) {
     let Some(peer) = cluster.nodes.get(id) else {
         return;
     };
-    if may_rest(cluster, peer) {
-        cluster.nodes.rest(id, cluster.cx.now.instant);
+    if may_idle(cluster, peer) {
+        cluster.nodes.set_idle(id, cluster.cx.now.instant);
     } else if peer.is_alive() || !peer.redial.waits() || peer.search.is_some() {
-        let next = next_look(cluster, peer);
-        cluster.nodes.look_at(id, next);
+        let next = next_check(cluster, peer);
+        cluster.nodes.schedule(id, next);
     }
 }
 
-/// A node has answered our ping. The timer of that ping would wake us for nothing.
+/// Marks a node idle after its PONG if possible, which cancels the now useless ping timer.
 pub(crate) fn end_wait(cluster: &mut Cluster, id: &NodeId) {
-    // A search is ended by a tick.
+    // A node with a DNS lookup schedule needs one more tick to clear it.
     let peer = cluster.nodes.get(id).filter(|peer| peer.search.is_none());
-    if peer.is_some_and(|peer| may_rest(cluster, peer)) {
-        cluster.nodes.rest(id, cluster.cx.now.instant);
+    if peer.is_some_and(|peer| may_idle(cluster, peer)) {
+        cluster.nodes.set_idle(id, cluster.cx.now.instant);
     }
 }
 
-fn may_rest(cluster: &Cluster, peer: &Peer) -> bool {
+fn may_idle(cluster: &Cluster, peer: &Peer) -> bool {
     cluster.links.connected_to(peer).is_some()
         && peer.ping_sent.is_none()
         && peer.is_alive()
-        && cluster.nodes.is_vouched_for(peer, &cluster.cx.config)
+        && cluster
+            .nodes
+            .is_covered_by_rosters(peer, &cluster.cx.config)
 }
 
-/// When something may be due for a node, whatever happens until then: an answer may call for the next ping.
-fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
+/// Returns the earliest time at which a node may need work, allowing for a PONG in the meantime
+/// that makes another ping due.
+fn next_check(cluster: &Cluster, peer: &Peer) -> Instant {
     let Cluster {
         cx, nodes, links, ..
     } = cluster;
@@ -229,17 +235,17 @@ fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
     let (timeout, half) = (config.node_timeout, config.node_timeout / 2);
     let interval = config.ping_interval();
     let link = peer.outbound.and_then(|link| links.get(link));
-    // A ping waits since it was sent, or since anything came after it.
+    // The timeout runs from the ping or from the last received packet, whichever is later.
     let waits = peer.ping_sent.map(|sent| match peer.data_received {
-        Some(heard) => heard.max(sent),
+        Some(received) => received.max(sent),
         None => sent,
     });
     let last = waits.and_then(|_| nodes.last_pong(peer, config));
     let pong = peer.pong_received.unwrap_or(now);
     let gone = peer.refusals.since().zip(config.refused_timeout);
-    let longest_silence = cluster.rosters.longest_silence(config);
+    let silence_limit = cluster.rosters.silence_limit(config);
     let others_decide = peer.is_alive()
-        && last.is_none_or(|at| cx.since(at) >= longest_silence)
+        && last.is_none_or(|at| cx.since(at) >= silence_limit)
         && proven_silence(nodes, cx, peer).is_some();
     [
         (peer.handshake).then(|| peer.created + config.handshake_lifetime()),
@@ -250,15 +256,15 @@ fn next_look(cluster: &Cluster, peer: &Peer) -> Instant {
         link.map(|link| link.created() + timeout),
         waits.map(|since| since + half),
         waits.map(|since| since + timeout),
-        last.map(|at| at + longest_silence),
-        // What others say next may decide.
+        last.map(|at| at + silence_limit),
+        // The next roster may complete the evidence for PFAIL, so check again on the next tick.
         others_decide.then(|| now + config.timing.tick / 2),
         waits.is_none().then(|| pong + interval),
-        gone.map(|(since, patience)| since.max(peer.data_received.unwrap_or(since)) + patience),
+        gone.map(|(since, limit)| since.max(peer.data_received.unwrap_or(since)) + limit),
     ]
     .into_iter()
     .flatten()
-    .map(|at| at + BEYOND)
+    .map(|at| at + EPSILON)
     .filter(|at| *at > now)
     .fold(now + half.min(interval), Instant::min)
 }
@@ -272,12 +278,12 @@ mod tests {
     use super::*;
     use crate::config::Config;
     use crate::event::{Event, LinkChange, Output};
-    use crate::failure_detector::take_pong;
+    use crate::failure_detector::handle_pong;
     use crate::gossip::Gossip;
     use crate::peer::Address;
-    use crate::redial::TURNS_PER_TICK;
+    use crate::redial::REDIALS_PER_TICK;
 
-    /// All nodes answer at once.
+    /// Completes every connection attempt and answers every packet immediately.
     fn answer(gossip: &mut Gossip, now: Now) {
         while let Some(output) = gossip.poll_output() {
             match output {
@@ -294,7 +300,7 @@ mod tests {
                         ..
                     } = &mut gossip.cluster;
                     if let Some(peer) = links.peer_of(transmit.link) {
-                        take_pong(nodes, slots, cx, &peer);
+                        handle_pong(nodes, slots, cx, &peer);
                     }
                 }
                 Output::Event(_) => {}
@@ -302,8 +308,7 @@ mod tests {
         }
     }
 
-    /// A node that knows so many others.
-    fn among(count: u16, config: Config) -> Gossip {
+    fn with_peers(count: u16, config: Config) -> Gossip {
         let mut gossip = Gossip::new(config, 1, Now::default());
         for n in 0..count {
             let id = NodeId::parse(format!("{n:040x}").as_bytes()).unwrap();
@@ -319,7 +324,7 @@ mod tests {
         gossip
     }
 
-    /// Runs for so many milliseconds, in which only some ports can be reached. Returns those that were dialled.
+    /// Runs for `millis` with only the `is_open` ports reachable, and returns the dialed ports.
     fn dial_for(
         gossip: &mut Gossip,
         now: &mut Now,
@@ -327,94 +332,95 @@ mod tests {
         is_open: fn(u16) -> bool,
     ) -> Vec<u16> {
         let end = now.instant + Duration::from_millis(millis);
-        let mut dialled = Vec::new();
+        let mut dialed = Vec::new();
         while now.instant < end {
             gossip.handle_timeout(*now);
             while let Some(output) = gossip.poll_output() {
                 if let Output::Event(Event::Connect { link, port, .. }) = output {
                     let local_ip = "10.0.0.1".into();
-                    let change = match is_open(port) {
-                        true => LinkChange::Connected { local_ip },
-                        false => LinkChange::ConnectFailed,
+                    let change = if is_open(port) {
+                        LinkChange::Connected { local_ip }
+                    } else {
+                        LinkChange::ConnectFailed
                     };
                     gossip.handle_link(*now, link, change);
-                    dialled.push(port);
+                    dialed.push(port);
                 }
             }
             now.instant = gossip.poll_timeout().unwrap();
         }
-        dialled
+        dialed
     }
 
-    /// A node that has found out that so many others are dead.
-    fn among_dead(count: u16) -> (Gossip, Now) {
+    /// Returns a node that has flagged all of its `count` peers PFAIL.
+    fn with_dead_peers(count: u16) -> (Gossip, Now) {
         let mut config = Config::new(1, 2);
         config.node_timeout = Duration::from_secs(2);
-        let (mut gossip, mut now) = (among(count, config), Now::default());
+        let (mut gossip, mut now) = (with_peers(count, config), Now::default());
         dial_for(&mut gossip, &mut now, 3000, |_| false);
         assert_eq!(gossip.suspected_ids().count(), usize::from(count));
         (gossip, now)
     }
 
     #[test]
-    fn all_of_many_dead_nodes_are_doubted_and_dialled_in_turn() {
-        let (mut gossip, mut now) = among_dead(200);
-        let mut dialled = dial_for(&mut gossip, &mut now, 6000, |_| false);
-        assert_eq!(dialled.len(), 60 * TURNS_PER_TICK);
-        dialled.sort_unstable();
-        dialled.dedup();
-        assert_eq!(dialled.len(), 200);
+    fn many_dead_nodes_are_all_suspected_and_redialed_at_limited_rate() {
+        let (mut gossip, mut now) = with_dead_peers(200);
+        let mut dialed = dial_for(&mut gossip, &mut now, 6000, |_| false);
+        assert_eq!(dialed.len(), 60 * REDIALS_PER_TICK);
+        dialed.sort_unstable();
+        dialed.dedup();
+        assert_eq!(dialed.len(), 200);
     }
 
     #[test]
-    fn all_are_dialled_within_a_few_ticks_when_they_answer_again() {
-        let (mut gossip, mut now) = among_dead(200);
+    fn recovered_nodes_are_all_redialed_within_a_few_ticks() {
+        let (mut gossip, mut now) = with_dead_peers(200);
         assert_eq!(dial_for(&mut gossip, &mut now, 500, |_| true).len(), 200);
     }
 
     #[test]
-    fn a_node_that_is_heard_does_not_wait_for_its_turn() {
-        let (mut gossip, mut now) = among_dead(200);
+    fn packet_from_node_bypasses_redial_queue() {
+        let (mut gossip, mut now) = with_dead_peers(200);
         let waiting = gossip.nodes().filter(|peer| peer.redial.waits());
         let waiting: Vec<_> = waiting
             .map(|it| (it.id, it.address.bus_port))
             .take(50)
             .collect();
         for (id, _) in &waiting {
-            gossip.cluster.nodes.hear(id, now.instant);
+            gossip.cluster.nodes.record_packet(id, now.instant);
         }
-        let dialled = dial_for(&mut gossip, &mut now, 1, |_| false);
+        let dialed = dial_for(&mut gossip, &mut now, 1, |_| false);
         assert_eq!(waiting.len(), 50);
-        assert!(waiting.iter().all(|(_, port)| dialled.contains(port)));
+        assert!(waiting.iter().all(|(_, port)| dialed.contains(port)));
     }
 
     #[test]
-    fn without_pauses_every_dead_node_is_dialled_with_every_tick() {
-        let (mut gossip, mut now) = among_dead(50);
+    fn disabled_backoff_dials_every_dead_node_on_every_tick() {
+        let (mut gossip, mut now) = with_dead_peers(50);
         gossip.config_mut().timing.redial_parts = 0;
         dial_for(&mut gossip, &mut now, 1000, |_| false);
         assert_eq!(dial_for(&mut gossip, &mut now, 1000, |_| false).len(), 500);
     }
 
     #[test]
-    fn a_tick_looks_at_few_nodes_of_a_large_cluster() {
+    fn tick_checks_few_nodes_in_large_cluster() {
         let mut now = Now::default();
         let count = 500;
-        let mut gossip = among(count, Config::new(1, 2));
+        let mut gossip = with_peers(count, Config::new(1, 2));
         let timeout = gossip.config().node_timeout;
-        let (mut looks, mut ticks) = (0, 0);
+        let (mut checks, mut ticks) = (0, 0);
         while now.instant < Instant::ORIGIN + timeout * 4 {
             now.instant = gossip.poll_timeout().unwrap();
             let mut nodes = gossip.cluster.nodes.clone();
-            looks += nodes.take_due(now.instant, timeout).len();
+            checks += nodes.take_due(now.instant, timeout).len();
             ticks += 1;
             gossip.handle_timeout(now);
             answer(&mut gossip, now);
         }
-        // Each twice per node timeout, and a little more; a pass over the table would look at all of them each time.
+        // Expect about two checks per node per timeout, rather than one per node per tick.
         assert!(
-            ticks >= 60 && looks < usize::from(count) * 20,
-            "{looks} in {ticks}"
+            ticks >= 60 && checks < usize::from(count) * 20,
+            "{checks} in {ticks}"
         );
         assert!(gossip.nodes().all(Peer::is_alive));
     }

@@ -1,48 +1,50 @@
-//! Every constant of time of the membership machine, one row per kind, and the beat that drives it.
+//! The timing parameters and the tick schedule.
 //!
-//! Redis does its periodic work in one cron every 100 ms, and what peers can observe (that a handshake
-//! starts within a tick, that a random ping goes out every tenth) follows that beat. So there is one
-//! deadline, the next tick, and everything else is an age compared with `now`.
+//! Redis runs its periodic work every 100 ms, and peers can observe that rhythm: a handshake starts
+//! within a tick, and a random ping is sent every tenth tick. The only deadline is therefore the
+//! next tick, and all other timeouts are ages compared with the current time.
 
 use core::time::Duration;
 
 use shoal_slots::Instant;
 
-/// The constants of time, with the reference server's values as defaults. Durations that scale with
+/// Intervals and timeouts, with the Redis values as defaults. Durations that scale with
 /// `cluster-node-timeout` are given as multiples of it.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub struct Timing {
-    /// The beat.
+    /// The period of the cron tick.
     pub tick: Duration,
-    /// Every so many ticks a random peer is pinged, or more often where rosters have to get round (`Config::rosters`).
+    /// The number of ticks between random pings. `Config::rosters` may shorten the interval.
     pub random_ping_ticks: u64,
-    /// How many peers are drawn for the random ping; the one heard of least recently is pinged.
+    /// The number of peers sampled for a random ping; the one with the oldest pong is pinged.
     pub random_ping_draws: u32,
-    /// `cluster-ping-interval`: a pong older than this calls for a ping; `None` is half a node timeout.
+    /// `cluster-ping-interval`: the pong age that triggers a ping; `None` is half the node timeout.
     pub ping_interval: Option<Duration>,
-    /// A peer that cannot be reached is dialled again after a pause, which grows up to this part of a node timeout: 4 is
-    /// a quarter. Zero: with every tick, however many there are.
+    /// The divisor of the node timeout that gives the maximum reconnect backoff; 4 means a quarter.
+    /// Zero disables the backoff and the redial queue, so peers are dialed on every tick.
     pub redial_parts: u32,
-    /// Where a peer that is out of touch might be is asked for after this time, and then more and more seldom, up to once in a node timeout.
+    /// The delay before the first DNS lookup for an unreachable peer. Later lookups back off to one
+    /// per node timeout.
     pub search_delay: Duration,
-    /// A handshake lives for a node timeout, and at least this long.
+    /// The minimum handshake timeout, used if the node timeout is shorter.
     pub handshake_lifetime_min: Duration,
-    /// How many node timeouts a failure report counts.
+    /// How long a failure report is valid, in node timeouts.
     pub report_validity_timeouts: u32,
-    /// How many node timeouts FAIL sticks to a primary with slots that answers again.
+    /// How long a primary with slots stays FAIL even if it is reachable again, in node timeouts.
     pub fail_undo_timeouts: u32,
-    /// After being in a minority a primary waits for a node timeout, within these bounds.
+    /// The lower bound of the rejoin delay: the node timeout for which a primary waits before
+    /// serving after it was in a minority partition.
     pub rejoin_delay_min: Duration,
-    /// The upper bound.
+    /// The upper bound of the rejoin delay.
     pub rejoin_delay_max: Duration,
-    /// A primary accepts no commands for this long after it started.
+    /// The delay after startup before a primary accepts commands.
     pub writable_delay: Duration,
-    /// `cluster-blacklist-ttl`: how long a forgotten node stays forgotten.
+    /// `cluster-blacklist-ttl`: how long a forgotten node is blacklisted.
     pub blacklist_ttl: Duration,
-    /// The longest time for which a peer's FORGOTTEN_NODE note is believed.
+    /// The maximum TTL accepted from a peer's FORGOTTEN_NODE extension.
     pub blacklist_ttl_max: Duration,
-    /// A gossiped pong this far in the future is still believed (clocks differ).
+    /// How far in the future a gossiped pong time may be, to allow for clock skew.
     pub gossip_clock_skew: Duration,
 }
 
@@ -68,18 +70,18 @@ impl Default for Timing {
     }
 }
 
-/// The beat: ticks fall on multiples of its period, and those on which there would be nothing to do are left out.
+/// The tick schedule. Ticks fall on multiples of the period, and those without work are skipped.
 #[derive(Clone, Debug)]
-pub(crate) struct Beat {
+pub(crate) struct Ticker {
     next: Instant,
-    /// How many periods have passed, those without a tick included.
+    /// The number of elapsed periods, including skipped ticks.
     count: u64,
-    /// The same at the tick before.
+    /// The value of `count` at the previous tick.
     before: u64,
 }
 
-impl Beat {
-    /// It begins as if `phase` periods had passed, so that nodes which start together do not all ping with the same tick.
+impl Ticker {
+    /// Starts the count at `phase`, so that nodes that start together ping on different ticks.
     pub(crate) fn new(now: Instant, phase: u16) -> Self {
         Self {
             next: now,
@@ -88,12 +90,11 @@ impl Beat {
         }
     }
 
-    /// The earliest time for a tick.
     pub(crate) const fn next(&self) -> Instant {
         self.next
     }
 
-    /// The time of the next tick that is one in so many.
+    /// Returns the time of the next tick whose count is a multiple of `ticks`.
     pub(crate) fn next_of(&self, ticks: u64, period: Duration) -> Instant {
         let Some(passed) = self.count.checked_rem(ticks) else {
             return self.next;
@@ -102,12 +103,12 @@ impl Beat {
         self.next + period.saturating_mul(left)
     }
 
-    /// Whether a tick is due. A late call makes one tick, not several: missed work is done once.
+    /// Returns whether a tick is due, and advances the schedule if so. Missed ticks merge into one.
     pub(crate) fn due(&mut self, now: Instant, period: Duration) -> bool {
         if now < self.next {
             return false;
         }
-        // A period of zero would make the driver spin for ever.
+        // A period of zero would make the driver busy-loop.
         let period = period.max(Duration::from_millis(1));
         let left_out = now.since(self.next).as_micros() / period.as_micros();
         let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
@@ -117,7 +118,7 @@ impl Beat {
         true
     }
 
-    /// Whether a tick that is one in so many has come since the last one.
+    /// Returns whether the latest tick reached or passed a multiple of `ticks`.
     pub(crate) const fn every(&self, ticks: u64) -> bool {
         ticks != 0 && self.count / ticks > self.before / ticks
     }
@@ -128,28 +129,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_late_call_ticks_once_and_an_early_one_never() {
+    fn late_call_ticks_once_and_early_call_does_not_tick() {
         let period = Duration::from_millis(100);
         let at = Instant::from_micros;
-        let mut beat = Beat::new(Instant::ORIGIN, 0);
-        assert!(beat.due(Instant::ORIGIN, period));
-        assert!(!beat.due(at(99_999), period));
-        assert!(beat.due(at(5_030_000), period));
-        assert!(!beat.due(at(5_050_000), period));
-        assert_eq!(beat.next(), at(5_100_000));
-        assert!(beat.every(51) && !beat.every(52) && !beat.every(0));
-        assert!(beat.due(at(5_100_000), period));
-        assert!(beat.every(52) && !beat.every(51));
+        let mut ticker = Ticker::new(Instant::ORIGIN, 0);
+        assert!(ticker.due(Instant::ORIGIN, period));
+        assert!(!ticker.due(at(99_999), period));
+        assert!(ticker.due(at(5_030_000), period));
+        assert!(!ticker.due(at(5_050_000), period));
+        assert_eq!(ticker.next(), at(5_100_000));
+        assert!(ticker.every(51) && !ticker.every(52) && !ticker.every(0));
+        assert!(ticker.due(at(5_100_000), period));
+        assert!(ticker.every(52) && !ticker.every(51));
     }
 
     #[test]
-    fn it_is_known_when_every_tenth_tick_is_due() {
+    fn next_of_predicts_every_tenth_tick() {
         let period = Duration::from_millis(100);
-        let mut beat = Beat::new(Instant::ORIGIN, 0);
+        let mut ticker = Ticker::new(Instant::ORIGIN, 0);
         for _ in 0..3 {
-            let tenth = beat.next_of(10, period);
-            assert!(beat.due(tenth, period) && beat.every(10));
+            let tenth = ticker.next_of(10, period);
+            assert!(ticker.due(tenth, period) && ticker.every(10));
         }
-        assert_eq!(beat.next(), Instant::from_micros(3_000_000));
+        assert_eq!(ticker.next(), Instant::from_micros(3_000_000));
     }
 }

@@ -1,15 +1,15 @@
-//! What can be wrong with a nodes.conf, and where.
+//! Errors from parsing nodes.conf.
 
 use core::fmt;
 
-/// Why a nodes.conf is refused.
+/// An error from parsing nodes.conf, with its position.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct NodesConfError {
     /// The line, counted from 1.
     pub line: usize,
-    /// The column in bytes, counted from 1; `None` if the line as a whole is to blame.
+    /// The column in bytes, counted from 1; `None` if the error applies to the whole line.
     pub column: Option<usize>,
-    /// What is wrong.
+    /// The kind of error.
     pub kind: NodesConfErrorKind,
 }
 
@@ -25,86 +25,86 @@ impl fmt::Display for NodesConfError {
     }
 }
 
-/// What is wrong with a nodes.conf.
+/// The kind of a [`NodesConfError`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodesConfErrorKind {
-    /// The file has no content. Whether that means a new node is for the caller to say.
+    /// The file is empty. The caller decides whether that indicates a new node.
     #[error("the file is empty")]
     Empty,
-    /// The last line has no end: the file was cut off.
+    /// The last line has no newline, so the file is truncated.
     #[error("the last line is not finished: the file was cut off")]
     Unfinished,
-    /// There is no line with the epochs: the file was cut off.
+    /// The `vars` line with the epochs is missing or incomplete, so the file is truncated.
     #[error("the line `vars currentEpoch … lastVoteEpoch …` is missing")]
     NoVars,
-    /// A second line with epochs.
+    /// The file has a second `vars` line.
     #[error("a second `vars` line; the first is line {first}")]
     SecondVars {
-        /// The line of the first one.
+        /// The number of the first `vars` line.
         first: usize,
     },
-    /// A name in the `vars` line without a value.
+    /// A name in the `vars` line has no value.
     #[error("a variable without a value")]
     VarWithoutValue,
-    /// No line is `myself`.
+    /// No line has the `myself` flag.
     #[error("no node is `myself`")]
     NoMyself,
-    /// Two lines are `myself`.
+    /// Two lines have the `myself` flag.
     #[error("a second `myself`; the first is in line {first}")]
     SecondMyself {
-        /// The line of the first one.
+        /// The number of the first such line.
         first: usize,
     },
-    /// Two lines about the same node.
+    /// Two lines have the same node ID.
     #[error("the node of line {first} again")]
     SecondLine {
-        /// The line of the first one.
+        /// The number of the first such line.
         first: usize,
     },
-    /// A line about a node with fewer than eight fields.
+    /// A node line has fewer than eight fields.
     #[error("{got} fields instead of at least 8")]
     TooFewFields {
-        /// How many there are.
+        /// The number of fields found.
         got: usize,
     },
-    /// Not 40 characters of 0-9 and a-z.
+    /// A node ID is not 40 characters of 0-9 and a-z.
     #[error("not a node id")]
     BadId,
-    /// Not `ip:port@cport`.
+    /// An address is not of the form `ip:port@cport`.
     #[error("not an address of the form ip:port@cport")]
     BadAddress,
-    /// Not a host name.
+    /// A hostname is invalid.
     #[error("not a host name")]
     BadHostname,
-    /// Not `name=value`, or a value its name does not allow.
+    /// An auxiliary field is not of the form `name=value`, or its value is invalid.
     #[error("not a field of the form name=value, or a value that the name does not allow")]
     BadAux,
-    /// A named field that no server writes.
+    /// An auxiliary field has an empty name.
     #[error("unknown field")]
     UnknownAux,
-    /// Not a flag.
+    /// A flag name is unknown.
     #[error("unknown flag")]
     BadFlag,
-    /// Primary and replica at once, or a replica of itself.
+    /// A node is both a primary and a replica, or is a replica of itself.
     #[error("contradictory role")]
     BadRole,
-    /// Not a number, or too large a number.
+    /// A number is malformed or out of range.
     #[error("not a number in range")]
     BadNumber,
-    /// Neither `connected` nor `disconnected`.
+    /// The link state is neither `connected` nor `disconnected`.
     #[error("neither `connected` nor `disconnected`")]
     BadLinkState,
-    /// Not a slot, a range of slots, or a slot on the move.
+    /// A token is not a slot, a slot range, or a migrating or importing slot.
     #[error("not a slot, a range of slots or a slot on the move")]
     BadSlot,
-    /// A slot that an earlier part of the file gave away already.
+    /// A slot is assigned twice.
     #[error("slot {slot} has an owner already")]
     SlotTaken {
         /// The slot.
         slot: u16,
     },
-    /// A slot on the move in a line that is not `myself`.
+    /// A line other than `myself` has a migrating or importing slot.
     #[error("a slot on the move in the line of another node")]
     ForeignMark,
 }

@@ -1,4 +1,4 @@
-//! One line about a node.
+//! The parser for one node line.
 
 use alloc::vec::Vec;
 
@@ -6,21 +6,21 @@ use shoal_slots::{NodeId, ShardId, Slot, UnixMillis, parse_range};
 
 use super::error::{NodesConfError, NodesConfErrorKind as Kind};
 use super::tokens::{Token, tokens};
-use super::write::fits_the_file;
+use super::write::is_valid_aux_value;
 use super::{AuxFields, NodeLine, SlotMark};
 use crate::wire::{IpText, Name, NodeFlags};
 
-/// How many fields come before the slots.
+/// The number of fields before the slots.
 const FIELDS: usize = 8;
 
-/// The difference between the client port and the bus port where the file does not say.
+/// The offset from the client port to the bus port, used if the line has no bus port.
 const BUS_PORT_OFFSET: u16 = 10000;
 
 impl NodeLine {
-    /// Reads line number `number`, which has the form of nodes.conf or of CLUSTER NODES.
+    /// Parses one line of nodes.conf or `CLUSTER NODES`. `number` is the line number for errors.
     ///
     /// # Errors
-    /// [`NodesConfError`] tells where the line is wrong.
+    /// Returns [`NodesConfError`] with the position of the first invalid field.
     pub fn parse(text: &str, number: usize) -> Result<Self, NodesConfError> {
         let fields: Vec<Token<'_>> = tokens(text, number).collect();
         let Some((fixed, slots)) = fields.split_first_chunk::<FIELDS>() else {
@@ -71,7 +71,7 @@ fn node_id(token: Token<'_>) -> Result<NodeId, NodesConfError> {
     NodeId::parse(token.text.as_bytes()).map_err(|_| token.error(Kind::BadId))
 }
 
-/// `ip:port@cport[,hostname[,name=value]...]`
+/// Parses `ip:port@cport[,hostname[,name=value]...]`.
 fn parse_address(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesConfError> {
     let mut parts = token.split(',');
     let endpoint = parts.next().unwrap_or(token);
@@ -84,7 +84,7 @@ fn parse_address(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesConfE
     parts.try_for_each(|field| parse_aux(field, &mut node.aux))
 }
 
-/// The port stands after the last colon, since an IPv6 address has colons of its own.
+/// Parses `ip:port[@cport]`, splitting at the last colon because IPv6 addresses contain colons.
 fn parse_endpoint(text: &str) -> Option<(IpText, u16, u16)> {
     let (ip, ports) = text.rsplit_once(':')?;
     let (port, cport) = match ports.split_once('@') {
@@ -98,11 +98,11 @@ fn parse_endpoint(text: &str) -> Option<(IpText, u16, u16)> {
     Some((IpText::new(ip)?, port, cport))
 }
 
-/// Fields come in any order. An empty value is as good as none.
+/// Parses one auxiliary `name=value` field. An empty value is treated as absent.
 fn parse_aux(field: Token<'_>, aux: &mut AuxFields) -> Result<(), NodesConfError> {
     let bad = || field.error(Kind::BadAux);
     let (name, value) = field.text.split_once('=').ok_or_else(bad)?;
-    if !fits_the_file(value) {
+    if !is_valid_aux_value(value) {
         return Err(bad());
     }
     let filled = Some(value).filter(|value| !value.is_empty());
@@ -126,7 +126,7 @@ fn parse_aux(field: Token<'_>, aux: &mut AuxFields) -> Result<(), NodesConfError
         "nodename" => aux.nodename = human()?,
         "shard-id" => aux.shard_id = filled.map(shard).transpose()?,
         "" => return Err(field.error(Kind::UnknownAux)),
-        // Newer servers have more of them, as Valkey 9 `availability-zone`.
+        // Ignore fields of newer servers, such as `availability-zone` in Valkey 9.
         _ => {}
     }
     Ok(())
@@ -143,7 +143,7 @@ fn parse_flags(token: Token<'_>) -> Result<NodeFlags, NodesConfError> {
     Ok(flags)
 }
 
-/// `7`, `7-9`, `[7->-id]` or `[7-<-id]`.
+/// Parses `7`, `7-9`, `[7->-id]` or `[7-<-id]`.
 fn parse_slot_token(token: Token<'_>, node: &mut NodeLine) -> Result<(), NodesConfError> {
     if token.text.starts_with('[') {
         let mark = parse_mark(token.text).ok_or_else(|| token.error(Kind::BadSlot))?;

@@ -1,9 +1,10 @@
-//! nodes.conf: what a node remembers of its cluster across restarts, and its cousin CLUSTER NODES.
+//! The format of nodes.conf, which stores the cluster state across restarts, and of
+//! `CLUSTER NODES`.
 //!
-//! One line per node, then one with the epochs. The text is Redis' own, so that a node can be exchanged for
-//! another implementation in place. Reading is stricter than in the reference servers: a file that was cut
-//! off, claims a slot twice or names two selves is refused with line and column, because guessing here means
-//! voting twice or serving another node's slots.
+//! The file has one line per node, then one line with the epochs. The format is that of Redis, so a
+//! node can switch implementations and keep its file. Parsing is stricter than in Redis: a
+//! truncated file, a slot assigned twice or a second `myself` is rejected with its line and column,
+//! because a wrong guess could cause a double vote or serve another node's slots.
 
 mod error;
 mod line;
@@ -44,84 +45,84 @@ pub struct NodesConf {
     pub nodes: Vec<NodeLine>,
     /// The highest epoch seen.
     pub current_epoch: Epoch,
-    /// The epoch of the last vote that was given.
+    /// The epoch in which this node last voted.
     pub last_vote_epoch: Epoch,
-    /// Our own addition: this replica has moved to another shard and not copied its data yet. Written only if it is so;
-    /// others skip what they do not know.
+    /// Whether this replica has moved to another shard and still holds the old shard's data. A
+    /// Shoal extension that is written only if set; Redis and Valkey skip unknown variables.
     pub has_foreign_data: bool,
 }
 
-/// What a line says about a node.
+/// One node's line in nodes.conf or `CLUSTER NODES`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct NodeLine {
-    /// Its id.
+    /// The node ID.
     pub id: NodeId,
-    /// Its address; empty if unknown.
+    /// The IP address; empty if unknown.
     pub ip: IpText,
-    /// Its client port: the TLS port in a TLS cluster.
+    /// The client port, which is the TLS port in a TLS cluster.
     pub port: u16,
-    /// Its bus port.
+    /// The cluster bus port.
     pub cport: u16,
-    /// Its announced host name.
+    /// The announced hostname.
     pub hostname: Option<Name>,
-    /// The named fields of Redis 7.2 and Valkey 8, which only the file has.
+    /// The auxiliary fields of Redis 7.2 and Valkey 8, which `CLUSTER NODES` omits.
     pub aux: AuxFields,
-    /// Its flags.
+    /// The node's flags.
     pub flags: NodeFlags,
-    /// Its primary.
+    /// The node's primary, if it is a replica.
     pub primary: Option<NodeId>,
-    /// When the ping was sent that it has not answered yet; 0 if there is none.
+    /// When the pending ping was sent; 0 if there is none.
     pub ping_sent: UnixMillis,
-    /// When its last pong came.
+    /// When the last pong was received.
     pub pong_received: UnixMillis,
-    /// Its configuration epoch; a replica's is that of its primary.
+    /// The config epoch; a replica's line has that of its primary.
     pub config_epoch: Epoch,
-    /// Whether there is a link to it.
+    /// Whether there is a link to the node.
     pub connected: bool,
-    /// The slots it serves.
+    /// The slots that the node owns.
     pub slots: SlotSet,
-    /// Slots on the move, in slot order; only `myself` has any.
+    /// The migrating and importing slots in slot order. Only the `myself` line has any.
     pub marks: Vec<SlotMark>,
 }
 
-/// Named fields behind the host name. What is `None` is not written.
+/// The auxiliary `name=value` fields after the hostname. Fields that are `None` are not written.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct AuxFields {
     /// The IPv6 address that clients use (Valkey 8).
     pub client_ipv6: Option<Name>,
     /// The IPv4 address that clients use (Valkey 8).
     pub client_ipv4: Option<Name>,
-    /// The TLS port, in a plain cluster.
+    /// The TLS port, in a cluster without `tls-cluster`.
     pub tls_port: Option<u16>,
-    /// The plain port, in a TLS cluster.
+    /// The plaintext port, in a cluster with `tls-cluster`.
     pub tcp_port: Option<u16>,
-    /// A name for humans.
+    /// The human-readable node name.
     pub nodename: Option<Name>,
-    /// The shard.
+    /// The shard ID.
     pub shard_id: Option<ShardId>,
 }
 
-/// A slot on the move.
+/// The migrating or importing state of a slot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum SlotMark {
-    /// `[slot->-to]`
+    /// A migrating slot, written as `[slot->-to]`.
     Migrating {
         /// The slot.
         slot: Slot,
-        /// Where it goes.
+        /// The target node.
         to: NodeId,
     },
-    /// `[slot-<-from]`
+    /// An importing slot, written as `[slot-<-from]`.
     Importing {
         /// The slot.
         slot: Slot,
-        /// Where it comes from.
+        /// The source node.
         from: NodeId,
     },
 }
 
 impl NodesConf {
-    /// The line of the node that this file belongs to.
+    /// Returns the line that has the `myself` flag.
     #[must_use]
     pub fn myself(&self) -> Option<&NodeLine> {
         self.nodes
@@ -129,14 +130,14 @@ impl NodesConf {
             .find(|node| node.flags.contains(NodeFlags::MYSELF))
     }
 
-    /// The line of a node.
+    /// Returns the line of the node with this ID.
     #[must_use]
     pub fn node(&self, id: NodeId) -> Option<&NodeLine> {
         self.nodes.iter().find(|node| node.id == id)
     }
 
-    /// Replicas whose shard id is not that of their primary, with the id they should have. Redis 7.2 calls
-    /// such a file corrupt, and then writes some itself; a replica simply belongs to its primary's shard.
+    /// Returns each replica whose shard ID differs from its primary's, with the primary's shard ID.
+    /// Redis 7.2 rejects such files as corrupt, although it sometimes writes them.
     pub fn shard_conflicts(&self) -> impl Iterator<Item = (NodeId, ShardId)> {
         self.nodes.iter().filter_map(|replica| {
             let should = self.node(replica.primary?)?.aux.shard_id?;
@@ -146,7 +147,7 @@ impl NodesConf {
 }
 
 impl NodeLine {
-    /// A line about a node of which nothing but its id is known.
+    /// Creates a line with only the ID set.
     #[must_use]
     pub fn new(id: NodeId) -> Self {
         Self {
@@ -169,7 +170,7 @@ impl NodeLine {
 }
 
 impl SlotMark {
-    /// The slot that moves.
+    /// Returns the slot.
     #[must_use]
     pub const fn slot(self) -> Slot {
         match self {

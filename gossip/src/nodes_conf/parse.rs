@@ -1,4 +1,4 @@
-//! The whole file, and what must hold between its lines.
+//! The parser for the whole file, including the checks that span lines.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,15 +10,15 @@ use super::tokens::{Token, tokens};
 use super::{NodeLine, NodesConf, Vars};
 use crate::wire::NodeFlags;
 
-/// Most lines are longer, and none is much shorter than half of it.
+/// The line length for estimating the node count. Most lines are longer; few are under half of it.
 const USUAL_LINE_LEN: usize = 128;
 
 impl NodesConf {
-    /// Reads a nodes.conf.
+    /// Parses the text of a nodes.conf.
     ///
     /// # Errors
-    /// [`NodesConfError`] tells the first line that is wrong. An empty file is an error too
-    /// ([`Kind::Empty`]): only the caller knows whether this node has lived before.
+    /// Returns [`NodesConfError`] for the first invalid line. An empty file is also an error
+    /// ([`Kind::Empty`]), because only the caller knows whether the node is new.
     pub fn parse(text: &str) -> Result<Self, NodesConfError> {
         let whole_file = |kind| NodesConfError {
             line: text.lines().count().max(1),
@@ -47,23 +47,23 @@ impl NodesConf {
     }
 }
 
-/// Reads the answer to CLUSTER NODES.
+/// Parses the reply to `CLUSTER NODES`.
 ///
 /// # Errors
-/// As [`NodesConf::parse`], but nothing is missed at the end.
+/// Like [`NodesConf::parse`], but requires no `vars` line, `myself` line or final newline.
 pub fn parse_nodes(text: &str) -> Result<Vec<NodeLine>, NodesConfError> {
     Reader::read(text).map(|reader| reader.nodes)
 }
 
-/// What has been read so far.
+/// The parser state.
 #[derive(Default)]
 struct Reader {
     nodes: Vec<NodeLine>,
-    /// In which line each node stands.
+    /// The line number of each node.
     lines: BTreeMap<NodeId, usize>,
-    /// In which line `myself` stands.
+    /// The line number of `myself`.
     myself: Option<usize>,
-    /// And in which line.
+    /// The line number and values of the `vars` line.
     vars: Option<(usize, Vars)>,
     /// Slots that have an owner.
     taken: SlotSet,
@@ -72,7 +72,7 @@ struct Reader {
 impl Reader {
     fn read(text: &str) -> Result<Self, NodesConfError> {
         let mut reader = Self::default();
-        // A line takes two kilobytes, which a list that grows would move again and again.
+        // A `NodeLine` is over 2 KiB, so avoid copying them as the vector grows.
         reader.nodes.reserve(text.len() / USUAL_LINE_LEN);
         for (index, line) in text.lines().enumerate() {
             reader.read_line(line, index + 1)?;
@@ -89,7 +89,7 @@ impl Reader {
         }
     }
 
-    /// Pairs of names and numbers; names that we do not know are skipped.
+    /// Parses the name and value pairs of the `vars` line, skipping unknown names.
     fn read_vars<'a>(
         &mut self,
         word: Token<'a>,

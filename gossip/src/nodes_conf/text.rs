@@ -1,10 +1,11 @@
-//! The text of a nodes.conf, in parts that it shares with the text of the save before.
+//! The text of nodes.conf, in chunks that are shared between saves.
 
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-/// A whole file. With a thousand nodes it is long, and each vote changes a few of its bytes: those are all that is copied.
+/// The complete text of nodes.conf. Unchanged chunks are shared with the previous save, so a vote
+/// in a large cluster copies only the few chunks that changed.
 #[derive(Clone, Debug, Default)]
 pub struct NodesConfText(Vec<Arc<String>>);
 
@@ -13,12 +14,12 @@ impl NodesConfText {
         Self(parts)
     }
 
-    /// The text from its beginning to its end. Each part consists of whole lines.
+    /// Returns the chunks in order. Each chunk consists of whole lines.
     pub fn parts(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.0.iter().map(|part| part.as_str())
     }
 
-    /// The text in one piece.
+    /// Returns the text as one string.
     #[must_use]
     pub fn concat(&self) -> String {
         self.parts().collect::<Vec<_>>().concat()

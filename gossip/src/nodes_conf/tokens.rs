@@ -1,8 +1,8 @@
-//! A line cut at its white space, each piece with its column.
+//! A tokenizer that splits lines at whitespace and tracks positions for errors.
 
 use super::error::{NodesConfError, NodesConfErrorKind};
 
-/// A piece of a line.
+/// A substring of a line, with its position.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
     pub(super) text: &'a str,
@@ -11,7 +11,6 @@ pub(super) struct Token<'a> {
 }
 
 impl<'a> Token<'a> {
-    /// The error of this kind, right here.
     pub(super) const fn error(self, kind: NodesConfErrorKind) -> NodesConfError {
         NodesConfError {
             line: self.line,
@@ -20,7 +19,6 @@ impl<'a> Token<'a> {
         }
     }
 
-    /// This piece cut at every `separator`.
     pub(super) fn split(self, separator: char) -> impl Iterator<Item = Self> {
         let mut column = self.column;
         self.text.split(separator).map(move |text| {
@@ -34,16 +32,15 @@ impl<'a> Token<'a> {
         })
     }
 
-    /// The piece as a number.
     pub(super) fn number<N: core::str::FromStr>(self) -> Result<N, NodesConfError> {
-        // `FromStr` takes a leading plus, which no server writes.
+        // `FromStr` accepts a leading plus, which no server writes.
         let plain = !self.text.starts_with('+');
         let number = self.text.parse().ok().filter(|_| plain);
         number.ok_or_else(|| self.error(NodesConfErrorKind::BadNumber))
     }
 }
 
-/// Cuts line number `line`.
+/// Splits `text` at whitespace. `line` is the line number for errors.
 pub(super) fn tokens(text: &str, line: usize) -> impl Iterator<Item = Token<'_>> {
     let whole = Token {
         text,

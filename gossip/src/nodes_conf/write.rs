@@ -1,4 +1,4 @@
-//! The text forms: nodes.conf of each dialect, and the lines of CLUSTER NODES.
+//! Formatting of nodes.conf in each dialect, and of `CLUSTER NODES` lines.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -9,16 +9,16 @@ use shoal_slots::Epoch;
 use super::{AuxFields, NodeLine, NodesConf, SlotMark};
 use crate::wire::{Dialect, Name};
 
-/// Which text form of a line is wanted.
+/// The output format of a node line.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum LineForm {
-    /// As CLUSTER NODES answers: without named fields.
+    /// The format of `CLUSTER NODES`, without auxiliary fields.
     ClusterNodes,
-    /// As in the nodes.conf of this dialect.
+    /// The format of nodes.conf in the given dialect.
     File(Dialect),
 }
 
-/// A line that writes itself, made by [`NodeLine::display`]. Has no line end.
+/// Displays a node line without a trailing newline. Returned by [`NodeLine::display`].
 #[derive(Clone, Copy, Debug)]
 pub struct NodeLineText<'a> {
     node: &'a NodeLine,
@@ -26,7 +26,7 @@ pub struct NodeLineText<'a> {
 }
 
 impl NodesConf {
-    /// The file as this dialect writes it.
+    /// Formats the file in the given dialect.
     #[must_use]
     pub fn to_text(&self, dialect: Dialect) -> String {
         let vars = Vars {
@@ -42,7 +42,7 @@ impl NodesConf {
     }
 }
 
-/// What the file says behind its nodes. It writes itself as a line, with its end.
+/// The `vars` line that follows the node lines. Its `Display` output includes the newline.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Vars {
     pub(crate) current_epoch: Epoch,
@@ -54,22 +54,23 @@ impl Display for Vars {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (current, last_vote) = (self.current_epoch, self.last_vote_epoch);
         write!(f, "vars currentEpoch {current} lastVoteEpoch {last_vote}")?;
-        match self.has_foreign_data {
-            true => f.write_str(" foreignData 1\n"),
-            false => f.write_str("\n"),
+        if self.has_foreign_data {
+            f.write_str(" foreignData 1\n")
+        } else {
+            f.write_str("\n")
         }
     }
 }
 
 impl Display for NodesConf {
-    /// The file with every field that there is.
+    /// Formats the file in the Valkey 8 dialect, which includes all fields.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.to_text(Dialect::Valkey8))
     }
 }
 
 impl NodeLine {
-    /// The line in one of its forms.
+    /// Returns an object that displays the line in the given format.
     #[must_use]
     pub const fn display(&self, form: LineForm) -> NodeLineText<'_> {
         NodeLineText { node: self, form }
@@ -89,20 +90,19 @@ fn runs_of(node: &NodeLine) -> impl Iterator<Item = (u16, u16)> {
     ranges.map(|range| (range.start().get(), range.end().get()))
 }
 
-/// Writes lines. In a large cluster `core::fmt` would take longer for the file than the disk does.
+/// Formats node lines without `core::fmt`, which would be slower than the disk in a large cluster.
 pub(crate) struct Writer {
     form: LineForm,
     text: Vec<u8>,
 }
 
 impl Writer {
-    /// For about so many lines.
     pub(crate) fn new(form: LineForm, lines: usize) -> Self {
         let text = Vec::with_capacity(lines * 200 + 64);
         Self { form, text }
     }
 
-    /// Adds a line, whose slots are these runs.
+    /// Appends a line, taking the slots from `runs` instead of from `node`.
     pub(crate) fn line(&mut self, node: &NodeLine, runs: impl Iterator<Item = (u16, u16)>) {
         self.word("", node.id.as_bytes());
         self.word(" ", node.ip.as_str());
@@ -119,9 +119,10 @@ impl Writer {
         self.number(" ", node.ping_sent.0);
         self.number(" ", node.pong_received.0);
         self.number(" ", node.config_epoch.0);
-        match node.connected {
-            true => self.word(" ", "connected"),
-            false => self.word(" ", "disconnected"),
+        if node.connected {
+            self.word(" ", "connected")
+        } else {
+            self.word(" ", "disconnected")
         }
         for (first, last) in runs {
             self.number(" ", first);
@@ -140,7 +141,6 @@ impl Writer {
         self.text.push(b'\n');
     }
 
-    /// The same in place of what was written before.
     pub(crate) fn only_line(
         &mut self,
         node: &NodeLine,
@@ -148,17 +148,17 @@ impl Writer {
     ) -> &str {
         self.text.clear();
         self.line(node, runs);
-        // Only text was written, so this never falls back.
+        // Only UTF-8 was written, so the conversion cannot fail.
         core::str::from_utf8(&self.text).unwrap_or_default()
     }
 
     fn into_text(self) -> String {
         let text = String::from_utf8(self.text);
-        // Only text was written, so nothing is ever replaced.
+        // Only UTF-8 was written, so the lossy fallback is never used.
         text.unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
     }
 
-    /// Host name and named fields. With named fields the host name has its place even if it is empty.
+    /// Writes the hostname and auxiliary fields. If fields follow, an empty name keeps its comma.
     fn names(&mut self, node: &NodeLine) {
         let start = self.text.len();
         self.word(",", node.hostname.as_ref().map_or("", Name::as_str));
@@ -186,9 +186,9 @@ impl Writer {
                 self.number(field, port);
             }
         }
-        // A name for humans that could not be read back is left out: its owner tells it again in the next heartbeat.
+        // Omit a nodename that would not parse. The node sends it again in its next heartbeat.
         let nodename = aux.nodename.as_ref().map(Name::as_str);
-        if let Some(name) = nodename.filter(|name| !name.is_empty() && fits_the_file(name)) {
+        if let Some(name) = nodename.filter(|name| !name.is_empty() && is_valid_aux_value(name)) {
             self.word(",nodename=", name);
         }
         if let Some(shard) = &aux.shard_id {
@@ -196,7 +196,7 @@ impl Writer {
         }
     }
 
-    // Inlined, most lengths are constants.
+    // Inlining makes most lengths compile-time constants.
     #[inline(always)]
     fn word(&mut self, before: &str, word: impl AsRef<[u8]>) {
         self.text.extend_from_slice(before.as_bytes());
@@ -209,8 +209,8 @@ impl Writer {
     }
 }
 
-/// Whether a named field may have this value: nothing that separates fields or is reserved by the format.
-pub(super) fn fits_the_file(value: &str) -> bool {
+/// Returns whether `value` is valid in an auxiliary field: no separators or reserved characters.
+pub(super) fn is_valid_aux_value(value: &str) -> bool {
     const FITS: [bool; 256] = {
         let mut fits = [true; 256];
         let mut byte = 0;

@@ -1,9 +1,9 @@
-//! Where the family of servers disagrees about bytes.
+//! The differences between the bus protocols of Redis and Valkey versions.
 
 use super::ext::{ExtensionKind, ROSTER};
 
-/// Whose bus we speak. The packets are the same for all; these differ in what they know beyond the common
-/// ground, and once (extension type 4) in what the same number means.
+/// A variant of the bus protocol. All variants share the packet format. They differ in optional
+/// features, and in the meaning of extension type 4.
 ///
 /// ```
 /// use shoal_gossip::wire::Dialect;
@@ -14,38 +14,38 @@ use super::ext::{ExtensionKind, ROSTER};
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum Dialect {
-    /// Redis 7.0: host names are the only extension.
+    /// Redis 7.0: the hostname is the only extension.
     Redis70,
-    /// Redis 7.2 and Valkey 7.2: human names, forgotten nodes and shard ids too.
+    /// Redis 7.2 and Valkey 7.2: adds the human nodename, forgotten node and shard ID extensions.
     #[default]
     Redis72,
-    /// Redis 8: as 7.2, and extension type 4 carries an internal secret.
+    /// Redis 8: like 7.2, and extension type 4 carries an internal secret.
     Redis8,
-    /// Valkey 8: as 7.2, and extension types 4 and 5 carry client addresses; light messages.
+    /// Valkey 8: like 7.2, plus light messages and client addresses in extension types 4 and 5.
     Valkey8,
 }
 
 impl Dialect {
-    /// Whether a message may come with the 16-byte light header.
+    /// Returns whether messages may use the 16-byte light header.
     #[must_use]
     pub const fn light_messages(self) -> bool {
         matches!(self, Self::Valkey8)
     }
 
-    /// Whether every heartbeat sets EXT_DATA, also one without extensions. Redis 7.0 sets it only when it
-    /// has a host name to tell.
+    /// Returns whether every heartbeat sets EXT_DATA, even without extensions. Redis 7.0 sets the
+    /// flag only when it sends a hostname.
     #[must_use]
     pub const fn always_flags_extensions(self) -> bool {
         !matches!(self, Self::Redis70)
     }
 
-    /// Whether nodes.conf of this server carries named fields after the host name.
+    /// Returns whether nodes.conf has auxiliary `name=value` fields after the hostname.
     #[must_use]
     pub const fn writes_aux_fields(self) -> bool {
         !matches!(self, Self::Redis70)
     }
 
-    /// What an extension type number means in this dialect; `None` for one it does not know.
+    /// Returns the meaning of an extension type number, or `None` if this dialect lacks it.
     #[must_use]
     pub const fn extension(self, number: u16) -> Option<ExtensionKind> {
         match (number, self) {

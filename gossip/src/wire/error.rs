@@ -1,7 +1,7 @@
-//! Why bytes are not a bus message.
+//! Errors from framing and parsing bus messages.
 
-/// Why a stream or a packet is refused. [`PacketError::is_fatal`] tells whether the connection is lost or
-/// only this packet is skipped; no variant leaves anything half processed.
+/// An error from framing or parsing a packet. [`PacketError::is_fatal`] determines whether to close
+/// the connection or only skip the packet. A rejected packet is never partially applied.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PacketError {
@@ -11,109 +11,109 @@ pub enum PacketError {
         /// The first four bytes.
         got: [u8; 4],
     },
-    /// The claimed length is below the shortest message there is.
+    /// The declared length is below the minimum message length.
     #[error("claimed length {got} is below the minimum of {min}")]
     TooShort {
-        /// The claimed length.
+        /// The declared length.
         got: u32,
-        /// The shortest possible message.
+        /// The minimum length.
         min: u32,
     },
-    /// The claimed length is above what we are willing to buffer.
+    /// The declared length exceeds the receiver's limit.
     #[error("claimed length {got} exceeds the limit of {max}")]
     TooLong {
-        /// The claimed length.
+        /// The declared length.
         got: u32,
-        /// Our limit.
+        /// The limit in bytes.
         max: usize,
     },
-    /// The claimed length is not the length of the slice that was given to be parsed.
+    /// The declared length differs from the length of the input slice.
     #[error("claimed length {claimed}, but {have} bytes are there")]
     Truncated {
-        /// The claimed length.
+        /// The declared length.
         claimed: u32,
-        /// How many bytes there are.
+        /// The length of the input.
         have: usize,
     },
-    /// A protocol version that no server speaks.
+    /// The protocol version is not supported.
     #[error("protocol version {got}")]
     Version {
         /// The version field.
         got: u16,
     },
-    /// The length is not what the type and its counts imply.
+    /// The length does not match the message type and its count fields.
     #[error("message of type {kind} has {got} bytes where {expected} are expected")]
     BodyLength {
         /// The message type.
         kind: u16,
-        /// What the counts inside imply; at least this many, if the end was never reached.
+        /// The length that the counts imply; a lower bound if parsing stopped early.
         expected: u64,
-        /// What is there.
+        /// The actual length.
         got: usize,
     },
-    /// A light header on a message type that never has one.
+    /// The message type does not allow a light header.
     #[error("light message of type {kind}")]
     LightKind {
         /// The message type without the light bit.
         kind: u16,
     },
-    /// A node or shard id with characters other than 0-9 and a-z.
+    /// A node or shard ID has characters other than 0-9 and a-z.
     #[error("malformed id at offset {at}")]
     BadId {
-        /// Where the id starts.
+        /// The byte offset of the ID.
         at: usize,
     },
-    /// A text field with bytes that no address or name has. (It costs only the field now: no packet is refused for it.)
+    /// A text field has invalid bytes. No longer returned: only the field is ignored.
     #[error("malformed text at offset {at}")]
     BadText {
-        /// Where the text starts.
+        /// The byte offset of the text.
         at: usize,
     },
-    /// A text field without its final zero. (The same.)
+    /// A text field is not NUL-terminated. No longer returned: only the field is ignored.
     #[error("text at offset {at} is not terminated")]
     Unterminated {
-        /// Where the text starts.
+        /// The byte offset of the text.
         at: usize,
     },
-    /// Extensions are counted, but the message does not say that it has any.
+    /// The extension count is nonzero, but the EXT_DATA flag is not set.
     #[error("{count} extensions announced without the flag for them")]
     UnflaggedExtensions {
         /// The count in the header.
         count: u16,
     },
-    /// An extension shorter than its own header, not a multiple of eight, or longer than sixteen bits can say.
+    /// An extension's length is below its header size, not a multiple of 8, or above 65535.
     #[error("extension at offset {at} has the impossible length {length}")]
     ExtensionLength {
-        /// Where the extension starts.
+        /// The byte offset of the extension.
         at: usize,
-        /// Its length field.
+        /// The extension's length field.
         length: u32,
     },
-    /// An extension that reaches beyond the end of its packet.
+    /// An extension extends past the end of the packet.
     #[error("extension at offset {at} has {length} bytes, but the packet only {left} more")]
     ExtensionBeyondEnd {
-        /// Where the extension starts.
+        /// The byte offset of the extension.
         at: usize,
-        /// Its length field.
+        /// The extension's length field.
         length: u32,
-        /// Bytes from there to the end of the packet.
+        /// The number of bytes from `at` to the end of the packet.
         left: usize,
     },
-    /// An extension of a known type whose length this type never has. (It costs only the extension now.)
+    /// An extension's length is invalid for its type. No longer returned: the extension is ignored.
     #[error("extension of type {kind} at offset {at} has {length} bytes")]
     ExtensionSize {
-        /// Where the extension starts.
+        /// The byte offset of the extension.
         at: usize,
-        /// Its type.
+        /// The extension type.
         kind: u16,
-        /// Its length field.
+        /// The extension's length field.
         length: u32,
     },
 }
 
 impl PacketError {
-    /// Whether the stream is out of step or too greedy, so that the connection must be closed. Otherwise
-    /// only this packet is skipped, as the reference servers do.
+    /// Returns whether the connection must be closed, because framing is lost or the message is too
+    /// large. Otherwise only this packet is skipped, as in Redis.
     #[must_use]
     pub const fn is_fatal(&self) -> bool {
         matches!(

@@ -1,5 +1,5 @@
-//! Extensions of PING, PONG and MEET. Each has an eight-byte head (length, type, zero) and is padded to a
-//! multiple of eight; types that we do not know are kept as they are.
+//! Extensions of PING, PONG and MEET. Each has an 8-byte header (length, type, reserved) and is
+//! padded to a multiple of 8 bytes. Unknown types are preserved as raw bytes.
 
 use alloc::vec::Vec;
 
@@ -13,11 +13,11 @@ use super::input::Input;
 use super::roster::Roster;
 use super::text::Name;
 
-/// The length of an extension's head, which its length field includes.
+/// The size of an extension header, which the length field includes.
 const HEAD_LEN: usize = 8;
 
-/// The reference servers check only the low 16 bits of a length but skip all 32 of it, so a longer
-/// extension is a weapon, not a message.
+/// The maximum extension length. Redis validates only the low 16 bits of the length but advances by
+/// all 32, so a longer extension can only be an attack.
 const LENGTH_MAX: u32 = 65535;
 
 const LENGTH: Field<0, 4, HEAD_LEN> = Field::new();
@@ -30,18 +30,18 @@ const _: () = {
     assert!(RESERVED.end() == HEAD_LEN);
 };
 
-/// The type of our own extension, far from the numbers that the reference servers give away one by one.
+/// The type number of Shoal's roster extension, far from those that Redis assigns in sequence.
 pub(crate) const ROSTER: u16 = 0x5348;
 
-/// What an extension says.
+/// The type of an extension, independent of its number in a dialect.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[non_exhaustive]
 pub enum ExtensionKind {
     /// The host name that clients are redirected to.
     Hostname,
-    /// A name for humans.
+    /// A human-readable node name.
     HumanNodename,
-    /// A node that was forgotten on purpose and must not be brought back.
+    /// A node removed by `CLUSTER FORGET`, which gossip must not add back.
     ForgottenNode,
     /// The shard of the sender.
     ShardId,
@@ -51,23 +51,23 @@ pub enum ExtensionKind {
     ClientIpv4,
     /// The IPv6 address that clients use.
     ClientIpv6,
-    /// When each node was last heard of (Shoal).
+    /// The last-seen time of each node (Shoal only).
     Roster,
 }
 
-/// One extension.
+/// An extension of a PING, PONG or MEET.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Extension {
     /// The host name that clients are redirected to.
     Hostname(Name),
-    /// A name for humans.
+    /// A human-readable node name.
     HumanNodename(Name),
-    /// A node that was forgotten on purpose.
+    /// A node removed by `CLUSTER FORGET`.
     ForgottenNode {
         /// The node.
         node: NodeId,
-        /// For how many more seconds it must not come back.
+        /// The remaining blacklist time in seconds.
         ttl_secs: u64,
     },
     /// The shard of the sender.
@@ -78,26 +78,26 @@ pub enum Extension {
     ClientIpv4(Name),
     /// The IPv6 address that clients use.
     ClientIpv6(Name),
-    /// When each node was last heard of (Shoal).
+    /// The last-seen time of each node (Shoal only).
     Roster(Roster),
-    /// A type that this dialect does not know, or data that its type never has: a name in another encoding, an id that an
-    /// honest peer repeats as it got it. The rest of the packet is good.
+    /// An extension of an unknown type or with invalid data, such as a name in another encoding or
+    /// a malformed ID that an honest peer relays. The rest of the packet is still valid.
     Unknown {
-        /// Its type.
+        /// The type number.
         kind: u16,
-        /// Its data, padded to a multiple of eight when written.
+        /// The data, which is padded to a multiple of 8 bytes when written.
         data: Bytes,
     },
 }
 
-/// Reads `count` extensions from offset `at` on; also tells where the last one ends.
+/// Parses `count` extensions starting at offset `at`. Also returns the offset after the last one.
 pub(crate) fn parse_all(
     input: Input<'_>,
     mut at: usize,
     count: u16,
     dialect: Dialect,
 ) -> Result<(Vec<Extension>, usize), PacketError> {
-    // An extension has at least eight bytes: a count that lies reserves no more than that.
+    // Bound the allocation by the input size, because `count` is untrusted.
     let possible = input.bytes().len().saturating_sub(at) / HEAD_LEN;
     let mut extensions = Vec::with_capacity(possible.min(usize::from(count)));
     for _ in 0..count {
@@ -109,7 +109,7 @@ pub(crate) fn parse_all(
 }
 
 impl Extension {
-    /// Reads the extension at offset `at`; also tells where it ends.
+    /// Parses the extension at offset `at`. Also returns the offset after it.
     fn parse(input: Input<'_>, at: usize, dialect: Dialect) -> Result<(Self, usize), PacketError> {
         let rest = input.bytes().get(at..).unwrap_or_default();
         let Some(head) = rest.first_chunk::<HEAD_LEN>() else {
@@ -134,13 +134,13 @@ impl Extension {
         let end = at + length as usize;
         let all = || input.take(at + HEAD_LEN..end);
         let known = dialect.extension(kind);
-        // What is wrong inside of one extension says nothing about the rest: the packet counts without it.
+        // Invalid data in one extension does not invalidate the rest of the packet.
         let extension = known.and_then(|known| Self::read(known, data, all));
         let extension = extension.unwrap_or_else(|| Self::Unknown { kind, data: all() });
         Ok((extension, end))
     }
 
-    /// Reads the data of a known type; `None` if it is not what this type holds.
+    /// Parses the data of a known extension type. Returns `None` if the data is invalid.
     fn read(kind: ExtensionKind, data: &[u8], shared: impl Fn() -> Bytes) -> Option<Self> {
         let host = || Name::host(Name::zero_terminated(data)?);
         let human = || Name::human(Name::zero_terminated(data)?);
@@ -156,7 +156,7 @@ impl Extension {
         })
     }
 
-    /// Its type number.
+    /// Returns the type number used on the wire.
     #[must_use]
     pub const fn number(&self) -> u16 {
         match self {
@@ -171,7 +171,7 @@ impl Extension {
         }
     }
 
-    /// How long it is on the wire.
+    /// Returns the encoded length in bytes, including header and padding.
     pub(crate) fn len(&self) -> usize {
         HEAD_LEN
             + match self {
@@ -210,13 +210,12 @@ impl Extension {
     }
 }
 
-/// As much of an unknown extension's data as its length field can say.
+/// Truncates an unknown extension's data to the maximum that its length field allows.
 fn unknown_data(data: &[u8]) -> &[u8] {
-    const MOST: usize = (LENGTH_MAX as usize / 8 - 1) * 8;
-    data.get(..MOST).unwrap_or(data)
+    const MAX: usize = (LENGTH_MAX as usize / 8 - 1) * 8;
+    data.get(..MAX).unwrap_or(data)
 }
 
-/// A forgotten node with its time.
 fn forgotten(data: &[u8]) -> Option<Extension> {
     let raw: &[u8; 48] = data.try_into().ok()?;
     const NODE: Field<0, 40, 48> = Field::new();

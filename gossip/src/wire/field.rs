@@ -1,28 +1,25 @@
-//! Fields at fixed places. A [`Field`] carries its offset, its size and the size of its structure in its
-//! type, so that a place outside the structure, or a gap between neighbours, does not compile.
+//! Fields at fixed offsets. The type of a [`Field`] encodes its offset, its size and the size of
+//! its structure, so out-of-bounds fields and gaps between fields are caught at compile time.
 
 /// `LEN` bytes at offset `AT` of a structure of `TOTAL` bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field<const AT: usize, const LEN: usize, const TOTAL: usize>;
 
 impl<const AT: usize, const LEN: usize, const TOTAL: usize> Field<AT, LEN, TOTAL> {
-    /// Names the field; evaluated when the crate compiles.
     pub(crate) const fn new() -> Self {
         const { assert!(AT + LEN <= TOTAL, "the field reaches beyond its structure") };
         Self
     }
 
-    /// The offset of the field.
     pub(crate) const fn start(self) -> usize {
         AT
     }
 
-    /// The offset behind the field.
+    /// Returns the offset just past the field.
     pub(crate) const fn end(self) -> usize {
         AT + LEN
     }
 
-    /// The bytes of the field.
     #[inline]
     pub(crate) fn read(self, structure: &[u8; TOTAL]) -> [u8; LEN] {
         let mut bytes = [0; LEN];
@@ -30,7 +27,6 @@ impl<const AT: usize, const LEN: usize, const TOTAL: usize> Field<AT, LEN, TOTAL
         bytes
     }
 
-    /// Puts `bytes` into the field.
     #[inline]
     pub(crate) fn write(self, structure: &mut [u8; TOTAL], bytes: [u8; LEN]) {
         structure[AT..AT + LEN].copy_from_slice(&bytes);
@@ -40,13 +36,13 @@ impl<const AT: usize, const LEN: usize, const TOTAL: usize> Field<AT, LEN, TOTAL
 macro_rules! number {
     ($len:literal, $type:ty) => {
         impl<const AT: usize, const TOTAL: usize> Field<AT, $len, TOTAL> {
-            /// The field as a big-endian number.
+            /// Reads the field as a big-endian integer.
             #[inline]
             pub(crate) fn get(self, structure: &[u8; TOTAL]) -> $type {
                 <$type>::from_be_bytes(self.read(structure))
             }
 
-            /// Writes a big-endian number.
+            /// Writes the field as a big-endian integer.
             #[inline]
             pub(crate) fn put(self, structure: &mut [u8; TOTAL], number: $type) {
                 self.write(structure, number.to_be_bytes());

@@ -1,43 +1,43 @@
-//! The two flag words.
+//! The flag fields of a packet.
 
 use bitflags::bitflags;
 
 bitflags! {
-    /// What a node is (in its own header) or is thought to be (in a gossip entry). Bits without a name are
-    /// kept: newer servers use more of them.
+    /// The flags of a node, in its own header or in a gossip entry. Unknown bits are preserved,
+    /// because newer servers define more.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct NodeFlags: u16 {
         /// A primary (`master`).
         const PRIMARY = 1;
         /// A replica (`slave`).
         const REPLICA = 2;
-        /// Suspected by the one who says so (`fail?`).
+        /// Suspected to be failing by the sender (`fail?`).
         const PFAIL = 4;
         /// Failed, by agreement of a majority (`fail`).
         const FAIL = 8;
         /// The sender itself (`myself`).
         const MYSELF = 16;
-        /// Its real id is not known yet (`handshake`).
+        /// In handshake, so the real ID is not known yet (`handshake`).
         const HANDSHAKE = 32;
         /// No address is known (`noaddr`).
         const NOADDR = 64;
-        /// Send MEET when connected.
+        /// The node is to be sent MEET instead of PING.
         const MEET = 128;
-        /// A primary that had replicas and so may receive migrating ones.
+        /// A primary that is a valid target for replica migration.
         const MIGRATE_TO = 256;
-        /// A replica that never stands for election (`nofailover`).
+        /// A replica that never starts an automatic election (`nofailover`).
         const NOFAILOVER = 512;
-        /// Understands extensions. Set about others only, never in one's own header.
+        /// Supports extensions. Set only in gossip entries, never in the sender's own header.
         const EXTENSIONS = 1024;
-        /// Understands light messages.
+        /// Supports light messages.
         const LIGHT_HEADER = 2048;
-        /// Whatever else a newer server sets.
+        /// Bits defined by newer servers.
         const _ = !0;
     }
 }
 
 impl NodeFlags {
-    /// The flags that have a name in the text form, in the order of the text.
+    /// The flags that have a textual name, in output order.
     const NAMES: [(Self, &'static str); 8] = [
         (Self::MYSELF, "myself"),
         (Self::PRIMARY, "master"),
@@ -49,7 +49,7 @@ impl NodeFlags {
         (Self::NOFAILOVER, "nofailover"),
     ];
 
-    /// The names of the set flags, in the order that CLUSTER NODES and nodes.conf use.
+    /// Returns the names of the set flags, in the order used by `CLUSTER NODES` and nodes.conf.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         Self::NAMES
             .into_iter()
@@ -57,7 +57,7 @@ impl NodeFlags {
             .map(|(_, name)| name)
     }
 
-    /// The flag of a name; `primary` and `replica`, as newer servers spell them, are understood too.
+    /// Parses a flag name. Also accepts `primary` and `replica`, which newer servers write.
     #[must_use]
     pub fn from_text(name: &str) -> Option<Self> {
         match name {
@@ -73,33 +73,33 @@ impl NodeFlags {
 }
 
 bitflags! {
-    /// What a message says about itself.
+    /// The message flags in a packet header (`mflags`).
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct MessageFlags: u8 {
         /// The sender is a primary paused for a manual failover; its offset is final.
         const PAUSED = 1;
-        /// Vote although the primary is up: a manual failover.
+        /// Requests a vote even though the primary is up, for a manual failover.
         const FORCE_ACK = 2;
-        /// The extension count is valid, and the sender understands extensions.
+        /// The extension count is valid, and the sender supports extensions.
         const EXT_DATA = 4;
-        /// Whatever else a newer server sets.
+        /// Bits defined by newer servers.
         const _ = !0;
     }
 }
 
 bitflags! {
-    /// What a node understands beyond the reference servers. They leave the byte zero and never read it, so that it can
-    /// be said to every peer.
+    /// The Shoal-specific capabilities of the sender. Redis and Valkey leave this header byte zero
+    /// and never read it, so it is safe to send to any peer.
     #[derive(Clone, Copy, Debug, Default, Eq, Hash, PartialEq)]
     pub struct Abilities: u8 {
-        /// [`Roster`](super::Roster)s.
+        /// Supports the [`Roster`](super::Roster) extension.
         const ROSTER = 1;
-        /// Seals that name their receiver (`cluster-auth`). Only nodes that seal packets say so.
+        /// Supports MACs that cover the receiver ID. Set only while `cluster-auth` is enabled.
         const NAMED_SEALS = 2;
-        /// More [`Extension`](super::Extension)s than host names. Servers that send others, or none and the flag for them,
-        /// understand them, too.
+        /// Supports [`Extension`](super::Extension)s other than the hostname. Other servers show
+        /// this by sending such an extension, or by setting EXT_DATA without any extension.
         const EXTENSIONS = 4;
-        /// Whatever else a later Shoal understands.
+        /// Bits defined by later Shoal versions.
         const _ = !0;
     }
 }

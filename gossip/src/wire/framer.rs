@@ -1,4 +1,4 @@
-//! Cuts a stream of bytes into messages.
+//! Splits a byte stream into messages.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -8,16 +8,16 @@ use super::header::{HEADER_LEN, SIGNATURE};
 use super::light::LIGHT_HEADER_LEN;
 use super::message::is_light;
 
-/// How many bytes tell the length.
+/// The number of bytes needed to read the length field.
 const LENGTH_END: usize = 8;
 
-/// How many bytes tell whether the header is light.
+/// The number of bytes needed to read the type field, which marks a light header.
 const KIND_END: usize = 14;
 
-/// How long the message is that `prefix` starts with; `Ok(None)` asks for more bytes.
+/// Returns the length of the message at the start of `prefix`, or `None` if more bytes are needed.
 ///
 /// # Errors
-/// The signature is wrong, or the length is below the shortest message of the dialect. Both are fatal.
+/// Returns a fatal error if the signature is wrong or the length is below the dialect's minimum.
 pub fn frame_len(prefix: &[u8], dialect: Dialect) -> Result<Option<usize>, PacketError> {
     let needed = if dialect.light_messages() {
         KIND_END
@@ -43,7 +43,7 @@ pub fn frame_len(prefix: &[u8], dialect: Dialect) -> Result<Option<usize>, Packe
     Ok(Some(length as usize))
 }
 
-/// Takes whole messages off the front of a buffer. The bus itself has no upper limit on a message; this has.
+/// Splits complete messages off a buffer, and enforces a size limit that the protocol itself lacks.
 ///
 /// ```
 /// use bytes::BytesMut;
@@ -61,13 +61,13 @@ pub struct Framer {
 }
 
 impl Framer {
-    /// The largest message by default: what two clients' values of the greatest default size need.
+    /// The default size limit in bytes, which fits a PUBLISH with a 512 MiB channel and message.
     pub const DEFAULT_MAX: usize = (1 << 30) + HEADER_LEN + 8;
 
-    /// The largest heartbeat: news of ten thousand nodes.
+    /// The size limit for a heartbeat in bytes, which fits about 10,000 gossip entries.
     pub const HEARTBEAT_MAX: usize = 1 << 20;
 
-    /// A framer with [`Framer::DEFAULT_MAX`].
+    /// Creates a framer with the limit [`Framer::DEFAULT_MAX`].
     #[must_use]
     pub const fn new(dialect: Dialect) -> Self {
         Self {
@@ -76,17 +76,18 @@ impl Framer {
         }
     }
 
-    /// A framer that refuses messages of more than `max` bytes, e.g. on links from no peer we know.
+    /// Creates a framer that rejects messages over `max` bytes, as for links of unknown peers.
     #[must_use]
     pub const fn with_max(dialect: Dialect, max: usize) -> Self {
         Self { dialect, max }
     }
 
-    /// Takes the next whole message; `Ok(None)` asks for more bytes. Never reserves: the buffer grows with
-    /// what arrives, not with what is announced.
+    /// Removes and returns the next complete message, or `None` if more bytes are needed. Never
+    /// reserves memory based on the declared length.
     ///
     /// # Errors
-    /// As [`frame_len`], and [`PacketError::TooLong`]. The stream is lost then: close it.
+    /// Returns the errors of [`frame_len`] or [`PacketError::TooLong`]. The caller must then close
+    /// the connection.
     pub fn next(&self, input: &mut BytesMut) -> Result<Option<Bytes>, PacketError> {
         let Some(length) = frame_len(input, self.dialect)? else {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! The 2256 bytes that every full message starts with.
+//! The 2256-byte header of every message that is not light.
 
 use alloc::boxed::Box;
 
@@ -12,13 +12,13 @@ use super::light::checked_header;
 use super::tag::ClusterTag;
 use super::text::IpText;
 
-/// The length of the header.
+/// The length of the full header in bytes.
 pub const HEADER_LEN: usize = 2256;
 
-/// What every message starts with.
+/// The first four bytes of every message.
 pub(crate) const SIGNATURE: [u8; 4] = *b"RCmb";
 
-/// The only protocol version there is.
+/// The only existing protocol version.
 pub(crate) const VERSION: u16 = 1;
 
 pub(super) type At<const AT: usize, const LEN: usize> = Field<AT, LEN, HEADER_LEN>;
@@ -48,7 +48,7 @@ const STATE: At<2252, 1> = At::new();
 const MFLAGS: At<2253, 1> = At::new();
 const MFLAGS_RESERVED: At<2254, 2> = At::new();
 
-/// Every field starts where the one before it ends, and the last one ends the header.
+/// Checks at compile time that the fields are contiguous and fill the header.
 const _: () = {
     assert!(SIG.start() == 0);
     assert!(TOTAL_LEN.start() == SIG.end());
@@ -77,13 +77,13 @@ const _: () = {
     assert!(MFLAGS_RESERVED.end() == HEADER_LEN);
 };
 
-/// What the sender says about itself in every full message. Length, type and counts are not here: they
-/// follow from the body.
+/// The sender's state, as carried by every full message. The length, type and count fields are
+/// omitted, because they are derived from the body.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Header {
     /// Client port: the TLS port in a TLS cluster, else the plain one.
     pub port: u16,
-    /// The other client port, 0 if there is none.
+    /// The secondary client port: plaintext in a TLS cluster, otherwise TLS; 0 if none.
     pub pport: u16,
     /// Bus port.
     pub cport: u16,
@@ -91,29 +91,29 @@ pub struct Header {
     pub current_epoch: Epoch,
     /// The sender's configuration epoch; a replica's is that of its primary.
     pub config_epoch: Epoch,
-    /// How much of the replication history the sender has written (primary) or processed (replica).
+    /// The sender's replication offset.
     pub offset: ReplOffset,
     /// The sender.
     pub sender: NodeId,
-    /// The slots the sender serves; a replica's are those of its primary.
+    /// The sender's slots; a replica sends those of its primary.
     pub slots: Box<SlotSet>,
-    /// The primary of a replica.
+    /// The sender's primary, if the sender is a replica.
     pub primary: Option<NodeId>,
-    /// The announced address; empty means "where this connection comes from".
+    /// The announced address; if empty, the receiver uses the connection's remote address.
     pub ip: IpText,
     /// The sender's flags for itself.
     pub flags: NodeFlags,
-    /// Whether the sender thinks that the cluster works.
+    /// The cluster state as seen by the sender.
     pub state: ClusterState,
-    /// What this message says about itself.
+    /// The message flags.
     pub mflags: MessageFlags,
-    /// The sender's cluster, if it has a name. The reference servers have none.
+    /// The hash of the sender's `cluster-name`. Zero if unset, and from Redis and Valkey.
     pub cluster: ClusterTag,
-    /// What the sender understands that the reference servers do not: they have none.
+    /// The sender's Shoal-specific capabilities. Empty from Redis and Valkey.
     pub abilities: Abilities,
 }
 
-/// The parts of the header that belong to the message rather than to its sender.
+/// The header fields that describe the body: the type, the gossip count and the extension count.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Envelope {
     pub(crate) kind: u16,
@@ -122,7 +122,6 @@ pub(crate) struct Envelope {
 }
 
 impl Envelope {
-    /// An envelope for a message without gossip.
     pub(crate) const fn plain(kind: u16) -> Self {
         Self {
             kind,
@@ -133,10 +132,9 @@ impl Envelope {
 }
 
 impl Header {
-    /// Where the sender's id stands.
     const SENDER_AT: usize = SENDER.start();
 
-    /// Reads the header of a whole packet and checks everything that does not depend on the type.
+    /// Parses the header of a complete packet, and performs the checks common to all types.
     pub(crate) fn parse(packet: &[u8]) -> Result<(Self, Envelope), PacketError> {
         let raw = checked_header(packet)?;
         let envelope = Envelope {
@@ -147,21 +145,21 @@ impl Header {
         Ok((Self::read(raw)?, envelope))
     }
 
-    /// The sender, and what it understands. Nothing else of the packet is looked at.
-    pub(crate) fn speaker(packet: &[u8]) -> Option<(NodeId, Abilities)> {
+    /// Reads only the sender's ID and capabilities from an unvalidated packet.
+    pub(crate) fn peek_sender(packet: &[u8]) -> Option<(NodeId, Abilities)> {
         let raw = packet.first_chunk::<HEADER_LEN>()?;
         let sender = NodeId::parse(&SENDER.read(raw)).ok()?;
         Some((sender, Abilities::from_bits_retain(ABILITIES.get(raw))))
     }
 
-    /// The sender and its primary. Nothing else of the packet is looked at.
+    /// Reads only the IDs of the sender and its primary from an unvalidated packet.
     pub(crate) fn names(packet: &[u8]) -> Option<[Option<NodeId>; 2]> {
         let raw = packet.first_chunk::<HEADER_LEN>()?;
         Some([SENDER.read(raw), PRIMARY.read(raw)].map(|id| NodeId::parse(&id).ok()))
     }
 
-    /// Says where the sender is, if the packet leaves that to the connection.
-    pub(crate) fn place_sender(packet: &mut [u8], ip: IpText) {
+    /// Sets the IP field of an encoded packet if the field is empty.
+    pub(crate) fn fill_sender_ip(packet: &mut [u8], ip: IpText) {
         let raw = packet.first_chunk_mut::<HEADER_LEN>();
         if let Some(raw) = raw.filter(|raw| IP.read(raw)[0] == 0) {
             IP.write(raw, ip.as_bytes());
@@ -187,7 +185,7 @@ impl Header {
             sender,
             slots: Box::new(SlotSet::from_bytes(SLOTS.read(raw))),
             primary: optional_id(PRIMARY.read(raw), PRIMARY.start())?,
-            // A sender that says nothing sensible is where the connection comes from.
+            // Treat an invalid address as empty, so that the connection's address is used.
             ip: IpText::parse(IP.read(raw)).unwrap_or_default(),
             flags: NodeFlags::from_bits_retain(FLAGS.get(raw)),
             state,
@@ -229,7 +227,7 @@ impl Header {
         CPORT.put(raw, self.cport);
         FLAGS.put(raw, self.flags.bits());
         STATE.put(raw, u8::from(self.state == ClusterState::Fail));
-        // A count without the flag would make the receiver drop the packet.
+        // Receivers drop a packet that has extensions but no EXT_DATA flag.
         let extended = if envelope.extensions > 0 {
             MessageFlags::EXT_DATA
         } else {
@@ -239,7 +237,7 @@ impl Header {
     }
 }
 
-/// An id, or 40 zero bytes for none.
+/// Parses a node ID field in which 40 zero bytes mean `None`.
 fn optional_id(raw: [u8; 40], at: usize) -> Result<Option<NodeId>, PacketError> {
     if raw == [0; 40] {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! PING, PONG and MEET: what the sender thinks of others, and its extensions.
+//! The body of PING, PONG and MEET: gossip entries and extensions.
 
 use alloc::vec::Vec;
 
@@ -14,7 +14,7 @@ use super::header::{Envelope, HEADER_LEN, Header};
 use super::input::Input;
 use super::text::IpText;
 
-/// The length of a gossip entry.
+/// The length of a gossip entry in bytes.
 pub const GOSSIP_ENTRY_LEN: usize = 104;
 
 type At<const AT: usize, const LEN: usize> = Field<AT, LEN, GOSSIP_ENTRY_LEN>;
@@ -42,16 +42,16 @@ const _: () = {
     assert!(RESERVED.end() == GOSSIP_ENTRY_LEN);
 };
 
-/// What the sender thinks of another node.
+/// The sender's view of one other node.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct GossipEntry {
-    /// The node this is about.
+    /// The ID of the described node.
     pub node: NodeId,
-    /// Unix seconds of the ping that the node still owes the sender an answer to, 0 if none.
+    /// When the sender's pending ping to the node was sent, in Unix seconds; 0 if there is none.
     pub ping_sent: u32,
-    /// Unix seconds of the last pong that the sender knows of.
+    /// The time of the node's last pong known to the sender, in Unix seconds.
     pub pong_received: u32,
-    /// Its address.
+    /// The node's IP address.
     pub ip: IpText,
     /// Client port: the TLS port in a TLS cluster.
     pub port: u16,
@@ -59,24 +59,24 @@ pub struct GossipEntry {
     pub cport: u16,
     /// The sender's flags for the node.
     pub flags: NodeFlags,
-    /// The other client port.
+    /// The secondary client port: plaintext in a TLS cluster, otherwise TLS; 0 if none.
     pub pport: u16,
 }
 
 /// The body of PING, PONG and MEET.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Heartbeat {
-    /// News about others. At most 65535 entries are written.
+    /// The entries about other nodes. At most 65535 are written.
     pub gossip: Vec<GossipEntry>,
-    /// What the sender adds about itself, in wire order. At most 65535 are written.
+    /// The extensions in wire order. At most 65535 are written.
     pub extensions: Vec<Extension>,
-    /// How many entries were left out while parsing because their id or address is malformed. They do not
-    /// make the packet bad: an honest peer may repeat nonsense that a peer told it.
+    /// The number of entries skipped during parsing because of a malformed ID or address. They do
+    /// not invalidate the packet, because an honest peer may relay bad data.
     pub malformed: u16,
 }
 
 impl Heartbeat {
-    /// A heartbeat without news.
+    /// Creates a heartbeat without gossip or extensions.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -114,7 +114,6 @@ impl Heartbeat {
         })
     }
 
-    /// How long the body is.
     pub(crate) fn len(&self) -> usize {
         let (gossip, extensions) = self.counted();
         gossip.len() * GOSSIP_ENTRY_LEN + extensions.iter().map(Extension::len).sum::<usize>()
@@ -139,11 +138,11 @@ impl Heartbeat {
         }
     }
 
-    /// As much of both lists as their 16-bit counts can say.
+    /// Returns both lists, truncated to fit their 16-bit count fields.
     fn counted(&self) -> (&[GossipEntry], &[Extension]) {
-        const MOST: usize = u16::MAX as usize;
-        let gossip = self.gossip.get(..MOST).unwrap_or(&self.gossip);
-        let extensions = self.extensions.get(..MOST).unwrap_or(&self.extensions);
+        const MAX: usize = u16::MAX as usize;
+        let gossip = self.gossip.get(..MAX).unwrap_or(&self.gossip);
+        let extensions = self.extensions.get(..MAX).unwrap_or(&self.extensions);
         (gossip, extensions)
     }
 }

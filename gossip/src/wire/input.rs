@@ -1,10 +1,10 @@
-//! The bytes being parsed, which may or may not be shared.
+//! The parser's input: a borrowed slice or a shared buffer.
 
 use core::ops::Range;
 
 use bytes::Bytes;
 
-/// A packet's bytes. Payloads are taken out of shared bytes without a copy, out of a plain slice with one.
+/// The bytes of a packet. Payloads are sliced from a shared buffer, but copied from a plain slice.
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     bytes: &'a [u8],
@@ -30,8 +30,7 @@ impl<'a> Input<'a> {
         self.bytes
     }
 
-    /// The bytes in `range` as a value of their own; empty if the packet does not reach that far, which
-    /// callers have excluded by then.
+    /// Returns `range` as owned bytes; empty if it is out of bounds, which callers rule out.
     pub(crate) fn take(&self, range: Range<usize>) -> Bytes {
         let Some(part) = self.bytes.get(range) else {
             return Bytes::new();

@@ -1,5 +1,5 @@
-//! Light messages of Valkey 8: PUBLISH and PUBLISHSHARD behind 16 bytes instead of 2256. They do not say who
-//! sends them; the receiver has to know the node behind the link.
+//! The light messages of Valkey 8: PUBLISH and PUBLISHSHARD with a 16-byte header instead of 2256
+//! bytes. The header has no sender ID, so the receiver must know the link's peer.
 
 use bytes::{Bytes, BytesMut};
 
@@ -10,7 +10,7 @@ use super::input::Input;
 use super::packet::kind;
 use super::publish::Publication;
 
-/// The length of the light header.
+/// The length of the light header in bytes.
 pub const LIGHT_HEADER_LEN: usize = 16;
 
 /// Marks a light message in the type field.
@@ -37,9 +37,9 @@ const _: () = {
 /// A message with the light header.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum LightMessage {
-    /// A message for every node.
+    /// A PUBLISH message, sent to every node.
     Publish(Publication),
-    /// A message for the nodes of one shard.
+    /// An SPUBLISH message, sent to the nodes of one shard.
     PublishShard(Publication),
 }
 
@@ -56,7 +56,7 @@ impl LightMessage {
         }
     }
 
-    /// Writes the message.
+    /// Encodes the message.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let (number, publication) = match self {

@@ -1,7 +1,7 @@
-//! The seal of a packet: proof that its sender has the cluster's secret (`cluster-auth`).
+//! The packet MAC, which proves that the sender has the cluster secret (`cluster-auth`).
 //!
-//! It stands in bytes of the header that the reference servers leave zero and never read. So it costs no negotiation:
-//! who does not know it reads the packet as always.
+//! The MAC is stored in header bytes that Redis and Valkey leave zero and never read. It needs no
+//! negotiation, because a node without support parses the packet as usual.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -9,59 +9,59 @@ use shoal_slots::NodeId;
 
 use super::header::{AUTH_MAC, AUTH_NONCE, HEADER_LEN};
 
-/// What one side of a connection drew for it. Zero: nothing yet.
+/// A random number that one side draws per connection. Zero means not yet drawn or received.
 pub(crate) type Nonce = u64;
 
-/// What a seal is about, besides the packet: the same bytes are worth nothing anywhere else.
+/// The MAC inputs other than the packet. They bind it to one position on one connection.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) struct Place {
-    /// The sender opened the connection.
+pub(crate) struct MacContext {
+    /// Whether the sender opened the connection.
     pub(crate) from_opener: bool,
-    /// What the sender drew.
+    /// The sender's nonce.
     pub(crate) sender: Nonce,
-    /// What the receiver drew, as far as the sender has heard; proves that the packet is not from yesterday.
+    /// The receiver's nonce, or zero if not yet received. It proves that this is not a replay.
     pub(crate) receiver: Nonce,
-    /// The node that it is for, as soon as the sender knows that.
-    pub(crate) addressee: Option<NodeId>,
-    /// How many sealed packets the sender has sent on this connection before.
+    /// The receiver's ID, once the sender knows it.
+    pub(crate) receiver_id: Option<NodeId>,
+    /// The sequence number: how many packets with a MAC the sender has sent on this connection.
     pub(crate) count: u64,
 }
 
-/// Seals a whole packet of full form. Shorter ones stay as they are.
-pub(crate) fn seal(packet: &mut [u8], secret: &[u8], place: Place) {
-    let mac = mac_of(packet, secret, place).map(|mac| mac.finalize().into_bytes());
+/// Writes the nonce and MAC into a packet. Does nothing if it is shorter than a full header.
+pub(crate) fn add_mac(packet: &mut [u8], secret: &[u8], context: MacContext) {
+    let mac = mac_of(packet, secret, context).map(|mac| mac.finalize().into_bytes());
     if let Some((head, mac)) = packet.first_chunk_mut::<HEADER_LEN>().zip(mac) {
         let mut short = [0; 16];
         short.iter_mut().zip(mac).for_each(|(to, from)| *to = from);
-        AUTH_NONCE.put(head, place.sender);
+        AUTH_NONCE.put(head, context.sender);
         AUTH_MAC.write(head, short);
     }
 }
 
-/// What the sender of a packet drew for the connection, if it is sealed.
+/// Returns the sender's nonce, or `None` if the packet has no MAC.
 pub(crate) fn nonce_of(packet: &[u8]) -> Option<Nonce> {
     let head = packet.first_chunk::<HEADER_LEN>()?;
     Some(AUTH_NONCE.get(head)).filter(|nonce| *nonce != 0)
 }
 
-/// Whether the seal is that of this secret and place. Takes as long for a wrong one as for a right one.
-pub(crate) fn is_sealed(packet: &[u8], secret: &[u8], place: Place) -> bool {
+/// Verifies the packet's MAC for `secret` and `context` in constant time.
+pub(crate) fn verify_mac(packet: &[u8], secret: &[u8], context: MacContext) -> bool {
     let head = packet.first_chunk::<HEADER_LEN>();
-    head.zip(mac_of(packet, secret, place))
+    head.zip(mac_of(packet, secret, context))
         .is_some_and(|(head, mac)| mac.verify_truncated_left(&AUTH_MAC.read(head)).is_ok())
 }
 
-/// Over everything but the seal itself.
-fn mac_of(packet: &[u8], secret: &[u8], place: Place) -> Option<Hmac<Sha256>> {
-    // Secrets of any length will do, so this is never `None`.
+/// Computes the HMAC of `context` and of the packet without its nonce and MAC fields.
+fn mac_of(packet: &[u8], secret: &[u8], context: MacContext) -> Option<Hmac<Sha256>> {
+    // HMAC accepts keys of any length, so this never fails.
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).ok()?;
-    let named = u8::from(place.addressee.is_some()) << 1;
-    mac.update(&[u8::from(place.from_opener) | named]);
-    for number in [place.sender, place.receiver, place.count] {
+    let named = u8::from(context.receiver_id.is_some()) << 1;
+    mac.update(&[u8::from(context.from_opener) | named]);
+    for number in [context.sender, context.receiver, context.count] {
         mac.update(&number.to_be_bytes());
     }
-    if let Some(addressee) = place.addressee {
-        mac.update(addressee.as_bytes());
+    if let Some(receiver_id) = context.receiver_id {
+        mac.update(receiver_id.as_bytes());
     }
     let (before, after) = (AUTH_NONCE.start(), AUTH_MAC.end());
     mac.update(packet.get(..before).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Either kind of message: with the full header, or with the light one.
+//! A bus message with either the full or the light header.
 
 use alloc::boxed::Box;
 
@@ -10,31 +10,31 @@ use super::input::Input;
 use super::light::{LIGHT_BIT, LightMessage};
 use super::packet::Packet;
 
-/// Where the type stands in both kinds of header.
+/// The position of the type field, which is the same in both headers.
 const KIND_AT: core::ops::Range<usize> = 12..14;
 
-/// One message of the bus.
+/// A cluster bus message.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Message {
-    /// With the full header.
+    /// A message with the full header.
     Full(Box<Packet>),
-    /// With the light header.
+    /// A message with the light header.
     Light(LightMessage),
 }
 
 impl Message {
-    /// Reads one whole message. Payloads are copied.
+    /// Parses one complete message, copying its payloads.
     ///
     /// # Errors
-    /// As [`Packet::parse`].
+    /// See [`Packet::parse`].
     pub fn parse(message: &[u8], dialect: Dialect) -> Result<Self, PacketError> {
         Self::parse_input(Input::borrowed(message), dialect)
     }
 
-    /// Reads one whole message. Payloads share the memory of `message`.
+    /// Parses one complete message. The payloads share the memory of `message`.
     ///
     /// # Errors
-    /// As [`Packet::parse`].
+    /// See [`Packet::parse`].
     pub fn parse_shared(message: &Bytes, dialect: Dialect) -> Result<Self, PacketError> {
         Self::parse_input(Input::shared(message), dialect)
     }
@@ -46,7 +46,7 @@ impl Message {
         Packet::parse_input(input, dialect).map(|packet| Self::Full(Box::new(packet)))
     }
 
-    /// Writes the message.
+    /// Encodes the message.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         match self {
@@ -56,7 +56,6 @@ impl Message {
     }
 }
 
-/// Whether the type field has the light bit.
 pub(crate) fn is_light(message: &[u8]) -> bool {
     let kind = message.get(KIND_AT).and_then(<[u8]>::first_chunk::<2>);
     kind.is_some_and(|kind| u16::from_be_bytes(*kind) & LIGHT_BIT != 0)

@@ -1,12 +1,11 @@
-//! The cluster bus on the wire: every message type and ping extension, parsed and written.
+//! The wire format of the cluster bus: parsing and encoding of all messages and extensions.
 //!
-//! A connection carries messages back to back. [`Framer`] cuts them apart, [`Message::parse`] reads one, and
-//! [`Packet::encode`] and [`LightMessage::encode`] write one. Nothing here decides anything: whether a packet
-//! is believed is the business of the machine above.
+//! A connection carries messages back to back. [`Framer`] splits them, [`Message::parse`] parses
+//! one, and [`Packet::encode`] and [`LightMessage::encode`] encode one. This module checks only the
+//! format; the state machine decides whether to trust a packet.
 //!
-//! Three rules hold throughout. What exists as a value can be written. What a peer sends never panics and
-//! never reserves memory that has not arrived. And where a field is read from is proven as the crate
-//! compiles: every offset is a `Field` whose place is checked against its neighbours.
+//! Every value can be encoded. No input causes a panic, or an allocation for bytes that have not
+//! arrived. All field offsets are checked against their neighbors at compile time.
 
 mod dialect;
 mod error;
@@ -36,7 +35,7 @@ pub use framer::{Framer, frame_len};
 pub use header::{HEADER_LEN, Header};
 pub use heartbeat::{GOSSIP_ENTRY_LEN, GossipEntry, Heartbeat};
 pub use light::{LIGHT_HEADER_LEN, LightMessage};
-pub(crate) use mac::{Nonce, Place, is_sealed, nonce_of, seal};
+pub(crate) use mac::{MacContext, Nonce, add_mac, nonce_of, verify_mac};
 pub use message::Message;
 pub use module::ModuleMessage;
 pub use packet::{Body, Packet, kind};

@@ -1,4 +1,4 @@
-//! MODULE: what a module sends to its kind on other nodes.
+//! The MODULE message, which a Redis module sends to its instances on other nodes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -7,7 +7,7 @@ use super::field::Field;
 use super::header::HEADER_LEN;
 use super::input::Input;
 
-/// What stands in front of the payload.
+/// The size in bytes of the fields before the payload.
 pub(crate) const MODULE_HEAD: usize = 13;
 
 const ID: Field<0, 8, MODULE_HEAD> = Field::new();
@@ -20,13 +20,12 @@ const _: () = {
     assert!(KIND.end() == MODULE_HEAD);
 };
 
-/// A message of a module.
+/// The body of a MODULE message.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct ModuleMessage {
-    /// The module's id, in the byte order of the sender's memory: the one field of the bus that is not
-    /// big-endian, so it stays bytes.
+    /// The module ID, kept as bytes because it is the only field in the sender's byte order.
     pub module_id: [u8; 8],
-    /// What the module calls this kind of message.
+    /// The message type, defined by the module.
     pub kind: u8,
     /// The payload.
     pub payload: Bytes,
@@ -56,7 +55,6 @@ impl ModuleMessage {
         })
     }
 
-    /// How long the body is.
     pub(crate) fn len(&self) -> usize {
         MODULE_HEAD + self.payload.len()
     }

@@ -16,27 +16,27 @@ use super::update::{self, FAIL_LEN, UPDATE_LEN, Update};
 
 /// The numbers of the message types.
 pub mod kind {
-    /// Are you there?
+    /// A heartbeat that requests a PONG.
     pub const PING: u16 = 0;
-    /// I am here.
+    /// A heartbeat sent as a reply, or unsolicited to announce a change.
     pub const PONG: u16 = 1;
-    /// Join me.
+    /// A PING that also asks the receiver to add the sender to its cluster.
     pub const MEET: u16 = 2;
-    /// A majority holds this node for dead.
+    /// An announcement that a node is flagged FAIL.
     pub const FAIL: u16 = 3;
-    /// A message for subscribers.
+    /// A Pub/Sub message.
     pub const PUBLISH: u16 = 4;
-    /// Vote for me.
+    /// A replica's request for a vote in a failover election.
     pub const AUTH_REQUEST: u16 = 5;
-    /// You have my vote.
+    /// A vote in a failover election.
     pub const AUTH_ACK: u16 = 6;
-    /// You missed this configuration.
+    /// A newer slot configuration, sent to a node with a stale claim.
     pub const UPDATE: u16 = 7;
-    /// Let me take over: start a manual failover.
+    /// A replica's request to start a manual failover.
     pub const MF_START: u16 = 8;
-    /// A module's own message.
+    /// A message defined by a Redis module.
     pub const MODULE: u16 = 9;
-    /// A message for the subscribers of a shard.
+    /// A sharded Pub/Sub message.
     pub const PUBLISH_SHARD: u16 = 10;
 }
 
@@ -49,47 +49,47 @@ pub mod kind {
 /// ```
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Packet {
-    /// What the sender says about itself.
+    /// The sender's state.
     pub header: Header,
-    /// What it wants.
+    /// The type-specific contents.
     pub body: Body,
 }
 
-/// What a message is about.
+/// The type and contents of a full message.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Body {
-    /// Are you there?
+    /// A heartbeat that requests a PONG.
     Ping(Heartbeat),
-    /// I am here.
+    /// A heartbeat sent as a reply, or unsolicited to announce a change.
     Pong(Heartbeat),
-    /// Join me.
+    /// A PING that also asks the receiver to add the sender to its cluster.
     Meet(Heartbeat),
-    /// A majority holds this node for dead.
+    /// An announcement that the given node is flagged FAIL.
     Fail(NodeId),
     /// A message for the subscribers of every node.
     Publish(Publication),
     /// A message for the subscribers of the sender's shard.
     PublishShard(Publication),
-    /// Vote for me.
+    /// A replica's request for a vote in a failover election.
     AuthRequest,
-    /// You have my vote.
+    /// A vote in a failover election.
     AuthAck,
-    /// You missed this configuration.
+    /// A newer slot configuration, sent to a node with a stale claim.
     Update(Box<Update>),
-    /// Start a manual failover.
+    /// A replica's request to start a manual failover.
     MfStart,
-    /// A module's own message.
+    /// A message defined by a Redis module.
     Module(ModuleMessage),
-    /// A type we do not know. Its header still counts; its body is not kept.
+    /// A message of an unknown type. The header is still valid; the body is discarded.
     Unknown(u16),
 }
 
 impl Packet {
-    /// Reads one whole message with a full header.
+    /// Parses one complete message with a full header.
     ///
     /// # Errors
-    /// [`PacketError`] tells what is wrong and, by [`PacketError::is_fatal`], whether the connection is lost.
+    /// Returns [`PacketError`] if it is malformed. See [`PacketError::is_fatal`] for the handling.
     pub fn parse(packet: &[u8], dialect: Dialect) -> Result<Self, PacketError> {
         Self::parse_input(Input::borrowed(packet), dialect)
     }
@@ -100,7 +100,7 @@ impl Packet {
         Ok(Self { header, body })
     }
 
-    /// Writes the message. What was parsed from a well-formed packet comes out as the same bytes.
+    /// Encodes the message. Parsing and encoding a well-formed packet reproduces its bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let total = HEADER_LEN + self.body.len();
@@ -144,7 +144,7 @@ impl Body {
         })
     }
 
-    /// The number of the message type.
+    /// Returns the message type number.
     #[must_use]
     pub const fn kind(&self) -> u16 {
         match self {
@@ -163,7 +163,7 @@ impl Body {
         }
     }
 
-    /// The name of the type as CLUSTER INFO counts it, e.g. `auth-req`.
+    /// Returns the name of the type in `CLUSTER INFO`, such as `auth-req`.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -182,7 +182,7 @@ impl Body {
         }
     }
 
-    /// The gossip and extensions of a PING, PONG or MEET.
+    /// Returns the gossip and extensions of a PING, PONG or MEET.
     #[must_use]
     pub const fn heartbeat(&self) -> Option<&Heartbeat> {
         match self {
@@ -200,7 +200,6 @@ impl Body {
         }
     }
 
-    /// How long the body is on the wire.
     fn len(&self) -> usize {
         match self {
             Self::Ping(heartbeat) | Self::Pong(heartbeat) | Self::Meet(heartbeat) => {

@@ -6,7 +6,7 @@ use super::error::PacketError;
 use super::field::Field;
 use super::input::Input;
 
-/// The two lengths in front of the bytes.
+/// The size in bytes of the two length fields that precede the channel and the message.
 pub(crate) const LENGTHS: usize = 8;
 
 const CHANNEL_LEN: Field<0, 4, LENGTHS> = Field::new();
@@ -23,7 +23,6 @@ pub struct Publication {
 }
 
 impl Publication {
-    /// Reads what follows a header of `header_len` bytes.
     pub(crate) fn parse(
         input: Input<'_>,
         header_len: usize,
@@ -40,7 +39,7 @@ impl Publication {
             .get(header_len..)
             .and_then(<[u8]>::first_chunk::<LENGTHS>);
         let lengths = lengths.ok_or_else(|| wrong(start as u64))?;
-        // In 64 bits: the sum of the two lengths wraps in 32, and then any packet would match.
+        // Add in 64 bits, because a sum that wraps in 32 bits could match any packet length.
         let (channel, message) = (CHANNEL_LEN.get(lengths), MESSAGE_LEN.get(lengths));
         let expected = start as u64 + u64::from(channel) + u64::from(message);
         if expected != packet.len() as u64 {
@@ -53,7 +52,6 @@ impl Publication {
         })
     }
 
-    /// How long the body is.
     pub(crate) fn len(&self) -> usize {
         LENGTHS + self.channel.len() + self.message.len()
     }

@@ -1,10 +1,11 @@
-//! The roster: when each node was last heard of, in three bytes for each.
+//! The roster extension: the last-seen time and revision of each node, in three bytes per node.
 //!
-//! One without rows is bare: it tells only which nodes the sender knows, and its revision.
+//! Redis spreads last-seen times in 104-byte gossip entries for a tenth of the nodes per heartbeat.
+//! If both sides have the same node table, the IDs and addresses can be omitted. The extension is
+//! specific to Shoal, and is sent only to nodes that announce
+//! [`Abilities::ROSTER`](super::Abilities::ROSTER).
 //!
-//! The reference servers spread this by gossip entries of 104 bytes, a tenth of the table in every heartbeat. Where both
-//! sides have the same table, names and addresses need no repeating. The extension is our own: only nodes that say that
-//! they understand it ([`Abilities::ROSTER`](super::Abilities::ROSTER)) get one.
+//! A *bare* roster has no rows, only the membership digest and the sender's revision.
 
 use alloc::vec::Vec;
 
@@ -12,24 +13,24 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::field::Field;
 
-/// A number that changes whenever what a node says about itself does. Only to be compared; zeros: not known.
+/// A counter that changes with a node's announced state. Compared only for equality.
 pub(crate) type Revision = [u8; 2];
 
-/// What a node says about itself is not known, or it has no such number.
+/// The revision of a node whose state is unknown or that does not support rosters.
 pub(crate) const NO_REVISION: Revision = [0; 2];
 
-/// So old, or never heard of.
+/// The age of a node that was never seen, or too long ago to encode.
 pub(crate) const TOO_OLD: u8 = u8::MAX;
 
-/// In what ages are told: two to the power of this many milliseconds.
+/// The unit of ages, stored as an exponent: one unit is 2^n milliseconds.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Unit(u8);
 
 impl Unit {
-    /// The greatest, in which ages up to four hours can be told.
+    /// The largest exponent, which can express ages of over four hours.
     const MAX: u8 = 16;
 
-    /// The smallest in which an age of so many milliseconds can be told.
+    /// Returns the smallest unit that can express an age of `millis`.
     pub(crate) const fn for_ages_up_to(millis: u32) -> Self {
         let mut unit = 0;
         while unit < Self::MAX && millis >> unit >= TOO_OLD as u32 {
@@ -38,7 +39,7 @@ impl Unit {
         Self(unit)
     }
 
-    /// How many powers of two lie between it and a millisecond.
+    /// Returns the exponent, for converting between units and milliseconds by shifting.
     pub(crate) const fn shift(self) -> u32 {
         self.0 as u32
     }
@@ -58,21 +59,21 @@ const _: () = {
     assert!(RESERVED.end() == HEAD);
 };
 
-/// When each node of the sender's table was last heard of.
+/// The last-seen time of each node in the sender's node table.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Roster {
-    /// Which nodes it is about: a sum over their ids. It can be read only by who has the same nodes.
+    /// A digest of the sender's node IDs. The rows are usable only by a node with the same digest.
     pub members: u64,
-    /// The number of what the sender says about itself.
+    /// The sender's own revision.
     pub(crate) revision: Revision,
     pub(crate) unit: Unit,
     count: u32,
-    /// The columns: an age for each node in the order of ids, then a revision for each.
+    /// The age of each node in ID order, followed by the revision of each node.
     columns: Bytes,
 }
 
 impl Roster {
-    /// As many revisions as ages are written.
+    /// Creates a roster. `ages` and `revisions` must have the same length.
     pub(crate) fn new(
         members: u64,
         revision: Revision,
@@ -92,7 +93,7 @@ impl Roster {
         }
     }
 
-    /// Reads an extension's data; `None` if the length does not fit the count, or the unit is none.
+    /// Parses extension data. Returns `None` if the length, count or unit is invalid.
     pub(crate) fn parse(data: Bytes) -> Option<Self> {
         let head = data.first_chunk::<HEAD>()?;
         let count = COUNT.get(head);
@@ -108,23 +109,23 @@ impl Roster {
         })
     }
 
-    /// How old the last word of each node is, in units, in the order of their ids.
+    /// Returns the age of each node's last-seen time, in units and in ID order.
     pub(crate) fn ages(&self) -> &[u8] {
         self.columns.get(..self.count as usize).unwrap_or_default()
     }
 
-    /// Which state of each node the sender knows.
+    /// Returns the revision that the sender knows for each node.
     pub(crate) fn revisions(&self) -> &[Revision] {
         let column = self.columns.get(self.count as usize..).unwrap_or_default();
         column.as_chunks().0
     }
 
-    /// How long the data is, with what fills it up.
+    /// Returns the encoded length in bytes, including padding.
     pub(crate) fn len(&self) -> usize {
         HEAD + self.columns.len().next_multiple_of(8)
     }
 
-    /// Without what fills it up.
+    /// Writes the data without padding.
     pub(crate) fn write(&self, out: &mut BytesMut) {
         let mut head = [0; HEAD];
         MEMBERS.put(&mut head, self.members);
@@ -141,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_and_a_wrong_count_is_not() {
+    fn roster_round_trips_and_malformed_data_is_rejected() {
         let (unit, revisions) = (Unit::for_ages_up_to(3000), [[1, 2], [3, 4], NO_REVISION]);
         let roster = Roster::new(77, [1, 2], unit, [0, 9, TOO_OLD], &revisions);
         let mut data = BytesMut::new();
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_is_as_fine_as_the_longest_age_allows() {
+    fn unit_is_smallest_that_fits_longest_age() {
         for (longest, unit) in [
             (0, 0),
             (254, 0),

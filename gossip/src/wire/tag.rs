@@ -1,17 +1,17 @@
-//! The mark of a cluster that has a name (`cluster-name`).
+//! The hash of `cluster-name` in the packet header.
 //!
-//! It stands in bytes of the header that the reference servers leave zero and never read, so that it can be said to
-//! every peer from the first packet on. An extension would come too late, after MEET, and they log each one that they do
-//! not know.
+//! The tag is stored in bytes that Redis and Valkey leave zero and never read, so it can be sent to
+//! any peer from the first packet on. An extension could be sent only after MEET, which is too
+//! late, and those servers log every unknown extension.
 
 use sha2::{Digest, Sha256};
 
-/// A short digest of a cluster's name; zeros for a cluster without one.
+/// A 40-bit hash of a cluster's name; all zeros for an unnamed cluster.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ClusterTag(pub(crate) [u8; 5]);
 
 impl ClusterTag {
-    /// The tag of a name. Two names have the same one by chance once in 2^40.
+    /// Returns the tag for `name`. Two names collide with probability 2^-40.
     #[must_use]
     pub fn of_name(name: &str) -> Self {
         if name.is_empty() {
@@ -23,7 +23,7 @@ impl ClusterTag {
         Self(tag)
     }
 
-    /// Whether the cluster has a name.
+    /// Returns whether the cluster has a name.
     #[must_use]
     pub fn is_named(&self) -> bool {
         *self != Self::default()

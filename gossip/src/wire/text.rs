@@ -1,23 +1,23 @@
-//! Text inside packets: addresses and names. What gets in here ends up in logs, in replies to clients and
-//! in nodes.conf, so bytes that could break a line or a field apart never become a value.
+//! Validated addresses and names in packets. These values reach logs, client replies and
+//! nodes.conf, so bytes that could split a line or a field are rejected.
 
 use alloc::boxed::Box;
 use core::fmt;
 use core::net::IpAddr;
 
-/// How long an address field is.
+/// The size of an address field in bytes.
 const IP_LEN: usize = 46;
 
-/// The longest name that is accepted. Real ones have at most 255 bytes.
+/// The maximum length of a name in bytes. Real hostnames have at most 255.
 const NAME_MAX: usize = 1024;
 
-/// Characters of addresses and host names: letters, digits, and what IPv6 and sloppy DNS add.
+/// Returns whether `byte` is allowed in an IP address or hostname, including IPv6 zones and `_`.
 const fn is_host_char(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b':' | b'%')
 }
 
-/// An address as the 46-byte field of a packet carries it: text, or empty when the sender does not say.
-/// Usually an IP address, but operators may announce a host name.
+/// The text of a 46-byte address field; empty if the sender announces no address. Usually an IP
+/// address, but operators may announce a hostname.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct IpText {
     /// Always zero-padded, with at least one zero.
@@ -25,10 +25,10 @@ pub struct IpText {
 }
 
 impl IpText {
-    /// "Take the address that the connection comes from."
+    /// The empty address, which means that the receiver uses the connection's remote address.
     pub const EMPTY: Self = Self { bytes: [0; IP_LEN] };
 
-    /// An address from our own side; `None` if it does not fit or has characters that no address has.
+    /// Creates an address. Returns `None` if `text` is too long or has invalid characters.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let mut bytes = [0; IP_LEN];
@@ -38,7 +38,7 @@ impl IpText {
         valid.then_some(Self { bytes })
     }
 
-    /// Reads the field; `None` if it holds no address. Whatever stands behind the final zero is dropped.
+    /// Parses the field up to its NUL. Returns `None` if it is invalid or unterminated.
     pub(crate) fn parse(mut bytes: [u8; IP_LEN]) -> Option<Self> {
         let end = bytes.iter().position(|&b| b == 0)?;
         let (text, rest) = bytes.split_at_mut(end);
@@ -49,24 +49,24 @@ impl IpText {
         Some(Self { bytes })
     }
 
-    /// The text without its padding.
+    /// Returns the text without its padding.
     #[must_use]
     pub fn as_str(&self) -> &str {
         let end = self.bytes.iter().position(|&b| b == 0).unwrap_or(IP_LEN);
-        // Only ASCII gets in, so this never falls back.
+        // The constructors accept only ASCII, so the conversion cannot fail.
         self.bytes
             .get(..end)
             .and_then(|text| core::str::from_utf8(text).ok())
             .unwrap_or_default()
     }
 
-    /// Whether the sender says nothing.
+    /// Returns whether the address is empty.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
         self.bytes[0] == 0
     }
 
-    /// The address as a number, if the text is one.
+    /// Parses the text as an IP address. Returns `None` for a hostname or an empty address.
     #[must_use]
     pub fn to_ip(&self) -> Option<IpAddr> {
         self.as_str().parse().ok()
@@ -95,32 +95,33 @@ impl fmt::Debug for IpText {
     }
 }
 
-/// A host name or a name for humans that an extension carries.
+/// A hostname or human-readable node name in an extension.
 #[derive(Clone, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Name(Box<str>);
 
 impl Name {
-    /// A host name or address: letters, digits and `-._:%`.
+    /// Creates a hostname or address. Returns `None` unless `text` has at most 1024 bytes, all of
+    /// them letters, digits or `-._:%`.
     #[must_use]
     pub fn host(text: &str) -> Option<Self> {
         let valid = text.len() <= NAME_MAX && text.bytes().all(is_host_char);
         valid.then(|| Self(text.into()))
     }
 
-    /// A name for humans: any text without control characters.
+    /// Creates a human-readable name. Returns `None` for control characters or over 1024 bytes.
     #[must_use]
     pub fn human(text: &str) -> Option<Self> {
         let valid = text.len() <= NAME_MAX && !text.chars().any(char::is_control);
         valid.then(|| Self(text.into()))
     }
 
-    /// The name.
+    /// Returns the name as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The text up to the first zero of `data`, if there is one.
+    /// Returns the text before the first NUL, or `None` if there is no NUL or it is not UTF-8.
     pub(crate) fn zero_terminated(data: &[u8]) -> Option<&str> {
         let end = data.iter().position(|&byte| byte == 0)?;
         core::str::from_utf8(data.get(..end)?).ok()

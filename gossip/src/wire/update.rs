@@ -1,4 +1,4 @@
-//! FAIL and UPDATE: bodies of a fixed size about one other node.
+//! The fixed-size bodies of FAIL and UPDATE.
 
 use bytes::{BufMut, BytesMut};
 use shoal_slots::{Epoch, NodeId, SlotSet};
@@ -7,10 +7,10 @@ use super::error::PacketError;
 use super::field::Field;
 use super::header::HEADER_LEN;
 
-/// The body of FAIL: an id.
+/// The size in bytes of a FAIL body, which is one node ID.
 pub(crate) const FAIL_LEN: usize = 40;
 
-/// The body of UPDATE.
+/// The size in bytes of an UPDATE body.
 pub(crate) const UPDATE_LEN: usize = 2096;
 
 const CONFIG_EPOCH: Field<0, 8, UPDATE_LEN> = Field::new();
@@ -23,14 +23,14 @@ const _: () = {
     assert!(SLOTS.end() == UPDATE_LEN);
 };
 
-/// The slots of another node, for a peer that evidently missed them.
+/// The body of UPDATE: the current slots of one node, sent to a peer that has a stale claim.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Update {
     /// The node's configuration epoch.
     pub config_epoch: Epoch,
     /// The node.
     pub node: NodeId,
-    /// What it serves.
+    /// The node's slots.
     pub slots: SlotSet,
 }
 
@@ -52,13 +52,12 @@ impl Update {
     }
 }
 
-/// Reads the body of FAIL.
 pub(crate) fn parse_fail(packet: &[u8], kind: u16) -> Result<NodeId, PacketError> {
     let raw = exactly::<FAIL_LEN>(packet, kind)?;
     NodeId::parse(raw).map_err(|_| PacketError::BadId { at: HEADER_LEN })
 }
 
-/// The body of a packet whose type has a body of `N` bytes.
+/// Returns the body of `packet`, or an error unless the body has exactly `N` bytes.
 pub(crate) fn exactly<const N: usize>(packet: &[u8], kind: u16) -> Result<&[u8; N], PacketError> {
     let body = packet.get(HEADER_LEN..).unwrap_or_default();
     let expected = (HEADER_LEN + N) as u64;

@@ -1,5 +1,4 @@
-//! The operator's commands: what they refuse, in the reference server's words, and that a refusal changes
-//! nothing.
+//! Operator commands: their error messages match Redis, and a rejected command changes no state.
 
 use shoal_gossip::{Event, Gossip, SetSlot};
 use shoal_simnet::Faults;
@@ -7,18 +6,18 @@ use shoal_slots::{Now, Slot};
 
 use crate::common::Cluster;
 
-const NOBODY: &str = "5555555555555555555555555555555555555555";
+const UNKNOWN_ID: &str = "5555555555555555555555555555555555555555";
 
 fn slot(n: u16) -> Slot {
     Slot::new(n).unwrap()
 }
 
-/// Two primaries (0, 1) and their replicas (2, 3).
+/// Returns a cluster of two primaries (0, 1) and their replicas (2, 3).
 fn cluster() -> Cluster {
     Cluster::with_replicas(1, 2, Faults::default())
 }
 
-/// The command is refused at node `n` with this text, and nothing has changed.
+/// Asserts that `call` fails on node `n` with the error `text` and leaves nodes.conf unchanged.
 #[track_caller]
 fn refused<E: ToString>(
     cluster: &mut Cluster,
@@ -36,7 +35,7 @@ fn refused<E: ToString>(
 }
 
 #[test]
-fn meet() {
+fn meet_rejects_invalid_addresses() {
     let mut c = cluster();
     for (host, port, bus) in [
         ("localhost", 6379, None),
@@ -61,12 +60,15 @@ fn meet() {
 }
 
 #[test]
-fn forget() {
+fn forget_rejects_unknown_node_self_and_own_primary() {
     let mut c = cluster();
     let (me, primary) = (c.id(2).to_string(), c.id(0).to_string());
-    refused(&mut c, 2, &format!("Unknown node {NOBODY}"), |g, now| {
-        g.forget(now, NOBODY)
-    });
+    refused(
+        &mut c,
+        2,
+        &format!("Unknown node {UNKNOWN_ID}"),
+        |g, now| g.forget(now, UNKNOWN_ID),
+    );
     refused(&mut c, 2, "Unknown node x", |g, now| g.forget(now, "x"));
     refused(
         &mut c,
@@ -83,7 +85,7 @@ fn forget() {
 }
 
 #[test]
-fn slots() {
+fn slot_commands_reject_invalid_requests() {
     let mut c = cluster();
     refused(&mut c, 0, "Slot 0 is already busy", |g, now| {
         g.add_slots(now, &[slot(0)])
@@ -122,7 +124,7 @@ fn slots() {
 }
 
 #[test]
-fn set_slot() {
+fn setslot_rejects_invalid_requests_and_saves_migrating_state() {
     let mut c = cluster();
     let (a, b, replica) = (
         c.id(0).to_string(),
@@ -157,8 +159,8 @@ fn set_slot() {
     refused(
         &mut c,
         1,
-        &format!("I don't know about node {NOBODY}"),
-        set(SetSlot::Importing(NOBODY)),
+        &format!("I don't know about node {UNKNOWN_ID}"),
+        set(SetSlot::Importing(UNKNOWN_ID)),
     );
     refused(
         &mut c,
@@ -200,7 +202,7 @@ fn set_slot() {
 }
 
 #[test]
-fn replicate() {
+fn replicate_rejects_invalid_targets_and_moves_replica() {
     let mut c = cluster();
     let (a, b, replica) = (
         c.id(0).to_string(),
@@ -225,7 +227,7 @@ fn replicate() {
         "To set a master the node must be empty and without assigned slots.",
         |g, now| g.replicate(now, &b, false),
     );
-    // A replica may have keys: they are its primary's.
+    // A replica may have keys, because they are only a copy of its primary's.
     c.call(3, |g, now| g.replicate(now, &a, true)).unwrap();
     assert_eq!(c.gossip(3).my_shard(), c.gossip(0).my_shard());
     c.run_until("seen", |c| c.gossip(0).myself().replicas.len() == 2);
@@ -248,7 +250,7 @@ fn replicate() {
 }
 
 #[test]
-fn reset_and_epoch() {
+fn reset_and_set_config_epoch_check_preconditions() {
     let mut c = cluster();
     refused(
         &mut c,
@@ -265,7 +267,7 @@ fn reset_and_epoch() {
         "The user can assign a config epoch only when the node does not know any other node.",
         |g, now| g.set_config_epoch(now, 7),
     );
-    // A replica may be reset whatever it holds: it becomes an empty primary.
+    // A replica can be reset even if it has keys, and becomes an empty primary.
     c.call(2, |g, now| g.reset(now, false, true)).unwrap();
     assert!(c.nodes[2].happened(|event| *event == Event::BecomePrimary));
     assert!(c.gossip(2).myself().is_primary());

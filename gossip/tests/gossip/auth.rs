@@ -1,4 +1,4 @@
-//! `cluster-auth`: with `require` nobody without the secret can change anything.
+//! `cluster-auth`: with `require`, a peer without the secret cannot change any state.
 
 use proptest::prelude::*;
 use shoal_gossip::wire::{Dialect, Message};
@@ -23,7 +23,7 @@ fn auth(mode: ClusterAuth, secrets: &[&str]) -> Auth {
 }
 
 fn cluster_of(configs: Vec<Config>) -> Cluster {
-    let mut cluster = Cluster::strangers(7, 0, Faults::default());
+    let mut cluster = Cluster::unconnected(7, 0, Faults::default());
     cluster.transport = Transport::Stream;
     for config in configs {
         cluster.add_node(config);
@@ -36,7 +36,7 @@ fn cluster_of(configs: Vec<Config>) -> Cluster {
 }
 
 #[test]
-fn nodes_with_the_secret_live_as_always() {
+fn nodes_with_same_secret_form_cluster_and_detect_failure() {
     let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
     cluster.run_until("formed", Cluster::is_formed);
     cluster.kill(1);
@@ -47,7 +47,7 @@ fn nodes_with_the_secret_live_as_always() {
 }
 
 #[test]
-fn who_has_another_secret_or_none_stays_outside() {
+fn node_with_wrong_or_no_secret_cannot_join() {
     for outsider in [
         config(),
         with(ClusterAuth::Prefer, &["other"]),
@@ -57,8 +57,8 @@ fn who_has_another_secret_or_none_stays_outside() {
         configs.push(outsider);
         let mut cluster = cluster_of(configs);
         cluster.run_for(T * 10);
-        let strangers = cluster.gossip(0).nodes().filter(|node| node.handshake);
-        assert_eq!(cluster.gossip(0).nodes().len() - strangers.count(), 3);
+        let handshakes = cluster.gossip(0).nodes().filter(|node| node.handshake);
+        assert_eq!(cluster.gossip(0).nodes().len() - handshakes.count(), 3);
         cluster.meet(0, 3);
         cluster.run_for(T * 10);
         assert_eq!(cluster.gossip(0).nodes().len(), 3);
@@ -67,7 +67,7 @@ fn who_has_another_secret_or_none_stays_outside() {
 }
 
 #[test]
-fn with_prefer_everybody_is_a_member() {
+fn prefer_mode_admits_nodes_with_any_or_no_secret() {
     let mut cluster = cluster_of(vec![
         config(),
         with(ClusterAuth::Prefer, &["s"]),
@@ -77,9 +77,9 @@ fn with_prefer_everybody_is_a_member() {
     cluster.run_until("formed", Cluster::is_formed);
 }
 
-/// Nobody may be doubted while it is switched on, and while the secret changes.
+/// No node may be flagged PFAIL while authentication is enabled or the secret is rotated.
 #[test]
-fn it_can_be_switched_on_and_changed_node_by_node() {
+fn rolling_activation_and_secret_rotation_cause_no_pfail() {
     let mut cluster = cluster_of(vec![config(); 4]);
     cluster.run_until("formed", Cluster::is_formed);
     let steps = [
@@ -94,18 +94,18 @@ fn it_can_be_switched_on_and_changed_node_by_node() {
             cluster.nodes[n].gossip.config_mut().auth = step.clone();
             cluster.run_for(T * 3);
             assert!(cluster.is_formed(), "{step:?}, node {n}");
-            let doubted = |c: &Cluster, n| c.gossip(n).nodes().any(|node| !node.is_alive());
-            assert!(cluster.all(|c, n| !doubted(c, n)), "{step:?}, node {n}");
+            let suspected = |c: &Cluster, n| c.gossip(n).nodes().any(|node| !node.is_alive());
+            assert!(cluster.all(|c, n| !suspected(c, n)), "{step:?}, node {n}");
         }
     }
 }
 
-/// A machine at the address of a dead member can connect the nodes that dial it with any other one. It reads nothing, changes
-/// nothing, and must not become a node's address: clients would be sent there.
+/// A relay at a dead member's address forwards connections, unmodified, to another node. The relay
+/// must not be recorded as that node's address, or clients would be redirected to it.
 #[test]
-fn a_machine_in_between_becomes_no_address() {
+fn relay_address_is_never_recorded_for_a_member() {
     for seed in 0..10 {
-        // Behind it is another member, or the dead one, which has moved.
+        // The relay forwards to another member, or to the dead member restarted at a new address.
         for moved in [false, true] {
             let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
             cluster.run_until("formed", Cluster::is_formed);
@@ -145,7 +145,6 @@ fn a_machine_in_between_becomes_no_address() {
     }
 }
 
-/// Everything that a node knows, in words.
 fn state(gossip: &Gossip) -> String {
     let nodes: Vec<_> = gossip.nodes().collect();
     let file = gossip.nodes_conf().to_text(Dialect::Redis72);
@@ -156,19 +155,19 @@ fn state(gossip: &Gossip) -> String {
     )
 }
 
-/// What somebody does who heard everything that was said to a node, and can reach it.
+/// One packet from an attacker who has recorded all packets to a node and can connect to it.
 #[derive(Clone, Debug)]
 struct Attempt {
-    /// Which packet is taken, and whether it is repeated as it was.
+    /// The recorded packet to start from. If `repeated` is set, it is replayed unmodified.
     packet: prop::sample::Index,
     repeated: bool,
-    /// What is written into it.
+    /// This and the next three fields are the modifications to the packet.
     epoch: u64,
     kind: u16,
     at: prop::sample::Index,
     byte: u8,
-    /// Whether he waits at the address of a member instead of calling.
-    waits: bool,
+    /// Whether the attacker listens at a member's address instead of connecting to the node.
+    listens: bool,
 }
 
 fn attempt() -> impl Strategy<Value = Attempt> {
@@ -182,24 +181,26 @@ fn attempt() -> impl Strategy<Value = Attempt> {
         any::<u8>(),
         any::<bool>(),
     )
-        .prop_map(|(packet, repeated, epoch, kind, at, byte, waits)| Attempt {
-            packet,
-            repeated,
-            epoch,
-            kind,
-            at,
-            byte,
-            waits,
-        })
+        .prop_map(
+            |(packet, repeated, epoch, kind, at, byte, listens)| Attempt {
+                packet,
+                repeated,
+                epoch,
+                kind,
+                at,
+                byte,
+                listens,
+            },
+        )
 }
 
 impl Attempt {
-    fn forge(&self, heard: &[Vec<u8>]) -> Vec<u8> {
-        let mut packet = self.packet.get(heard).clone();
+    fn forge(&self, recorded: &[Vec<u8>]) -> Vec<u8> {
+        let mut packet = self.packet.get(recorded).clone();
         if self.repeated {
             return packet;
         }
-        // As somebody would who knows the format well.
+        // Forge well-formed header fields, as an attacker who knows the format would.
         if let Ok(Message::Full(mut forged)) = Message::parse(&packet, Dialect::Redis72) {
             forged.header.current_epoch = Epoch(self.epoch >> 16);
             forged.header.config_epoch = Epoch(self.epoch >> 17);
@@ -213,10 +214,10 @@ impl Attempt {
     }
 }
 
-/// A connection that the attacker has: one that he opened, or one that the node opened to him.
-fn connection(gossip: &mut Gossip, now: shoal_slots::Now, waits: bool) -> LinkId {
+/// Returns a link to the attacker: outbound if the attacker `listens`, otherwise inbound.
+fn connection(gossip: &mut Gossip, now: shoal_slots::Now, listens: bool) -> LinkId {
     let (peer_ip, local_ip): (String, String) = ("10.9.9.9".into(), "10.0.0.1".into());
-    if waits {
+    if listens {
         let link = gossip
             .nodes()
             .find_map(|node: &shoal_gossip::Peer| node.outbound)
@@ -239,33 +240,33 @@ fn connection(gossip: &mut Gossip, now: shoal_slots::Now, waits: bool) -> LinkId
 }
 
 #[test]
-fn no_byte_of_a_stranger_changes_anything() {
+fn replayed_or_forged_packets_change_no_state() {
     let mut cluster = cluster_of(vec![with(ClusterAuth::Require, &["s"]); 4]);
     cluster.record(0);
     cluster.run_until("formed", Cluster::is_formed);
     cluster.kill(3);
     cluster.run_for(T * 3);
-    let heard: Vec<Vec<u8>> = cluster
+    let recorded: Vec<Vec<u8>> = cluster
         .recorded()
         .iter()
         .map(|(_, packet)| packet.to_vec())
         .collect();
-    assert!(heard.len() > 20, "{}", heard.len());
+    assert!(recorded.len() > 20, "{}", recorded.len());
     let now = cluster.clock();
     let known: Vec<NodeId> = cluster.gossip(0).nodes().map(|node| node.id).collect();
     let attempts = proptest::collection::vec(attempt(), 1..20);
     proptest!(ProptestConfig::with_cases(300), |(attempts in attempts)| {
         let mut gossip = cluster.gossip(0).clone();
-        let link = connection(&mut gossip, now, attempts[0].waits);
+        let link = connection(&mut gossip, now, attempts[0].listens);
         while gossip.poll_output().is_some() {}
         let before = state(&gossip);
         for attempt in &attempts {
-            // Nothing that is wrong with it is even noticed.
-            prop_assert_eq!(gossip.handle_packet(now, link, &attempt.forge(&heard)), Ok(()));
+            // Forged packets are dropped before parsing, so they cause no parse error.
+            prop_assert_eq!(gossip.handle_packet(now, link, &attempt.forge(&recorded)), Ok(()));
             while let Some(output) = gossip.poll_output() {
                 let harmless = match &output {
                     Output::Event(event) => matches!(event, Event::Notice(_)),
-                    // To somebody who repeats a first word.
+                    // A replayed first packet is answered with a PONG.
                     Output::Transmit(transmit) => transmit.link == link && transmit.packet[12..14] == [0, 1],
                 };
                 prop_assert!(harmless, "{:?}", output);

@@ -1,4 +1,4 @@
-//! Extensions that nobody honest sends. Each must be refused with the right reason, or survived.
+//! Malformed extensions. Each must be rejected with the right error, or tolerated.
 
 use bytes::Bytes;
 use shoal_gossip::wire::{Dialect, Extension, HEADER_LEN, IpText, Name, Packet, PacketError};
@@ -8,7 +8,7 @@ use shoal_slots::ShardId;
 use crate::crafted::*;
 
 #[test]
-fn row_03_extension_length_wraps() {
+fn row_03_invalid_extension_length_is_rejected() {
     let lengths = [
         0x4000_0008,
         0x0001_0008,
@@ -44,7 +44,7 @@ fn row_03_extension_length_wraps() {
         };
         assert_eq!(refused(&ping_with_raw_extension(&raw)), expected);
     }
-    // Seven bytes where an extension should start.
+    // The packet ends seven bytes into an extension header.
     let mut short = ping_with_raw_extension(&extension(99, &[])[..7]);
     fix_length(&mut short);
     assert_eq!(
@@ -57,9 +57,9 @@ fn row_03_extension_length_wraps() {
     );
 }
 
-/// Some operators name their nodes in Latin-1, or with a tab. They are members all the same.
+/// A node whose name is in Latin-1 or contains a tab must still be able to join.
 #[test]
-fn row_04_a_bad_extension_costs_only_itself() {
+fn row_04_invalid_extension_data_does_not_reject_packet() {
     let (shard, human) = (extension(3, &[b'5'; 40]), b"Z\xfcrich\0\0");
     let long = [&[b'a'; 65519][..], b"\0"].concat();
     let bad: [(u16, &[u8]); 14] = [
@@ -95,7 +95,7 @@ fn row_04_a_bad_extension_costs_only_itself() {
 }
 
 #[test]
-fn row_04_names_end_at_their_first_zero() {
+fn row_04_names_end_at_first_nul() {
     let bytes = ping_with_raw_extension(&extension(0, b"ab\0cd\0\0\0"));
     let packet = Packet::parse(&bytes, Dialect::Redis70).unwrap();
     let expected = [Extension::Hostname(Name::host("ab").unwrap())];
@@ -109,7 +109,7 @@ fn row_04_names_end_at_their_first_zero() {
 }
 
 #[test]
-fn row_04_a_host_name_cannot_smuggle_a_line() {
+fn row_04_hostname_with_separator_or_non_ascii_is_rejected() {
     for evil in ["a b", "a,b", "a@b", "a=b", "\u{e4}"] {
         assert_eq!(Name::host(evil), None);
         assert_eq!(IpText::new(evil), None);
@@ -117,7 +117,7 @@ fn row_04_a_host_name_cannot_smuggle_a_line() {
 }
 
 #[test]
-fn row_05_extensions_that_are_all_head() {
+fn row_05_unknown_extension_without_data_round_trips() {
     let unknown = ping_with_raw_extension(&extension(77, &[]));
     let packet = Packet::parse(&unknown, Dialect::Valkey8).unwrap();
     let expected = [Extension::Unknown {
@@ -129,14 +129,14 @@ fn row_05_extensions_that_are_all_head() {
 }
 
 #[test]
-fn row_05_extensions_without_the_flag() {
+fn row_05_extensions_without_ext_data_flag_are_rejected() {
     let mut bytes = ping_with_raw_extension(&extension(77, &[]));
     bytes[2253] = 0;
     assert_eq!(
         refused(&bytes),
         PacketError::UnflaggedExtensions { count: 1 }
     );
-    // Also where the length would fit.
+    // The count is rejected even if the length matches a packet without extensions.
     let mut bytes = ping(Vec::new(), Vec::new());
     bytes[2253] = 0;
     assert!(Packet::parse(&bytes, Dialect::Redis70).is_ok());
@@ -148,12 +148,12 @@ fn row_05_extensions_without_the_flag() {
 }
 
 #[test]
-fn row_06_forgotten_nodes_are_only_read() {
+fn row_06_codec_accepts_any_forgotten_node_ids() {
     let forgotten = |node| Extension::ForgottenNode {
         node,
         ttl_secs: u64::MAX,
     };
-    // The sender, ourselves, the same one twice: the codec has no opinion.
+    // The codec accepts the sender's own ID and duplicates; the state machine filters them.
     let bytes = ping(
         Vec::new(),
         vec![forgotten(id('a')), forgotten(id('b')), forgotten(id('b'))],
@@ -164,7 +164,7 @@ fn row_06_forgotten_nodes_are_only_read() {
 }
 
 #[test]
-fn row_06_nonsense_that_an_honest_peer_repeats_does_not_spoil_its_packet() {
+fn row_06_malformed_relayed_id_does_not_reject_packet() {
     let bytes = ping_with_raw_extension(&extension(2, &[b'!'; 48]));
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();
     assert!(matches!(
@@ -185,7 +185,7 @@ fn row_06_nonsense_that_an_honest_peer_repeats_does_not_spoil_its_packet() {
 }
 
 #[test]
-fn row_09_an_internal_secret_is_one_only_for_redis_8() {
+fn row_09_extension_type_4_is_internal_secret_only_in_redis_8() {
     let bytes = ping_with_raw_extension(&extension(4, &[0xee; 40]));
     let of = |dialect| {
         Packet::parse(&bytes, dialect)

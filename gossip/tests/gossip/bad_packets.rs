@@ -1,4 +1,4 @@
-//! Packets that nobody honest sends. Each must be refused with the right reason, or survived.
+//! Malformed packets. Each must be rejected with the right error, or tolerated.
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ use shoal_slots::{Epoch, ShardId, SlotSet};
 use crate::crafted::*;
 
 #[test]
-fn row_01_counts_beyond_the_end() {
+fn row_01_wrong_gossip_or_extension_count_is_rejected() {
     let good = ping(
         vec![entry('b'), entry('c')],
         vec![Extension::ShardId(ShardId::parse(&[b'5'; 40]).unwrap())],
@@ -40,7 +40,7 @@ fn row_01_counts_beyond_the_end() {
 }
 
 #[test]
-fn row_02_publish_lengths_wrap() {
+fn row_02_overflowing_publish_lengths_are_rejected() {
     let publication = Publication {
         channel: Bytes::from_static(b"news"),
         message: Bytes::from_static(b"hello"),
@@ -69,7 +69,7 @@ fn row_02_publish_lengths_wrap() {
 }
 
 #[test]
-fn row_02_module_length_wraps() {
+fn row_02_overflowing_module_length_is_rejected() {
     let mut bytes = packet(Body::Module(Default::default()));
     for length in [1, u32::MAX, u32::MAX - 2268] {
         set32(&mut bytes, HEADER_LEN + 8, length);
@@ -81,7 +81,7 @@ fn row_02_module_length_wraps() {
 }
 
 #[test]
-fn row_07_light_headers_of_every_type_and_length() {
+fn row_07_light_header_is_accepted_only_for_valkey_publish() {
     for kind in (0..12).chain([0x7fff]) {
         for total in (LIGHT_HEADER_LEN..HEADER_LEN).step_by(8) {
             let mut bytes = vec![0; total];
@@ -112,7 +112,7 @@ fn row_07_light_headers_of_every_type_and_length() {
 }
 
 #[test]
-fn row_08_every_type_has_its_length() {
+fn row_08_wrong_body_length_is_rejected_for_each_type() {
     let full: [(u16, usize); 6] = [(3, 40), (4, 8), (7, 2096), (9, 13), (10, 8), (5, 0)];
     for (kind, body) in full {
         for extra in [0, 1, 39, 40, 41, 2095, 2096, 2097] {
@@ -141,7 +141,7 @@ fn row_08_every_type_has_its_length() {
 }
 
 #[test]
-fn row_08_unknown_types_of_any_length_are_only_a_header() {
+fn row_08_unknown_type_of_any_length_parses_as_header_only() {
     for extra in [0, 1, 40, 5000] {
         for kind in [11, 99, 0x7fff, 0x8004, 0xffff] {
             let mut bytes = packet(Body::AuthAck);
@@ -158,7 +158,7 @@ fn row_08_unknown_types_of_any_length_are_only_a_header() {
 }
 
 #[test]
-fn row_12_signature_version_and_length() {
+fn row_12_bad_signature_version_or_length_is_rejected() {
     let good = packet(Body::MfStart);
     let mut bad = good.clone();
     bad[3] = b'B';
@@ -184,7 +184,7 @@ fn row_12_signature_version_and_length() {
 }
 
 #[test]
-fn row_12_a_length_is_capped_and_reserves_nothing() {
+fn row_12_framer_limits_length_and_does_not_preallocate() {
     let framer = Framer::with_max(Dialect::Redis72, 4352);
     let mut input = BytesMut::with_capacity(64);
     input.extend_from_slice(b"RCmb\xff\xff\xff\xff");
@@ -213,7 +213,7 @@ fn row_12_a_length_is_capped_and_reserves_nothing() {
 }
 
 #[test]
-fn row_12_two_packets_in_one_read() {
+fn row_12_framer_splits_two_packets_in_one_read() {
     let (first, second) = (packet(Body::MfStart), ping(vec![entry('b')], Vec::new()));
     let mut input = BytesMut::from(&[&first[..], &second[..], b"RC"].concat()[..]);
     let framer = Framer::new(Dialect::Valkey8);
@@ -224,7 +224,7 @@ fn row_12_two_packets_in_one_read() {
 }
 
 #[test]
-fn row_12_ids_and_addresses() {
+fn row_12_malformed_id_is_rejected_and_malformed_ip_is_ignored() {
     for (at, byte) in [(40, b'A'), (79, 0), (2128, b'-')] {
         let mut bad = packet(Body::MfStart);
         bad[at] = byte;
@@ -233,7 +233,7 @@ fn row_12_ids_and_addresses() {
     }
     let mut bad = packet(Body::MfStart);
     let ip = |bytes: &[u8]| Packet::parse(bytes, Dialect::Redis72).unwrap().header.ip;
-    // What is no address is none; the packet counts.
+    // An invalid address is read as empty, and the packet is still accepted.
     bad[2168..2214].fill(b'1');
     assert_eq!(ip(&bad), IpText::EMPTY);
     bad[2213] = 0;
@@ -243,7 +243,7 @@ fn row_12_ids_and_addresses() {
 }
 
 #[test]
-fn row_12_extreme_values_are_carried_not_judged() {
+fn row_12_extreme_header_values_round_trip() {
     let mut header = header();
     header.current_epoch = Epoch(u64::MAX);
     header.config_epoch = Epoch(u64::MAX);
@@ -263,7 +263,7 @@ fn row_12_extreme_values_are_carried_not_judged() {
 }
 
 #[test]
-fn what_exists_can_be_written() {
+fn oversized_heartbeat_is_truncated_to_valid_packet() {
     let many = vec![entry('b'); 70_000];
     let bytes = ping(many, Vec::new());
     let packet = Packet::parse(&bytes, Dialect::Redis72).unwrap();

@@ -1,4 +1,4 @@
-//! Packets of live clusters: every field is read as the captures say, and every packet is written back as
+//! Packets captured from Redis and Valkey clusters must parse to the recorded fields and encode to
 //! the same bytes.
 
 use std::fs;
@@ -12,7 +12,7 @@ use shoal_gossip::wire::{
 };
 use shoal_slots::{ClusterState, SlotSet};
 
-/// Every captured packet: its name, its dialect, its bytes, its decoded fields.
+/// Returns the name, dialect, bytes and expected fields of every captured packet.
 fn captures() -> Vec<(String, Dialect, Vec<u8>, Value)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bus");
     let folders = [
@@ -46,7 +46,7 @@ fn captures() -> Vec<(String, Dialect, Vec<u8>, Value)> {
 }
 
 #[test]
-fn every_field_is_read_as_captured() {
+fn captured_packets_parse_to_expected_fields() {
     for (name, dialect, bytes, expected) in captures() {
         let message =
             Message::parse(&bytes, dialect).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -55,7 +55,7 @@ fn every_field_is_read_as_captured() {
 }
 
 #[test]
-fn every_packet_is_written_back_as_the_same_bytes() {
+fn captured_packets_round_trip() {
     for (name, dialect, bytes, _) in captures() {
         let message = Message::parse(&bytes, dialect).unwrap();
         assert_eq!(message.encode(), bytes, "{name}");
@@ -63,7 +63,7 @@ fn every_packet_is_written_back_as_the_same_bytes() {
 }
 
 #[test]
-fn a_dialect_that_knows_less_still_writes_the_same_bytes() {
+fn captured_full_packets_round_trip_in_every_dialect() {
     for (name, _, bytes, expected) in captures() {
         if expected["light"] == true {
             continue;
@@ -77,7 +77,7 @@ fn a_dialect_that_knows_less_still_writes_the_same_bytes() {
 }
 
 #[test]
-fn payloads_of_shared_bytes_are_not_copied() {
+fn parse_shared_does_not_copy_payloads() {
     for (_, dialect, bytes, _) in captures() {
         let bytes = Bytes::from(bytes);
         let message = Message::parse_shared(&bytes, dialect).unwrap();
@@ -95,7 +95,7 @@ fn payloads_of_shared_bytes_are_not_copied() {
 }
 
 #[test]
-fn a_stream_is_cut_at_the_same_places_however_it_arrives() {
+fn framer_output_is_independent_of_chunk_size() {
     for folder in ["redis-7.0.15", "valkey-8.0.1"] {
         let of_folder: Vec<_> = captures()
             .into_iter()
@@ -122,7 +122,7 @@ fn a_stream_is_cut_at_the_same_places_however_it_arrives() {
     }
 }
 
-/// The fields as the captures write them.
+/// Converts a message to the JSON format of the captures.
 fn describe(message: &Message, total: usize) -> Value {
     match message {
         Message::Light(light) => describe_light(light, total),
@@ -301,7 +301,7 @@ fn ranges(slots: &SlotSet) -> Vec<[u16; 2]> {
         .collect()
 }
 
-/// The captures write bytes as the characters of the same numbers.
+/// Decodes bytes as Latin-1, which the captures use for binary data.
 fn latin(bytes: &[u8]) -> String {
     bytes.iter().map(|&byte| char::from(byte)).collect()
 }

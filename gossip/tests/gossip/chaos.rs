@@ -1,4 +1,4 @@
-//! Random operations, seeded: the same driver as the fuzz target `bus_machine`.
+//! Seeded random operations, using the same driver as the fuzz target `bus_machine`.
 
 #[path = "common/chaos.rs"]
 #[allow(unreachable_pub, reason = "shared with the fuzz target")]
@@ -8,7 +8,7 @@ use rand_core::{Rng, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
 #[test]
-fn nothing_breaks_whatever_happens_in_whatever_order() {
+fn random_operations_preserve_invariants() {
     for seed in 0..500 {
         let mut data = vec![0; 4000];
         Pcg64Mcg::seed_from_u64(seed).fill_bytes(&mut data);

@@ -1,4 +1,4 @@
-//! Two clusters with names do not become one because somebody sent MEET to a wrong address.
+//! `cluster-name` keeps a MEET to a wrong address from merging two clusters.
 
 use crate::common;
 
@@ -10,7 +10,7 @@ use shoal_gossip::{Config, Event, Notice};
 use shoal_simnet::Faults;
 use shoal_slots::ClusterState;
 
-/// How long rumours would need to bring everybody together.
+/// Enough time for gossip to merge the two clusters if nothing prevented it.
 const LONG: Duration = Duration::from_secs(60);
 
 fn named(name: &str) -> Config {
@@ -19,9 +19,9 @@ fn named(name: &str) -> Config {
     config
 }
 
-/// Two clusters of three primaries each: nodes 0 to 2, and 3 to 5.
+/// Creates two clusters of three primaries each: nodes 0 to 2, and nodes 3 to 5.
 fn two_clusters(seed: u64, names: [&str; 2]) -> Cluster {
-    let mut cluster = Cluster::strangers(seed, 0, Faults::default());
+    let mut cluster = Cluster::unconnected(seed, 0, Faults::default());
     for n in 0..6 {
         let node = cluster.add_node(named(names[n / 3]));
         let epoch = i64::try_from(n).unwrap() + 1;
@@ -40,12 +40,12 @@ fn two_clusters(seed: u64, names: [&str; 2]) -> Cluster {
         cluster.meet(first + 1, first);
         cluster.meet(first + 2, first);
     }
-    cluster.run_until("two clusters", |c| are_apart(c) && is_well(c));
+    cluster.run_until("two clusters", |c| are_apart(c) && is_ok(c));
     cluster.run_for(T);
     cluster
 }
 
-fn is_well(cluster: &Cluster) -> bool {
+fn is_ok(cluster: &Cluster) -> bool {
     cluster.all(|c, n| c.state(n) == ClusterState::Ok)
 }
 
@@ -60,13 +60,13 @@ fn are_apart(cluster: &Cluster) -> bool {
     })
 }
 
-fn kept_somebody_out(cluster: &Cluster, n: usize) -> bool {
+fn refused_a_node(cluster: &Cluster, n: usize) -> bool {
     let kept_out = |(_, event): &(_, Event)| matches!(event, Event::Notice(Notice::KeptOut { .. }));
     cluster.nodes[n].events.iter().any(kept_out)
 }
 
 #[test]
-fn another_name_keeps_even_empty_nodes_out_and_both_sides_say_so() {
+fn different_cluster_name_is_refused_and_logged_on_both_sides() {
     for seed in 0..20 {
         let mut cluster = two_clusters(seed, ["blue", "green"]);
         let empty = cluster.add_node(named("green"));
@@ -78,13 +78,13 @@ fn another_name_keeps_even_empty_nodes_out_and_both_sides_say_so() {
             assert_eq!(cluster.gossip(n).nodes().len(), 3, "seed {seed}, node {n}");
         }
         for n in [empty, 0, 1, 4] {
-            assert!(kept_somebody_out(&cluster, n), "node {n}");
+            assert!(refused_a_node(&cluster, n), "node {n}");
         }
     }
 }
 
 #[test]
-fn a_common_name_lets_everybody_in() {
+fn same_cluster_name_allows_merge() {
     let mut cluster = two_clusters(1, ["blue", "blue"]);
     cluster.meet(1, 4);
     cluster.run_until("one cluster", |c| {
@@ -93,7 +93,7 @@ fn a_common_name_lets_everybody_in() {
 }
 
 #[test]
-fn nodes_without_a_name_join_a_cluster_that_has_one() {
+fn node_without_cluster_name_joins_named_cluster() {
     let mut cluster = two_clusters(1, ["blue", "green"]);
     let empty = cluster.add_node(config());
     cluster.meet(empty, 0);

@@ -1,4 +1,4 @@
-//! From silence to FAIL, and back.
+//! Failure detection: setting and clearing PFAIL and FAIL.
 
 use crate::common;
 
@@ -12,7 +12,7 @@ use shoal_simnet::Faults;
 use shoal_slots::{ClusterState, Epoch, Instant};
 
 #[test]
-fn every_survivor_fails_a_silent_node() {
+fn isolated_node_is_flagged_fail_by_all_others() {
     for seed in 0..200 {
         let mut cluster = Cluster::of_primaries(seed, 5, lossy(5));
         cluster.isolate(0);
@@ -21,7 +21,7 @@ fn every_survivor_fails_a_silent_node() {
             assert!(
                 cluster.sees_fail(n, 0),
                 "node {n}, seed {seed}\n{}",
-                cluster.picture()
+                cluster.dump_nodes()
             );
             for other in 1..5 {
                 assert!(
@@ -38,7 +38,7 @@ fn every_survivor_fails_a_silent_node() {
 }
 
 #[test]
-fn nobody_is_failed_while_all_is_well_even_with_loss() {
+fn packet_loss_causes_no_false_fail() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 6, lossy(5));
         cluster.run_for(Duration::from_secs(120));
@@ -52,7 +52,7 @@ fn nobody_is_failed_while_all_is_well_even_with_loss() {
 }
 
 #[test]
-fn a_killed_process_is_no_faster_than_a_silent_one() {
+fn killed_node_fails_only_after_node_timeout_by_default() {
     let mut cluster = Cluster::of_primaries(5, 4, Faults::default());
     cluster.kill(0);
     let took = cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
@@ -60,30 +60,30 @@ fn a_killed_process_is_no_faster_than_a_silent_one() {
 }
 
 #[test]
-fn a_killed_process_is_failed_sooner_where_refusals_count() {
-    let patience = Duration::from_millis(300);
+fn killed_node_fails_early_with_refused_timeout() {
+    let timeout = Duration::from_millis(300);
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, Faults::default());
         for node in &mut cluster.nodes {
-            node.gossip.config_mut().refused_timeout = Some(patience);
+            node.gossip.config_mut().refused_timeout = Some(timeout);
         }
         cluster.kill(0);
         let took = cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));
         assert!(
-            took >= patience && took < patience + Duration::from_millis(300),
+            took >= timeout && took < timeout + Duration::from_millis(300),
             "{took:?}, seed {seed}"
         );
     }
 }
 
 #[test]
-fn refusals_do_not_make_living_nodes_fail() {
+fn restart_within_refused_timeout_causes_no_fail() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(5));
         for node in &mut cluster.nodes {
             node.gossip.config_mut().refused_timeout = Some(Duration::from_millis(300));
         }
-        // Back within that time: nobody had doubts.
+        // The node restarts within the refused timeout, so it must not be flagged.
         cluster.kill(0);
         cluster.run_for(Duration::from_millis(150));
         cluster.restart(0);
@@ -96,7 +96,7 @@ fn refusals_do_not_make_living_nodes_fail() {
 }
 
 #[test]
-fn replicas_decide_fail_too_and_fail_spreads_at_once() {
+fn fail_flag_reaches_primaries_and_replicas_immediately() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
         cluster.isolate(1);
@@ -111,7 +111,7 @@ fn replicas_decide_fail_too_and_fail_spreads_at_once() {
 }
 
 #[test]
-fn a_primary_with_slots_stays_failed_for_two_timeouts_and_a_replica_recovers_at_once() {
+fn fail_flag_clears_after_two_timeouts_for_primary_and_promptly_for_replica() {
     let mut cluster = Cluster::with_replicas(3, 3, Faults::default());
     for (n, least) in [(0, 2 * T), (4, Duration::ZERO)] {
         cluster.isolate(n);
@@ -126,7 +126,7 @@ fn a_primary_with_slots_stays_failed_for_two_timeouts_and_a_replica_recovers_at_
 }
 
 #[test]
-fn the_only_voter_needs_no_second_opinion() {
+fn sole_voter_flags_fail_without_other_reports() {
     let mut cluster = Cluster::of_primaries(1, 1, Faults::default());
     let replica = cluster.add_node(common::config());
     cluster.meet(replica, 0);
@@ -136,10 +136,10 @@ fn the_only_voter_needs_no_second_opinion() {
 }
 
 #[test]
-fn reports_are_counted_and_expire() {
+fn failure_reports_are_counted_and_expire() {
     let mut cluster = Cluster::of_primaries(1, 5, Faults::default());
     let victim = cluster.id(0);
-    // Two of five doubt the node: not enough for FAIL, but reported.
+    // Two of five voters suspect the node, which produces reports but no quorum.
     for n in [1, 2] {
         let (a, b) = (cluster.nodes[n].host, cluster.nodes[0].host);
         cluster.net.cut(b, a);
@@ -157,10 +157,10 @@ fn reports_are_counted_and_expire() {
     assert_eq!(count(&mut cluster), 0);
 }
 
-/// Time from silence to FAIL everywhere, in milliseconds: median and worst of 20 seeds. A change here is a
-/// change of behaviour that users see; look at it, then bless it.
+/// Compares the median and worst time to cluster-wide FAIL over 20 seeds, in milliseconds, with a
+/// baseline. A difference is visible to users, so review it before updating the baseline.
 #[test]
-fn golden_time_to_fail() {
+fn time_to_fail_matches_baseline() {
     let mut table = String::new();
     for size in [3, 5, 10] {
         for loss in [0, 5, 20] {
@@ -184,8 +184,8 @@ fn time_to_fail(seed: u64, size: u32, loss: u8) -> u128 {
     took.as_millis()
 }
 
-/// When node `n` dialled the address of node `to` after a time.
-fn dialled(cluster: &Cluster, n: usize, to: usize, after: Instant) -> Vec<Instant> {
+/// Returns the times later than `after` at which node `n` dialed node `to`.
+fn dial_times(cluster: &Cluster, n: usize, to: usize, after: Instant) -> Vec<Instant> {
     let wanted = cluster.nodes[to].host.to_string();
     let events = cluster.nodes[n].events.iter();
     events
@@ -197,14 +197,14 @@ fn dialled(cluster: &Cluster, n: usize, to: usize, after: Instant) -> Vec<Instan
 }
 
 #[test]
-fn who_is_gone_is_dialled_less_and_less_and_not_by_all_at_once() {
+fn dead_node_is_redialed_with_backoff_and_jitter() {
     let mut cluster = Cluster::of_primaries(9, 5, Faults::default());
     cluster.kill(0);
     let start = cluster.now;
     cluster.run_for(10 * T);
-    let times: Vec<_> = (1..5).map(|n| dialled(&cluster, n, 0, start)).collect();
+    let times: Vec<_> = (1..5).map(|n| dial_times(&cluster, n, 0, start)).collect();
     for times in &times {
-        // A quarter of the node timeout, or half of that.
+        // The backoff levels off between an eighth and a quarter of the node timeout.
         assert!((40..=90).contains(&times.len()), "{times:?}");
     }
     assert!(times.windows(2).all(|pair| pair[0] != pair[1]));
@@ -214,7 +214,7 @@ fn who_is_gone_is_dialled_less_and_less_and_not_by_all_at_once() {
 }
 
 #[test]
-fn the_saved_text_shows_whether_a_node_is_connected() {
+fn saved_nodes_conf_tracks_link_state() {
     let mut cluster = Cluster::of_primaries(9, 3, Faults::default());
     let disconnected = |cluster: &mut Cluster| {
         let text = cluster.nodes[1].gossip.text_to_save(Dialect::Redis72);
@@ -231,9 +231,10 @@ fn the_saved_text_shows_whether_a_node_is_connected() {
     assert_eq!(disconnected(&mut cluster), 0);
 }
 
-/// Otherwise its own replicas would stand against it at once, and whoever holds it for failed would refuse to serve.
+/// Otherwise its replicas would start an election immediately, and peers would report the cluster
+/// as down.
 #[test]
-fn who_failed_as_a_replica_and_was_elected_has_not_failed() {
+fn failed_replica_loses_fail_flag_when_promoted() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
         cluster.isolate(3);
@@ -242,15 +243,15 @@ fn who_failed_as_a_replica_and_was_elected_has_not_failed() {
         });
         cluster.heal();
         cluster.call(3, |g, now| g.promote_self(now, Epoch(50)));
-        let (elected, mut told) = (cluster.id(3), BTreeSet::new());
+        let (elected, mut informed) = (cluster.id(3), BTreeSet::new());
         cluster.run_until("everybody knows", |cluster| {
             for n in [0, 1, 2, 4, 5] {
                 let node = cluster.gossip(n).node(&elected).unwrap();
-                if node.is_primary() && told.insert(n) {
+                if node.is_primary() && informed.insert(n) {
                     assert!(!node.is_failed(), "node {n}, seed {seed}");
                 }
             }
-            told.len() == 5
+            informed.len() == 5
         });
     }
 }

@@ -1,4 +1,4 @@
-//! The logical clock of the cluster.
+//! Epochs: collisions, bumps, and persistence before sending.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,9 +10,9 @@ use shoal_slots::Epoch;
 use crate::common::{Cluster, lossy};
 
 #[test]
-fn collisions_end_with_distinct_epochs_and_the_greatest_id_never_moves() {
+fn epoch_collisions_resolve_and_greatest_id_keeps_its_epoch() {
     for seed in 0..50 {
-        let mut cluster = Cluster::strangers(seed, 5, lossy(2));
+        let mut cluster = Cluster::unconnected(seed, 5, lossy(2));
         cluster.transport = Transport::Stream;
         for n in 1..5 {
             cluster.meet(n, 0);
@@ -34,7 +34,7 @@ fn collisions_end_with_distinct_epochs_and_the_greatest_id_never_moves() {
 }
 
 #[test]
-fn a_bump_takes_a_new_epoch_only_if_ours_is_not_the_greatest() {
+fn bumpepoch_takes_new_epoch_unless_already_greatest() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     assert_eq!(
         cluster.call(0, |g, _| g.bump_epoch()),
@@ -52,7 +52,7 @@ fn a_bump_takes_a_new_epoch_only_if_ours_is_not_the_greatest() {
 }
 
 #[test]
-fn an_epoch_that_was_taken_is_on_disk_before_it_is_sent() {
+fn new_epoch_is_synced_before_vote_request_is_sent() {
     use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let now = cluster.clock();
@@ -78,7 +78,7 @@ fn an_epoch_that_was_taken_is_on_disk_before_it_is_sent() {
 }
 
 #[test]
-fn a_vote_is_on_disk_before_it_is_sent() {
+fn vote_is_synced_before_it_is_sent() {
     use shoal_gossip::{Event, Output};
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let (now, to) = (cluster.clock(), cluster.id(1));
@@ -96,7 +96,7 @@ fn a_vote_is_on_disk_before_it_is_sent() {
 }
 
 #[test]
-fn a_node_that_has_just_started_hears_the_vote_on_its_own_connection() {
+fn vote_for_restarted_candidate_uses_inbound_link() {
     let mut cluster = Cluster::of_primaries(3, 3, Faults::default());
     let (voter, candidate) = (cluster.id(2), cluster.id(1));
     cluster.kill(1);

@@ -1,16 +1,16 @@
-//! Faults on request: packets that are not heard, connections that are cut.
+//! The DEBUG commands that drop packets and close links.
 
 use shoal_gossip::{LinkDirection, LinkInfo};
 use shoal_simnet::Faults;
 
 use crate::common::Cluster;
 
-/// The type of a MEET.
+/// The type number of MEET.
 const MEET: u16 = 2;
 
 #[test]
-fn a_node_that_hears_no_meet_stays_a_stranger() {
-    let mut cluster = Cluster::strangers(1, 2, Faults::default());
+fn dropping_meet_packets_prevents_joining() {
+    let mut cluster = Cluster::unconnected(1, 2, Faults::default());
     cluster.call(1, |gossip, _| gossip.drop_packets(Some(MEET)));
     cluster.meet(0, 1);
     cluster.run_for(core::time::Duration::from_secs(5));
@@ -21,7 +21,7 @@ fn a_node_that_hears_no_meet_stays_a_stranger() {
 }
 
 #[test]
-fn connections_that_are_cut_are_made_again() {
+fn killed_links_are_reopened() {
     for (direction, left) in [
         (LinkDirection::To, 1),
         (LinkDirection::From, 1),
@@ -44,7 +44,7 @@ fn connections_that_are_cut_are_made_again() {
 }
 
 #[test]
-fn strangers_have_no_connections() {
+fn killing_links_of_unknown_node_fails() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     for name in ["nobody", "5555555555555555555555555555555555555555"] {
         let cut = cluster.call(0, |gossip, now| {

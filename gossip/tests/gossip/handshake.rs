@@ -1,4 +1,4 @@
-//! MEET, and how everybody comes to know everybody.
+//! MEET, node discovery and link management.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::common::{Cluster, config, lossy};
 #[test]
 fn six_nodes_form_a_cluster_from_five_meets() {
     for seed in 0..50 {
-        let mut cluster = Cluster::strangers(seed, 6, Faults::default());
+        let mut cluster = Cluster::unconnected(seed, 6, Faults::default());
         cluster.share_slots(3);
         for n in 1..6 {
             cluster.meet(n, 0);
@@ -31,16 +31,16 @@ fn six_nodes_form_a_cluster_from_five_meets() {
     }
 }
 
-/// The tests of others set it that low. What one node hears of another must not depend on how soon it doubts it.
+/// Third-party test suites use timeouts this low. Discovery must not depend on the node timeout.
 #[test]
-fn nodes_meet_whatever_their_timeout_is() {
+fn nodes_meet_with_one_millisecond_node_timeout() {
     for seed in 0..50 {
-        let mut hasty = config();
-        hasty.node_timeout = Duration::from_millis(1);
-        let mut cluster = Cluster::strangers(seed, 0, Faults::default());
+        let mut short_timeout = config();
+        short_timeout.node_timeout = Duration::from_millis(1);
+        let mut cluster = Cluster::unconnected(seed, 0, Faults::default());
         for _ in 0..5 {
-            cluster.add_node(hasty.clone());
-            // Their ticks are not at the same time.
+            cluster.add_node(short_timeout.clone());
+            // Stagger the ticks of the nodes.
             cluster.run_for(Duration::from_millis(17));
         }
         cluster.share_slots(3);
@@ -57,9 +57,9 @@ fn nodes_meet_whatever_their_timeout_is() {
 }
 
 #[test]
-fn a_cluster_forms_over_a_bad_network_too() {
+fn cluster_forms_despite_packet_loss() {
     for seed in 0..30 {
-        let mut cluster = Cluster::strangers(seed, 6, lossy(10));
+        let mut cluster = Cluster::unconnected(seed, 6, lossy(10));
         cluster.transport = Transport::Stream;
         cluster.share_slots(3);
         for n in 1..6 {
@@ -72,8 +72,8 @@ fn a_cluster_forms_over_a_bad_network_too() {
 }
 
 #[test]
-fn an_address_where_nobody_answers_is_given_up_in_time() {
-    let mut cluster = Cluster::strangers(1, 1, Faults::default());
+fn unanswered_handshake_expires() {
+    let mut cluster = Cluster::unconnected(1, 1, Faults::default());
     cluster
         .call(0, |g, now| g.meet(now, "10.0.9.9", 6379, None))
         .unwrap();
@@ -91,7 +91,7 @@ fn an_address_where_nobody_answers_is_given_up_in_time() {
 }
 
 #[test]
-fn meeting_twice_or_a_known_node_leaves_one_entry() {
+fn repeated_meet_adds_no_duplicate_node() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     for _ in 0..5 {
         cluster.meet(0, 1);
@@ -104,8 +104,8 @@ fn meeting_twice_or_a_known_node_leaves_one_entry() {
 }
 
 #[test]
-fn the_own_address_is_learnt_from_a_meet() {
-    let mut cluster = Cluster::strangers(1, 2, Faults::default());
+fn own_address_is_learned_from_meet_and_first_ping() {
+    let mut cluster = Cluster::unconnected(1, 2, Faults::default());
     assert_eq!(cluster.gossip(1).myself().address.ip, "");
     cluster.meet(0, 1);
     cluster.run_until("known", |c| c.knows_all(0) && c.knows_all(1));
@@ -120,7 +120,7 @@ fn the_own_address_is_learnt_from_a_meet() {
 }
 
 #[test]
-fn a_node_that_moved_is_found_at_its_new_address() {
+fn restarted_node_is_found_at_new_address() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
         cluster.kill(2);
@@ -129,7 +129,7 @@ fn a_node_that_moved_is_found_at_its_new_address() {
         cluster.run_until("at its new address", |c| {
             c.all(|c, n| {
                 let peer = c.gossip(n).node(&c.id(2)).unwrap();
-                // The node itself learns it too, from the first who pings it.
+                // The moved node also learns its own address, from the first PING.
                 peer.address.ip == HostId(77).to_string() && peer.is_alive() && c.knows_all(n)
             })
         });
@@ -138,8 +138,8 @@ fn a_node_that_moved_is_found_at_its_new_address() {
 }
 
 #[test]
-fn links_work_as_streams_too() {
-    let mut cluster = Cluster::strangers(3, 5, lossy(5));
+fn nodes_meet_over_lossy_stream_transport() {
+    let mut cluster = Cluster::unconnected(3, 5, lossy(5));
     cluster.transport = Transport::Stream;
     for n in 1..5 {
         cluster.meet(n, 0);
@@ -148,7 +148,7 @@ fn links_work_as_streams_too() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_events() {
+fn same_seed_produces_same_events() {
     let run = |seed| {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(5));
         cluster.elections = true;
@@ -163,9 +163,9 @@ fn the_same_seed_gives_the_same_events() {
 }
 
 #[test]
-fn a_second_inbound_link_of_a_node_closes_the_first() {
+fn second_inbound_link_from_node_closes_first() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
-    // A packet of node 1 comes in on another connection than before.
+    // Deliver a packet from node 1 on a new inbound connection.
     let before = cluster
         .gossip(0)
         .node(&cluster.id(1))
@@ -192,7 +192,7 @@ fn a_second_inbound_link_of_a_node_closes_the_first() {
     assert_eq!(cluster.gossip(0).node(&id).unwrap().inbound, Some(link));
 }
 
-/// Any packet that this machine sends.
+/// Returns the bytes of a PONG from `gossip`.
 fn packet_of(gossip: &mut Gossip, now: Now) -> Vec<u8> {
     gossip.broadcast_pong(now, false);
     core::iter::from_fn(|| gossip.poll_output())
@@ -230,8 +230,9 @@ fn inbound_links_are_limited() {
     );
 }
 
-/// A node whose connections lead back to itself, or to a copy of it. What is said about that.
-fn dial_oneself(config: Config, copy: bool, known: bool) -> Vec<Event> {
+/// Runs a node whose outbound link leads back to itself or, if `copy` is set, to a clone with the
+/// same ID. Returns the `ReachedMyself` and `OwnIdSeen` events of the receiver.
+fn dial_self(config: Config, copy: bool, known: bool) -> Vec<Event> {
     let (mut now, ip) = (Now::default(), "10.0.0.1".to_owned());
     let other = "5".repeat(40);
     let line = format!("{other} 10.0.0.1:7@17 master - 0 0 0 connected\n");
@@ -298,30 +299,27 @@ fn dial_oneself(config: Config, copy: bool, known: bool) -> Vec<Event> {
 }
 
 #[test]
-fn a_node_that_reaches_itself_knows_itself_from_a_copy() {
-    let mut sealed = config();
-    sealed.auth.mode = ClusterAuth::Require;
-    sealed.auth.secrets = vec![b"sixteen letters.".to_vec()];
-    for config in [config(), sealed.clone()] {
+fn connection_to_self_is_distinguished_from_duplicate_id() {
+    let mut with_auth = config();
+    with_auth.auth.mode = ClusterAuth::Require;
+    with_auth.auth.secrets = vec![b"sixteen letters.".to_vec()];
+    for config in [config(), with_auth.clone()] {
         for known in [false, true] {
             let node = known.then(|| "5".repeat(40).parse().unwrap());
             let address = "10.0.0.1:17".into();
             assert_eq!(
-                dial_oneself(config.clone(), false, known),
+                dial_self(config.clone(), false, known),
                 [Event::Notice(Notice::ReachedMyself { address, node })]
             );
         }
     }
     let ip = "10.0.0.1".into();
-    assert_eq!(
-        dial_oneself(config(), true, false),
-        [Event::OwnIdSeen { ip }]
-    );
+    assert_eq!(dial_self(config(), true, false), [Event::OwnIdSeen { ip }]);
 }
 
-/// `CONFIG SET cluster-announce-ip ""`: clients must not be sent any longer to an address that may be gone.
+/// After `CONFIG SET cluster-announce-ip ""`, clients must not be redirected to the old address.
 #[test]
-fn an_address_that_is_not_announced_any_more_is_found_anew() {
+fn own_address_is_relearned_after_announce_ip_is_unset() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let id = cluster.id(0);
     let announced = HostId(0).to_string();
@@ -349,9 +347,9 @@ fn an_address_that_is_not_announced_any_more_is_found_anew() {
     });
 }
 
-/// Redis 7.0 knows host names only, and logs each other extension that it gets.
+/// Redis 7.0 supports only the hostname extension, and logs every other one that it receives.
 #[test]
-fn extensions_are_for_peers_that_know_them() {
+fn peer_without_extension_support_gets_only_hostname() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     cluster.nodes[0].gossip.config_mut().announce.hostname = "zero".into();
     let now = cluster.clock();
@@ -380,17 +378,17 @@ fn extensions_are_for_peers_that_know_them() {
             Output::Event(_) => None,
         });
         let answer = answer.unwrap();
-        let told = &answer.body.heartbeat().unwrap().extensions;
-        assert_eq!(told.len(), expected, "{mflags:?}: {told:?}");
-        assert!(matches!(told[0], Extension::Hostname(_)));
+        let received = &answer.body.heartbeat().unwrap().extensions;
+        assert_eq!(received.len(), expected, "{mflags:?}: {received:?}");
+        assert!(matches!(received[0], Extension::Hostname(_)));
     }
 }
 
-/// We know it, and it has forgotten that we asked: PING alone would never tell it who we are.
+/// The restarted node has lost the handshake, and a PING would not make it add the sender.
 #[test]
-fn who_ended_before_it_knew_us_is_asked_again() {
+fn meet_is_repeated_after_peer_restarts_during_handshake() {
     for seed in 0..20 {
-        let mut cluster = Cluster::strangers(seed, 2, Faults::default());
+        let mut cluster = Cluster::unconnected(seed, 2, Faults::default());
         cluster.meet(0, 1);
         cluster.run_until("one knows the other", |cluster| cluster.knows_all(0));
         cluster.restart(1);
@@ -401,9 +399,9 @@ fn who_ended_before_it_knew_us_is_asked_again() {
     }
 }
 
-/// `cluster-link-sendbuf-limit`: what waits for a peer that does not read takes memory for ever.
+/// Without `cluster-link-sendbuf-limit`, output for a peer that does not read would grow forever.
 #[test]
-fn a_link_that_does_not_drain_is_made_anew() {
+fn link_over_send_buffer_limit_is_reopened() {
     let mut cluster = Cluster::of_primaries(1, 2, Faults::default());
     let other = cluster.id(1);
     let link = |cluster: &Cluster| {

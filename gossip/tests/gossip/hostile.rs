@@ -1,5 +1,5 @@
-//! Packets that are well formed and mean harm (or come from a broken peer). Rows as in the list of bad input
-//! that the codec's tests name too; malformed bytes are the codec's business.
+//! Well-formed packets from a hostile or broken peer. The `row_NN` prefixes refer to the same list
+//! of bad inputs as in the codec tests, which cover malformed bytes.
 
 use shoal_gossip::wire::{
     Body, Extension, Framer, GossipEntry, Header, Heartbeat, IpText, NodeFlags, Packet, Update,
@@ -13,11 +13,11 @@ use crate::crafted::{self, encode};
 
 const LINK: LinkId = LinkId::inbound(1 << 50);
 
-fn stranger() -> NodeId {
+fn unknown_id() -> NodeId {
     NodeId::parse(&[b'5'; 40]).unwrap()
 }
 
-/// An honest header of node `n`, to be spoilt.
+/// Returns a valid header of node `n`, for tests to modify.
 fn header(cluster: &Cluster, n: usize) -> Header {
     let gossip = cluster.gossip(n);
     Header {
@@ -36,7 +36,7 @@ fn ping() -> Body {
     Body::Ping(Heartbeat::new())
 }
 
-/// Delivers a packet to node 0 on a connection from node 1's address; what node 0 does about it.
+/// Delivers a packet to node 0 from node 1's address, and returns node 0's outputs.
 fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
     let now = cluster.clock();
     let gossip = &mut cluster.nodes[0].gossip;
@@ -52,7 +52,7 @@ fn deliver(cluster: &mut Cluster, header: Header, body: Body) -> Vec<Output> {
 }
 
 #[test]
-fn a_replaced_primary_does_not_keep_its_slots_with_the_epoch_of_its_successor() {
+fn replaced_primary_cannot_keep_slots_using_successor_epoch() {
     let mut cluster = three(1);
     let (mut replaced, mut successor) = (header(&cluster, 1), header(&cluster, 2));
     let (id, slot) = (successor.sender, replaced.slots.first().unwrap());
@@ -61,21 +61,21 @@ fn a_replaced_primary_does_not_keep_its_slots_with_the_epoch_of_its_successor() 
     for header in [&mut replaced, &mut successor] {
         (header.current_epoch, header.config_epoch) = (Epoch(50), Epoch(50));
     }
-    // Not a heartbeat, so its role does not count.
-    deliver(&mut cluster, replaced, Body::Fail(stranger()));
+    // FAIL is not a heartbeat, so the role in its header is not applied.
+    deliver(&mut cluster, replaced, Body::Fail(unknown_id()));
     deliver(&mut cluster, successor, ping());
     assert_eq!(cluster.gossip(0).slot_owner(slot), Some(id));
 }
 
 #[test]
-fn anything_may_be_fetched_ahead() {
+fn prefetch_accepts_any_bytes_and_changes_no_state() {
     let mut cluster = three(1);
     let honest = Packet {
         header: header(&cluster, 1),
         body: ping(),
     };
     let mut strange = honest.clone();
-    strange.header.sender = stranger();
+    strange.header.sender = unknown_id();
     strange.header.primary = Some(NodeId::parse(&[b'z'; 40]).unwrap());
     let (honest, strange) = (honest.encode(), strange.encode());
     let gossip = cluster.gossip(0);
@@ -85,7 +85,7 @@ fn anything_may_be_fetched_ahead() {
     for packet in [&honest[..], &strange, &honest[..100], &[0xff; 3000], &[]] {
         fetches.extend([known, LINK].map(|link| Prefetch::link(gossip, link, packet)));
     }
-    // Too many steps do no harm.
+    // Extra steps are harmless.
     for _ in 0..300 {
         fetches.iter_mut().for_each(Prefetch::step);
     }
@@ -114,17 +114,19 @@ fn forget(node: NodeId) -> Extension {
 }
 
 #[test]
-fn row_06_forgotten_nodes_that_are_the_sender_me_or_nobody_are_ignored() {
+fn row_06_forgotten_node_naming_sender_self_or_unknown_is_ignored() {
     let mut cluster = three(1);
     let (me, sender) = (cluster.id(0), cluster.id(1));
-    let extensions = [me, sender, stranger(), stranger()].map(forget).to_vec();
+    let extensions = [me, sender, unknown_id(), unknown_id()]
+        .map(forget)
+        .to_vec();
     let before = cluster.gossip(0).nodes_conf();
-    let news = Heartbeat {
+    let heartbeat = Heartbeat {
         extensions,
         ..Heartbeat::new()
     };
     let bad = header(&cluster, 1);
-    let outputs = deliver(&mut cluster, bad, Body::Ping(news));
+    let outputs = deliver(&mut cluster, bad, Body::Ping(heartbeat));
     assert!(
         !events(&outputs)
             .iter()
@@ -137,20 +139,20 @@ fn row_06_forgotten_nodes_that_are_the_sender_me_or_nobody_are_ignored() {
 }
 
 #[test]
-fn row_06_the_same_node_forgotten_twice_goes_once() {
+fn row_06_duplicate_forgotten_node_removes_node_once() {
     let mut cluster = three(1);
     let extensions = vec![forget(cluster.id(2)); 3];
-    let news = Heartbeat {
+    let heartbeat = Heartbeat {
         extensions,
         ..Heartbeat::new()
     };
     let bad = header(&cluster, 1);
-    let outputs = deliver(&mut cluster, bad, Body::Ping(news));
+    let outputs = deliver(&mut cluster, bad, Body::Ping(heartbeat));
     let removed = events(&outputs)
         .into_iter()
         .filter(|event| matches!(event, Event::NodeRemoved(_)));
     assert_eq!(removed.count(), 1);
-    // Its slots are nobody's now, and it does not come back with the next gossip.
+    // The node's slots are now unassigned, and gossip does not add the node back.
     assert_eq!(cluster.gossip(0).slot_counts().assigned, 16384 - 5462);
     cluster.run_for(3 * T);
     let gone = cluster.id(2);
@@ -158,7 +160,7 @@ fn row_06_the_same_node_forgotten_twice_goes_once() {
 }
 
 #[test]
-fn row_09_a_stranger_is_answered_and_changes_nothing() {
+fn row_09_unknown_sender_gets_pong_but_changes_no_state() {
     let mut cluster = three(1);
     let before = (cluster.gossip(0).nodes_conf(), cluster.gossip(0).view());
     for body in [
@@ -175,7 +177,7 @@ fn row_09_a_stranger_is_answered_and_changes_nothing() {
         })),
     ] {
         let mut forged = header(&cluster, 1);
-        forged.sender = stranger();
+        forged.sender = unknown_id();
         forged.slots = SlotSet::full().into();
         forged.config_epoch = Epoch(1000);
         forged.current_epoch = Epoch(1000);
@@ -195,7 +197,7 @@ fn row_09_a_stranger_is_answered_and_changes_nothing() {
 }
 
 #[test]
-fn row_10_a_replayed_claim_of_the_old_primary_takes_nothing_back() {
+fn row_10_replayed_claim_of_old_primary_regains_no_slots() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let (old, new) = (cluster.id(1), cluster.id(4));
     let replayed = header(&cluster, 1);
@@ -215,7 +217,7 @@ fn row_10_a_replayed_claim_of_the_old_primary_takes_nothing_back() {
 }
 
 #[test]
-fn row_11_any_message_on_any_link_is_survived() {
+fn row_11_unexpected_message_on_any_link_is_tolerated() {
     let mut cluster = three(1);
     let id = cluster.id(1);
     let outbound = cluster.gossip(0).node(&id).unwrap().outbound.unwrap();
@@ -230,7 +232,7 @@ fn row_11_any_message_on_any_link_is_survived() {
         let packet = encode(header(&cluster, 1), body);
         let gossip = &mut cluster.nodes[0].gossip;
         gossip.handle_packet(now, outbound, &packet).unwrap();
-        // The link may be gone by now; then the packet is late.
+        // A packet on an unknown link is ignored, as if it had arrived after a close.
         let unknown = LinkId(u64::MAX >> 1);
         gossip.handle_packet(now, unknown, &packet).unwrap();
     }
@@ -239,7 +241,7 @@ fn row_11_any_message_on_any_link_is_survived() {
 }
 
 #[test]
-fn row_12_our_own_id_is_reported_once_per_connection_and_changes_nothing() {
+fn row_12_packet_with_own_id_is_ignored_and_reported_once_per_link() {
     let mut cluster = three(1);
     let before = cluster.gossip(0).nodes_conf();
     let mut forged = header(&cluster, 1);
@@ -262,7 +264,7 @@ fn row_12_our_own_id_is_reported_once_per_connection_and_changes_nothing() {
 }
 
 #[test]
-fn row_12_an_exhausting_epoch_is_ignored_with_its_whole_packet() {
+fn row_12_packet_with_implausible_epoch_is_ignored() {
     for epochs in [(Epoch(u64::MAX), Epoch(1)), (Epoch(9), Epoch(u64::MAX - 1))] {
         let mut cluster = three(1);
         let mut forged = header(&cluster, 1);
@@ -274,7 +276,7 @@ fn row_12_an_exhausting_epoch_is_ignored_with_its_whole_packet() {
         assert!(events(&outputs).iter().any(noticed));
         assert_eq!(cluster.gossip(0).current_epoch(), Epoch(3));
         assert_eq!(cluster.gossip(0).slot_count_of(&cluster.id(0)), 5461);
-        // An UPDATE can say such things about others.
+        // An UPDATE can carry an implausible epoch for another node.
         let update = Update {
             config_epoch: epochs.0.max(epochs.1),
             node: cluster.id(2),
@@ -287,7 +289,7 @@ fn row_12_an_exhausting_epoch_is_ignored_with_its_whole_packet() {
 }
 
 #[test]
-fn row_12_a_replica_cannot_claim_slots_nor_copy_itself_and_chains_may_be_cyclic() {
+fn row_12_replica_slot_claims_and_replication_cycles_are_harmless() {
     let mut cluster = three(1);
     let (me, a, b) = (cluster.id(0), cluster.id(1), cluster.id(2));
     let mut forged = header(&cluster, 1);
@@ -311,12 +313,12 @@ fn row_12_a_replica_cannot_claim_slots_nor_copy_itself_and_chains_may_be_cyclic(
     cyclic.primary = Some(a);
     deliver(&mut cluster, cyclic, ping());
     assert_eq!(cluster.gossip(0).node(&b).unwrap().primary, Some(a));
-    // The truth is heard again with the next heartbeats.
+    // The next real heartbeats restore the correct state.
     cluster.run_until("healed", |c| c.all(|c, n| c.state(n) == ClusterState::Ok));
 }
 
 #[test]
-fn row_12_port_zero_is_no_address() {
+fn row_12_address_with_bus_port_zero_is_ignored() {
     let mut cluster = three(1);
     let id = cluster.id(1);
     let mut forged = header(&cluster, 1);
@@ -324,17 +326,17 @@ fn row_12_port_zero_is_no_address() {
     deliver(&mut cluster, forged, ping());
     assert_eq!(cluster.gossip(0).node(&id).unwrap().address.bus_port, 16379);
     let mut meet = header(&cluster, 1);
-    meet.sender = stranger();
+    meet.sender = unknown_id();
     meet.cport = 0;
     deliver(&mut cluster, meet, Body::Meet(Heartbeat::new()));
     assert_eq!(cluster.gossip(0).nodes().len(), 3);
 }
 
 #[test]
-fn row_12_contradictory_flags_make_a_node_with_the_lesser_rights() {
+fn row_12_contradictory_gossip_flags_yield_failed_replica() {
     let mut cluster = three(1);
     let entry = GossipEntry {
-        node: stranger(),
+        node: unknown_id(),
         ping_sent: 0,
         pong_received: u32::MAX,
         ip: IpText::new("10.0.0.9").unwrap(),
@@ -343,19 +345,19 @@ fn row_12_contradictory_flags_make_a_node_with_the_lesser_rights() {
         flags: NodeFlags::all() - NodeFlags::NOADDR - NodeFlags::HANDSHAKE,
         pport: 0,
     };
-    let news = Heartbeat {
+    let heartbeat = Heartbeat {
         gossip: vec![entry],
         ..Heartbeat::new()
     };
     let honest = header(&cluster, 1);
-    deliver(&mut cluster, honest, Body::Ping(news));
-    let peer = cluster.gossip(0).node(&stranger()).unwrap();
+    deliver(&mut cluster, honest, Body::Ping(heartbeat));
+    let peer = cluster.gossip(0).node(&unknown_id()).unwrap();
     assert!(peer.is_replica() && peer.is_failed() && !peer.is_suspected() && !peer.handshake);
     assert_eq!(cluster.gossip(0).myself().id, cluster.id(0));
 }
 
 #[test]
-fn nobody_can_fail_us_in_our_own_table() {
+fn fail_message_about_receiver_is_ignored() {
     let mut cluster = three(1);
     let me = cluster.id(0);
     let honest = header(&cluster, 1);
@@ -364,7 +366,7 @@ fn nobody_can_fail_us_in_our_own_table() {
 }
 
 #[test]
-fn a_flood_of_meets_is_bounded() {
+fn meet_flood_respects_handshake_limit() {
     let mut cluster = three(1);
     cluster.nodes[0].gossip.config_mut().limits.handshakes_max = 10;
     let now = cluster.clock();
@@ -387,32 +389,31 @@ fn a_flood_of_meets_is_bounded() {
     assert_eq!(cluster.gossip(0).nodes().len(), 3);
 }
 
-/// A length is announced before anything is known of its sender, and what comes has to be kept until it is all there.
+/// The length field arrives before the sender is known, and the whole packet must be buffered.
 #[test]
-fn only_members_may_send_more_than_a_heartbeat() {
+fn large_packets_are_allowed_only_on_inbound_links_of_members() {
     let mut cluster = three(1);
     let (other, mut unknown) = (cluster.id(1), header(&cluster, 1));
-    unknown.sender = stranger();
+    unknown.sender = unknown_id();
     deliver(&mut cluster, unknown, ping());
     assert_eq!(cluster.gossip(0).packet_max(LINK), Framer::HEARTBEAT_MAX);
     let member = header(&cluster, 1);
     deliver(&mut cluster, member.clone(), ping());
     assert_eq!(cluster.gossip(0).packet_max(LINK), Framer::DEFAULT_MAX);
-    // At the address of a member may be another machine.
+    // An outbound link keeps the low limit, because another host may have the member's address.
     let outbound = cluster.gossip(0).node(&other).unwrap().outbound.unwrap();
     assert_eq!(
         cluster.gossip(0).packet_max(outbound),
         Framer::HEARTBEAT_MAX
     );
-    // Where a secret is needed, a name proves nothing.
+    // With `cluster-auth require`, a known sender ID alone is not enough.
     cluster.nodes[0].gossip.config_mut().auth.mode = ClusterAuth::Require;
     deliver(&mut cluster, member, ping());
     assert_eq!(cluster.gossip(0).packet_max(LINK), Framer::HEARTBEAT_MAX);
 }
 
 #[test]
-fn a_slot_above_all_is_still_one_slot() {
-    // The last bit of the bitmap is a slot like any other.
+fn claim_for_highest_slot_is_applied() {
     let mut cluster = three(1);
     let last = Slot::new(16383).unwrap();
     let mut claim = header(&cluster, 1);
@@ -424,8 +425,8 @@ fn a_slot_above_all_is_still_one_slot() {
 }
 
 #[test]
-fn a_candidate_with_a_stale_epoch_is_told_why_it_cannot_win() {
-    // The primary took a new epoch just before it died, and only the voters heard of it.
+fn vote_request_with_stale_config_epoch_gets_update() {
+    // The primary took a new epoch just before it died, and only the voters learned of it.
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let primary = cluster.id(1);
     let mut request = header(&cluster, 4);
@@ -448,8 +449,8 @@ fn a_candidate_with_a_stale_epoch_is_told_why_it_cannot_win() {
 }
 
 #[test]
-fn whoever_wants_to_take_over_says_itself_whom_it_copies() {
-    // It was told to copy another primary a moment ago, and not everybody has heard from it since.
+fn vote_request_and_mfstart_update_senders_primary() {
+    // The replica has just switched to another primary, and node 0 does not know that yet.
     for request in [Body::AuthRequest, Body::MfStart] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
         let (replica, primary) = (cluster.id(4), cluster.id(0));
@@ -458,11 +459,11 @@ fn whoever_wants_to_take_over_says_itself_whom_it_copies() {
         let outputs = deliver(&mut cluster, head, request.clone());
         let replica = cluster.gossip(0).node(&replica).unwrap();
         assert_eq!(replica.primary, Some(primary));
-        let heard = events(&outputs).iter().any(|event| match event {
+        let reported = events(&outputs).iter().any(|event| match event {
             Event::VoteRequested(_) => request == Body::AuthRequest,
             Event::ManualFailoverRequested { from } => *from == replica.id,
             _ => false,
         });
-        assert!(heard, "{outputs:?}");
+        assert!(reported, "{outputs:?}");
     }
 }

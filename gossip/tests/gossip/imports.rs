@@ -1,5 +1,4 @@
-//! Slots that are taken as a whole: with one epoch, known to everybody at once, and never from somebody who does not
-//! have them.
+//! Atomic slot imports: all slots move under one epoch, and only from their owner.
 
 use std::time::Duration;
 
@@ -9,15 +8,15 @@ use shoal_slots::{Epoch, Slot, SlotSet};
 
 use crate::common::{Cluster, slots_of_share};
 
-fn some() -> SlotSet {
+fn some_slots() -> SlotSet {
     slots_of_share(1, 3).iter().take(100).collect()
 }
 
 #[test]
-fn slots_are_taken_in_one_step_and_everybody_learns_of_it() {
+fn atomic_import_takes_all_slots_and_reaches_all_nodes() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 3, Faults::default());
-        let (source, slots) = (cluster.id(1), some());
+        let (source, slots) = (cluster.id(1), some_slots());
         cluster
             .call(0, |g, now| g.begin_import(now, &slots, &source))
             .unwrap();
@@ -38,9 +37,9 @@ fn slots_are_taken_in_one_step_and_everybody_learns_of_it() {
 }
 
 #[test]
-fn nothing_is_taken_that_was_not_prepared_or_is_not_there() {
+fn atomic_import_fails_unless_prepared_and_owned_by_source() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
-    let (source, slots) = (cluster.id(1), some());
+    let (source, slots) = (cluster.id(1), some_slots());
     let first = slots.first().unwrap();
     let unprepared = cluster.call(0, |g, now| g.take_import(now, &slots, &source));
     assert_eq!(unprepared, Err(ImportError::NotPrepared(first)));
@@ -51,7 +50,7 @@ fn nothing_is_taken_that_was_not_prepared_or_is_not_there() {
     assert_eq!(replica, Err(ImportError::OnReplica));
     let myself = cluster.call(1, |g, now| g.begin_import(now, &slots, &source));
     assert_eq!(myself, Err(ImportError::UnknownSource(source)));
-    // Half of it goes elsewhere meanwhile.
+    // Half of the slots lose their owner during the import.
     cluster
         .call(0, |g, now| g.begin_import(now, &slots, &source))
         .unwrap();

@@ -16,7 +16,7 @@ fn replace(cluster: &mut Cluster, n: usize) -> NodeId {
     old
 }
 
-/// Restarts each observer from a nodes.conf in which its counterpart has no address and these flags.
+/// Restarts each observer from a nodes.conf in which the other node has no address and `flags`.
 fn restart_without_address(cluster: &mut Cluster, pairs: &[(usize, usize)], flags: NodeFlags) {
     for &(observer, lost) in pairs {
         cluster.kill(observer);

@@ -1,6 +1,6 @@
-//! The bus: packets and captures, one machine, and clusters of them over a simulated network.
+//! Tests of the wire format, of single nodes and of clusters on a simulated network.
 //!
-//! One program for all files: linking a program costs more than most tests take.
+//! All files form one test binary, because linking takes longer than most of the tests.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test may fail")]
 

@@ -1,4 +1,4 @@
-//! Slots on the move with SETSLOT, and what nodes make of it who have not heard everything.
+//! Slot migration with SETSLOT, including on nodes whose view of the cluster is stale.
 
 use core::time::Duration;
 
@@ -8,9 +8,9 @@ use shoal_slots::Slot;
 
 use crate::common::{Cluster, T};
 
-/// Our primary may know of a failover that we have not heard of.
+/// The replica's primary may know of a failover that the replica has not seen yet.
 #[test]
-fn a_slot_is_not_given_to_somebody_who_is_a_replica_for_all_we_know() {
+fn replica_ignores_setslot_node_naming_a_replica() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
     let (owner, promoted) = (cluster.id(0), cluster.id(4).to_string());
@@ -22,9 +22,9 @@ fn a_slot_is_not_given_to_somebody_who_is_a_replica_for_all_we_know() {
     assert_eq!(cluster.gossip(3).slot_owner(slot), Some(owner));
 }
 
-/// Keys leave as soon as it is answered, and whoever asks for them has to be told where they are.
+/// Keys move right after the reply, so a restarted source must still redirect requests for them.
 #[test]
-fn that_a_slot_leaves_is_on_disk_before_its_keys_do() {
+fn setslot_migrating_requests_fsync() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
     let target = cluster.id(1).to_string();
@@ -36,12 +36,12 @@ fn that_a_slot_leaves_is_on_disk_before_its_keys_do() {
     assert!(durable);
 }
 
-/// A reshard moves thousands of slots, and its source would wait for the disk for each.
+/// Resharding moves thousands of slots, and the source must not wait for an fsync for each one.
 #[test]
-fn the_loss_of_a_slot_is_synced_unless_it_was_marked_for_that_node() {
+fn slot_loss_is_synced_unless_slot_was_migrating_to_new_owner() {
     for (marked_for, is_synced) in [(Some(1), false), (Some(2), true), (None, true)] {
         let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
-        // The new epoch is synced in any case, so the target has it before.
+        // A new epoch always causes an fsync, so let the target take it beforehand.
         cluster.call(1, |g, _| g.bump_epoch());
         cluster.run_for(Duration::from_secs(5));
         let slot = cluster.gossip(0).slots_of(&cluster.id(0)).first().unwrap();
@@ -106,6 +106,6 @@ fn setslot_node_on_unowned_slot_outbids_unknown_owner() {
         cluster.run_for(2 * T);
         let owner = Some(cluster.id(1));
         let agree = cluster.all(|c, n| c.gossip(n).slot_owner(slot) == owner);
-        assert!(agree, "seed {seed}:\n{}", cluster.picture());
+        assert!(agree, "seed {seed}:\n{}", cluster.dump_nodes());
     }
 }

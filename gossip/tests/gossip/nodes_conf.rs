@@ -1,4 +1,4 @@
-//! nodes.conf files of live clusters come back as the same bytes, and damaged ones are refused.
+//! Captured nodes.conf files must round-trip byte for byte, and corrupt files must be rejected.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ const A: &str = "96e23388bba3ffbf5e34c64479003bfc1f900772";
 const B: &str = "3c231b2c3b48e5ea425fbe4a002266dd89f6af3d";
 const VARS: &str = "vars currentEpoch 7 lastVoteEpoch 6\n";
 
-/// Every captured file with this ending: its path, its dialect, its text.
+/// Returns the path, dialect and text of every captured file whose name ends with `ending`.
 fn captures(ending: &str) -> Vec<(PathBuf, Dialect, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/nodes.conf");
     let folders = [
@@ -42,7 +42,7 @@ fn error_of(text: &str) -> (usize, Option<usize>, Kind) {
 }
 
 #[test]
-fn every_file_is_written_back_as_the_same_bytes() {
+fn captured_files_round_trip() {
     for (path, dialect, text) in captures(".conf") {
         let conf =
             NodesConf::parse(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -52,7 +52,7 @@ fn every_file_is_written_back_as_the_same_bytes() {
 }
 
 #[test]
-fn every_answer_to_cluster_nodes_is_written_back_as_the_same_bytes() {
+fn captured_cluster_nodes_replies_round_trip() {
     for (path, _, text) in captures(".cluster-nodes.txt") {
         let nodes =
             parse_nodes(&text).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -71,7 +71,7 @@ fn every_answer_to_cluster_nodes_is_written_back_as_the_same_bytes() {
 }
 
 #[test]
-fn redis_70_gets_no_named_fields() {
+fn redis_70_dialect_omits_aux_fields() {
     for (_, _, text) in captures(".conf") {
         let conf = NodesConf::parse(&text).unwrap();
         let old = conf.to_text(Dialect::Redis70);
@@ -84,7 +84,7 @@ fn redis_70_gets_no_named_fields() {
 }
 
 #[test]
-fn the_fields_of_a_line_are_read() {
+fn node_line_parses_all_fields() {
     let text = format!(
         "{A} fe80::1:6379@16379,node-a.example,shard-id={B},nodename=human,tls-port=7,client-ipv4=10.0.0.1 \
          myself,slave,nofailover {B} 5 6 7 connected 1 3-5 [8->-{B}] [9-<-{B}]\n{VARS}"
@@ -128,7 +128,7 @@ fn the_fields_of_a_line_are_read() {
 }
 
 #[test]
-fn row_35_truncated_at_every_byte() {
+fn row_35_file_truncated_at_any_byte_is_rejected() {
     for (path, _, text) in captures(".conf")
         .into_iter()
         .filter(|(path, ..)| path.to_string_lossy().contains("/0"))
@@ -145,13 +145,13 @@ fn row_35_truncated_at_every_byte() {
 }
 
 #[test]
-fn row_35_empty_file_is_not_silently_a_new_identity() {
+fn row_35_empty_file_is_rejected() {
     assert_eq!(error_of(""), (1, None, Kind::Empty));
     assert_eq!(error_of("\n\n \r\n").2, Kind::Empty);
 }
 
 #[test]
-fn row_35_selves() {
+fn row_35_missing_or_duplicate_myself_is_rejected() {
     let node = |id: &str, flags: &str| format!("{id} :0@0 {flags} - 0 0 0 connected\n");
     let none = node(A, "master") + VARS;
     assert_eq!(error_of(&none), (2, None, Kind::NoMyself));
@@ -168,7 +168,7 @@ fn row_35_selves() {
 }
 
 #[test]
-fn row_35_slots() {
+fn row_35_invalid_or_duplicate_slots_are_rejected() {
     let with = |slots: &str| format!("{A} :0@0 myself,master - 0 0 0 connected {slots}\n{VARS}");
     let bad = [
         "16384",
@@ -200,7 +200,7 @@ fn row_35_slots() {
 }
 
 #[test]
-fn row_35_epochs() {
+fn row_35_invalid_vars_line_is_rejected() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     for vars in [
         "currentEpoch x",
@@ -232,7 +232,7 @@ fn row_35_epochs() {
 }
 
 #[test]
-fn a_replica_remembers_that_its_data_is_of_another_shard() {
+fn foreign_data_flag_round_trips() {
     let node = format!("{A} :0@0 myself,master - 0 0 0 connected\n");
     let text = format!("{node}vars currentEpoch 7 lastVoteEpoch 6 foreignData 1\n");
     let conf = NodesConf::parse(&text).unwrap();
@@ -246,7 +246,7 @@ fn a_replica_remembers_that_its_data_is_of_another_shard() {
 }
 
 #[test]
-fn row_35_fields() {
+fn row_35_invalid_node_fields_are_rejected() {
     let line = |text: &str| error_of(&format!("{text}\n{VARS}"));
     assert_eq!(
         line("abc :0@0 myself,master - 0 0 0 connected"),
@@ -287,7 +287,7 @@ fn row_35_fields() {
 }
 
 #[test]
-fn row_35_named_fields() {
+fn row_35_invalid_aux_fields_are_rejected_and_unknown_ones_ignored() {
     let with = |fields: &str| format!("{A} :0@0,{fields} myself,master - 0 0 0 connected\n{VARS}");
     for fields in [
         ",shard-id=123",
@@ -304,7 +304,7 @@ fn row_35_named_fields() {
             "{fields}: {kind}"
         );
     }
-    // What a newer server tells about itself is no reason not to start.
+    // Unknown fields written by newer servers must not prevent startup.
     let newer = NodesConf::parse(&with(",availability-zone=eu-1,nodename=x")).unwrap();
     assert_eq!(newer.nodes[0].aux.nodename.as_ref().unwrap().as_str(), "x");
     assert_eq!(error_of(&with("host name")).0, 1);
@@ -316,7 +316,7 @@ fn row_35_named_fields() {
 }
 
 #[test]
-fn row_35_line_ends_of_other_systems() {
+fn row_35_crlf_line_endings_are_accepted() {
     for (_, dialect, text) in captures(".conf") {
         let conf = NodesConf::parse(&text.replace('\n', "\r\n")).unwrap();
         assert_eq!(conf.to_text(dialect), text);
@@ -324,7 +324,7 @@ fn row_35_line_ends_of_other_systems() {
 }
 
 #[test]
-fn row_35_a_replica_in_the_wrong_shard_is_told_apart_not_refused() {
+fn row_35_replica_with_wrong_shard_id_is_reported_not_rejected() {
     let text = format!(
         "{A} :0@0,,shard-id={A} myself,slave {B} 0 0 0 connected\n{B} :0@0,,shard-id={B} master - 0 0 0 connected\n{VARS}"
     );
@@ -337,7 +337,7 @@ fn row_35_a_replica_in_the_wrong_shard_is_told_apart_not_refused() {
 }
 
 #[test]
-fn a_name_that_could_not_be_read_back_is_left_out() {
+fn nodename_with_reserved_characters_is_not_written() {
     let text = format!("{A} :0@0,,nodename=x,shard-id={B} myself,master - 0 0 0 connected\n{VARS}");
     let mut conf = NodesConf::parse(&text).unwrap();
     for evil in ["two words", "a,b", "a\"b", "a[b]"] {

@@ -1,4 +1,4 @@
-//! Who owns which slot: claims, UPDATE, resharding, FORGET and RESET.
+//! Slot ownership: claims, UPDATE, resharding, FORGET and RESET.
 
 use crate::common;
 
@@ -13,10 +13,10 @@ fn slot(n: u16) -> Slot {
     Slot::new(n).unwrap()
 }
 
-/// Moves a slot as redis-cli does: marks, then NODE at the target, the source, everybody else.
-fn mark(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
+/// Opens slot `n` as redis-cli does: IMPORTING on the target, then MIGRATING on the source.
+fn open_slot(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
     let target = cluster.id(to);
-    mark_import(cluster, n, from, to);
+    set_importing(cluster, n, from, to);
     cluster
         .call(from, |g, now| {
             g.set_slot(now, slot(n), SetSlot::Migrating(target.as_str()))
@@ -24,7 +24,7 @@ fn mark(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
         .unwrap();
 }
 
-fn mark_import(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
+fn set_importing(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
     let source = cluster.id(from);
     let action = SetSlot::Importing(source.as_str());
     cluster
@@ -32,7 +32,7 @@ fn mark_import(cluster: &mut Cluster, n: u16, from: usize, to: usize) {
         .unwrap();
 }
 
-fn give(cluster: &mut Cluster, n: u16, at: usize, to: usize) {
+fn set_owner(cluster: &mut Cluster, n: u16, at: usize, to: usize) {
     let id = cluster.id(to);
     let action = SetSlot::Node {
         id: id.as_str(),
@@ -44,13 +44,14 @@ fn give(cluster: &mut Cluster, n: u16, at: usize, to: usize) {
 }
 
 #[test]
-fn a_moved_slot_is_everybodys_knowledge_within_a_heartbeat() {
+fn migrated_slot_owner_reaches_all_nodes() {
     for seed in 0..20 {
-        // From the greatest configEpoch to the smallest: only a new epoch can make the claim stand.
+        // Migrate from the greatest configEpoch to the smallest, so that the target needs a new
+        // epoch.
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
         let moved = slot(16383);
-        mark(&mut cluster, 16383, 3, 0);
-        give(&mut cluster, 16383, 0, 0);
+        open_slot(&mut cluster, 16383, 3, 0);
+        set_owner(&mut cluster, 16383, 0, 0);
         cluster.run_until("moved", |c| {
             c.all(|c, n| c.gossip(n).slot_owner(moved) == Some(c.id(0)))
         });
@@ -66,22 +67,22 @@ fn a_moved_slot_is_everybodys_knowledge_within_a_heartbeat() {
             0,
             "the source sees that it is done"
         );
-        // As redis-cli goes on all the same.
-        give(&mut cluster, 16383, 3, 0);
+        // redis-cli still sends SETSLOT NODE to the source, which must succeed.
+        set_owner(&mut cluster, 16383, 3, 0);
     }
 }
 
-/// Found by the search in `explore/`: the mark is saved without waiting for the disk.
+/// Found by the model checker. The importing state is saved without fsync, so it can be lost.
 #[test]
-fn a_slot_arrives_although_the_mark_of_its_import_was_lost() {
+fn setslot_node_takes_slot_without_importing_state() {
     let mut cluster = Cluster::of_primaries(3, 3, Faults::default());
-    // The source has the greater epoch: it would take the slot back, and its new owner would drop the keys.
+    // The source has the greater epoch, so it could win the slot back and cause key loss.
     let epochs: Vec<_> = (0..3).map(|n| cluster.gossip(n).config_epoch()).collect();
     let source = (0..3).max_by_key(|n| epochs[*n]).unwrap();
     let target = (source + 1) % 3;
     let first = cluster.gossip(source).slots_of(&cluster.id(source)).first();
     let moved = first.unwrap();
-    give(
+    set_owner(
         &mut cluster,
         u16::try_from(moved.index()).unwrap(),
         target,
@@ -97,17 +98,17 @@ fn a_slot_arrives_although_the_mark_of_its_import_was_lost() {
     }
 }
 
-/// Found by the search in `explore/`: the old owner takes a new epoch for another slot before it has heard of the move.
+/// SETSLOT NODE must take a new epoch even if DELSLOTS has first removed the slot's owner.
 #[test]
-fn a_slot_that_was_taken_from_its_owner_first_arrives_too() {
-    // Node 0 has the smallest configEpoch: without a new one nobody would believe it.
+fn setslot_node_takes_slot_after_delslots() {
+    // Node 0 has the smallest configEpoch, so its claim loses without a new one.
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let moved = slot(16383);
     assert_eq!(cluster.gossip(0).slot_owner(moved), Some(cluster.id(2)));
     cluster
         .call(0, |g, now| g.del_slots(now, &[moved]))
         .unwrap();
-    give(&mut cluster, 16383, 0, 0);
+    set_owner(&mut cluster, 16383, 0, 0);
     cluster.run_for(2 * T);
     for node in 0..3 {
         let owner = cluster.gossip(node).slot_owner(moved);
@@ -115,8 +116,9 @@ fn a_slot_that_was_taken_from_its_owner_first_arrives_too() {
     }
 }
 
+/// Found by the model checker. The old owner takes a new epoch before it learns of the migration.
 #[test]
-fn a_moved_slot_stays_although_its_old_owner_gets_another_one() {
+fn migrated_slot_stays_when_old_owner_imports_another_slot() {
     for (from, over, to) in [
         (0, 1, 2),
         (0, 2, 1),
@@ -129,7 +131,7 @@ fn a_moved_slot_stays_although_its_old_owner_gets_another_one() {
         let first = |n: usize| cluster.gossip(n).slots_of(&cluster.id(n)).first().unwrap();
         let moves = [(first(over), to), (first(from), over)];
         for (slot, target) in moves {
-            give(
+            set_owner(
                 &mut cluster,
                 u16::try_from(slot.index()).unwrap(),
                 target,
@@ -150,12 +152,13 @@ fn a_moved_slot_stays_although_its_old_owner_gets_another_one() {
     }
 }
 
-/// Found by the search in `explore/`: the old owner's replica is elected before it has heard of the move.
+/// Found by the model checker. The old owner's replica is elected before it learns of the
+/// migration.
 #[test]
-fn a_moved_slot_stays_although_a_replica_of_its_old_owner_takes_over() {
+fn migrated_slot_stays_when_old_owner_fails_over() {
     let mut cluster = Cluster::with_replicas(7, 3, Faults::default());
     let moved = cluster.gossip(1).slots_of(&cluster.id(1)).first().unwrap();
-    give(&mut cluster, u16::try_from(moved.index()).unwrap(), 0, 0);
+    set_owner(&mut cluster, u16::try_from(moved.index()).unwrap(), 0, 0);
     cluster.call(4, |g, now| {
         let epoch = Epoch(g.raise_current_epoch().0 + 5);
         g.promote_self(now, epoch)
@@ -172,12 +175,12 @@ fn a_moved_slot_stays_although_a_replica_of_its_old_owner_takes_over() {
 }
 
 #[test]
-fn a_slot_that_its_owner_gave_up_is_taken_by_who_imports_it() {
+fn importing_node_takes_slot_released_by_owner() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
-        mark(&mut cluster, 16383, 3, 0);
-        // The operator went away after he had told the source only: each end sends clients to the other.
-        give(&mut cluster, 16383, 3, 0);
+        open_slot(&mut cluster, 16383, 3, 0);
+        // Only the source gets SETSLOT NODE, so source and target redirect clients to each other.
+        set_owner(&mut cluster, 16383, 3, 0);
         cluster.run_until("taken", |c| {
             c.all(|c, n| c.gossip(n).slot_owner(slot(16383)) == Some(c.id(0)))
         });
@@ -185,15 +188,16 @@ fn a_slot_that_its_owner_gave_up_is_taken_by_who_imports_it() {
     }
 }
 
-/// The one that took it has lost the file that says so, and hears only that the old owner owns nothing any more.
+/// The target restarts from a nodes.conf that predates the migration, and learns only that the old
+/// owner no longer has any slots.
 #[test]
-fn a_slot_whose_owner_was_replaced_is_taken_by_who_imports_it() {
+fn importing_node_takes_slot_left_unassigned_by_failover() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(3));
-        mark(&mut cluster, 0, 0, 1);
+        open_slot(&mut cluster, 0, 0, 1);
         let file = cluster.nodes[1].saved.clone();
-        give(&mut cluster, 0, 1, 1);
-        give(&mut cluster, 0, 0, 1);
+        set_owner(&mut cluster, 0, 1, 1);
+        set_owner(&mut cluster, 0, 0, 1);
         cluster.run_until("moved", |c| {
             c.all(|c, n| c.gossip(n).slot_owner(slot(0)) == Some(c.id(1)))
         });
@@ -215,24 +219,24 @@ fn a_slot_whose_owner_was_replaced_is_taken_by_who_imports_it() {
 }
 
 #[test]
-fn a_slot_that_was_given_to_a_third_is_not_taken() {
+fn importing_node_does_not_take_slot_given_to_third_node() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, 4, lossy(3));
-        mark(&mut cluster, 16383, 3, 0);
-        give(&mut cluster, 16383, 3, 1);
+        open_slot(&mut cluster, 16383, 3, 0);
+        set_owner(&mut cluster, 16383, 3, 1);
         cluster.run_for(T / 2);
-        mark_import(&mut cluster, 16383, 3, 1);
-        give(&mut cluster, 16383, 1, 1);
+        set_importing(&mut cluster, 16383, 3, 1);
+        set_owner(&mut cluster, 16383, 1, 1);
         cluster.run_for(5 * T);
         assert!(cluster.all(|c, n| c.gossip(n).slot_owner(slot(16383)) == Some(c.id(1))));
-        // What had come before is still there to be fetched.
+        // The slot stays importing, now from the new owner, so that imported keys stay reachable.
         let open: Vec<_> = cluster.gossip(0).importing().collect();
         assert_eq!(open, [(slot(16383), cluster.id(1))]);
     }
 }
 
 #[test]
-fn an_imported_slot_is_not_taken_by_a_claim() {
+fn importing_state_survives_epoch_bump_of_source() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     let source = cluster.id(0);
     cluster
@@ -247,8 +251,8 @@ fn an_imported_slot_is_not_taken_by_a_claim() {
 }
 
 #[test]
-fn losing_the_last_slot_by_resharding_makes_a_replica() {
-    let mut cluster = Cluster::strangers(4, 3, Faults::default());
+fn primary_losing_last_slot_by_resharding_becomes_replica() {
+    let mut cluster = Cluster::unconnected(4, 3, Faults::default());
     let shares = ["0", "1-8000", "8001-16383"];
     for (n, share) in shares.iter().enumerate() {
         let slots: Vec<_> = share.parse::<SlotSet>().unwrap().iter().collect();
@@ -259,8 +263,8 @@ fn losing_the_last_slot_by_resharding_makes_a_replica() {
         cluster.meet(n, 0);
     }
     cluster.run_until("ok", Cluster::is_formed);
-    mark(&mut cluster, 0, 0, 1);
-    give(&mut cluster, 0, 1, 1);
+    open_slot(&mut cluster, 0, 0, 1);
+    set_owner(&mut cluster, 0, 1, 1);
     cluster.run_until("followed", |c| {
         c.gossip(0).myself().primary == Some(c.id(1))
     });
@@ -271,19 +275,19 @@ fn losing_the_last_slot_by_resharding_makes_a_replica() {
 }
 
 #[test]
-fn a_stale_claimant_is_updated() {
+fn stale_primary_learns_new_owner_from_update() {
     for seed in 0..50 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(2));
         let (old, new) = (cluster.id(0), cluster.id(3));
         cluster.isolate(0);
         cluster.run_for(3 * T);
-        // A takeover without votes, as CLUSTER FAILOVER TAKEOVER does it.
+        // Promote without an election, like CLUSTER FAILOVER TAKEOVER.
         cluster.call(3, |g, now| {
             let epoch = g.raise_current_epoch();
             g.promote_self(now, epoch)
         });
         cluster.run_for(T);
-        // The new owner is not heard by the old one: only an UPDATE of the others can tell it.
+        // The old owner receives nothing from the new one, so only an UPDATE can inform it.
         cluster.heal();
         let (a, b) = (cluster.nodes[0].host, cluster.nodes[3].host);
         cluster.net.cut(b, a);
@@ -292,8 +296,8 @@ fn a_stale_claimant_is_updated() {
     }
 }
 
-/// Five primaries, and a sixth that is about to be forgotten.
-fn five_and_another() -> (Cluster, usize, NodeId) {
+/// Returns a cluster of five primaries plus an empty node, with that node's index and ID.
+fn with_extra_node() -> (Cluster, usize, NodeId) {
     let mut cluster = Cluster::of_primaries(2, 5, Faults::default());
     let gone = cluster.add_node(common::config());
     cluster.meet(gone, 0);
@@ -303,23 +307,23 @@ fn five_and_another() -> (Cluster, usize, NodeId) {
 }
 
 #[test]
-fn forget_spreads_and_holds() {
-    let (mut cluster, gone, id) = five_and_another();
+fn forget_propagates_and_outlasts_blacklist() {
+    let (mut cluster, gone, id) = with_extra_node();
     cluster
         .call(1, |g, now| g.forget(now, id.as_str()))
         .unwrap();
     let knows = |c: &Cluster, n: usize| c.gossip(n).node(&id).is_some();
     cluster.run_until("forgotten", |c| (0..5).all(|n| !knows(c, n)));
-    // The forgotten node goes on pinging; nobody takes it back, not even after the minute is over.
+    // The forgotten node keeps pinging, but is not added back even after the blacklist expires.
     cluster.run_for(Duration::from_secs(90));
     assert!((0..5).all(|n| !knows(&cluster, n)));
     assert!((0..5).all(|n| cluster.gossip(gone).node(&cluster.id(n)).is_some()));
 }
 
-/// The operator changes his mind while the others still tell everybody to forget it.
+/// The operator adds the node back while peers are still sending FORGOTTEN_NODE for it.
 #[test]
-fn who_is_met_again_stays() {
-    let (mut cluster, gone, id) = five_and_another();
+fn forgotten_node_stays_after_new_meet() {
+    let (mut cluster, gone, id) = with_extra_node();
     cluster
         .call(gone, |g, now| g.reset(now, false, false))
         .unwrap();
@@ -339,7 +343,7 @@ fn who_is_met_again_stays() {
 }
 
 #[test]
-fn a_replica_does_not_forget_its_primary_when_told() {
+fn replica_ignores_forgotten_node_for_its_primary() {
     let mut cluster = Cluster::with_replicas(2, 3, Faults::default());
     let primary = cluster.id(0);
     cluster
@@ -355,7 +359,7 @@ fn a_replica_does_not_forget_its_primary_when_told() {
 }
 
 #[test]
-fn a_hard_reset_leaves_a_node_without_address() {
+fn hard_reset_leaves_old_id_flagged_noaddr() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     let old = cluster.id(3);
     cluster.call(3, |g, now| g.reset(now, true, false)).unwrap();
@@ -366,13 +370,13 @@ fn a_hard_reset_leaves_a_node_without_address() {
     assert!(cluster.nodes[0].saved.contains(&format!("{old} :0@0")));
     assert!(cluster.nodes[0].saved.contains("noaddr"));
     assert_eq!(cluster.gossip(3).nodes().len(), 1);
-    // It can join again under its new name.
+    // The node can join again under its new ID.
     cluster.meet(3, 0);
     cluster.run_until("joined", |c| c.all(|c, n| c.knows_all(n)));
 }
 
 #[test]
-fn a_soft_reset_keeps_name_and_epochs() {
+fn soft_reset_keeps_id_and_epoch() {
     let mut cluster = Cluster::of_primaries(2, 3, Faults::default());
     let (id, epoch) = (cluster.id(1), cluster.gossip(1).config_epoch());
     cluster
@@ -399,7 +403,7 @@ fn a_soft_reset_keeps_name_and_epochs() {
 
 #[test]
 fn soft_reset_replica_leaves_its_shard_on_every_node() {
-    // A node that speaks the dialect of Redis 7.0 sends no shard ID.
+    // A node that uses the Redis 7.0 dialect sends no shard ID.
     for sends_shard_id in [true, false] {
         let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
         cluster.run_for(T);
@@ -421,10 +425,10 @@ fn soft_reset_replica_leaves_its_shard_on_every_node() {
 }
 
 #[test]
-fn a_restarted_node_remembers() {
+fn restarted_node_restores_state_from_nodes_conf() {
     for seed in 0..20 {
         let mut cluster = Cluster::with_replicas(seed, 3, Faults::default());
-        // Shards are told only to peers that have been heard.
+        // Wait for shard IDs, which are sent only after a peer has shown extension support.
         cluster.run_for(T);
         let before = cluster.gossip(4).nodes_conf();
         let owned = cluster.gossip(0).slots_of(&cluster.id(0));
@@ -454,8 +458,8 @@ fn a_restarted_node_remembers() {
 }
 
 #[test]
-fn slots_with_loaded_keys_are_taken_or_marked() {
-    let mut cluster = Cluster::strangers(1, 1, Faults::default());
+fn slots_with_loaded_keys_become_owned_or_importing() {
+    let mut cluster = Cluster::unconnected(1, 1, Faults::default());
     cluster
         .call(0, |g, now| g.add_slots(now, &[slot(5)]))
         .unwrap();

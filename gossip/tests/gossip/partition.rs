@@ -1,4 +1,4 @@
-//! Minorities stop, majorities go on, and afterwards everybody agrees.
+//! Network partitions: the minority stops serving, the majority continues, and both converge later.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ fn hosts(range: std::ops::Range<u32>) -> Vec<HostId> {
 }
 
 #[test]
-fn a_minority_stops_after_a_timeout_and_heals() {
+fn minority_stops_serving_after_timeout_and_recovers() {
     for seed in 0..50 {
         let mut cluster = Cluster::of_primaries(seed, 5, lossy(2));
         cluster.net.partition(&[&hosts(0..2), &hosts(2..5)]);
         let took = cluster.run_until("stopped", |c| c.state(0) == Fail && c.state(1) == Fail);
-        // Silence counts from the last word, which was said before the partition.
+        // The timeout runs from the last received packet, which predates the partition.
         let soonest = T * 9 / 10;
         assert!(took > soonest && took < 2 * T, "{took:?}, seed {seed}");
         cluster.run_for(T);
@@ -31,7 +31,7 @@ fn a_minority_stops_after_a_timeout_and_heals() {
 }
 
 #[test]
-fn without_full_coverage_the_majority_goes_on() {
+fn majority_keeps_serving_without_require_full_coverage() {
     let mut cluster = Cluster::of_primaries(1, 5, Faults::default());
     for n in 0..5 {
         cluster.nodes[n].gossip.config_mut().require_full_coverage = false;
@@ -45,9 +45,9 @@ fn without_full_coverage_the_majority_goes_on() {
 }
 
 #[test]
-fn a_primary_waits_before_it_rejoins_and_a_replica_does_not() {
+fn rejoin_delay_applies_to_primary_but_not_replica() {
     let mut cluster = Cluster::with_replicas(1, 3, Faults::default());
-    // Node 0 with its replica 3: a minority of two.
+    // Node 0 and its replica, node 3, form the minority.
     cluster.net.partition(&[
         &[HostId(0), HostId(3)],
         &[HostId(1), HostId(2), HostId(4), HostId(5)],
@@ -66,7 +66,7 @@ fn a_primary_waits_before_it_rejoins_and_a_replica_does_not() {
 }
 
 #[test]
-fn a_started_primary_does_not_serve_for_two_seconds() {
+fn restarted_primary_does_not_serve_for_two_seconds() {
     let mut cluster = Cluster::of_primaries(1, 3, Faults::default());
     cluster.kill(0);
     cluster.run_for(Duration::from_millis(50));
@@ -81,7 +81,7 @@ fn a_started_primary_does_not_serve_for_two_seconds() {
 }
 
 #[test]
-fn a_majority_elects_and_the_old_primary_follows() {
+fn majority_promotes_replica_and_old_primary_follows_it() {
     for seed in 0..60 {
         let mut cluster = Cluster::with_replicas(seed, 3, lossy(3));
         cluster.elections = true;
@@ -107,7 +107,7 @@ fn a_majority_elects_and_the_old_primary_follows() {
 }
 
 #[test]
-fn one_way_silence_is_silence() {
+fn one_way_partition_causes_fail() {
     let mut cluster = Cluster::of_primaries(2, 5, Faults::default());
     for n in 1..5 {
         cluster.net.cut(HostId(0), HostId(n));
@@ -118,7 +118,7 @@ fn one_way_silence_is_silence() {
 }
 
 #[test]
-fn a_silent_machine_looks_dead_and_comes_back() {
+fn node_that_stops_sending_is_flagged_fail_and_recovers() {
     let mut cluster = Cluster::of_primaries(2, 4, Faults::default());
     cluster.nodes[0].gossip.set_silent(true);
     cluster.run_until("failed", |c| (1..4).all(|n| c.sees_fail(n, 0)));

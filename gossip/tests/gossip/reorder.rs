@@ -1,8 +1,8 @@
-//! Row 10 of bad input: packets that come late, twice or in another order change nothing for good.
+//! Delayed, duplicated or reordered packets have no lasting effect (row 10 of the bad inputs).
 //!
-//! What one node hears during a failover is recorded. Then it is played to copies of that node with every two
-//! packets exchanged, and with every packet repeated at the end of time. Whatever happened in between, one more
-//! honest heartbeat of each peer leaves the table that the true order left.
+//! The packets that one node receives during a failover are recorded, and replayed to copies of
+//! that node with each pair swapped or with one packet repeated at the end. After one more current
+//! heartbeat from each peer, the tables must equal those that the original order produces.
 
 use bytes::Bytes;
 use shoal_gossip::{Gossip, LinkId, Output};
@@ -11,10 +11,9 @@ use shoal_slots::{NodeId, Now, Role, Slot};
 
 use crate::common::{Cluster, T};
 
-/// What a copy is told.
 type Packets = [(LinkId, Bytes)];
 
-/// Who is what, and who owns what.
+/// The role and primary of each node, and the owner of each slot.
 type Table = (Vec<(NodeId, Role, Option<NodeId>)>, Vec<Option<NodeId>>);
 
 fn table(gossip: &Gossip) -> Table {
@@ -26,21 +25,21 @@ fn table(gossip: &Gossip) -> Table {
     (nodes, owners)
 }
 
-/// Plays packets to a copy. Its epochs may only grow.
+/// Replays `packets` and then `last` to a node, asserting that its epoch never decreases.
 fn play(mut gossip: Gossip, now: Now, packets: &[&(LinkId, Bytes)], last: &Packets) -> Gossip {
     for (link, packet) in packets.iter().copied().chain(last) {
         let before = gossip.current_epoch();
         let _ = gossip.handle_packet(now, *link, packet);
         assert!(gossip.current_epoch() >= before, "epochs only grow");
         while let Some(output) = gossip.poll_output() {
-            // A link that the machine gives up is not played back into.
+            // Outputs are discarded; packets on a link that the node has closed are ignored.
             drop::<Output>(output);
         }
     }
     gossip
 }
 
-/// A failover of shard 1 as node 0 hears it: the node before it, the time after it, and the packets.
+/// Records a failover of shard 1. Returns node 0's initial state, the end time and its packets.
 fn recorded() -> (Gossip, Now, Vec<(LinkId, Bytes)>) {
     let mut cluster = Cluster::with_replicas(7, 3, Faults::default());
     cluster.run_for(T);
@@ -55,8 +54,8 @@ fn recorded() -> (Gossip, Now, Vec<(LinkId, Bytes)>) {
     (witness, cluster.clock(), packets)
 }
 
-/// The last packet of each link: what everybody says once things are quiet.
-fn last_words(packets: &Packets) -> Vec<(LinkId, Bytes)> {
+/// Returns the last packet on each link, which carries the sender's final state.
+fn last_packets(packets: &Packets) -> Vec<(LinkId, Bytes)> {
     let mut last: Vec<(LinkId, Bytes)> = Vec::new();
     for (link, packet) in packets.iter().rev() {
         if last.iter().all(|(seen, _)| seen != link) {
@@ -67,9 +66,9 @@ fn last_words(packets: &Packets) -> Vec<(LinkId, Bytes)> {
 }
 
 #[test]
-fn row_10_any_two_packets_in_the_other_order() {
+fn row_10_swapping_any_two_packets_yields_same_state() {
     let (witness, now, packets) = recorded();
-    let last = last_words(&packets);
+    let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
     let expected = table(&play(witness.clone(), now, &straight, &last));
     assert!(packets.len() > 20, "the cluster talked");
@@ -84,15 +83,15 @@ fn row_10_any_two_packets_in_the_other_order() {
 }
 
 #[test]
-fn row_10_any_packet_twice() {
+fn row_10_repeating_any_packet_yields_same_state() {
     let (witness, now, packets) = recorded();
-    let last = last_words(&packets);
+    let last = last_packets(&packets);
     let straight: Vec<_> = packets.iter().collect();
     let expected = table(&play(witness.clone(), now, &straight, &last));
-    for (place, packet) in packets.iter().enumerate() {
+    for (index, packet) in packets.iter().enumerate() {
         let mut twice = straight.clone();
         twice.push(packet);
         let gossip = play(witness.clone(), now, &twice, &last);
-        assert!(table(&gossip) == expected, "packet {place} repeated");
+        assert!(table(&gossip) == expected, "packet {index} repeated");
     }
 }

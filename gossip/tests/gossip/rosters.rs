@@ -1,4 +1,4 @@
-//! Nodes that tell each other whom they have heard of ask less, and know as much.
+//! Rosters reduce the number of pings without delaying updates or causing false failures.
 
 use core::time::Duration;
 
@@ -6,13 +6,12 @@ use crate::common::{Cluster, T, config};
 use shoal_gossip::Event;
 use shoal_simnet::{Faults, Transport};
 
-/// Packets that all nodes have sent.
 fn sent(cluster: &Cluster) -> u64 {
     let nodes = cluster.nodes.iter();
     nodes.map(|node| node.gossip.stats().total_sent()).sum()
 }
 
-/// Packets in ten node timeouts of a quiet cluster.
+/// Returns the number of packets that an idle cluster sends in ten node timeouts.
 fn traffic(seed: u64, size: u32, rosters: bool) -> u64 {
     let mut cluster = Cluster::of_primaries(seed, size, Faults::default());
     for node in &mut cluster.nodes {
@@ -25,13 +24,13 @@ fn traffic(seed: u64, size: u32, rosters: bool) -> u64 {
 }
 
 #[test]
-fn a_quiet_cluster_says_little() {
+fn rosters_cut_idle_traffic_to_under_a_third() {
     let (usual, less) = (traffic(1, 24, false), traffic(1, 24, true));
     assert!(less * 3 < usual, "{less} packets instead of {usual}");
 }
 
 #[test]
-fn a_quiet_node_wakes_only_to_ping() {
+fn idle_node_wakes_only_to_ping() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     let timeout = Duration::from_secs(15);
     for node in &mut cluster.nodes {
@@ -41,13 +40,13 @@ fn a_quiet_node_wakes_only_to_ping() {
     let wakes = |cluster: &Cluster| cluster.nodes.iter().map(|node| node.wakes).sum::<u64>();
     let before = (wakes(&cluster), sent(&cluster));
     cluster.run_for(Duration::from_secs(60));
-    // A ping a second, and its pong.
+    // Each node sends one ping per second, and each ping gets one pong.
     assert_eq!(sent(&cluster) - before.1, 24 * 60 * 2);
     assert_eq!(wakes(&cluster) - before.0, 24 * 60);
 }
 
 #[test]
-fn nodes_that_start_together_ping_with_different_ticks() {
+fn nodes_started_together_ping_on_different_ticks() {
     let mut cluster = Cluster::of_primaries(1, 24, Faults::default());
     cluster.run_for(3 * T);
     for _ in 0..10 {
@@ -59,7 +58,7 @@ fn nodes_that_start_together_ping_with_different_ticks() {
 }
 
 #[test]
-fn a_node_with_news_is_asked_by_everybody_in_time() {
+fn hostname_change_reaches_all_nodes_within_node_timeout() {
     for seed in 0..10 {
         let mut cluster = Cluster::of_primaries(seed, 12, Faults::default());
         cluster.run_for(3 * T);
@@ -72,9 +71,9 @@ fn a_node_with_news_is_asked_by_everybody_in_time() {
     }
 }
 
-/// Nodes whose connections hold back what cannot be delivered, as TCP does.
-fn patient_cluster(seed: u64, size: u32) -> Cluster {
-    let mut cluster = Cluster::strangers(seed, size, Faults::default());
+/// Creates a cluster whose connections retransmit undelivered data, as TCP does.
+fn stream_cluster(seed: u64, size: u32) -> Cluster {
+    let mut cluster = Cluster::unconnected(seed, size, Faults::default());
     cluster.transport = Transport::Stream;
     cluster.share_slots(size);
     for n in 1..size as usize {
@@ -86,12 +85,12 @@ fn patient_cluster(seed: u64, size: u32) -> Cluster {
 }
 
 #[test]
-fn a_node_that_pauses_for_less_than_the_timeout_is_not_failed() {
+fn pause_shorter_than_node_timeout_causes_no_fail() {
     for seed in 0..200 {
-        let mut cluster = patient_cluster(seed, 3 + seed as u32 % 6);
+        let mut cluster = stream_cluster(seed, 3 + seed as u32 % 6);
         cluster.run_for(Duration::from_millis(seed * 73 % 1000));
         cluster.isolate(0);
-        // A packet that could not be delivered is tried again within a tenth of the timeout.
+        // Leave a tenth of the timeout for the retransmission of undelivered packets.
         cluster.run_for(T * 9 / 10);
         cluster.heal();
         cluster.run_for(3 * T);
@@ -104,7 +103,7 @@ fn a_node_that_pauses_for_less_than_the_timeout_is_not_failed() {
 }
 
 #[test]
-fn a_node_without_rosters_is_asked_as_often_as_ever() {
+fn node_without_rosters_is_pinged_at_redis_rate() {
     let mut cluster = Cluster::of_primaries(4, 5, Faults::default());
     let mut plain = config();
     plain.rosters = false;
@@ -115,6 +114,6 @@ fn a_node_without_rosters_is_asked_as_often_as_ever() {
     let before = cluster.gossip(other).stats().received[0];
     cluster.run_for(10 * T);
     let pings = cluster.gossip(other).stats().received[0] - before;
-    // Each of five nodes, whenever half a node timeout has passed.
+    // Each of the five peers pings the node about twice per node timeout.
     assert!(pings >= 60, "{pings}");
 }

@@ -1,4 +1,4 @@
-//! Members that get new addresses are found by names.
+//! Rediscovery of members whose addresses have changed, through DNS and gossip.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn name_of(n: usize) -> String {
     format!("node-{n}.example")
 }
 
-/// Nodes that have announced their names.
+/// Returns a cluster in which all nodes know each other's announced hostnames.
 fn with_names(seed: u64) -> Cluster {
     let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
     for n in 0..COUNT {
@@ -35,18 +35,18 @@ fn with_names(seed: u64) -> Cluster {
     cluster
 }
 
-/// All processes end, and start again at these hosts.
-fn move_all(cluster: &mut Cluster, place: impl Fn(usize) -> u32) {
+/// Kills all nodes and restarts node `n` at `host_of(n)`.
+fn move_all(cluster: &mut Cluster, host_of: impl Fn(usize) -> u32) {
     for n in 0..COUNT {
         cluster.kill(n);
     }
     cluster.run_for(T);
     for n in 0..COUNT {
-        cluster.restart_at(n, HostId(place(n)));
+        cluster.restart_at(n, HostId(host_of(n)));
     }
 }
 
-fn serves(cluster: &mut Cluster) -> Duration {
+fn run_until_serving(cluster: &mut Cluster) -> Duration {
     cluster.run_until("serving again", |c| {
         c.all(|c, n| {
             let in_touch = |other| {
@@ -59,7 +59,7 @@ fn serves(cluster: &mut Cluster) -> Duration {
 }
 
 #[test]
-fn all_find_each_other_by_their_names() {
+fn moved_nodes_find_each_other_by_hostname() {
     for seed in 0..20 {
         let mut cluster = with_names(seed);
         move_all(&mut cluster, |n| 100 + n as u32);
@@ -68,13 +68,13 @@ fn all_find_each_other_by_their_names() {
                 .names
                 .insert(name_of(n), vec![HostId(100 + n as u32)]);
         }
-        let took = serves(&mut cluster);
+        let took = run_until_serving(&mut cluster);
         assert!(took < 3 * T, "{took:?}, seed {seed}");
     }
 }
 
 #[test]
-fn a_secret_does_not_keep_them_apart() {
+fn moved_nodes_find_each_other_with_cluster_auth() {
     let mut cluster = with_names(3);
     for n in 0..COUNT {
         cluster.call(n, |gossip, _| {
@@ -86,14 +86,14 @@ fn a_secret_does_not_keep_them_apart() {
     cluster.run_for(4 * T);
     move_all(&mut cluster, |n| 100 + n as u32);
     for n in 0..COUNT {
-        let place = HostId(100 + n as u32);
-        cluster.names.insert(name_of(n), vec![place]);
+        let host = HostId(100 + n as u32);
+        cluster.names.insert(name_of(n), vec![host]);
     }
-    serves(&mut cluster);
+    run_until_serving(&mut cluster);
 }
 
 #[test]
-fn a_name_that_stands_for_all_members_is_enough() {
+fn moved_nodes_find_each_other_through_one_seed_name() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for n in 0..COUNT {
@@ -107,22 +107,22 @@ fn a_name_that_stands_for_all_members_is_enough() {
         let hosts = (0..COUNT).map(|n| HostId(100 + n as u32)).collect();
         cluster.names.insert("cluster.example".into(), hosts);
         move_all(&mut cluster, |n| 100 + n as u32);
-        let took = serves(&mut cluster);
+        let took = run_until_serving(&mut cluster);
         assert!(took < 3 * T, "{took:?}, seed {seed}");
     }
 }
 
 #[test]
-fn members_that_change_places_need_no_names() {
+fn nodes_that_swap_addresses_reconnect_without_dns() {
     for seed in 0..200 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         move_all(&mut cluster, |n| (n as u32 + 1) % COUNT as u32);
-        serves(&mut cluster);
+        run_until_serving(&mut cluster);
     }
 }
 
 #[test]
-fn two_members_that_have_lost_each_other_ask_the_rest() {
+fn mutually_lost_members_get_addresses_from_peers() {
     for seed in 0..20 {
         let mut cluster = Cluster::of_primaries(seed, COUNT as u32, Faults::default());
         for (n, other) in [(0, 1), (1, 0)] {
@@ -136,28 +136,28 @@ fn two_members_that_have_lost_each_other_ask_the_rest() {
             cluster.nodes[n].saved = conf.to_string();
         }
         (0..2).for_each(|n| cluster.restart(n));
-        let took = serves(&mut cluster);
+        let took = run_until_serving(&mut cluster);
         assert!(took < 2 * T, "{took:?}, seed {seed}");
     }
 }
 
 #[test]
-fn a_stranger_at_the_place_of_a_name_stays_one() {
+fn unknown_node_at_resolved_address_is_not_added() {
     let mut cluster = with_names(1);
-    let stranger = cluster.add_node(crate::common::config());
-    let host = cluster.nodes[stranger].host;
+    let outsider = cluster.add_node(crate::common::config());
+    let host = cluster.nodes[outsider].host;
     cluster.kill(0);
     cluster.names.insert(name_of(0), vec![host]);
     cluster.run_for(20 * T);
-    assert_eq!(cluster.gossip(stranger).nodes().len(), 1);
-    let id = cluster.id(stranger);
+    assert_eq!(cluster.gossip(outsider).nodes().len(), 1);
+    let id = cluster.id(outsider);
     assert!((1..COUNT).all(|n| cluster.gossip(n).node(&id).is_none()));
     let asked = |event: &Event| matches!(event, Event::LookUp(place) if place.host == name_of(0));
     assert!(cluster.nodes[1].happened(asked));
 }
 
 #[test]
-fn who_is_gone_for_good_is_asked_for_more_and_more_seldom() {
+fn dns_lookups_for_dead_node_back_off() {
     let mut cluster = with_names(2);
     cluster.kill(0);
     cluster.run_for(10 * T);

@@ -1,10 +1,10 @@
-//! A machine at the mercy of arbitrary bytes: each byte string is a sequence of packets from strangers and
-//! acquaintances, changes of links, timeouts and admin calls. Used by a seeded test and by the fuzz target
-//! `bus_machine`, so that a finding of one can be replayed by the other.
+//! Drives one node with operations decoded from arbitrary bytes: packets from known and unknown
+//! nodes, link changes, timeouts and operator commands. A seeded test and the fuzz target
+//! `bus_machine` share this driver, so each can replay the other's failures.
 //!
-//! What is checked after each call: the machine's own invariants (its debug assertions), that every packet
-//! it sends parses and goes to an established link, that a save stands before everything that depends on it,
-//! that epochs never go back, that ceilings hold, and that its nodes.conf can be read again.
+//! After each call it checks that the debug assertions hold, that every sent packet parses and uses
+//! an established link, that a save precedes the outputs that depend on it, that epochs never
+//! decrease, that limits hold, and that nodes.conf can be parsed again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,14 +20,14 @@ use shoal_slots::{ClusterState, Epoch, Instant, NodeId, Now, ReplOffset, ShardId
 
 const NODES_MAX: usize = 12;
 
-/// Lets `data` loose on a machine. Panics if anything that must hold does not.
+/// Runs the operations encoded in `data`. Panics if an invariant is violated.
 pub fn run(data: &[u8]) {
     let mut chaos = Chaos::new(data);
     while !chaos.input.0.is_empty() {
         chaos.operate();
         chaos.drain();
     }
-    chaos.live_again();
+    chaos.check_restart();
 }
 
 struct Input<'a>(&'a [u8]);
@@ -45,7 +45,7 @@ impl Input<'_> {
         usize::from(self.byte()) % bound.max(1)
     }
 
-    fn chance(&mut self) -> bool {
+    fn flip(&mut self) -> bool {
         self.byte() & 1 == 1
     }
 
@@ -97,7 +97,7 @@ fn config() -> Config {
     config
 }
 
-/// A few names for everybody to fight about. Their order is that of the letters.
+/// Returns one of a few fixed node IDs, so that operations often refer to the same node.
 fn name(n: usize) -> NodeId {
     const LETTERS: &[u8] = b"0123456789abcdefghij";
     NodeId::parse(&[LETTERS[n % LETTERS.len()]; 40]).unwrap()
@@ -115,7 +115,7 @@ impl<'a> Chaos<'a> {
             unix_micros: 1_700_000_000_000_000,
         };
         let mut config = config();
-        config.dialect = if input.chance() {
+        config.dialect = if input.flip() {
             Dialect::Valkey8
         } else {
             Dialect::Redis72
@@ -133,7 +133,7 @@ impl<'a> Chaos<'a> {
         }
     }
 
-    /// A name: often one of the few, sometimes our own.
+    /// Returns one of the fixed IDs or, occasionally, the node's own ID.
     fn id(&mut self) -> NodeId {
         match self.input.below(16) {
             0 => self.gossip.my_id(),
@@ -146,8 +146,8 @@ impl<'a> Chaos<'a> {
     }
 
     fn link(&mut self) -> Option<LinkId> {
-        let place = self.input.below(self.open.len());
-        self.open.iter().nth(place).copied()
+        let index = self.input.below(self.open.len());
+        self.open.iter().nth(index).copied()
     }
 
     fn operate(&mut self) {
@@ -155,7 +155,7 @@ impl<'a> Chaos<'a> {
             0 => self.pass_time(),
             1 => self.change_link(),
             2 => self.admin(),
-            3 => self.takeover(),
+            3 => self.failover_call(),
             4 => self.raw_packet(),
             _ => self.packet(),
         }
@@ -233,11 +233,11 @@ impl<'a> Chaos<'a> {
             4 | 5 => self.set_slot(),
             6 => {
                 let id = self.text_id();
-                let _ = self.gossip.replicate(now, &id, self.input.chance());
+                let _ = self.gossip.replicate(now, &id, self.input.flip());
             }
             7 => {
-                let hard = self.input.chance();
-                if self.gossip.reset(now, hard, self.input.chance()).is_ok() && hard {
+                let hard = self.input.flip();
+                if self.gossip.reset(now, hard, self.input.flip()).is_ok() && hard {
                     self.epoch = Epoch(0);
                 }
             }
@@ -276,8 +276,8 @@ impl<'a> Chaos<'a> {
         let _ = self.gossip.set_slot(self.now, slot, action);
     }
 
-    /// What the failover rooms may ask for.
-    fn takeover(&mut self) {
+    /// Makes one of the calls that the failover state machines use.
+    fn failover_call(&mut self) {
         let now = self.now;
         match self.input.byte() % 10 {
             0 => drop(self.gossip.bump_epoch()),
@@ -297,12 +297,12 @@ impl<'a> Chaos<'a> {
             5 => {
                 let epoch = self.gossip.current_epoch();
                 self.gossip
-                    .broadcast_vote_request(now, epoch, self.input.chance());
+                    .broadcast_vote_request(now, epoch, self.input.flip());
             }
-            6 => self.gossip.set_paused(self.input.chance()),
-            7 => self.gossip.set_silent(self.input.chance()),
+            6 => self.gossip.set_paused(self.input.flip()),
+            7 => self.gossip.set_silent(self.input.flip()),
             8 => {
-                let shard = self.input.chance();
+                let shard = self.input.flip();
                 self.gossip.publish(
                     now,
                     Bytes::from_static(b"c"),
@@ -335,9 +335,9 @@ impl<'a> Chaos<'a> {
         .encode()
         .to_vec();
         if self.input.below(8) == 0 {
-            // One byte is wrong.
-            let place = (self.input.below(256) * 256 + self.input.below(256)) % bytes.len();
-            bytes[place] ^= self.input.byte();
+            // Corrupt one byte.
+            let index = (self.input.below(256) * 256 + self.input.below(256)) % bytes.len();
+            bytes[index] ^= self.input.byte();
         }
         let _ = self.gossip.handle_packet(self.now, link, &bytes);
     }
@@ -387,13 +387,13 @@ impl<'a> Chaos<'a> {
             })),
             7 => Body::MfStart,
             8 => Body::Unknown(99),
-            9 | 10 => Body::Meet(self.news()),
-            11 | 12 => Body::Pong(self.news()),
-            _ => Body::Ping(self.news()),
+            9 | 10 => Body::Meet(self.heartbeat()),
+            11 | 12 => Body::Pong(self.heartbeat()),
+            _ => Body::Ping(self.heartbeat()),
         }
     }
 
-    fn news(&mut self) -> Heartbeat {
+    fn heartbeat(&mut self) -> Heartbeat {
         let gossip = (0..self.input.below(4)).map(|_| self.entry()).collect();
         let extensions = (0..self.input.below(4)).map(|_| self.extension()).collect();
         Heartbeat {
@@ -439,7 +439,7 @@ impl<'a> Chaos<'a> {
                     Message::parse(&transmit.packet, Dialect::Redis72)
                         .expect("what we send can be read");
                 }
-                Output::Event(event) => self.take_event(event, first),
+                Output::Event(event) => self.handle_event(event, first),
             }
             first = false;
         }
@@ -460,7 +460,7 @@ impl<'a> Chaos<'a> {
         );
     }
 
-    fn take_event(&mut self, event: Event, first: bool) {
+    fn handle_event(&mut self, event: Event, first: bool) {
         match event {
             Event::Connect { link, .. } => {
                 assert!(
@@ -473,7 +473,7 @@ impl<'a> Chaos<'a> {
                 self.open.remove(&link);
                 self.pending.remove(&link);
             }
-            // Several calls may lie between two drains only for the first save.
+            // The outputs may span several calls, so only the first save is checked.
             Event::ConfigChanged { .. } if first => {
                 let text = self.gossip.nodes_conf().to_text(Dialect::Valkey8);
                 let again = NodesConf::parse(&text).map(|conf| conf.to_text(Dialect::Valkey8));
@@ -483,8 +483,7 @@ impl<'a> Chaos<'a> {
         }
     }
 
-    /// The machine dies and starts again from its file.
-    fn live_again(mut self) {
+    fn check_restart(mut self) {
         let view = self.gossip.view();
         assert_eq!(view.me().id, self.gossip.my_id());
         let text = self.gossip.nodes_conf().to_text(Dialect::Redis72);

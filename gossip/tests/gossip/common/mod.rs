@@ -1,8 +1,7 @@
-//! A cluster of membership machines over the simulated network, with the verbs that tests speak in.
+//! A test cluster of `Gossip` state machines on the simulated network.
 //!
-//! The driver here does what the real one does, and no more: it moves packets, makes the connections that
-//! are asked for, keeps the text of nodes.conf, and plays the voters and candidates of an election by the
-//! simplest rule that is safe, since the election machines live in another crate.
+//! The driver delivers packets, opens the requested connections and stores nodes.conf. It also runs
+//! a minimal but safe election, because the real election state machines are in another crate.
 
 #![allow(
     dead_code,
@@ -25,22 +24,22 @@ pub const T: Duration = Duration::from_secs(2);
 
 const PORT: u16 = 6379;
 const BUS: u16 = 16379;
-/// Virtual time starts at some wall clock.
+/// The wall-clock time at the start of virtual time, in Unix microseconds.
 const UNIX_START: u64 = 1_700_000_000_000_000;
 
 pub struct Node {
     pub gossip: Gossip,
     pub host: HostId,
     pub alive: bool,
-    /// What was saved last.
+    /// The last saved text of nodes.conf.
     pub saved: String,
     pub events: Vec<(Instant, Event)>,
-    /// How often its timer has woken it.
+    /// The number of times that the node's timer has fired.
     pub wakes: u64,
     conns: BTreeMap<LinkId, ConnId>,
     links: BTreeMap<ConnId, LinkId>,
     votes: usize,
-    standing: Option<(Instant, Epoch)>,
+    election: Option<(Instant, Epoch)>,
     highest: Epoch,
     generation: u64,
 }
@@ -49,18 +48,18 @@ pub struct Cluster {
     pub net: Network<Bytes>,
     pub nodes: Vec<Node>,
     pub now: Instant,
-    /// Play elections.
+    /// Whether the driver runs elections.
     pub elections: bool,
-    /// A machine at the first host connects nodes that dial it to the second one, byte for byte.
+    /// A relay at the first host, which forwards connections unmodified to the second host.
     pub relay: Option<(HostId, HostId)>,
     relayed: BTreeSet<ConnId>,
     pub transport: Transport,
-    /// What names lead to.
+    /// The simulated DNS records.
     pub names: BTreeMap<String, Vec<HostId>>,
     seed: u64,
     inbound: u64,
     steps: u64,
-    /// Whose packets are recorded, and what it heard.
+    /// The node whose incoming packets are appended to `recorded`.
     recording: Option<usize>,
     recorded: Vec<(LinkId, Bytes)>,
 }
@@ -80,8 +79,8 @@ pub fn lossy(loss_percent: u8) -> Faults {
 }
 
 impl Cluster {
-    /// Nodes that do not know each other.
-    pub fn strangers(seed: u64, count: u32, faults: Faults) -> Self {
+    /// Creates `count` nodes that do not know each other.
+    pub fn unconnected(seed: u64, count: u32, faults: Faults) -> Self {
         let mut cluster = Self {
             net: Network::new(seed, faults),
             nodes: Vec::new(),
@@ -103,10 +102,10 @@ impl Cluster {
         cluster
     }
 
-    /// Primaries that share all slots and know each other; distinct epochs. The network is quiet until this
-    /// returns.
+    /// Creates a formed cluster of primaries with distinct epochs that split all slots. `faults`
+    /// apply only after this returns.
     pub fn of_primaries(seed: u64, count: u32, faults: Faults) -> Self {
-        let mut cluster = Self::strangers(seed, count, Faults::default());
+        let mut cluster = Self::unconnected(seed, count, Faults::default());
         cluster.share_slots(count);
         for n in 1..count as usize {
             cluster.meet(n, 0);
@@ -117,7 +116,7 @@ impl Cluster {
         cluster
     }
 
-    /// The same, and behind them one replica for each primary.
+    /// Like [`Self::of_primaries`], plus replicas: node `primaries + n` replicates node `n`.
     pub fn with_replicas(seed: u64, primaries: u32, faults: Faults) -> Self {
         let mut cluster = Self::of_primaries(seed, primaries, Faults::default());
         for n in 0..primaries as usize {
@@ -219,17 +218,16 @@ impl Cluster {
             .is_some_and(|peer| peer.is_failed())
     }
 
-    /// Remembers every packet that node `n` hears from now on.
+    /// Starts recording every packet that node `n` receives.
     pub fn record(&mut self, n: usize) {
         self.recording = Some(n);
     }
 
-    /// What it heard.
     pub fn recorded(&self) -> Vec<(LinkId, Bytes)> {
         self.recorded.clone()
     }
 
-    /// One call into a machine, and everything that follows at once.
+    /// Runs `call` on node `n` and handles the resulting outputs.
     pub fn call<R>(&mut self, n: usize, call: impl FnOnce(&mut Gossip, Now) -> R) -> R {
         let now = self.clock();
         let result = call(&mut self.nodes[n].gossip, now);
@@ -243,7 +241,7 @@ impl Cluster {
             .unwrap();
     }
 
-    /// Nobody hears from this node any more; it goes on running.
+    /// Cuts node `n` off from the network, while it keeps running.
     pub fn isolate(&mut self, n: usize) {
         let hosts: Vec<_> = self.nodes.iter().map(|node| node.host).collect();
         self.net.isolate(self.nodes[n].host, hosts);
@@ -253,7 +251,7 @@ impl Cluster {
         self.net.heal();
     }
 
-    /// The process ends.
+    /// Crashes node `n`.
     pub fn kill(&mut self, n: usize) {
         self.net.crash(self.now, self.nodes[n].host);
         let node = &mut self.nodes[n];
@@ -262,7 +260,7 @@ impl Cluster {
         node.links.clear();
     }
 
-    /// The process starts again from its nodes.conf, perhaps at another address.
+    /// Restarts node `n` from its nodes.conf at `host`.
     pub fn restart_at(&mut self, n: usize, host: HostId) {
         let conf = NodesConf::parse(&self.nodes[n].saved).unwrap();
         let now = self.clock();
@@ -288,7 +286,7 @@ impl Cluster {
         while self.step(end) {}
     }
 
-    /// Runs until something is true; fails if that takes more than 100 seconds.
+    /// Runs until `done` holds and returns the elapsed time. Panics after 100 virtual seconds.
     pub fn run_until(&mut self, what: &str, mut done: impl FnMut(&Self) -> bool) -> Duration {
         let start = self.now;
         let end = start + Duration::from_secs(100);
@@ -297,13 +295,13 @@ impl Cluster {
                 self.step(end),
                 "not {what} after 100 s, seed {}:\n{}",
                 self.seed,
-                self.picture()
+                self.dump_nodes()
             );
         }
         self.now - start
     }
 
-    /// One thing happens. False when nothing more happens before `end`, which it is then.
+    /// Processes the next event. If none is due by `end`, advances to `end` and returns `false`.
     pub fn step(&mut self, end: Instant) -> bool {
         let timeouts = self
             .nodes
@@ -336,18 +334,18 @@ impl Cluster {
     fn wake(&mut self, n: usize) {
         self.nodes[n].wakes += 1;
         self.call(n, |g, now| g.handle_timeout(now));
-        let Some((at, epoch)) = self.nodes[n].standing else {
+        let Some((at, epoch)) = self.nodes[n].election else {
             return;
         };
         if at > self.now {
             return;
         }
-        self.nodes[n].standing = None;
+        self.nodes[n].election = None;
         if epoch == Epoch(0) {
             let epoch = self.call(n, |g, _| g.raise_current_epoch());
             self.nodes[n].votes = 0;
-            // Stand again if this fails.
-            self.nodes[n].standing = Some((self.now + 4 * T, Epoch(0)));
+            // Retry if this election fails.
+            self.nodes[n].election = Some((self.now + 4 * T, Epoch(0)));
             self.call(n, |g, now| g.broadcast_vote_request(now, epoch, false));
         }
     }
@@ -413,12 +411,12 @@ impl Cluster {
                         self.net.send(self.now, conn, node.host, transmit.packet);
                     }
                 }
-                Output::Event(event) => self.take_event(n, event),
+                Output::Event(event) => self.handle_event(n, event),
             }
         }
     }
 
-    fn take_event(&mut self, n: usize, event: Event) {
+    fn handle_event(&mut self, n: usize, event: Event) {
         self.nodes[n].events.push((self.now, event.clone()));
         match event {
             Event::Connect { link, ip, port } => match HostId::from_ip(&ip) {
@@ -458,22 +456,22 @@ impl Cluster {
             Event::ConfigChanged { .. } => {
                 self.nodes[n].saved = self.nodes[n].gossip.nodes_conf().to_text(Dialect::Redis72);
             }
-            Event::NodeFailed(id) if self.elections => self.stand(n, id),
+            Event::NodeFailed(id) if self.elections => self.schedule_election(n, id),
             Event::VoteRequested(request) if self.elections => self.vote(n, &request),
             Event::VoteReceived { epoch, .. } if self.elections => self.count_vote(n, epoch),
             _ => {}
         }
     }
 
-    /// A replica whose primary failed stands for election a little later; the order is by place.
-    fn stand(&mut self, n: usize, failed: NodeId) {
+    /// Schedules an election if `failed` is node `n`'s primary. The delay grows with `n`.
+    fn schedule_election(&mut self, n: usize, failed: NodeId) {
         if self
             .gossip(n)
             .my_primary()
             .is_some_and(|primary| primary.id == failed)
         {
             let delay = Duration::from_millis(500 + 100 * n as u64);
-            self.nodes[n].standing = Some((self.now + delay, Epoch(0)));
+            self.nodes[n].election = Some((self.now + delay, Epoch(0)));
         }
     }
 
@@ -501,12 +499,12 @@ impl Cluster {
         self.nodes[n].votes += 1;
         if self.nodes[n].votes >= self.gossip(n).quorum() {
             let (now, epoch) = (self.clock(), self.gossip(n).current_epoch());
-            self.nodes[n].standing = None;
+            self.nodes[n].election = None;
             self.nodes[n].gossip.promote_self(now, epoch);
         }
     }
 
-    /// What must hold at any time, for all nodes together.
+    /// Asserts the cluster-wide invariants: epochs only grow, and claims differ in their epochs.
     fn check(&mut self) {
         let mut claims: BTreeMap<(Epoch, u16), NodeId> = BTreeMap::new();
         for node in self.nodes.iter_mut().filter(|node| node.alive) {
@@ -535,8 +533,8 @@ impl Cluster {
         }
     }
 
-    /// CLUSTER NODES of every node, for failures.
-    pub fn picture(&self) -> String {
+    /// Returns `CLUSTER NODES` of every node, for failure messages.
+    pub fn dump_nodes(&self) -> String {
         let mut text = String::new();
         for (n, node) in self.nodes.iter().enumerate() {
             text += &format!("node {n} alive {} {:?}\n", node.alive, node.gossip.state());
@@ -551,7 +549,7 @@ impl Cluster {
         text
     }
 
-    /// Everything that happened, as text.
+    /// Returns the events and the saved nodes.conf of every node as text.
     pub fn log(&self) -> String {
         let mut lines = String::new();
         for (n, node) in self.nodes.iter().enumerate() {
@@ -576,7 +574,7 @@ impl Node {
             conns: BTreeMap::new(),
             links: BTreeMap::new(),
             votes: 0,
-            standing: None,
+            election: None,
             highest: Epoch(0),
             generation: 0,
         }
@@ -586,7 +584,7 @@ impl Node {
         self.gossip
             .poll_timeout()
             .into_iter()
-            .chain(self.standing.map(|(at, _)| at))
+            .chain(self.election.map(|(at, _)| at))
             .min()
     }
 
@@ -607,7 +605,7 @@ impl Node {
     }
 }
 
-/// The slots of the n-th of `count` primaries.
+/// Returns the slots of primary `n` when `count` primaries split them evenly.
 pub fn slots_of_share(n: u32, count: u32) -> SlotSet {
     let start = 16384 * n / count;
     let end = 16384 * (n + 1) / count - 1;

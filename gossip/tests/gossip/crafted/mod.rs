@@ -1,4 +1,4 @@
-//! Packets to be damaged, and the bytes to damage them with.
+//! Builders for valid packets, and helpers to corrupt them.
 
 #![allow(dead_code, reason = "each test file uses a part of this")]
 
@@ -68,7 +68,6 @@ pub(crate) fn ping(gossip: Vec<GossipEntry>, extensions: Vec<Extension>) -> Vec<
     }))
 }
 
-/// A ping with one extension, made of these bytes.
 pub(crate) fn ping_with_raw_extension(raw: &[u8]) -> Vec<u8> {
     let mut bytes = ping(Vec::new(), Vec::new());
     bytes.extend_from_slice(raw);
@@ -77,7 +76,7 @@ pub(crate) fn ping_with_raw_extension(raw: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// An extension with an honest length.
+/// Encodes an extension with a correct length field.
 pub(crate) fn extension(kind: u16, data: &[u8]) -> Vec<u8> {
     let mut raw = (8 + data.len() as u32).to_be_bytes().to_vec();
     raw.extend_from_slice(&kind.to_be_bytes());
