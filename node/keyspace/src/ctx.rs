@@ -11,7 +11,7 @@ use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::extended::Extended;
-use crate::keyspace::{Access, Keyspace, Place};
+use crate::keyspace::{Access, Keyspace, Location};
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
@@ -68,9 +68,9 @@ impl<'a> Ctx<'a> {
 
     /// Inserts a new key at the location of a failed lookup, and emits the `new` event.
     #[inline(always)]
-    pub(crate) fn insert(&mut self, place: Place, key: &[u8], entry: Entry) {
+    pub(crate) fn insert(&mut self, location: Location, key: &[u8], entry: Entry) {
         let access = self.access();
-        self.keyspace.insert(place, access, entry);
+        self.keyspace.insert(location, access, entry);
         self.notify(EventClass::NEW, "new", key);
     }
 
@@ -124,7 +124,7 @@ impl<'a> Ctx<'a> {
 
     /// Parses the count of a command such as `SRANDMEMBER`, where a negative value allows
     /// repetition. Rejects `i64::MIN`, so the result can be negated.
-    pub(crate) fn choice_arg(&self, index: usize) -> Result<i64, Refusal> {
+    pub(crate) fn random_count_arg(&self, index: usize) -> Result<i64, Refusal> {
         let count = self.int_arg(index)?;
         if count == i64::MIN {
             return Err(Refusal::NotBetween(-i64::MAX, i64::MAX));

@@ -8,7 +8,7 @@ use core::ops::Deref;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::lazy_free::Graveyard;
 use crate::snapshot::{Marks, Snapshot};
 
@@ -41,21 +41,21 @@ impl Databases {
     }
 
     #[inline]
-    pub(crate) fn entry(&self, place: Place) -> Option<&Entry> {
+    pub(crate) fn entry(&self, location: Location) -> Option<&Entry> {
         self.all
-            .get(place.db)?
-            .table(place.table)?
-            .at(place.position?)
+            .get(location.db)?
+            .table(location.table)?
+            .at(location.position?)
     }
 
     /// Inserts a new key at the location of a failed lookup.
     #[inline(always)]
-    pub(crate) fn insert(&mut self, place: Place, entry: Entry, hasher: &KeyHasher) {
+    pub(crate) fn insert(&mut self, location: Location, entry: Entry, hasher: &KeyHasher) {
         if self.snapshot.is_some() {
-            self.mark_new(&place, &entry);
+            self.mark_new(&location, &entry);
         }
-        if let Some(db) = self.all.get_mut(place.db) {
-            db.insert(place.table, place.hash, entry, hasher);
+        if let Some(db) = self.all.get_mut(location.db) {
+            db.insert(location.table, location.hash, entry, hasher);
         }
     }
 
@@ -69,54 +69,54 @@ impl Databases {
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> Option<R> {
         if self.snapshot.is_some() {
-            self.save_early(&place);
+            self.save_early(&location);
         }
-        let db = self.all.get_mut(place.db)?;
-        db.edit(place.table, place.position?, change)
+        let db = self.all.get_mut(location.db)?;
+        db.edit(location.table, location.position?, change)
     }
 
-    pub(crate) fn remove(&mut self, place: Place) -> Option<Entry> {
+    pub(crate) fn remove(&mut self, location: Location) -> Option<Entry> {
         if self.snapshot.is_some() {
-            self.save_early(&place);
+            self.save_early(&location);
         }
-        let db = self.all.get_mut(place.db)?;
-        db.remove(place.table, place.position?)
+        let db = self.all.get_mut(location.db)?;
+        db.remove(location.table, location.position?)
     }
 
     /// Marks a new entry so that the snapshot skips it.
     #[cold]
     #[inline(never)]
-    fn mark_new(&self, place: &Place, entry: &Entry) {
+    fn mark_new(&self, location: &Location, entry: &Entry) {
         if let Some(snapshot) = &self.snapshot {
-            snapshot.mark_new(place, entry);
+            snapshot.mark_new(location, entry);
         }
     }
 
     /// Writes an entry to the snapshot before the entry changes, unless it is already written.
     #[cold]
     #[inline(never)]
-    fn save_early(&mut self, place: &Place) {
-        let entry = place.position.and_then(|position| {
-            let table = self.all.get(place.db)?.table(place.table)?;
+    fn save_early(&mut self, location: &Location) {
+        let entry = location.position.and_then(|position| {
+            let table = self.all.get(location.db)?.table(location.table)?;
             table.at(position)
         });
         if let (Some(entry), Some(snapshot)) = (entry, &mut self.snapshot) {
-            snapshot.save_early(place, entry);
+            snapshot.save_early(location, entry);
         }
     }
 
     /// Makes the snapshot write this entry next, if the entry is huge and not yet written.
-    pub(crate) fn prioritize(&mut self, place: Place) {
-        let entry = place.position.and_then(|position| {
-            let table = self.all.get(place.db)?.table(place.table)?;
+    pub(crate) fn prioritize(&mut self, location: Location) {
+        let entry = location.position.and_then(|position| {
+            let table = self.all.get(location.db)?.table(location.table)?;
             table.at(position)
         });
         if let (Some(entry), Some(snapshot)) = (entry, &mut self.snapshot) {
-            snapshot.prioritize(&place, entry);
+            snapshot.prioritize(&location, entry);
         }
     }
 

@@ -100,7 +100,7 @@ impl Effects {
     }
 
     /// Propagates the command as a deletion of `key`: `UNLINK` if `lazily` is set, or else `DEL`.
-    pub(crate) fn deleted_instead(&mut self, lazily: bool, key: &[u8]) {
+    pub(crate) fn propagate_deletion(&mut self, lazily: bool, key: &[u8]) {
         self.instead(&[if lazily { b"UNLINK" } else { b"DEL" }, key]);
     }
 

@@ -6,7 +6,7 @@ use crate::database::Database;
 use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::{Access, Keyspace, Place, is_expired};
+use crate::keyspace::{Access, Keyspace, Location, is_expired};
 use crate::table::END;
 
 /// Cost of deleting a key, relative to the cost of checking one.
@@ -95,8 +95,8 @@ impl Keyspace {
     /// Returns `true` if `key` has an expiry time, even one in the past.
     #[must_use]
     pub fn has_expiry(&self, db: usize, key: &[u8]) -> bool {
-        let place = self.locate(Access::plain(db, UnixMillis(0)), key);
-        self.entry(place).is_some_and(Entry::has_expiry)
+        let location = self.locate(Access::plain(db, UnixMillis(0)), key);
+        self.entry(location).is_some_and(Entry::has_expiry)
     }
 
     /// Deletes `key` if it has expired, even on a replica. Returns whether the key was deleted, or
@@ -108,11 +108,11 @@ impl Keyspace {
         now: UnixMillis,
         effects: &mut Effects,
     ) -> Option<bool> {
-        let place = self.locate(Access::plain(db, now), key);
-        let entry = self.entry(place).filter(|entry| entry.has_expiry())?;
+        let location = self.locate(Access::plain(db, now), key);
+        let entry = self.entry(location).filter(|entry| entry.has_expiry())?;
         let expired = is_expired(entry, now);
         if expired {
-            self.delete_expired(place, key, effects);
+            self.delete_expired(location, key, effects);
         }
         Some(expired)
     }
@@ -202,12 +202,12 @@ impl Keyspace {
             .get(db)
             .and_then(|db| db.table(table))
             .and_then(|table| table.find(hash, key));
-        let place = Place {
+        let location = Location {
             db,
             table,
             hash,
             position,
         };
-        self.delete_expired(place, key, effects);
+        self.delete_expired(location, key, effects);
     }
 }

@@ -145,10 +145,10 @@ impl Keyspace {
             from_primary: true,
             ..Access::plain(self.field_cycle.db, now)
         };
-        let place = self.locate(access, &key);
+        let location = self.locate(access, &key);
         let mut at = core::mem::take(&mut self.field_cycle.inside);
         let (mut checked, mut expired) = (0, Vec::new());
-        match self.entry(place).and_then(Hash::view) {
+        match self.entry(location).and_then(Hash::view) {
             None => return (1, 0),
             Some(HashRef::Table(table)) => {
                 while checked < FIELDS_PER_STEP && at != END {
@@ -182,7 +182,7 @@ impl Keyspace {
             }
         }
         if !expired.is_empty() {
-            let updated = self.update(access, &key, place, |hash: &mut Hash, tools| {
+            let updated = self.update(access, &key, location, |hash: &mut Hash, tools| {
                 hash.remove_all(expired.iter().map(Vec::as_slice), tools)
             });
             self.note_expired_fields(access.db, &key, &expired, updated.emptied, effects);

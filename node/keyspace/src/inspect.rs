@@ -8,7 +8,7 @@ use crate::encodings::list::{List, Quicklist};
 use crate::encodings::set::Set;
 use crate::encodings::zset::Zset;
 use crate::entry::{Entry, Payload, View};
-use crate::keyspace::{Access, Keyspace, Place};
+use crate::keyspace::{Access, Keyspace, Location};
 use crate::usage;
 use crate::value::Value;
 
@@ -137,10 +137,10 @@ impl Keyspace {
                 now,
                 from_primary: true,
             };
-            let place = self.locate(access, &key);
-            if !place.exists() {
+            let location = self.locate(access, &key);
+            if !location.exists() {
                 self.insert(
-                    place,
+                    location,
                     access,
                     Entry::new(&key, Payload::Bytes(&value), None),
                 );
@@ -156,8 +156,8 @@ impl Keyspace {
             now: UnixMillis(0),
             from_primary: true,
         };
-        let place: Place = self.locate(access, key);
-        self.entry(place)
+        let location: Location = self.locate(access, key);
+        self.entry(location)
     }
 }
 

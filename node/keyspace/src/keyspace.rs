@@ -97,7 +97,7 @@ pub(crate) struct Access {
 /// The location of an existing key, or where a missing key would be inserted. Valid until the
 /// keyspace is modified.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Location {
     pub(crate) db: usize,
     pub(crate) table: usize,
     pub(crate) hash: u64,
@@ -117,7 +117,7 @@ impl Access {
     }
 }
 
-impl Place {
+impl Location {
     pub(crate) const fn exists(&self) -> bool {
         self.position.is_some()
     }
@@ -139,7 +139,7 @@ pub struct Keyspace {
     /// Reusable buffer for modifying collections that are stored inside their entries.
     pub(crate) scratch: Vec<u8>,
     /// Large input buffers of the current command, which a stored string may share.
-    pub(crate) lent: SharedInput,
+    pub(crate) shared_input: SharedInput,
     /// A payload that was deserialized in advance for the next `RESTORE`.
     pub(crate) prepared_restore: Option<Unpacking>,
     /// A payload that was serialized in advance for the next `DUMP`.
@@ -167,7 +167,7 @@ impl Keyspace {
             replica: false,
             untouched: false,
             scratch: Vec::new(),
-            lent: SharedInput::default(),
+            shared_input: SharedInput::default(),
             prepared_restore: None,
             packed: None,
             cycle: crate::expiry::CyclePosition::default(),
@@ -199,12 +199,12 @@ impl Keyspace {
     /// A string that makes up nearly all of the buffer is stored without copying, and keeps the
     /// buffer alive. This pays off only for buffers of several megabytes.
     pub fn lend_input(&mut self, input: Option<Bytes>) {
-        self.lent.set(input);
+        self.shared_input.set(input);
     }
 
     /// Like [`Self::lend_input`], but adds large arguments that have their own allocations.
     pub fn lend_arguments(&mut self, arguments: impl Iterator<Item = Bytes>) {
-        self.lent.add(arguments);
+        self.shared_input.add(arguments);
     }
 
     /// Returns `true` if this node is a replica.
@@ -269,16 +269,16 @@ impl Keyspace {
 
     /// Returns the memory usage of a key in bytes, including its value and its share of the table.
     pub(crate) fn memory_of(&self, access: Access, key: &[u8]) -> Option<usize> {
-        let place = self.locate(access, key);
-        let table = self.databases.get(place.db)?.table(place.table)?;
-        Some(self.entry(place)?.memory() + table.bytes() / table.len().max(1))
+        let location = self.locate(access, key);
+        let table = self.databases.get(location.db)?.table(location.table)?;
+        Some(self.entry(location)?.memory() + table.bytes() / table.len().max(1))
     }
 
     /// Returns `true` if `key` exists and has not expired. Has no side effects, even on statistics.
     #[must_use]
     pub fn contains(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
-        let place = self.locate(Access::plain(db, now), key);
-        self.entry(place)
+        let location = self.locate(Access::plain(db, now), key);
+        self.entry(location)
             .is_some_and(|entry| !is_expired(entry, now))
     }
 
@@ -409,7 +409,7 @@ impl Keyspace {
 
     /// Looks up a key without checking whether it has expired.
     #[inline]
-    pub(crate) fn locate(&self, access: Access, key: &[u8]) -> Place {
+    pub(crate) fn locate(&self, access: Access, key: &[u8]) -> Location {
         #[cfg(test)]
         crate::command::used_keys::note(key);
         debug_assert!(
@@ -427,7 +427,7 @@ impl Keyspace {
         let position = database
             .and_then(|db| db.table(table))
             .and_then(|table| table.find(hash, key));
-        Place {
+        Location {
             db: access.db,
             table,
             hash,
@@ -436,24 +436,24 @@ impl Keyspace {
     }
 
     #[inline]
-    pub(crate) fn entry(&self, place: Place) -> Option<&Entry> {
-        self.databases.entry(place)
+    pub(crate) fn entry(&self, location: Location) -> Option<&Entry> {
+        self.databases.entry(location)
     }
 
     /// Looks up a key. Treats an expired key as missing, and deletes it except on a replica.
     #[inline]
-    pub(crate) fn find(&mut self, access: Access, key: &[u8], effects: &mut Effects) -> Place {
-        let mut place = self.locate(access, key);
+    pub(crate) fn find(&mut self, access: Access, key: &[u8], effects: &mut Effects) -> Location {
+        let mut location = self.locate(access, key);
         if self
-            .entry(place)
+            .entry(location)
             .is_some_and(|entry| entry.has_expiry() && self.hides(entry, access))
         {
             if !self.replica {
-                self.delete_expired(place, key, effects);
+                self.delete_expired(location, key, effects);
             }
-            place.position = None;
+            location.position = None;
         }
-        place
+        location
     }
 
     /// Like [`Self::find`], for write commands. Deletes an expired key even on a writable replica,
@@ -464,16 +464,16 @@ impl Keyspace {
         access: Access,
         key: &[u8],
         effects: &mut Effects,
-    ) -> Place {
-        let mut place = self.locate(access, key);
+    ) -> Location {
+        let mut location = self.locate(access, key);
         if self
-            .entry(place)
+            .entry(location)
             .is_some_and(|entry| entry.has_expiry() && self.hides(entry, access))
         {
-            self.delete_expired(place, key, effects);
-            place.position = None;
+            self.delete_expired(location, key, effects);
+            location.position = None;
         }
-        place
+        location
     }
 
     /// Like [`Self::find`], but counts a hit or a miss and updates the LRU or LFU clock.
@@ -484,24 +484,24 @@ impl Keyspace {
         key: &[u8],
         effects: &mut Effects,
     ) -> Option<&Entry> {
-        let place = self.read_place(access, key, effects);
-        self.entry(place)
+        let location = self.read_location(access, key, effects);
+        self.entry(location)
     }
 
     /// Like [`Self::read`], but returns the location for repeated access.
     #[inline]
-    pub(crate) fn read_place(
+    pub(crate) fn read_location(
         &mut self,
         access: Access,
         key: &[u8],
         effects: &mut Effects,
-    ) -> Place {
-        let place = self.find(access, key, effects);
-        self.count_lookup(place, key, effects);
-        if place.exists() {
-            self.use_entry(place, access.now);
+    ) -> Location {
+        let location = self.find(access, key, effects);
+        self.count_lookup(location, key, effects);
+        if location.exists() {
+            self.record_access(location, access.now);
         }
-        place
+        location
     }
 
     /// Like [`Self::read`], but does not update the LRU or LFU clock.
@@ -511,20 +511,20 @@ impl Keyspace {
         key: &[u8],
         effects: &mut Effects,
     ) -> Option<&Entry> {
-        let place = self.peek_place(access, key, effects);
-        self.entry(place)
+        let location = self.peek_location(access, key, effects);
+        self.entry(location)
     }
 
     /// Like [`Self::peek`], but returns the location for repeated access.
-    pub(crate) fn peek_place(
+    pub(crate) fn peek_location(
         &mut self,
         access: Access,
         key: &[u8],
         effects: &mut Effects,
-    ) -> Place {
-        let place = self.find(access, key, effects);
-        self.count_lookup(place, key, effects);
-        place
+    ) -> Location {
+        let location = self.find(access, key, effects);
+        self.count_lookup(location, key, effects);
+        location
     }
 
     /// Like [`Self::peek`], but emits no `keymiss` event. Used by `OBJECT`.
@@ -534,33 +534,33 @@ impl Keyspace {
         key: &[u8],
         effects: &mut Effects,
     ) -> Option<&Entry> {
-        let place = self.inspect_place(access, key, effects);
-        self.entry(place)
+        let location = self.inspect_location(access, key, effects);
+        self.entry(location)
     }
 
     /// Like [`Self::inspect`], but returns the location for repeated access.
-    pub(crate) fn inspect_place(
+    pub(crate) fn inspect_location(
         &mut self,
         access: Access,
         key: &[u8],
         effects: &mut Effects,
-    ) -> Place {
-        let place = self.find(access, key, effects);
-        if place.exists() {
+    ) -> Location {
+        let location = self.find(access, key, effects);
+        if location.exists() {
             self.stats.hits += 1;
         } else {
             self.stats.misses += 1;
         }
-        place
+        location
     }
 
     #[inline]
-    fn count_lookup(&mut self, place: Place, key: &[u8], effects: &mut Effects) {
-        if place.exists() {
+    fn count_lookup(&mut self, location: Location, key: &[u8], effects: &mut Effects) {
+        if location.exists() {
             self.stats.hits += 1;
         } else {
             self.stats.misses += 1;
-            effects.event(EventClass::KEY_MISS, "keymiss", place.db, key);
+            effects.event(EventClass::KEY_MISS, "keymiss", location.db, key);
         }
     }
 
@@ -569,62 +569,63 @@ impl Keyspace {
         !access.from_primary && is_expired(entry, access.now)
     }
 
-    pub(crate) fn delete_expired(&mut self, place: Place, key: &[u8], effects: &mut Effects) {
-        self.delete(place);
+    pub(crate) fn delete_expired(&mut self, location: Location, key: &[u8], effects: &mut Effects) {
+        self.delete(location);
         if !self.signals.is_idle() {
-            self.signals.touched(place.hash, place.db, key);
+            self.signals.touched(location.hash, location.db, key);
         }
         self.stats.expired += 1;
-        effects.event(EventClass::EXPIRED, "expired", place.db, key);
-        effects.expired(place.db, key);
+        effects.event(EventClass::EXPIRED, "expired", location.db, key);
+        effects.expired(location.db, key);
     }
 
     /// Inserts a new key at the location of a failed lookup, and initializes its LRU or LFU clock.
     #[inline(always)]
-    pub(crate) fn insert(&mut self, place: Place, access: Access, entry: Entry) {
+    pub(crate) fn insert(&mut self, location: Location, access: Access, entry: Entry) {
         self.init_clock(&entry, access.now);
-        self.insert_aged(place, entry);
+        self.insert_with_clock(location, entry);
     }
 
     /// Like [`Self::insert`], but keeps the entry's LRU or LFU clock.
     #[inline(always)]
-    pub(crate) fn insert_aged(&mut self, place: Place, entry: Entry) {
+    pub(crate) fn insert_with_clock(&mut self, location: Location, entry: Entry) {
         if !self.signals.is_idle() {
-            self.signals.inserted(place, &entry);
+            self.signals.inserted(location, &entry);
         }
-        self.databases.insert(place, entry, &self.hasher);
+        self.databases.insert(location, entry, &self.hasher);
     }
 
     /// Modifies an entry and signals the change to blocked, watching and tracking clients.
     #[inline]
     pub(crate) fn edit<R>(
         &mut self,
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> Option<R> {
         if self.signals.is_idle() {
-            return self.databases.edit(place, change);
+            return self.databases.edit(location, change);
         }
         let signals = &mut self.signals;
-        self.databases
-            .edit(place, |entry| signals.during_edit(place, entry, change))
+        self.databases.edit(location, |entry| {
+            signals.during_edit(location, entry, change)
+        })
     }
 
     /// Removes and returns an entry, and signals the change.
-    pub(crate) fn remove(&mut self, place: Place) -> Option<Entry> {
-        let entry = self.databases.remove(place)?;
+    pub(crate) fn remove(&mut self, location: Location) -> Option<Entry> {
+        let entry = self.databases.remove(location)?;
         if !self.signals.is_idle() {
-            self.signals.removed(place, &entry);
+            self.signals.removed(location, &entry);
         }
         Some(entry)
     }
 
     /// Deletes an entry, freeing a large value lazily. Returns `true` if the entry existed.
-    pub(crate) fn delete(&mut self, place: Place) -> bool {
-        let removed = self.remove(place);
+    pub(crate) fn delete(&mut self, location: Location) -> bool {
+        let removed = self.remove(location);
         let existed = removed.is_some();
         if let Some(entry) = removed {
-            self.graveyard.bury_entry(entry);
+            self.graveyard.lazy_free_entry(entry);
         }
         existed
     }

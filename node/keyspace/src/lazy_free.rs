@@ -56,7 +56,7 @@ impl Graveyard {
                 self.jobs.push(job);
             }
             for value in large {
-                self.bury_value(value);
+                self.lazy_free_value(value);
             }
         }
         !self.is_empty()
@@ -115,7 +115,7 @@ impl Graveyard {
     }
 
     /// Frees a small value immediately, and queues a large one.
-    pub(crate) fn bury_value(&mut self, value: Value) {
+    pub(crate) fn lazy_free_value(&mut self, value: Value) {
         let bytes = value.heap_bytes();
         match value {
             Value::Hash(Hash::Table(table)) => self.enqueue_if_large(table.into_table(), bytes),
@@ -128,7 +128,7 @@ impl Graveyard {
     }
 
     /// Frees a small consumer group immediately, and queues a large one.
-    pub(crate) fn bury_group(&mut self, group: Group) {
+    pub(crate) fn lazy_free_group(&mut self, group: Group) {
         let bytes = group.heap_bytes();
         self.enqueue_if_large(group, bytes);
     }
@@ -153,9 +153,9 @@ impl Graveyard {
     }
 
     /// Frees an entry, and queues its value if the value is large.
-    pub(crate) fn bury_entry(&mut self, mut entry: Entry) {
+    pub(crate) fn lazy_free_entry(&mut self, mut entry: Entry) {
         if let Some(value) = entry.take_boxed() {
-            self.bury_value(*value);
+            self.lazy_free_value(*value);
         }
     }
 
@@ -383,7 +383,7 @@ mod tests {
     #[test]
     fn long_list_is_freed_incrementally() {
         let mut graveyard = Graveyard::default();
-        graveyard.bury_value(long_list());
+        graveyard.lazy_free_value(long_list());
         let mut calls = 1;
         while graveyard.free_some(10) {
             calls += 1;
@@ -397,7 +397,7 @@ mod tests {
     fn pending_counters_decrease_to_zero_while_freeing() {
         let mut graveyard = Graveyard::default();
         graveyard.lazy_free_table(table(1000));
-        graveyard.bury_value(long_list());
+        graveyard.lazy_free_value(long_list());
         assert_eq!(graveyard.pending_objects(), 1001);
         let mut before = graveyard.pending_bytes();
         assert!(before > 2_000_000);

@@ -196,7 +196,7 @@ impl Arguments {
             }
             Part::ListNode(node) => {
                 let list = ListRef::Listpack(node);
-                list.visit_range(0, node.len(), Direction::Forth, |item| self.element(item));
+                list.visit_range(0, node.len(), Direction::Forward, |item| self.element(item));
             }
             Part::StreamNode(..) => {}
         }

@@ -11,7 +11,7 @@ use shoal_slots::UnixMillis;
 use crate::blocking::Awaited;
 use crate::entry::Entry;
 use crate::interest::{InterestTable, KeyInterest};
-use crate::keyspace::{Access, Keyspace, Place};
+use crate::keyspace::{Access, Keyspace, Location};
 use crate::tracking::TrackingTable;
 
 /// A key and its database.
@@ -114,18 +114,18 @@ impl Signals {
     }
 
     #[cold]
-    pub(crate) fn inserted(&mut self, place: Place, entry: &Entry) {
-        self.maybe_touched(place.hash, place.db, entry.key());
+    pub(crate) fn inserted(&mut self, location: Location, entry: &Entry) {
+        self.maybe_touched(location.hash, location.db, entry.key());
         if Awaited::of(entry).is_some() {
-            self.ready(place.hash, place.db, entry.key());
+            self.ready(location.hash, location.db, entry.key());
         }
     }
 
     #[cold]
-    pub(crate) fn removed(&mut self, place: Place, entry: &Entry) {
-        self.maybe_touched(place.hash, place.db, entry.key());
+    pub(crate) fn removed(&mut self, location: Location, entry: &Entry) {
+        self.maybe_touched(location.hash, location.db, entry.key());
         if Awaited::of(entry) == Some(Awaited::Stream) {
-            self.ready(place.hash, place.db, entry.key());
+            self.ready(location.hash, location.db, entry.key());
         }
     }
 
@@ -133,16 +133,16 @@ impl Signals {
     #[cold]
     pub(crate) fn during_edit<R>(
         &mut self,
-        place: Place,
+        location: Location,
         entry: &mut Entry,
         change: impl FnOnce(&mut Entry) -> R,
     ) -> R {
         let before = Awaited::of(entry);
         let result = change(entry);
         let after = Awaited::of(entry);
-        self.maybe_touched(place.hash, place.db, entry.key());
+        self.maybe_touched(location.hash, location.db, entry.key());
         if before != after && (after.is_some() || before == Some(Awaited::Stream)) {
-            self.ready(place.hash, place.db, entry.key());
+            self.ready(location.hash, location.db, entry.key());
         }
         result
     }
@@ -238,8 +238,8 @@ impl Keyspace {
     /// retried command then deletes it and propagates the deletion.
     #[must_use]
     pub fn holds(&self, db: usize, key: &[u8], awaited: Awaited) -> bool {
-        let place = self.locate(Access::plain(db, UnixMillis(0)), key);
-        self.entry(place).and_then(Awaited::of) == Some(awaited)
+        let location = self.locate(Access::plain(db, UnixMillis(0)), key);
+        self.entry(location).and_then(Awaited::of) == Some(awaited)
     }
 
     /// Queues an existing key as ready, because it may have new data for blocked clients.
@@ -254,8 +254,8 @@ impl Keyspace {
     pub(crate) fn signal_all(&mut self, filter: impl Fn(usize, &[u8]) -> bool) {
         if !self.signals.copies.is_empty() {
             for name in self.signals.copies.names(&filter) {
-                let place = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
-                if place.exists() {
+                let location = self.locate(Access::plain(name.db, UnixMillis(0)), &name.key);
+                if location.exists() {
                     push_deduplicated(&mut self.signals.touched, name);
                 }
             }
@@ -271,8 +271,8 @@ impl Keyspace {
         for name in self.signals.interests.names(filter) {
             let hash = self.hasher.hash(&name.key);
             let access = Access::plain(name.db, UnixMillis(0));
-            let place = self.locate(access, &name.key);
-            let Some(awaited) = self.entry(place).map(Awaited::of) else {
+            let location = self.locate(access, &name.key);
+            let Some(awaited) = self.entry(location).map(Awaited::of) else {
                 continue;
             };
             self.signals.touched(hash, name.db, &name.key);

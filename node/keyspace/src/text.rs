@@ -101,13 +101,16 @@ mod tests {
     #[test]
     fn slice_covering_most_of_input_is_not_copied() {
         let input = Bytes::from(vec![b'x'; 1000]);
-        let mut lent = SharedInput::default();
-        assert!(lent.keep(&input).is_none());
-        lent.set(Some(input.clone()));
-        let kept = lent.keep(&input[10..990]).expect("enough");
+        let mut shared_input = SharedInput::default();
+        assert!(shared_input.keep(&input).is_none());
+        shared_input.set(Some(input.clone()));
+        let kept = shared_input.keep(&input[10..990]).expect("enough");
         assert_eq!((kept.len(), kept.as_ptr()), (980, input[10..].as_ptr()));
-        assert!(lent.keep(&input[..500]).is_none());
-        assert!(lent.keep(&[b'x'; 1000]).is_none(), "bytes of another place");
+        assert!(shared_input.keep(&input[..500]).is_none());
+        assert!(
+            shared_input.keep(&[b'x'; 1000]).is_none(),
+            "bytes of another place"
+        );
     }
 
     #[test]

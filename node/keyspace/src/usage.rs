@@ -48,20 +48,20 @@ impl Keyspace {
 
     /// Records an access in the entry's LRU or LFU clock.
     #[inline]
-    pub(crate) fn use_entry(&mut self, place: crate::keyspace::Place, now: UnixMillis) {
+    pub(crate) fn record_access(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
         if self.untouched {
             return;
         }
         if self.options.policy.counts_uses() {
-            self.count_use(place, now);
-        } else if let Some(entry) = self.entry(place) {
+            self.count_use(location, now);
+        } else if let Some(entry) = self.entry(location) {
             entry.set_clock(lru_clock(now));
         }
     }
 
-    fn count_use(&mut self, place: crate::keyspace::Place, now: UnixMillis) {
+    fn count_use(&mut self, location: crate::keyspace::Location, now: UnixMillis) {
         let random = self.rng.next_u32();
-        let Some(entry) = self.entry(place) else {
+        let Some(entry) = self.entry(location) else {
             return;
         };
         let mut counter = self.frequency(entry, now);
@@ -81,7 +81,7 @@ impl Keyspace {
     }
 
     /// Sets the entry's clock from the idle time or the frequency in an RDB file or `RESTORE`.
-    pub(crate) fn age_entry(
+    pub(crate) fn restore_clock(
         &self,
         entry: &Entry,
         now: UnixMillis,

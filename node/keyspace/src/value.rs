@@ -95,7 +95,7 @@ impl Value {
 
     /// Returns `true` if the value is a hash with field TTLs.
     pub(crate) const fn has_timed_fields(&self) -> bool {
-        matches!(self, Self::Hash(hash) if hash.as_ref().has_times())
+        matches!(self, Self::Hash(hash) if hash.as_ref().has_ttls())
     }
 
     /// Returns the name that `OBJECT ENCODING` reports.

@@ -2,11 +2,11 @@
 
 use shoal_slots::UnixMillis;
 
-use super::tools::{NOTHING_IS_OVER, Tools};
+use super::tools::{BEFORE_ANY_EXPIRY, Tools};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::keyspace::{Access, Keyspace, Place};
+use crate::keyspace::{Access, Keyspace, Location};
 use crate::refusal::Refusal;
 use crate::signals::Signals;
 use crate::value::Value;
@@ -38,25 +38,25 @@ pub(crate) struct Updated<R> {
 }
 
 impl Keyspace {
-    /// Modifies the collection of `key`. `place` must be the key's location, and must not hold a
+    /// Modifies the collection of `key`. `location` must be the key's location, and must not hold a
     /// value of another type.
     ///
     /// Creates a missing key unless the collection stays empty, and deletes the key if the
-    /// collection becomes empty. Invalidates `place`.
+    /// collection becomes empty. Invalidates `location`.
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,
         access: Access,
         key: &[u8],
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut C, Tools<'_>) -> R,
     ) -> Updated<R> {
-        if !place.exists() {
-            return self.create(access, key, place, change);
+        if !location.exists() {
+            return self.create(access, key, location, change);
         }
         let now = access.now_for_fields();
-        let (result, emptied) = self.edit_collection(place, now, Signals::maybe_touched, change);
+        let (result, emptied) = self.edit_collection(location, now, Signals::maybe_touched, change);
         if emptied {
-            self.delete(place);
+            self.delete(location);
         }
         Updated {
             result,
@@ -67,21 +67,26 @@ impl Keyspace {
 
     /// Modifies the metadata of an existing collection, such as the consumer groups of a stream.
     /// The change is reported to migrations, but not to `WATCH` or tracking.
-    pub(crate) fn tend<C: Collection, R: Default>(
+    pub(crate) fn update_metadata<C: Collection, R: Default>(
         &mut self,
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut C) -> R,
     ) -> R {
         let change = |collection: &mut C, _: Tools<'_>| change(collection);
-        self.edit_collection(place, NOTHING_IS_OVER, Signals::metadata_touched, change)
-            .0
+        self.edit_collection(
+            location,
+            BEFORE_ANY_EXPIRY,
+            Signals::metadata_touched,
+            change,
+        )
+        .0
     }
 
     /// Modifies an existing collection and records the change with `note`. Also returns whether the
     /// collection is now empty.
     fn edit_collection<C: Collection, R: Default>(
         &mut self,
-        place: Place,
+        location: Location,
         now: UnixMillis,
         note: impl FnOnce(&mut Signals, u64, usize, &[u8]),
         change: impl FnOnce(&mut C, Tools<'_>) -> R,
@@ -92,9 +97,9 @@ impl Keyspace {
             now,
         };
         let signals = &mut self.signals;
-        let changed = self.databases.edit(place, |entry| {
+        let changed = self.databases.edit(location, |entry| {
             if !signals.is_idle() {
-                note(signals, place.hash, place.db, entry.key());
+                note(signals, location.hash, location.db, entry.key());
             }
             entry.update_value(&mut self.scratch, |value| {
                 let collection = C::of(value)?;
@@ -107,17 +112,17 @@ impl Keyspace {
     }
 
     /// Tries to modify a small collection in place. Returns the result of `change`; if it is
-    /// `false`, fall back to [`Keyspace::update`]. `place` stays valid.
-    pub(crate) fn edit_inside(
+    /// `false`, fall back to [`Keyspace::update`]. `location` stays valid.
+    pub(crate) fn edit_inline(
         &mut self,
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut Entry) -> bool,
     ) -> bool {
         let signals = &mut self.signals;
-        let changed = self.databases.edit(place, |entry| {
+        let changed = self.databases.edit(location, |entry| {
             let done = change(entry);
             if done && !signals.is_idle() {
-                signals.maybe_touched(place.hash, place.db, entry.key());
+                signals.maybe_touched(location.hash, location.db, entry.key());
             }
             done
         });
@@ -128,7 +133,7 @@ impl Keyspace {
         &mut self,
         access: Access,
         key: &[u8],
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut C, Tools<'_>) -> R,
     ) -> Updated<R> {
         let tools = Tools {
@@ -141,7 +146,7 @@ impl Keyspace {
         let created = !collection.is_empty();
         if created {
             let entry = Entry::of_value(key, collection.into_value(), None);
-            self.insert(place, access, entry);
+            self.insert(location, access, entry);
         }
         Updated {
             result,
@@ -167,20 +172,23 @@ impl Ctx<'_> {
 
     /// Looks up a collection for writing and checks its type. The key need not exist.
     #[inline]
-    pub(crate) fn place_of<C: Collection>(&mut self, key: &[u8]) -> Result<Place, Refusal> {
+    pub(crate) fn locate_for_write<C: Collection>(
+        &mut self,
+        key: &[u8],
+    ) -> Result<Location, Refusal> {
         let access = self.access();
-        let place = self.keyspace.find_for_write(access, key, self.effects);
-        if let Some(entry) = self.keyspace.entry(place) {
+        let location = self.keyspace.find_for_write(access, key, self.effects);
+        if let Some(entry) = self.keyspace.entry(location) {
             C::view(entry).ok_or(Refusal::WrongType)?;
-            self.keyspace.use_entry(place, access.now);
+            self.keyspace.record_access(location, access.now);
         }
-        Ok(place)
+        Ok(location)
     }
 
     /// Returns a view of the collection at a location, without side effects.
     #[inline]
-    pub(crate) fn view_at<C: Collection>(&self, place: Place) -> Option<C::View<'_>> {
-        self.keyspace.entry(place).and_then(C::view)
+    pub(crate) fn view_at<C: Collection>(&self, location: Location) -> Option<C::View<'_>> {
+        self.keyspace.entry(location).and_then(C::view)
     }
 
     /// Calls [`Keyspace::update`], and emits the `new` event if that created the key.
@@ -188,11 +196,11 @@ impl Ctx<'_> {
     pub(crate) fn update<C: Collection, R: Default>(
         &mut self,
         key: &[u8],
-        place: Place,
+        location: Location,
         change: impl FnOnce(&mut C, Tools<'_>) -> R,
     ) -> Updated<R> {
         let access = self.access();
-        let updated = self.keyspace.update(access, key, place, change);
+        let updated = self.keyspace.update(access, key, location, change);
         if updated.created {
             self.notify(EventClass::NEW, "new", key);
         }
@@ -206,9 +214,9 @@ impl Ctx<'_> {
         let old = self.keyspace.find_for_write(access, key, self.effects);
         let existed = self.keyspace.delete(old);
         if !collection.is_empty() {
-            let place = self.keyspace.locate(access, key);
+            let location = self.keyspace.locate(access, key);
             let entry = Entry::of_value(key, collection.into_value(), None);
-            self.keyspace.insert(place, access, entry);
+            self.keyspace.insert(location, access, entry);
             if !existed {
                 self.notify(EventClass::NEW, "new", key);
             }

@@ -8,7 +8,7 @@ use core::cell::Cell;
 
 use shoal_rdb::listpack::{Element, ListpackRef, bare, canonical_integer};
 
-use super::sought::Sought;
+use super::sought::EncodedNeedle;
 
 /// Maximum size of a pack in bytes, which keeps it within the 1 GiB limit of a saved listpack.
 const BYTES_MAX: usize = 1 << 29;
@@ -98,7 +98,7 @@ impl<'a> PackRef<'a> {
 
     /// Returns the byte offset of the first element equal to `text`.
     pub(crate) fn find(self, text: &[u8]) -> Option<usize> {
-        let wanted = Sought::new(text);
+        let wanted = EncodedNeedle::new(text);
         let mut at = 0;
         loop {
             let row = self.bytes.get(at..)?;
@@ -113,7 +113,7 @@ impl<'a> PackRef<'a> {
     /// Finds a key in a pack of alternating keys and values, without decoding the other elements.
     #[inline]
     pub(crate) fn find_pair(self, key: &[u8]) -> Option<Pair<'a>> {
-        let wanted = Sought::new(key);
+        let wanted = EncodedNeedle::new(key);
         let mut key_at = 0;
         loop {
             let row = self.bytes.get(key_at..)?;
@@ -139,12 +139,12 @@ impl<'a> PackRef<'a> {
 
 /// A search string for decoded elements. Its integer value, if any, is parsed only once.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted<'a> {
+pub(crate) struct Needle<'a> {
     text: &'a [u8],
     number: Option<i64>,
 }
 
-impl<'a> Wanted<'a> {
+impl<'a> Needle<'a> {
     #[inline]
     pub(crate) fn new(text: &'a [u8]) -> Self {
         Self {

@@ -10,14 +10,14 @@ const PREFIX_LEN: usize = 16;
 /// The encoded length and the first few bytes distinguish an element from nearly all others, so
 /// that prefix is compared first, as a single integer.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sought<'a> {
+pub(super) struct EncodedNeedle<'a> {
     element: EncodedElement<'a>,
     first: u128,
     /// The valid bits of `first`, which are all bits unless the element is shorter.
     mask: u128,
 }
 
-impl<'a> Sought<'a> {
+impl<'a> EncodedNeedle<'a> {
     #[inline]
     pub(super) fn new(text: &'a [u8]) -> Self {
         let element = EncodedElement::new(text);

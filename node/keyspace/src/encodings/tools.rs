@@ -16,14 +16,14 @@ pub(crate) struct Tools<'a> {
 }
 
 /// A time at which no hash field has expired, for loading data and applying replicated commands.
-pub(crate) const NOTHING_IS_OVER: UnixMillis = UnixMillis(i64::MIN);
+pub(crate) const BEFORE_ANY_EXPIRY: UnixMillis = UnixMillis(i64::MIN);
 
 impl Access {
     /// Returns the time against which the expiry of hash fields is checked.
     #[inline]
     pub(crate) const fn now_for_fields(&self) -> UnixMillis {
         if self.from_primary {
-            NOTHING_IS_OVER
+            BEFORE_ANY_EXPIRY
         } else {
             self.now
         }
@@ -36,7 +36,7 @@ impl Keyspace {
         Tools {
             hasher: &self.hasher,
             options: &self.options,
-            now: NOTHING_IS_OVER,
+            now: BEFORE_ANY_EXPIRY,
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::effects::Effects;
 use crate::entry::Entry;
 use crate::events::EventClass;
 use crate::key_counts::KeyFilter;
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{Keyspace, Location};
 use crate::table::END;
 use crate::usage;
 use policy::Order;
@@ -161,41 +161,44 @@ impl Keyspace {
         filter: KeyFilter,
         order: Order,
         now: UnixMillis,
-    ) -> Option<Place> {
+    ) -> Option<Location> {
         while let Some(best) = self.evictor.pool.take_best() {
             let position = self
                 .databases
                 .get(best.db)
                 .and_then(|db| db.table(best.table))
                 .and_then(|table| table.find(best.hash, &best.key));
-            let place = Place {
+            let location = Location {
                 db: best.db,
                 table: best.table,
                 hash: best.hash,
                 position,
             };
-            let is_valid = self.entry(place).is_some_and(|entry| {
+            let is_valid = self.entry(location).is_some_and(|entry| {
                 filter.includes(entry) && self.score(entry, order, now) >= best.score
             });
             if is_valid {
-                return Some(place);
+                return Some(location);
             }
         }
         None
     }
 
-    fn evict_candidate(&mut self, place: Place, effects: &mut Effects) -> Eviction {
-        let Some(entry) = self.remove(place) else {
+    fn evict_candidate(&mut self, location: Location, effects: &mut Effects) -> Eviction {
+        let Some(entry) = self.remove(location) else {
             return Eviction::Searching;
         };
         let key = entry.key().to_vec();
-        self.graveyard.bury_entry(entry);
+        self.graveyard.lazy_free_entry(entry);
         if !self.signals.is_idle() {
-            self.signals.touched(place.hash, place.db, &key);
+            self.signals.touched(location.hash, location.db, &key);
         }
         self.stats.evicted += 1;
-        effects.event(EventClass::EVICTED, "evicted", place.db, &key);
-        Eviction::Evicted { db: place.db, key }
+        effects.event(EventClass::EVICTED, "evicted", location.db, &key);
+        Eviction::Evicted {
+            db: location.db,
+            key,
+        }
     }
 
     /// Scans for an evictable key for a bounded number of steps, and adds it to the pool.

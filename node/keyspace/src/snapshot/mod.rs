@@ -141,18 +141,18 @@ impl Keyspace {
     /// one step. The caller should delay the command and call [`Self::hurry_snapshot`].
     #[must_use]
     pub fn is_owed_to_snapshot(&self, db: usize, key: &[u8], now: UnixMillis) -> bool {
-        let place = self.locate(Access::plain(db, now), key);
-        let entry = self.databases.entry(place);
+        let location = self.locate(Access::plain(db, now), key);
+        let entry = self.databases.entry(location);
         let snapshot = self.databases.snapshot();
         snapshot
             .zip(entry)
-            .is_some_and(|(snapshot, entry)| snapshot.must_write_first(&place, entry))
+            .is_some_and(|(snapshot, entry)| snapshot.must_write_first(&location, entry))
     }
 
     /// Makes the snapshot write `key` next, in parts, if [`Self::is_owed_to_snapshot`] is true.
     pub fn hurry_snapshot(&mut self, db: usize, key: &[u8], now: UnixMillis) {
-        let place = self.locate(Access::plain(db, now), key);
-        self.databases.prioritize(place);
+        let location = self.locate(Access::plain(db, now), key);
+        self.databases.prioritize(location);
     }
 
     /// Returns the number of large values that the snapshot has written. When it increases,

@@ -24,7 +24,7 @@ use crate::encodings::stream::Stream;
 use crate::encodings::tools::Tools;
 use crate::encodings::zset::Zset;
 use crate::entry::Entry;
-use crate::keyspace::{Access, Keyspace, Place};
+use crate::keyspace::{Access, Keyspace, Location};
 use crate::prefetch::KnownKey;
 use crate::value::Kind;
 
@@ -87,18 +87,18 @@ impl Keyspace {
         let Some(entry) = entry.filter(|_| db < self.databases.len()) else {
             return Loaded::Refused;
         };
-        self.age_entry(&entry, now, attributes.idle_secs, attributes.freq);
+        self.restore_clock(&entry, now, attributes.idle_secs, attributes.freq);
         let access = Access {
             slot: known.slot(),
             hash: Some(known.hash()),
             ..loading(db, now)
         };
-        let mut place = self.locate(access, key);
-        let existed = self.delete(place);
+        let mut location = self.locate(access, key);
+        let existed = self.delete(location);
         if existed {
-            place = self.locate(access, key);
+            location = self.locate(access, key);
         }
-        self.insert_aged(place, entry);
+        self.insert_with_clock(location, entry);
         if existed {
             Loaded::Duplicate
         } else {
@@ -115,18 +115,18 @@ impl Keyspace {
         now: UnixMillis,
     ) -> Loaded {
         let access = loading(db, now);
-        let place = self.locate(access, key);
-        let Some(entry) = self.entry(place) else {
+        let location = self.locate(access, key);
+        let Some(entry) = self.entry(location) else {
             // The first part was skipped because the key had expired.
             return Loaded::Expired;
         };
         let fine = match entry.kind() {
             Kind::String => false,
-            Kind::Hash => self.extend::<Hash>(access, key, place, part),
-            Kind::List => self.extend::<List>(access, key, place, part),
-            Kind::Set => self.extend::<Set>(access, key, place, part),
-            Kind::Zset => self.extend::<Zset>(access, key, place, part),
-            Kind::Stream => self.extend::<Stream>(access, key, place, part),
+            Kind::Hash => self.extend::<Hash>(access, key, location, part),
+            Kind::List => self.extend::<List>(access, key, location, part),
+            Kind::Set => self.extend::<Set>(access, key, location, part),
+            Kind::Zset => self.extend::<Zset>(access, key, location, part),
+            Kind::Stream => self.extend::<Stream>(access, key, location, part),
         };
         if fine {
             Loaded::Inserted
@@ -139,11 +139,11 @@ impl Keyspace {
         &mut self,
         access: Access,
         key: &[u8],
-        place: Place,
+        location: Location,
         part: Stored,
     ) -> bool {
         let add = |collection: &mut C, tools: Tools<'_>| collection.add(part, tools);
-        self.update(access, key, place, add).result
+        self.update(access, key, location, add).result
     }
 
     /// Creates an entry from a value, or its first part, that `shoal_rdb` has parsed and validated.

@@ -34,19 +34,21 @@ impl Keyspace {
     /// Has no side effects, even on statistics.
     #[must_use]
     pub fn long_string_len(&self, db: usize, key: &[u8], now: UnixMillis) -> Option<usize> {
-        let place = self.locate(Access::plain(db, now), key);
-        long_string(self.entry(place)?).map(<[u8]>::len)
+        let location = self.locate(Access::plain(db, now), key);
+        long_string(self.entry(location)?).map(<[u8]>::len)
     }
 
     /// Starts serializing the long string at `key`, if there is one, for an upcoming `DUMP`.
     #[must_use]
     pub fn begin_packing(&mut self, db: usize, key: &[u8], now: UnixMillis) -> Option<Packing> {
-        let place = self.locate(Access::plain(db, now), key);
+        let location = self.locate(Access::plain(db, now), key);
         // The value does not change, so bypass the signals for `WATCH` and tracking.
-        let text = self.databases.edit(place, |entry| match entry.boxed_mut() {
-            Some(Value::String(text)) => Some(text.share()),
-            _ => None,
-        });
+        let text = self
+            .databases
+            .edit(location, |entry| match entry.boxed_mut() {
+                Some(Value::String(text)) => Some(text.share()),
+                _ => None,
+            });
         Some(Packing(LongString::new(text??, PORTABLE_VERSION)))
     }
 

@@ -118,7 +118,7 @@ impl Keyspace {
     pub fn offer_unpacked(&mut self, unpacking: Option<Unpacking>) {
         let old = core::mem::replace(&mut self.prepared_restore, unpacking);
         if let Some(Unpacked::Collection(value)) = old.and_then(|old| old.unpacked) {
-            self.graveyard.bury_value(value);
+            self.graveyard.lazy_free_value(value);
         }
     }
 

@@ -7,7 +7,7 @@ use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use shoal_resp::ReplyWriter;
 
@@ -99,17 +99,17 @@ fn read(ctx: &mut Ctx<'_>, steps: &[Step]) -> Outcome {
 
 fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let (place, grown) = ensure_len(ctx, key, place, end)?;
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let (location, grown) = ensure_len(ctx, key, location, end)?;
     ctx.reply.array(steps.len());
     let reply = &mut ctx.reply;
-    let changed = ctx.keyspace.edit(place, |entry| {
+    let changed = ctx.keyspace.edit(location, |entry| {
         let results = steps.iter().map(|step| run(entry, step, reply));
         results
             .filter(|result| *result == Effect::Changed || (grown && *result == Effect::Unchanged))
             .count()
     });
-    ctx.keyspace.use_entry(place, access.now);
+    ctx.keyspace.record_access(location, access.now);
     let changed = changed.unwrap_or(0);
     if changed > 0 {
         ctx.notify(EventClass::STRING, "setbit", key);
@@ -124,18 +124,18 @@ fn write(ctx: &mut Ctx<'_>, steps: &[Step], end: usize) -> Outcome {
 fn ensure_len(
     ctx: &mut Ctx<'_>,
     key: &[u8],
-    place: Place,
+    location: Location,
     end: usize,
-) -> Result<(Place, bool), Refusal> {
+) -> Result<(Location, bool), Refusal> {
     let access = ctx.access();
-    let Some(entry) = ctx.keyspace.entry(place) else {
-        ctx.insert(place, key, blank(key, end));
+    let Some(entry) = ctx.keyspace.entry(location) else {
+        ctx.insert(location, key, blank(key, end));
         return Ok((ctx.keyspace.locate(access, key), true));
     };
     let len = text_of(entry, &mut itoa::Buffer::new())?.len();
     ctx.keyspace
-        .edit(place, |entry| entry.edit_string(len.max(end), 0, b""));
-    Ok((place, end > len))
+        .edit(location, |entry| entry.edit_string(len.max(end), 0, b""));
+    Ok((location, end > len))
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -44,13 +44,13 @@ fn try_bitop(ctx: &mut Ctx<'_>) -> Outcome {
     }
     let result = combine_all(ctx, operation)?;
     let len = result.len();
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
     if len > 0 {
         if !operation.is_portable() {
             ctx.effects.instead(&[b"SET", key, &result]);
         }
-        store_computed(ctx, place, key, result);
-    } else if ctx.keyspace.delete(place) {
+        store_computed(ctx, location, key, result);
+    } else if ctx.keyspace.delete(location) {
         if !operation.is_portable() {
             ctx.effects.instead(&[b"DEL", key]);
         }

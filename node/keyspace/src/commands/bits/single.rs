@@ -23,8 +23,8 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(Refusal::Text("ERR bit is not an integer or out of range")),
     };
     let (at, mask) = (offset as usize / 8, 0x80 >> (offset % 8));
-    let mut place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let (len, old) = match ctx.keyspace.entry(place) {
+    let mut location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let (len, old) = match ctx.keyspace.entry(location) {
         Some(entry) => {
             let mut digits = itoa::Buffer::new();
             let text = text_of(entry, &mut digits)?;
@@ -34,14 +34,14 @@ fn try_setbit(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let was_set = old.is_some_and(|byte| byte & mask != 0);
     let byte = old.unwrap_or(0) & !mask | if set { mask } else { 0 };
-    if !place.exists() {
-        ctx.insert(place, key, blank(key, at + 1));
-        place = ctx.keyspace.locate(access, key);
+    if !location.exists() {
+        ctx.insert(location, key, blank(key, at + 1));
+        location = ctx.keyspace.locate(access, key);
     }
-    ctx.keyspace.edit(place, |entry| {
+    ctx.keyspace.edit(location, |entry| {
         entry.edit_string(len.max(at + 1), at, &[byte]);
     });
-    ctx.keyspace.use_entry(place, access.now);
+    ctx.keyspace.record_access(location, access.now);
     if old.is_none() || was_set != set {
         ctx.notify(EventClass::STRING, "setbit", key);
         ctx.effects.changed(1);

@@ -66,7 +66,7 @@ fn relocate(ctx: &mut Ctx<'_>, from_access: Access, from: &[u8], to_access: Acce
     let source = ctx.keyspace.locate(from_access, from);
     if let Some(entry) = ctx.keyspace.remove(source) {
         let target = ctx.keyspace.locate(to_access, to);
-        ctx.keyspace.insert_aged(target, entry.rekeyed(to));
+        ctx.keyspace.insert_with_clock(target, entry.rekeyed(to));
         ctx.effects.event(EventClass::NEW, "new", to_access.db, to);
     }
 }

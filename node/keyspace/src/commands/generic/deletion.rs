@@ -17,8 +17,8 @@ fn delete_all(ctx: &mut Ctx<'_>) {
     let mut deleted = 0;
     ctx.for_keys(1, 1, |ctx, access, at| {
         let key = ctx.arg(at);
-        let place = ctx.keyspace.find(access, key, ctx.effects);
-        if ctx.keyspace.delete(place) {
+        let location = ctx.keyspace.find(access, key, ctx.effects);
+        if ctx.keyspace.delete(location) {
             ctx.notify(EventClass::GENERIC, "del", key);
             deleted += 1;
         }

@@ -7,7 +7,7 @@ use crate::encodings::collection::Collection as _;
 use crate::encodings::hash::Hash;
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use crate::stored::{PORTABLE_VERSION, portable_payload};
@@ -73,9 +73,9 @@ impl Options {
 fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
     let options = Options::parse(ctx)?;
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    if place.exists() && !options.replace {
-        if !is_migrate_retry(ctx, place)? {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    if location.exists() && !options.replace {
+        if !is_migrate_retry(ctx, location)? {
             return Err(Refusal::Text("BUSYKEY Target key name already exists."));
         }
         ctx.reply.ok();
@@ -88,21 +88,21 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
     let when = expiry(ctx, ttl, options);
     // Decode the payload first, so that an invalid one does not delete the existing key.
     let entry = entry(ctx, when)?;
-    let replaced = ctx.keyspace.delete(place);
+    let replaced = ctx.keyspace.delete(location);
     if when.is_some_and(|when| is_past(when, ctx)) {
         if replaced {
             ctx.effects.changed(1);
             let lazily = ctx.keyspace.options.lazy_server_del;
-            ctx.effects.deleted_instead(lazily, key);
+            ctx.effects.propagate_deletion(lazily, key);
             ctx.notify(EventClass::GENERIC, "del", key);
         }
         ctx.reply.ok();
         return Ok(());
     }
     ctx.keyspace
-        .age_entry(&entry, access.now, options.idle_secs, options.freq);
-    let place = ctx.keyspace.locate(access, key);
-    ctx.keyspace.insert_aged(place, entry);
+        .restore_clock(&entry, access.now, options.idle_secs, options.freq);
+    let location = ctx.keyspace.locate(access, key);
+    ctx.keyspace.insert_with_clock(location, entry);
     ctx.notify(EventClass::NEW, "new", key);
     ctx.effects.changed(1);
     propagate(ctx, when, options);
@@ -115,13 +115,13 @@ fn try_restore(ctx: &mut Ctx<'_>) -> Outcome {
 ///
 /// MIGRATE resends a key when the reply was lost and the source still has its copy. Replying
 /// BUSYKEY would keep the slot open until an operator has compared the two values.
-fn is_migrate_retry(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
+fn is_migrate_retry(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Refusal> {
     if !is_word(ctx.arg(0), "RESTORE-ASKING") {
         return Ok(false);
     }
     let when = (ctx.int_arg(2)? != 0).then_some(i64::MAX);
     let arrived = entry(ctx, when)?;
-    let known = ctx.keyspace.entry(place);
+    let known = ctx.keyspace.entry(location);
     Ok(known.is_some_and(|known| {
         let digest = |entry| ctx.keyspace.digest_of(entry);
         digest(known) == digest(&arrived)
@@ -161,13 +161,13 @@ fn propagate(ctx: &mut Ctx<'_>, when: Option<i64>, options: Options) {
         return;
     }
     let key = ctx.arg(1);
-    let place = ctx.keyspace.locate(ctx.access(), key);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         return;
     };
     let mut digits = itoa::Buffer::new();
     let time = when.map(|when| digits.format(when).as_bytes());
-    if let Some(hash) = Hash::view(entry).filter(|hash| hash.has_times()) {
+    if let Some(hash) = Hash::view(entry).filter(|hash| hash.has_ttls()) {
         // No RDB version with field TTLs is read by both Redis and Valkey.
         propagate_hash(ctx.effects, key, hash);
         if let Some(time) = time {

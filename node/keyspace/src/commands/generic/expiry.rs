@@ -86,23 +86,23 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
     let when = form
         .resolve(ctx.int_arg(2)?, ctx.now)
         .ok_or(Refusal::ExpireTime(command))?;
-    let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+    let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
     let allowed = ctx
         .keyspace
-        .entry(place)
+        .entry(location)
         .is_some_and(|entry| conditions.allow(entry.expiry(), when));
     if !allowed {
         ctx.reply.integer(0);
         return Ok(());
     }
     if is_past(when, ctx) {
-        ctx.keyspace.delete(place);
+        ctx.keyspace.delete(location);
         let lazily = ctx.keyspace.options.lazy_expire;
-        ctx.effects.deleted_instead(lazily, key);
+        ctx.effects.propagate_deletion(lazily, key);
         ctx.notify(EventClass::GENERIC, "del", key);
     } else {
         ctx.keyspace
-            .edit(place, |entry| entry.set_expiry(Some(when)));
+            .edit(location, |entry| entry.set_expiry(Some(when)));
         propagate(ctx, key, when);
         ctx.notify(EventClass::GENERIC, "expire", key);
     }
@@ -120,15 +120,15 @@ fn propagate(ctx: &mut Ctx<'_>, key: &[u8], when: i64) {
 
 /// PERSIST key
 pub(crate) fn persist(ctx: &mut Ctx<'_>) {
-    let place = ctx
+    let location = ctx
         .keyspace
         .find_for_write(ctx.access(), ctx.arg(1), ctx.effects);
     let expires = ctx
         .keyspace
-        .entry(place)
+        .entry(location)
         .is_some_and(crate::entry::Entry::has_expiry);
     if expires {
-        ctx.keyspace.edit(place, |entry| entry.set_expiry(None));
+        ctx.keyspace.edit(location, |entry| entry.set_expiry(None));
         ctx.effects.changed(1);
         ctx.notify(EventClass::GENERIC, "persist", ctx.arg(1));
     }

@@ -35,8 +35,8 @@ pub(crate) fn object_help(ctx: &mut Ctx<'_>) {
 /// OBJECT ENCODING key
 pub(crate) fn object_encoding(ctx: &mut Ctx<'_>) {
     let (access, key) = (ctx.access(), ctx.arg(2));
-    let place = ctx.keyspace.inspect_place(access, key, ctx.effects);
-    match ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.inspect_location(access, key, ctx.effects);
+    match ctx.keyspace.entry(location) {
         Some(entry) => {
             let name = entry.encoding(&ctx.keyspace.options);
             ctx.reply.bulk(name.as_bytes());
@@ -72,8 +72,8 @@ pub(crate) fn object_idletime(ctx: &mut Ctx<'_>) {
 
 fn try_idletime(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(2));
-    let place = ctx.keyspace.find(access, key, ctx.effects);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.find(access, key, ctx.effects);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         ctx.reply.null();
         return Ok(());
     };
@@ -96,8 +96,8 @@ pub(crate) fn object_freq(ctx: &mut Ctx<'_>) {
 
 fn try_freq(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(2));
-    let place = ctx.keyspace.find(access, key, ctx.effects);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.find(access, key, ctx.effects);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         ctx.reply.null();
         return Ok(());
     };

@@ -5,7 +5,7 @@ use shoal_resp::ReplyWriter;
 use super::geohash::Point;
 use super::{distance, reply_point, unit_arg};
 use crate::commands::Outcome;
-use crate::commands::zsets::{read_place, zset_at};
+use crate::commands::zsets::{read_location, zset_at};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::refusal::Refusal;
@@ -22,8 +22,8 @@ fn try_geodist(ctx: &mut Ctx<'_>) -> Outcome {
         5 => unit_arg(ctx, 4)?,
         _ => return Err(Refusal::Syntax),
     };
-    let place = read_place(ctx, ctx.arg(1))?;
-    let zset = zset_at(ctx.keyspace, place);
+    let location = read_location(ctx, ctx.arg(1))?;
+    let zset = zset_at(ctx.keyspace, location);
     let point = |at| {
         let score = zset?.score(ctx.arg(at), &ctx.keyspace.hasher)?;
         Some(Point::of_score(score))
@@ -56,8 +56,8 @@ pub(crate) fn geopos(ctx: &mut Ctx<'_>) {
 }
 
 fn for_members(ctx: &mut Ctx<'_>, each: fn(&mut ReplyWriter<'_>, Option<Point>)) -> Outcome {
-    let place = read_place(ctx, ctx.arg(1))?;
-    let zset = zset_at(ctx.keyspace, place);
+    let location = read_location(ctx, ctx.arg(1))?;
+    let zset = zset_at(ctx.keyspace, location);
     let members = ctx.args.slice(2..);
     ctx.reply.array(members.len());
     for member in members {

@@ -4,7 +4,7 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::reader::Reader;
 use crate::ctx::Ctx;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// The argument layout of a search command.
@@ -93,11 +93,11 @@ pub(super) struct Options<'a> {
 
 impl<'a> Options<'a> {
     /// Parses the arguments. Call it after the key lookup, so that WRONGTYPE takes precedence.
-    pub(super) fn parse(ctx: &Ctx<'a>, form: Form, place: Place) -> Result<Self, Refusal> {
+    pub(super) fn parse(ctx: &Ctx<'a>, form: Form, location: Location) -> Result<Self, Refusal> {
         let reader = Reader {
             ctx,
             form,
-            place,
+            location,
             at: form.options_at(),
         };
         let mut options = Self {

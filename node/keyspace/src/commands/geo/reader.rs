@@ -9,20 +9,20 @@ use crate::commands::{int_of, is_word};
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::ZsetRef;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 pub(super) struct Reader<'c, 'a> {
     pub(super) ctx: &'c Ctx<'a>,
     pub(super) form: Form,
-    pub(super) place: Place,
+    pub(super) location: Location,
     /// Index of the next argument.
     pub(super) at: usize,
 }
 
 impl<'a> Reader<'_, 'a> {
     fn zset(&self) -> Option<ZsetRef<'_>> {
-        zset_at(self.ctx.keyspace, self.place)
+        zset_at(self.ctx.keyspace, self.location)
     }
 
     /// Parses the center and radius that GEORADIUS and GEORADIUSBYMEMBER take before their options.

@@ -10,7 +10,7 @@ use super::distance::Shape;
 use super::geohash::Point;
 use super::options::{Form, Options, Order, Target};
 use super::reply_point;
-use crate::commands::zsets::{read_place, store_result, zset_at};
+use crate::commands::zsets::{read_location, store_result, zset_at};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
 use crate::double;
@@ -63,9 +63,9 @@ fn search(ctx: &mut Ctx<'_>, form: Form) {
 }
 
 fn try_search(ctx: &mut Ctx<'_>, form: Form) -> Outcome {
-    let place = read_place(ctx, ctx.arg(form.key_at()))?;
-    let options = Options::parse(ctx, form, place)?;
-    let zset = zset_at(ctx.keyspace, place);
+    let location = read_location(ctx, ctx.arg(form.key_at()))?;
+    let options = Options::parse(ctx, form, location)?;
+    let zset = zset_at(ctx.keyspace, location);
     let found = zset.map_or(Vec::new(), |zset| find(zset, &options));
     let Some(target) = options.target else {
         reply(&mut ctx.reply, &found, &options);

@@ -9,7 +9,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Field, Hash, Lifetime};
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::times::{SetOptions, Target, is_past};
 
 /// HGETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]
@@ -24,7 +24,7 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
         SetOptions::parse(words, Target::Get)
     })?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
+    let location = ctx.locate_for_write::<Hash>(key)?;
     let when = options.when_for_fields(ctx.now, "hgetex")?;
     let in_past = when.is_some_and(|when| is_past(when, ctx));
     let mut found: Vec<&[u8]> = Vec::new();
@@ -32,7 +32,7 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     for name in fields.iter() {
         let repeated = found.contains(&name);
         // An expiry time in the past deletes the field, so a repeated name returns null.
-        let field = field_at(ctx, place, name).filter(|_| !(in_past && repeated));
+        let field = field_at(ctx, location, name).filter(|_| !(in_past && repeated));
         let wanted = match (field, when, options.persist) {
             (Some(_), Some(_), _) => true,
             (Some(field), None, true) => field.expire_at.is_some(),
@@ -49,15 +49,15 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
     }
     match when {
         _ if found.is_empty() => {}
-        None => persist_fields(ctx, key, place, &found),
+        None => persist_fields(ctx, key, location, &found),
         Some(_) if in_past => {
-            let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+            let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
                 hash.remove_all(found.iter().copied(), tools)
             });
             fields_deleted_by_expiry(ctx, key, &found, updated.emptied);
         }
         Some(when) => {
-            ctx.update(key, place, |hash: &mut Hash, tools| {
+            ctx.update(key, location, |hash: &mut Hash, tools| {
                 found
                     .iter()
                     .for_each(|name| hash.set_expiry(name, Some(when), tools));
@@ -69,9 +69,9 @@ fn try_hgetex(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Returns a field, or `None` if it is missing or expired.
-fn field_at<'c>(ctx: &'c Ctx<'_>, place: Place, name: &[u8]) -> Option<Field<'c>> {
+fn field_at<'c>(ctx: &'c Ctx<'_>, location: Location, name: &[u8]) -> Option<Field<'c>> {
     let now = ctx.access().now_for_fields();
-    let hash = ctx.view_at::<Hash>(place)?;
+    let hash = ctx.view_at::<Hash>(location)?;
     let field = hash.find(name, &ctx.keyspace.hasher)?;
     field.is_alive(now).then_some(field)
 }
@@ -85,12 +85,12 @@ pub(crate) fn hgetdel(ctx: &mut Ctx<'_>) {
 fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
+    let location = ctx.locate_for_write::<Hash>(key)?;
     let mut removed: Vec<&[u8]> = Vec::new();
     ctx.reply.array(fields.len());
     for name in fields.iter() {
         // A repeated name returns null, because its first occurrence deletes the field.
-        let field = field_at(ctx, place, name).filter(|_| !removed.contains(&name));
+        let field = field_at(ctx, location, name).filter(|_| !removed.contains(&name));
         let value = field.map(|field| field.value.to_vec());
         match value {
             Some(value) => {
@@ -103,7 +103,7 @@ fn try_hgetdel(ctx: &mut Ctx<'_>) -> Outcome {
     if removed.is_empty() {
         return Ok(());
     }
-    let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
         hash.remove_all(removed.iter().copied(), tools)
     });
     ctx.effects.changed(removed.len() as u64);
@@ -129,8 +129,8 @@ fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
         SetOptions::parse(words, Target::Fields)
     })?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
-    if options.only_new && place.exists() || options.only_existing && !place.exists() {
+    let location = ctx.locate_for_write::<Hash>(key)?;
+    if options.only_new && location.exists() || options.only_existing && !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
@@ -138,7 +138,7 @@ fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
     let mut exists = fields
         .iter()
         .step_by(2)
-        .map(|name| field_at(ctx, place, name).is_some());
+        .map(|name| field_at(ctx, location, name).is_some());
     let refused = options.only_new_fields && exists.any(|exists| exists)
         || options.only_existing_fields && !exists.all(|exists| exists);
     if refused {
@@ -146,35 +146,35 @@ fn try_hsetex(ctx: &mut Ctx<'_>) -> Outcome {
         return Ok(());
     }
     match when {
-        Some(when) if is_past(when, ctx) => set_and_remove(ctx, place, fields),
-        _ => set(ctx, place, fields, &options, when),
+        Some(when) if is_past(when, ctx) => set_and_remove(ctx, location, fields),
+        _ => set(ctx, location, fields, &options, when),
     }
     ctx.reply.integer(1);
     Ok(())
 }
 
 /// Handles HSETEX with an expiry time in the past, which deletes the named fields that exist.
-fn set_and_remove(ctx: &mut Ctx<'_>, place: Place, fields: Args<'_>) {
+fn set_and_remove(ctx: &mut Ctx<'_>, location: Location, fields: Args<'_>) {
     let key = ctx.arg(1);
-    if !place.exists() {
+    if !location.exists() {
         ctx.notify(EventClass::NEW, "new", key);
     }
     ctx.notify(EventClass::HASH, "hset", key);
     ctx.notify(EventClass::HASH, "hexpire", key);
     let mut removed: Vec<&[u8]> = Vec::new();
     for name in fields.iter().step_by(2) {
-        if field_at(ctx, place, name).is_some() && !removed.contains(&name) {
+        if field_at(ctx, location, name).is_some() && !removed.contains(&name) {
             removed.push(name);
         }
     }
     if removed.is_empty() {
         fields_expired(ctx, key, fields.len() as u64 / 2);
-        if !place.exists() {
+        if !location.exists() {
             ctx.notify(EventClass::GENERIC, "del", key);
         }
         return;
     }
-    let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
         hash.remove_all(removed.iter().copied(), tools)
     });
     fields_deleted_by_expiry(ctx, key, &removed, updated.emptied);
@@ -184,7 +184,7 @@ fn set_and_remove(ctx: &mut Ctx<'_>, place: Place, fields: Args<'_>) {
 
 fn set(
     ctx: &mut Ctx<'_>,
-    place: Place,
+    location: Location,
     fields: Args<'_>,
     options: &SetOptions<'_>,
     when: Option<i64>,
@@ -196,12 +196,12 @@ fn set(
         None => Lifetime::Forever,
     };
     let propagates = ctx.effects.enabled;
-    let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
         hash.expect(fields.len() / 2, tools);
         let mut words = fields.iter();
         let (mut expired, mut written) = (0, Vec::new());
         while let (Some(name), Some(value)) = (words.next(), words.next()) {
-            expired += u64::from(hash.put(name, value, lifetime, tools) == Before::Over);
+            expired += u64::from(hash.put(name, value, lifetime, tools) == Before::Expired);
             if propagates {
                 let expire_at = if lifetime == Lifetime::Kept {
                     let field = hash.as_ref().find(name, tools.hasher);

@@ -10,7 +10,7 @@ use crate::ctx::Ctx;
 use crate::encodings::hash::{Hash, HashRef};
 use crate::events::EventClass;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::times::{TimeForm, is_past};
 
@@ -53,7 +53,7 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
         .flatten();
     let when = when.ok_or(Refusal::ExpireTime(command))?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
+    let location = ctx.locate_for_write::<Hash>(key)?;
     let (now, in_past) = (ctx.access().now_for_fields(), is_past(when, ctx));
     let code = |hash: HashRef<'_>, name: &[u8], hasher: &KeyHasher| {
         let field = hash.find(name, hasher).filter(|field| field.is_alive(now));
@@ -64,11 +64,11 @@ fn set_expiry(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outco
             Some(_) => 1,
         }
     };
-    let hash = ctx.view_at::<Hash>(place);
+    let hash = ctx.view_at::<Hash>(location);
     let code_of = |name| hash.map_or(MISSING, |hash| code(hash, name, &ctx.keyspace.hasher));
     let mut codes: Vec<i64> = fields.iter().map(code_of).collect();
     if codes.iter().any(|code| *code > 0) {
-        let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
             for (code_of, name) in codes.iter_mut().zip(fields.iter()) {
                 // Recompute the code, because an earlier argument may have named the same field.
                 *code_of = code(hash.as_ref(), name, tools.hasher);
@@ -100,9 +100,9 @@ pub(crate) fn hpersist(ctx: &mut Ctx<'_>) {
 fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
     let fields = parse_fields(ctx.args.slice(2..))?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
+    let location = ctx.locate_for_write::<Hash>(key)?;
     let now = ctx.access().now_for_fields();
-    let hash = ctx.view_at::<Hash>(place);
+    let hash = ctx.view_at::<Hash>(location);
     let expiry_of = |name| expiry(hash, name, &ctx.keyspace.hasher, now);
     let mut codes: Vec<i64> = fields.iter().map(expiry_of).collect();
     let mut persisted: Vec<&[u8]> = Vec::new();
@@ -117,7 +117,7 @@ fn try_hpersist(ctx: &mut Ctx<'_>) -> Outcome {
             persisted.push(name);
         }
     }
-    persist_fields(ctx, key, place, &persisted);
+    persist_fields(ctx, key, location, &persisted);
     reply_codes(ctx, &codes);
     Ok(())
 }
@@ -156,8 +156,12 @@ fn try_reply_times(ctx: &mut Ctx<'_>, form: fn(i64, i64) -> i64) -> Outcome {
         _ => Refusal::Syntax,
     })?;
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    let hash = ctx.keyspace.entry(place).map(super::hash_of).transpose()?;
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    let hash = ctx
+        .keyspace
+        .entry(location)
+        .map(super::hash_of)
+        .transpose()?;
     ctx.reply.array(fields.len());
     for name in fields.iter() {
         let code = expiry(hash, name, &ctx.keyspace.hasher, access.now_for_fields());
@@ -214,11 +218,11 @@ pub(super) fn fields_ttl_set(ctx: &mut Ctx<'_>, key: &[u8], names: &[&[u8]], whe
 }
 
 /// Removes the TTLs of the named fields, each of which must have one.
-pub(super) fn persist_fields(ctx: &mut Ctx<'_>, key: &[u8], place: Place, names: &[&[u8]]) {
+pub(super) fn persist_fields(ctx: &mut Ctx<'_>, key: &[u8], location: Location, names: &[&[u8]]) {
     if names.is_empty() {
         return;
     }
-    ctx.update(key, place, |hash: &mut Hash, tools| {
+    ctx.update(key, location, |hash: &mut Hash, tools| {
         names
             .iter()
             .for_each(|name| hash.set_expiry(name, None, tools));

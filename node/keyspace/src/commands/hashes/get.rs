@@ -37,8 +37,8 @@ fn with_field(
     reply: impl FnOnce(&mut ReplyWriter<'_>, Option<Element<'_>>),
 ) -> Outcome {
     let (access, key, field) = (ctx.access(), ctx.arg(1), ctx.arg(2));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    let hash = ctx.keyspace.entry(place).map(hash_of).transpose()?;
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
     let now = access.now_for_fields();
     let value = hash.and_then(|hash| hash.get(field, &ctx.keyspace.hasher, now));
     reply(&mut ctx.reply, value);
@@ -53,8 +53,8 @@ pub(crate) fn hmget(ctx: &mut Ctx<'_>) {
 
 fn try_hmget(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    let hash = ctx.keyspace.entry(place).map(hash_of).transpose()?;
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
     let now = access.now_for_fields();
     ctx.reply.array(ctx.args.len().saturating_sub(2));
     for field in ctx.args.iter().skip(2) {

@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Hash, Lifetime};
 use crate::events::EventClass;
 use crate::extended::Extended;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
@@ -65,7 +65,7 @@ fn try_hincrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
 /// The state of a field before it is incremented.
 struct Number {
     /// Location of the hash in the keyspace.
-    place: Place,
+    location: Location,
     /// The value, or `None` if the field is missing or expired.
     text: Option<Vec<u8>>,
     /// Expiry time in Unix milliseconds.
@@ -75,13 +75,13 @@ struct Number {
 impl Number {
     fn find(ctx: &mut Ctx<'_>) -> Result<Self, Refusal> {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
-        let place = ctx.place_of::<Hash>(key)?;
+        let location = ctx.locate_for_write::<Hash>(key)?;
         let now = ctx.access().now_for_fields();
-        let hash = ctx.view_at::<Hash>(place);
+        let hash = ctx.view_at::<Hash>(location);
         let field = hash.and_then(|hash| hash.find(name, &ctx.keyspace.hasher));
         let field = field.filter(|field| field.is_alive(now));
         Ok(Self {
-            place,
+            location,
             text: field.map(|field| field.value.to_vec()),
             expire_at: field.and_then(|field| field.expire_at),
         })
@@ -90,8 +90,8 @@ impl Number {
     /// Sets the field to `text`, keeping its TTL. Returns whether an expired field was replaced.
     fn store(&self, ctx: &mut Ctx<'_>, text: &[u8]) -> bool {
         let (key, name) = (ctx.arg(1), ctx.arg(2));
-        let updated = ctx.update(key, self.place, |hash: &mut Hash, tools| {
-            hash.put(name, text, Lifetime::Kept, tools) == Before::Over
+        let updated = ctx.update(key, self.location, |hash: &mut Hash, tools| {
+            hash.put(name, text, Lifetime::Kept, tools) == Before::Expired
         });
         ctx.effects.changed(1);
         fields_expired(ctx, key, updated.result.into());

@@ -22,9 +22,9 @@ pub(crate) fn hrandfield(ctx: &mut Ctx<'_>) {
 
 fn random_field(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let mut rng = ctx.keyspace.rng.clone();
-    let hash = ctx.keyspace.entry(place).map(hash_of).transpose()?;
+    let hash = ctx.keyspace.entry(location).map(hash_of).transpose()?;
     let now = access.now_for_fields();
     match hash.and_then(|hash| hash.random(now, &mut rng)) {
         Some((field, _)) => bulk_item(&mut ctx.reply, field),
@@ -37,9 +37,9 @@ fn random_field(ctx: &mut Ctx<'_>) -> Outcome {
 fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
     let (count, with_values) = count_args(ctx)?;
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
     let mut rng = ctx.keyspace.rng.clone();
-    let Some(hash) = ctx.keyspace.entry(place).map(hash_of).transpose()? else {
+    let Some(hash) = ctx.keyspace.entry(location).map(hash_of).transpose()? else {
         ctx.reply.array(0);
         return Ok(());
     };
@@ -70,7 +70,7 @@ fn random_fields(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Parses `count [WITHVALUES]`.
 fn count_args(ctx: &Ctx<'_>) -> Result<(i64, bool), Refusal> {
-    let count = ctx.choice_arg(2)?;
+    let count = ctx.random_count_arg(2)?;
     let with_values = match ctx.args.len() {
         3 => false,
         4 if is_word(ctx.arg(3), "WITHVALUES") => true,

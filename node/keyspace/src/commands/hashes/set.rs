@@ -5,7 +5,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::hash::{Before, Hash, HashRef, Lifetime};
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// HSET key field value [field value ...]
@@ -25,18 +25,18 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
         return Err(Refusal::Arity(command));
     }
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
-    let (created, expired, set) = if let Some(new) = set_in_place(ctx, place) {
+    let location = ctx.locate_for_write::<Hash>(key)?;
+    let (created, expired, set) = if let Some(new) = set_in_place(ctx, location) {
         (i64::from(new), 0, 1)
     } else {
         let mut args = ctx.args.iter().skip(2);
-        let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
             hash.expect(args.len() / 2, tools);
             let (mut created, mut expired, mut set) = (0, 0, 0);
             while let (Some(field), Some(value)) = (args.next(), args.next()) {
                 let before = hash.put(field, value, Lifetime::Forever, tools);
                 created += i64::from(before.is_new());
-                expired += u64::from(before == Before::Over);
+                expired += u64::from(before == Before::Expired);
                 set += 1;
             }
             (created, expired, set)
@@ -51,12 +51,12 @@ fn set_all(ctx: &mut Ctx<'_>, command: &'static str) -> Result<i64, Refusal> {
 
 /// Sets a single field of a listpack hash in place. Returns whether the field is new, or `None` if
 /// this fast path does not apply.
-fn set_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
+fn set_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let (field, value) = (ctx.arg(2), ctx.arg(3));
     let options = ctx.keyspace.options();
     let longest = options.hash_max_listpack_value;
     let elements_max = options.hash_max_listpack_entries.saturating_mul(2);
-    let HashRef::Pack(pack) = ctx.view_at::<Hash>(place)? else {
+    let HashRef::Pack(pack) = ctx.view_at::<Hash>(location)? else {
         return None;
     };
     if ctx.args.len() != 4 || field.len() > longest || value.len() > longest {
@@ -68,7 +68,7 @@ fn set_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
         // The hash must be converted to a hash table.
         return None;
     }
-    let done = ctx.keyspace.edit_inside(place, |entry| match old {
+    let done = ctx.keyspace.edit_inline(location, |entry| match old {
         Some(at) => entry.replace_element(at, value),
         None => entry.append_elements([field, value]),
     });
@@ -83,14 +83,14 @@ pub(crate) fn hsetnx(ctx: &mut Ctx<'_>) {
 
 fn try_hsetnx(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, field, value) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    let place = ctx.place_of::<Hash>(key)?;
-    let hash = ctx.view_at::<Hash>(place);
+    let location = ctx.locate_for_write::<Hash>(key)?;
+    let hash = ctx.view_at::<Hash>(location);
     let now = ctx.access().now_for_fields();
     let taken = hash.is_some_and(|hash| hash.get(field, &ctx.keyspace.hasher, now).is_some());
     if !taken {
-        let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+        let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
             let before = hash.put(field, value, Lifetime::Forever, tools);
-            before == Before::Over
+            before == Before::Expired
         });
         ctx.effects.changed(1);
         if updated.result {
@@ -112,13 +112,13 @@ pub(crate) fn hdel(ctx: &mut Ctx<'_>) {
 
 fn try_hdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Hash>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<Hash>(key)?;
+    if !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
     let fields = ctx.args.iter().skip(2);
-    let updated = ctx.update(key, place, |hash: &mut Hash, tools| {
+    let updated = ctx.update(key, location, |hash: &mut Hash, tools| {
         hash.remove_all(fields, tools)
     });
     ctx.effects.changed(updated.result as u64);

@@ -14,13 +14,13 @@ pub(crate) fn pfadd(ctx: &mut Ctx<'_>) {
 
 fn try_pfadd(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key, elements) = (ctx.access(), ctx.arg(1), ctx.args.slice(2..));
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    if let Some(entry) = ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    if let Some(entry) = ctx.keyspace.entry(location) {
         hll_of(entry)?;
     }
-    let created = !place.exists();
+    let created = !location.exists();
     let mut raised = u64::from(created);
-    let added = change(ctx, key, place, |hll| {
+    let added = change(ctx, key, location, |hll| {
         for element in elements.iter() {
             raised += u64::from(hll.add(element)?);
         }

@@ -28,18 +28,18 @@ fn count_union(ctx: &mut Ctx<'_>) -> Outcome {
 
 fn count_one(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         ctx.reply.integer(0);
         return Ok(());
     };
     let hll = hll_of(entry)?;
     let (cached, len) = (hll.cached(), hll.text_len());
     let cardinality = cached.map_or_else(|| hll.count(), Ok);
-    make_raw(ctx, place);
+    make_raw(ctx, location);
     let cardinality = cardinality?;
     if cached.is_none() {
-        ctx.keyspace.edit(place, |entry| {
+        ctx.keyspace.edit(location, |entry| {
             entry.edit_string(len, AT_CARDINALITY, &cardinality.to_le_bytes());
         });
         // Caching changed the string's bytes, so propagate PFCOUNT to keep replicas identical.

@@ -6,7 +6,7 @@ use super::{change, hll_of, make_raw};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::hyperloglog::{Encoding, Registers};
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// PFDEBUG GETREG | DECODE | ENCODING | TODENSE key
@@ -17,20 +17,20 @@ pub(crate) fn pfdebug(ctx: &mut Ctx<'_>) {
 
 fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, word, key) = (ctx.access(), ctx.arg(1), ctx.arg(2));
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         return Err(Refusal::Text("ERR The specified key does not exist"));
     };
     let encoding = hll_of(entry)?.encoding();
-    make_raw(ctx, place);
+    make_raw(ctx, location);
     let known = ["getreg", "decode", "encoding", "todense"];
     let Some(known) = known.into_iter().find(|known| is_word(word, known)) else {
         let text = [b"ERR Unknown PFDEBUG subcommand '", word, b"'"].concat();
         return Err(Refusal::Quoting(text));
     };
     match known {
-        "getreg" => getreg(ctx, place),
-        "todense" => todense(ctx, place),
+        "getreg" => getreg(ctx, location),
+        "todense" => todense(ctx, location),
         "encoding" => {
             ctx.reply.simple(match encoding {
                 Encoding::Dense => "dense",
@@ -39,7 +39,7 @@ fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
             Ok(())
         }
         _ => {
-            let text = decoded(ctx, place)?;
+            let text = decoded(ctx, location)?;
             ctx.reply.bulk(text.as_bytes());
             Ok(())
         }
@@ -47,10 +47,10 @@ fn try_pfdebug(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Replies with all registers. Converts the value permanently to the dense encoding.
-fn getreg(ctx: &mut Ctx<'_>, place: Place) -> Outcome {
-    make_dense(ctx, place)?;
+fn getreg(ctx: &mut Ctx<'_>, location: Location) -> Outcome {
+    make_dense(ctx, location)?;
     let mut registers = Registers::new();
-    if let Some(entry) = ctx.keyspace.entry(place) {
+    if let Some(entry) = ctx.keyspace.entry(location) {
         hll_of(entry)?.merge_into(&mut registers)?;
     }
     ctx.reply.array(registers.as_slice().len());
@@ -60,15 +60,15 @@ fn getreg(ctx: &mut Ctx<'_>, place: Place) -> Outcome {
     Ok(())
 }
 
-fn todense(ctx: &mut Ctx<'_>, place: Place) -> Outcome {
-    let was_sparse = make_dense(ctx, place)?;
+fn todense(ctx: &mut Ctx<'_>, location: Location) -> Outcome {
+    let was_sparse = make_dense(ctx, location)?;
     ctx.reply.integer(was_sparse.into());
     Ok(())
 }
 
 /// Converts the value to the dense encoding. Returns whether it was sparse.
-fn make_dense(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
-    let was_sparse = change(ctx, b"", place, |hll| {
+fn make_dense(ctx: &mut Ctx<'_>, location: Location) -> Result<bool, Refusal> {
+    let was_sparse = change(ctx, b"", location, |hll| {
         let was_sparse = hll.encoding() == Encoding::Sparse;
         hll.make_dense().map(|()| was_sparse)
     })?;
@@ -77,8 +77,8 @@ fn make_dense(ctx: &mut Ctx<'_>, place: Place) -> Result<bool, Refusal> {
 }
 
 /// Formats the sparse opcodes as `z:len` (ZERO), `Z:len` (XZERO) and `v:value,len` (VAL).
-fn decoded(ctx: &Ctx<'_>, place: Place) -> Result<String, Refusal> {
-    let entry = ctx.keyspace.entry(place);
+fn decoded(ctx: &Ctx<'_>, location: Location) -> Result<String, Refusal> {
+    let entry = ctx.keyspace.entry(location);
     let runs = entry.and_then(|entry| hll_of(entry).ok()?.runs());
     let mut text = String::new();
     for run in runs.ok_or(Refusal::Text("ERR HLL encoding is not sparse"))? {

@@ -23,8 +23,8 @@ fn try_pfmerge(ctx: &mut Ctx<'_>) -> Outcome {
             hll.merge_into(&mut union)?;
         }
     }
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    change(ctx, key, place, |hll| {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    change(ctx, key, location, |hll| {
         if dense {
             hll.make_dense()?;
         }

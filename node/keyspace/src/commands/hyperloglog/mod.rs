@@ -15,7 +15,7 @@ pub(crate) use selftest::pfselftest;
 use crate::ctx::Ctx;
 use crate::entry::{Entry, Payload, View};
 use crate::hyperloglog::{Corrupt, Hll, HllMut};
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
@@ -37,12 +37,12 @@ fn hll_of(entry: &Entry) -> Result<Hll<'_>, Refusal> {
     ))
 }
 
-/// Applies `change` to the HyperLogLog at `place`, creating it under `key` if it is missing, and
+/// Applies `change` to the HyperLogLog at `location`, creating it under `key` if it is missing, and
 /// records an access. The caller must have checked the type of an existing value.
 fn change<R>(
     ctx: &mut Ctx<'_>,
     key: &[u8],
-    place: Place,
+    location: Location,
     change: impl FnOnce(&mut HllMut<'_>) -> Result<R, Corrupt>,
 ) -> Result<R, Corrupt> {
     let (access, sparse_max) = (ctx.access(), ctx.keyspace.options.hll_sparse_max_bytes);
@@ -50,21 +50,23 @@ fn change<R>(
         let mut hll = HllMut::new(text, sparse_max).ok_or(Corrupt)?;
         change(&mut hll)
     };
-    if place.exists() {
-        ctx.keyspace.use_entry(place, access.now);
-        let changed = ctx.keyspace.edit(place, |entry| edit_text(entry, change));
+    if location.exists() {
+        ctx.keyspace.record_access(location, access.now);
+        let changed = ctx
+            .keyspace
+            .edit(location, |entry| edit_text(entry, change));
         return changed.unwrap_or(Err(Corrupt));
     }
     let mut text = HllMut::empty_text();
     let result = change(&mut text);
-    ctx.insert(place, key, Entry::new(key, Payload::Raw(&text), None));
+    ctx.insert(location, key, Entry::new(key, Payload::Raw(&text), None));
     result
 }
 
-/// Converts the string at `place` to the `raw` encoding, as Redis does before reading registers.
-fn make_raw(ctx: &mut Ctx<'_>, place: Place) {
+/// Converts the string at `location` to the `raw` encoding, as Redis does before reading registers.
+fn make_raw(ctx: &mut Ctx<'_>, location: Location) {
     ctx.keyspace
-        .edit(place, |entry| entry.edit_string(0, 0, b""));
+        .edit(location, |entry| entry.edit_string(0, 0, b""));
 }
 
 /// Applies `change` to the bytes of a string entry.

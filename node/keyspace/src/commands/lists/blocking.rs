@@ -25,11 +25,11 @@ fn pop_first(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let timeout = ctx.timeout_arg(last)?;
     let keys = ctx.args.slice(1..last).iter();
     for key in keys.clone() {
-        let place = ctx.place_of::<List>(key)?;
-        if place.exists() {
+        let location = ctx.locate_for_write::<List>(key)?;
+        if location.exists() {
             ctx.reply.array(2);
             ctx.reply.bulk(key);
-            pop_reply(ctx, key, place, end);
+            pop_reply(ctx, key, location, end);
             ctx.effects.instead(&[end.pop_command(), key]);
             return Ok(());
         }

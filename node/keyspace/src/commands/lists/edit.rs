@@ -6,7 +6,7 @@ use super::{absolute, note_removed};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List, ListRef};
-use crate::encodings::pack::Wanted;
+use crate::encodings::pack::Needle;
 use crate::events::EventClass;
 use crate::refusal::Refusal;
 
@@ -18,12 +18,12 @@ pub(crate) fn lset(ctx: &mut Ctx<'_>) {
 
 fn try_lset(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, text) = (ctx.arg(1), ctx.arg(3));
-    let place = ctx.place_of::<List>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if !location.exists() {
         return Err(Refusal::NoSuchKey);
     }
     let index = ctx.int_arg(2)?;
-    let set = ctx.update::<List, _>(key, place, |list, tools| {
+    let set = ctx.update::<List, _>(key, location, |list, tools| {
         let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
         // As in Redis, the encoding may be converted even if the index is out of range.
         list.make_room(text.len(), 1, &limits);
@@ -55,12 +55,12 @@ fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(Refusal::Syntax),
     };
     let (key, pivot, text) = (ctx.arg(1), ctx.arg(3), ctx.arg(4));
-    let place = ctx.place_of::<List>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
-    let inserted = ctx.update::<List, _>(key, place, |list, tools| {
+    let inserted = ctx.update::<List, _>(key, location, |list, tools| {
         let limits = Limits::of(tools.options);
         list.make_room(text.len(), 1, &limits);
         let pivot = index_of(list.as_ref(), pivot)?;
@@ -80,8 +80,8 @@ fn try_linsert(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Returns the index of the first element equal to `text`.
 fn index_of(list: ListRef<'_>, text: &[u8]) -> Option<usize> {
-    let (wanted, mut index, mut found) = (Wanted::new(text), 0, None);
-    list.visit(0, Direction::Forth, |element| {
+    let (wanted, mut index, mut found) = (Needle::new(text), 0, None);
+    list.visit(0, Direction::Forward, |element| {
         if wanted.is(element) {
             found = Some(index);
             return ControlFlow::Break(());
@@ -101,21 +101,21 @@ pub(crate) fn lrem(ctx: &mut Ctx<'_>) {
 fn try_lrem(ctx: &mut Ctx<'_>) -> Outcome {
     let count = ctx.int_arg(2)?;
     let direction = if count < 0 {
-        Direction::Back
+        Direction::Backward
     } else {
-        Direction::Forth
+        Direction::Forward
     };
     let max = match count.unsigned_abs() {
         0 => usize::MAX,
         max => usize::try_from(max).unwrap_or(usize::MAX),
     };
     let (key, text) = (ctx.arg(1), ctx.arg(3));
-    let place = ctx.place_of::<List>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
-    let removed = ctx.update::<List, _>(key, place, |list, tools| {
+    let removed = ctx.update::<List, _>(key, location, |list, tools| {
         list.remove_equal(text, max, direction, &Limits::of(tools.options))
     });
     if removed.result > 0 {

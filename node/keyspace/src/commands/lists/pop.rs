@@ -4,7 +4,7 @@ use super::note_popped;
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, End, Limits, List};
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
@@ -32,9 +32,9 @@ fn pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
 
 fn pop_one(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<List>(key)?;
-    if place.exists() {
-        pop_reply(ctx, key, place, end);
+    let location = ctx.locate_for_write::<List>(key)?;
+    if location.exists() {
+        pop_reply(ctx, key, location, end);
     } else {
         ctx.reply.null();
     }
@@ -45,13 +45,13 @@ fn pop_several(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let count = parse_int(ctx.arg(2)).and_then(|count| usize::try_from(count).ok());
     let count = count.ok_or(Refusal::NotPositive)?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<List>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if !location.exists() {
         ctx.reply.null_array();
     } else if count == 0 {
         ctx.reply.array(0);
     } else {
-        pop_range_reply(ctx, key, place, end, count);
+        pop_range_reply(ctx, key, location, end, count);
     }
     Ok(())
 }
@@ -128,13 +128,13 @@ impl PopRequest {
     /// `false` without replying if none exists.
     pub(super) fn pop_first(&self, ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
         for key in self.keys(ctx) {
-            let place = ctx.place_of::<List>(key)?;
-            if !place.exists() {
+            let location = ctx.locate_for_write::<List>(key)?;
+            if !location.exists() {
                 continue;
             }
             ctx.reply.array(2);
             ctx.reply.bulk(key);
-            let popped = pop_range_reply(ctx, key, place, self.end, self.count);
+            let popped = pop_range_reply(ctx, key, location, self.end, self.count);
             let (command, mut digits) = (self.end.pop_command(), itoa::Buffer::new());
             ctx.effects
                 .instead(&[command, key, digits.format(popped).as_bytes()]);
@@ -144,13 +144,13 @@ impl PopRequest {
     }
 }
 
-/// Pops one element from the list at `place` and replies with it.
+/// Pops one element from the list at `location` and replies with it.
 #[inline]
-pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End) {
+pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], location: Location, end: End) {
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx
         .keyspace
-        .update::<List, _>(access, key, place, |list, tools| {
+        .update::<List, _>(access, key, location, |list, tools| {
             if let Some(element) = list.as_ref().outermost(end) {
                 bulk_item(reply, element);
             }
@@ -159,18 +159,24 @@ pub(super) fn pop_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End) {
     note_popped(ctx, key, end, 1, popped.emptied);
 }
 
-/// Pops up to `count` elements from the list at `place` into the reply. Returns their number.
-fn pop_range_reply(ctx: &mut Ctx<'_>, key: &[u8], place: Place, end: End, count: usize) -> usize {
+/// Pops up to `count` elements from the list at `location` into the reply. Returns their number.
+fn pop_range_reply(
+    ctx: &mut Ctx<'_>,
+    key: &[u8],
+    location: Location,
+    end: End,
+    count: usize,
+) -> usize {
     let (access, reply) = (ctx.access(), &mut ctx.reply);
     let popped = ctx
         .keyspace
-        .update::<List, _>(access, key, place, |list, tools| {
+        .update::<List, _>(access, key, location, |list, tools| {
             let len = list.as_ref().len();
             let count = count.min(len);
             reply.array(count);
             let (from, first, direction) = match end {
-                End::Left => (0, 0, Direction::Forth),
-                End::Right => (len - count, len - 1, Direction::Back),
+                End::Left => (0, 0, Direction::Forward),
+                End::Right => (len - count, len - 1, Direction::Backward),
             };
             list.as_ref()
                 .visit_range(first, count, direction, |element| bulk_item(reply, element));

@@ -6,7 +6,7 @@ use super::list_of;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::list::{Direction, ListRef};
-use crate::encodings::pack::Wanted;
+use crate::encodings::pack::Needle;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
@@ -50,7 +50,7 @@ struct Options {
 impl Options {
     fn parse(ctx: &Ctx<'_>) -> Result<Self, Refusal> {
         let mut options = Self {
-            direction: Direction::Forth,
+            direction: Direction::Forward,
             skip: 0,
             count: None,
             len_max: 0,
@@ -86,9 +86,9 @@ impl Options {
             rank => rank,
         };
         self.direction = if rank < 0 {
-            Direction::Back
+            Direction::Backward
         } else {
-            Direction::Forth
+            Direction::Forward
         };
         self.skip = rank.unsigned_abs() - 1;
         Ok(())
@@ -96,11 +96,11 @@ impl Options {
 
     /// Returns the indices of the selected matches, in search order.
     fn search(&self, list: ListRef<'_>, text: &[u8]) -> Vec<usize> {
-        let (wanted, len) = (Wanted::new(text), list.len());
+        let (wanted, len) = (Needle::new(text), list.len());
         let (mut seen, mut skip, mut found) = (0, self.skip, Vec::new());
         let start = match self.direction {
-            Direction::Forth => 0,
-            Direction::Back => len.saturating_sub(1),
+            Direction::Forward => 0,
+            Direction::Backward => len.saturating_sub(1),
         };
         list.visit(start, self.direction, |element| {
             if self.len_max > 0 && seen as u64 >= self.len_max {
@@ -115,8 +115,8 @@ impl Options {
                 return ControlFlow::Continue(());
             }
             found.push(match self.direction {
-                Direction::Forth => seen - 1,
-                Direction::Back => len - seen,
+                Direction::Forward => seen - 1,
+                Direction::Backward => len - seen,
             });
             if found.len() as u64 == self.count.unwrap_or(1) {
                 return ControlFlow::Break(());

@@ -38,13 +38,13 @@ enum Missing {
 
 fn push(ctx: &mut Ctx<'_>, end: End, missing: Missing) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<List>(key)?;
-    if missing == Missing::Leave && !place.exists() {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if missing == Missing::Leave && !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
     let texts = ctx.args.slice(2..);
-    let pushed = ctx.update::<List, _>(key, place, |list, tools| {
+    let pushed = ctx.update::<List, _>(key, location, |list, tools| {
         list.push_all(end, texts.iter(), &Limits::of(tools.options));
         list.as_ref().len()
     });

@@ -54,7 +54,7 @@ fn try_lrange(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let range = span(start, end, list.len());
     ctx.reply.array(range.len());
-    list.visit_range(range.start, range.len(), Direction::Forth, |element| {
+    list.visit_range(range.start, range.len(), Direction::Forward, |element| {
         bulk_item(&mut ctx.reply, element);
     });
     Ok(())
@@ -69,9 +69,9 @@ pub(crate) fn ltrim(ctx: &mut Ctx<'_>) {
 fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
     let (start, end) = (ctx.int_arg(2)?, ctx.int_arg(3)?);
     let key = ctx.arg(1);
-    let place = ctx.place_of::<List>(key)?;
-    if place.exists() {
-        let cut = ctx.update::<List, _>(key, place, |list, tools| {
+    let location = ctx.locate_for_write::<List>(key)?;
+    if location.exists() {
+        let cut = ctx.update::<List, _>(key, location, |list, tools| {
             let (len, limits) = (list.as_ref().len(), Limits::of(tools.options));
             let kept = span(start, end, len);
             list.remove(kept.end, len - kept.end, &limits);
@@ -81,7 +81,9 @@ fn try_ltrim(ctx: &mut Ctx<'_>) -> Outcome {
         note_removed(ctx, key, "ltrim", cut.result, cut.emptied);
         if !ctx.keyspace.signals.is_idle() {
             // As in Redis, signal the key as modified (for WATCH) even if no element was removed.
-            ctx.keyspace.signals.touched(place.hash, place.db, key);
+            ctx.keyspace
+                .signals
+                .touched(location.hash, location.db, key);
         }
     }
     ctx.reply.ok();

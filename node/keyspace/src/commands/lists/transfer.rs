@@ -4,7 +4,7 @@ use super::{end_arg, note_popped};
 use crate::ctx::Ctx;
 use crate::encodings::list::{End, Limits, List};
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// LMOVE source destination LEFT|RIGHT LEFT|RIGHT
@@ -58,10 +58,10 @@ impl Ends {
     /// Moves an element from the source list to the destination list, and replies with it.
     pub(super) fn transfer(self, ctx: &mut Ctx<'_>) -> Result<Moved, Refusal> {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
-        if !ctx.place_of::<List>(source)?.exists() {
+        if !ctx.locate_for_write::<List>(source)?.exists() {
             return Ok(Moved::Nothing);
         }
-        let to = ctx.place_of::<List>(destination)?;
+        let to = ctx.locate_for_write::<List>(destination)?;
         // Deleting an expired destination may have moved the source entry, so locate it again.
         let from = ctx.keyspace.locate(ctx.access(), source);
         let text = ctx
@@ -78,15 +78,15 @@ impl Ends {
         Ok(Moved::Element)
     }
 
-    fn rotate(self, ctx: &mut Ctx<'_>, key: &[u8], place: Place, text: &[u8]) {
-        ctx.update::<List, _>(key, place, |list, tools| {
+    fn rotate(self, ctx: &mut Ctx<'_>, key: &[u8], location: Location, text: &[u8]) {
+        ctx.update::<List, _>(key, location, |list, tools| {
             list.rotate(self.from, self.to, text, &Limits::of(tools.options));
         });
         ctx.notify(EventClass::LIST, self.to.push_event(), key);
         note_popped(ctx, key, self.from, 1, false);
     }
 
-    fn move_between_lists(self, ctx: &mut Ctx<'_>, to: Place, text: &[u8]) {
+    fn move_between_lists(self, ctx: &mut Ctx<'_>, to: Location, text: &[u8]) {
         let (source, destination) = (ctx.arg(1), ctx.arg(2));
         ctx.update::<List, _>(destination, to, |list, tools| {
             list.push(self.to, text, &Limits::of(tools.options));

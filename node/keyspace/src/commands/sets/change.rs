@@ -5,7 +5,7 @@ use crate::ctx::Ctx;
 use crate::encodings::set::{Set, SetRef, fits_pack};
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use shoal_rdb::listpack::Element;
 
@@ -17,10 +17,10 @@ pub(crate) fn sadd(ctx: &mut Ctx<'_>) {
 
 fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Set>(key)?;
-    let added = match add_in_place(ctx, place) {
+    let location = ctx.locate_for_write::<Set>(key)?;
+    let added = match add_in_place(ctx, location) {
         Some(new) => usize::from(new),
-        None => add_all(ctx, key, place),
+        None => add_all(ctx, key, location),
     };
     if added > 0 {
         ctx.notify(EventClass::SET, "sadd", key);
@@ -32,9 +32,9 @@ fn try_sadd(ctx: &mut Ctx<'_>) -> Outcome {
 
 /// Adds a single member to a listpack set in place. Returns whether the member is new, or `None` if
 /// this fast path does not apply.
-fn add_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
+fn add_in_place(ctx: &mut Ctx<'_>, location: Location) -> Option<bool> {
     let member = ctx.arg(2);
-    let SetRef::Pack(pack) = ctx.view_at::<Set>(place)? else {
+    let SetRef::Pack(pack) = ctx.view_at::<Set>(location)? else {
         return None;
     };
     let options = ctx.keyspace.options();
@@ -46,15 +46,15 @@ fn add_in_place(ctx: &mut Ctx<'_>, place: Place) -> Option<bool> {
     }
     let fits = fits_pack(pack.len(), member.len(), options);
     let append = |entry: &mut Entry| entry.append_elements([member]);
-    (fits && ctx.keyspace.edit_inside(place, append)).then_some(true)
+    (fits && ctx.keyspace.edit_inline(location, append)).then_some(true)
 }
 
 /// Adds all members from the arguments. Returns the number that were new.
-fn add_all(ctx: &mut Ctx<'_>, key: &[u8], place: Place) -> usize {
+fn add_all(ctx: &mut Ctx<'_>, key: &[u8], location: Location) -> usize {
     let members = ctx.args.slice(2..);
     let first = Element::Str(ctx.arg(2));
-    let added = ctx.update(key, place, |set: &mut Set, tools| {
-        if place.exists() {
+    let added = ctx.update(key, location, |set: &mut Set, tools| {
+        if location.exists() {
             set.expect(members.len(), tools);
         } else {
             *set = Set::for_members(first, members.len(), tools.options);
@@ -75,9 +75,9 @@ pub(crate) fn srem(ctx: &mut Ctx<'_>) {
 
 fn try_srem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Set>(key)?;
+    let location = ctx.locate_for_write::<Set>(key)?;
     let members = ctx.args.slice(2..);
-    let updated = ctx.update(key, place, |set: &mut Set, tools| {
+    let updated = ctx.update(key, location, |set: &mut Set, tools| {
         let removed = members
             .iter()
             .filter(|member| set.remove(Element::Str(member), tools.hasher));
@@ -113,8 +113,8 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
         ctx.keyspace.find_for_write(access, to, ctx.effects);
         return Ok(false);
     }
-    let target = ctx.place_of::<Set>(to);
-    let source = ctx.place_of::<Set>(from)?;
+    let target = ctx.locate_for_write::<Set>(to);
+    let source = ctx.locate_for_write::<Set>(from)?;
     target?;
     if from == to {
         let set = ctx.view_at::<Set>(source);
@@ -137,14 +137,14 @@ fn try_smove(ctx: &mut Ctx<'_>) -> Result<bool, Refusal> {
 
 /// Adds `member` to the destination of SMOVE, unless it is already present.
 fn add_moved(ctx: &mut Ctx<'_>, to: &[u8], member: Element<'_>) {
-    let place = ctx.keyspace.locate(ctx.access(), to);
-    let target = ctx.view_at::<Set>(place);
+    let location = ctx.keyspace.locate(ctx.access(), to);
+    let target = ctx.view_at::<Set>(location);
     if target.is_some_and(|set| set.contains(member, &ctx.keyspace.hasher)) {
         // Skip `update`, which would signal the unchanged destination as modified for WATCH.
         return;
     }
-    ctx.update(to, place, |set: &mut Set, tools| {
-        if !place.exists() {
+    ctx.update(to, location, |set: &mut Set, tools| {
+        if !location.exists() {
             *set = Set::for_members(member, 1, tools.options);
         }
         set.add(member, tools)

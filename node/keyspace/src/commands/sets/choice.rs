@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::Set;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
@@ -26,20 +26,22 @@ pub(crate) fn spop(ctx: &mut Ctx<'_>) {
 
 fn pop_one(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.place_of::<Set>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<Set>(key)?;
+    if !location.exists() {
         ctx.reply.null();
         return Ok(());
     }
     let mut rng = ctx.keyspace.rng.clone();
-    let popped = ctx.keyspace.update(access, key, place, |set: &mut Set, _| {
-        set.pop(&mut rng, |member| {
-            bulk_item(&mut ctx.reply, member);
-            let mut digits = itoa::Buffer::new();
-            ctx.effects
-                .instead(&[b"SREM", key, member.text(&mut digits)]);
-        })
-    });
+    let popped = ctx
+        .keyspace
+        .update(access, key, location, |set: &mut Set, _| {
+            set.pop(&mut rng, |member| {
+                bulk_item(&mut ctx.reply, member);
+                let mut digits = itoa::Buffer::new();
+                ctx.effects
+                    .instead(&[b"SREM", key, member.text(&mut digits)]);
+            })
+        });
     ctx.keyspace.rng = rng;
     ctx.effects.changed(1);
     ctx.notify(EventClass::SET, "spop", key);
@@ -53,8 +55,8 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
     let count = ctx.positive_arg(2)?;
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Set>(key)?;
-    let len = ctx.view_at::<Set>(place).map_or(0, |set| set.len());
+    let location = ctx.locate_for_write::<Set>(key)?;
+    let len = ctx.view_at::<Set>(location).map_or(0, |set| set.len());
     if len == 0 || count == 0 {
         ctx.reply.set(0);
         return Ok(());
@@ -63,14 +65,14 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
     ctx.effects.changed(count.min(len) as u64);
     ctx.reply.set(count.min(len));
     if count >= len {
-        let set = ctx.keyspace.entry(place).and_then(Set::view);
+        let set = ctx.keyspace.entry(location).and_then(Set::view);
         for member in set.into_iter().flat_map(|set| set.iter()) {
             bulk_item(&mut ctx.reply, member);
         }
-        ctx.keyspace.delete(place);
+        ctx.keyspace.delete(location);
         ctx.notify(EventClass::GENERIC, "del", key);
         let lazily = ctx.keyspace.options.lazy_server_del;
-        ctx.effects.deleted_instead(lazily, key);
+        ctx.effects.propagate_deletion(lazily, key);
     } else {
         pop_some(ctx, count);
     }
@@ -80,12 +82,12 @@ fn pop_many(ctx: &mut Ctx<'_>) -> Outcome {
 /// Pops `count` members, which must be fewer than the set holds.
 fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.locate(access, key);
+    let location = ctx.keyspace.locate(access, key);
     let mut rng = ctx.keyspace.rng.clone();
     let mut removed = Vec::new();
     let popped = ctx
         .keyspace
-        .update(access, key, place, |set: &mut Set, tools| {
+        .update(access, key, location, |set: &mut Set, tools| {
             set.pop_some(count, &mut rng, tools, |member| {
                 bulk_item(&mut ctx.reply, member);
                 if ctx.effects.enabled {
@@ -97,7 +99,7 @@ fn pop_some(ctx: &mut Ctx<'_>, count: usize) {
     if let Some(table) = popped.result {
         ctx.keyspace
             .graveyard
-            .bury_value(Value::Set(Set::Table(table)));
+            .lazy_free_value(Value::Set(Set::Table(table)));
     }
     for members in removed.chunks(MEMBERS_PER_SREM) {
         let members = members.iter().map(Vec::as_slice);
@@ -117,9 +119,9 @@ pub(crate) fn srandmember(ctx: &mut Ctx<'_>) {
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
-    let place = read_place(ctx)?;
+    let location = read_location(ctx)?;
     let mut rng = ctx.keyspace.rng.clone();
-    let set = ctx.keyspace.entry(place).and_then(Set::view);
+    let set = ctx.keyspace.entry(location).and_then(Set::view);
     match set.and_then(|set| set.random(&mut rng)) {
         Some(member) => bulk_item(&mut ctx.reply, member),
         None => ctx.reply.null(),
@@ -129,10 +131,10 @@ fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
-    let count = ctx.choice_arg(2)?;
-    let place = read_place(ctx)?;
+    let count = ctx.random_count_arg(2)?;
+    let location = read_location(ctx)?;
     let mut rng = ctx.keyspace.rng.clone();
-    let Some(set) = ctx.keyspace.entry(place).and_then(Set::view) else {
+    let Some(set) = ctx.keyspace.entry(location).and_then(Set::view) else {
         ctx.reply.array(0);
         return Ok(());
     };
@@ -157,11 +159,11 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     Ok(())
 }
 
-fn read_place(ctx: &mut Ctx<'_>) -> Result<Place, Refusal> {
+fn read_location(ctx: &mut Ctx<'_>) -> Result<Location, Refusal> {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    match ctx.keyspace.entry(place).map(Set::view) {
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    match ctx.keyspace.entry(location).map(Set::view) {
         Some(None) => Err(Refusal::WrongType),
-        _ => Ok(place),
+        _ => Ok(location),
     }
 }

@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::set::{Set, SetRef, difference, intersect, smallest_first, union};
 use crate::encodings::tools::Tools;
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use crate::value::Value;
@@ -20,9 +20,9 @@ pub(crate) fn sinter(ctx: &mut Ctx<'_>) {
 }
 
 fn try_sinter(ctx: &mut Ctx<'_>) -> Outcome {
-    let places = find_sets(ctx, ctx.args.slice(1..))?;
+    let locations = find_sets(ctx, ctx.args.slice(1..))?;
     let (mark, mut count) = (ctx.reply.mark(), 0);
-    if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &places)) {
+    if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &locations)) {
         intersect(&sets, &ctx.keyspace.hasher, |member| {
             bulk_item(&mut ctx.reply, member);
             count += 1;
@@ -41,9 +41,9 @@ pub(crate) fn sintercard(ctx: &mut Ctx<'_>) {
 
 fn try_sintercard(ctx: &mut Ctx<'_>) -> Result<i64, Refusal> {
     let (keys, limit) = card_args(ctx)?;
-    let places = find_sets(ctx, keys)?;
+    let locations = find_sets(ctx, keys)?;
     let mut count = 0;
-    if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &places)) {
+    if let Some(sets) = smallest_first(sets_at(ctx.keyspace, &locations)) {
         intersect(&sets, &ctx.keyspace.hasher, |_| {
             count += 1;
             if count == limit {
@@ -98,7 +98,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, combine: Combine) -> Outcome {
     for member in set.as_ref().iter() {
         bulk_item(&mut ctx.reply, member);
     }
-    ctx.keyspace.graveyard.bury_value(Value::Set(set));
+    ctx.keyspace.graveyard.lazy_free_value(Value::Set(set));
     Ok(())
 }
 
@@ -108,38 +108,38 @@ pub(super) fn combined(
     keys: Args<'_>,
     combine: Combine,
 ) -> Result<Set, Refusal> {
-    let places = find_sets(ctx, keys)?;
-    let sets: Vec<_> = sets_at(ctx.keyspace, &places).collect();
+    let locations = find_sets(ctx, keys)?;
+    let sets: Vec<_> = sets_at(ctx.keyspace, &locations).collect();
     Ok(combine(&sets, ctx.keyspace.tools()))
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set.
-pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>, Refusal> {
+pub(super) fn find_sets(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, Refusal> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
-    let mut places = Vec::with_capacity(keys.len());
+    let mut locations = Vec::with_capacity(keys.len());
     for key in keys.iter() {
-        let place = ctx.keyspace.read_place(access, key, ctx.effects);
-        if let Some(entry) = ctx.keyspace.entry(place) {
+        let location = ctx.keyspace.read_location(access, key, ctx.effects);
+        if let Some(entry) = ctx.keyspace.entry(location) {
             Set::view(entry).ok_or(Refusal::WrongType)?;
         }
-        places.push(place);
+        locations.push(location);
     }
     if ctx.keyspace.stats.expired != expired {
         // Deleting an expired key may have moved other entries, so locate all keys again.
-        places = keys
+        locations = keys
             .iter()
             .map(|key| ctx.keyspace.locate(access, key))
             .collect();
     }
-    Ok(places)
+    Ok(locations)
 }
 
 /// Returns the set at each location, or `None` for a missing key.
 pub(super) fn sets_at<'k>(
     keyspace: &'k Keyspace,
-    places: &[Place],
+    locations: &[Location],
 ) -> impl Iterator<Item = Option<SetRef<'k>>> {
-    places
+    locations
         .iter()
-        .map(|&place| keyspace.entry(place).and_then(Set::view))
+        .map(|&location| keyspace.entry(location).and_then(Set::view))
 }

@@ -55,12 +55,12 @@ pub(crate) fn smismember(ctx: &mut Ctx<'_>) {
 #[inline]
 fn reply_membership(ctx: &mut Ctx<'_>, begin: impl FnOnce(&mut Ctx<'_>)) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    if let Some(entry) = ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    if let Some(entry) = ctx.keyspace.entry(location) {
         Set::view(entry).ok_or(Refusal::WrongType)?;
     }
     begin(ctx);
-    let set = ctx.keyspace.entry(place).and_then(Set::view);
+    let set = ctx.keyspace.entry(location).and_then(Set::view);
     for member in ctx.args.iter().skip(2) {
         let found = set.is_some_and(|set| set.contains(Element::Str(member), &ctx.keyspace.hasher));
         ctx.reply.integer(found.into());

@@ -13,8 +13,8 @@ pub(crate) fn sinterstore(ctx: &mut Ctx<'_>) {
 }
 
 fn try_sinterstore(ctx: &mut Ctx<'_>) -> Outcome {
-    let places = find_sets(ctx, ctx.args.slice(2..))?;
-    let set = match smallest_first(sets_at(ctx.keyspace, &places)) {
+    let locations = find_sets(ctx, ctx.args.slice(2..))?;
+    let set = match smallest_first(sets_at(ctx.keyspace, &locations)) {
         Some(sets) => intersection(&sets, ctx.keyspace.tools()),
         None => Set::default(),
     };

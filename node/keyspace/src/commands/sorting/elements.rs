@@ -72,15 +72,15 @@ impl Elements {
     fn take_list(&mut self, list: ListRef<'_>, request: &Request<'_>) {
         let len = list.len();
         let (from, count, direction) = match (request.unsorted, request.descending) {
-            (false, _) => (0, len, Direction::Forth),
+            (false, _) => (0, len, Direction::Forward),
             (true, false) => {
                 let range = request.range(len);
-                (range.start, range.len(), Direction::Forth)
+                (range.start, range.len(), Direction::Forward)
             }
             (true, true) => {
                 let range = request.range(len);
                 let last = len.saturating_sub(range.start + 1);
-                (last, range.len(), Direction::Back)
+                (last, range.len(), Direction::Backward)
             }
         };
         self.is_limited = request.unsorted;

@@ -53,8 +53,8 @@ impl<'a> Pattern<'a> {
             hash: None,
             ..ctx.access()
         };
-        let place = ctx.keyspace.read_place(access, &key, ctx.effects);
-        let entry = ctx.keyspace.entry(place)?;
+        let location = ctx.keyspace.read_location(access, &key, ctx.effects);
+        let entry = ctx.keyspace.entry(location)?;
         match *self {
             Self::Field { field, .. } => {
                 let value =

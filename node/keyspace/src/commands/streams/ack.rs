@@ -1,7 +1,7 @@
 //! XACK.
 
 use super::args::ids_from;
-use super::stream_place;
+use super::stream_location;
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
@@ -14,18 +14,20 @@ pub(crate) fn xack(ctx: &mut Ctx<'_>) {
 
 fn try_xack(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(1), ctx.arg(2));
-    let place = stream_place(ctx, key)?;
-    let stream = ctx.view_at::<Stream>(place);
+    let location = stream_location(ctx, key)?;
+    let stream = ctx.view_at::<Stream>(location);
     if stream.and_then(|stream| stream.group(name)).is_none() {
         ctx.reply.integer(0);
         return Ok(());
     }
     let ids = ids_from(ctx, 3)?;
-    let released = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, _, _| {
-            ids.into_iter().filter(|id| group.release(*id)).count()
-        })
-    });
+    let released = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, _, _| {
+                ids.into_iter().filter(|id| group.release(*id)).count()
+            })
+        });
     let acknowledged = released.unwrap_or(0) as u64;
     ctx.effects.changed(acknowledged);
     ctx.reply.integer(acknowledged.cast_signed());

@@ -6,7 +6,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, IdText, Parsed, Seq};
 use crate::encodings::stream::{NodeLimits, Stream, StreamId};
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// XADD key [NOMKSTREAM] [KEEPREF | DELREF | ACKED]
@@ -28,18 +28,22 @@ fn try_xadd(ctx: &mut Ctx<'_>) -> Outcome {
         ));
     }
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Stream>(key)?;
-    if options.no_mkstream && !place.exists() {
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    if options.no_mkstream && !location.exists() {
         ctx.reply.null();
         return Ok(());
     }
-    let id = next_id(ctx, place, options.id)?;
-    append(ctx, place, id, &options)
+    let id = next_id(ctx, location, options.id)?;
+    append(ctx, location, id, &options)
 }
 
 /// Returns the ID of the new entry. `requested` is `None` for `*`.
-fn next_id(ctx: &Ctx<'_>, place: Place, requested: Option<Parsed>) -> Result<StreamId, Refusal> {
-    let stream = ctx.view_at::<Stream>(place);
+fn next_id(
+    ctx: &Ctx<'_>,
+    location: Location,
+    requested: Option<Parsed>,
+) -> Result<StreamId, Refusal> {
+    let stream = ctx.view_at::<Stream>(location);
     let last = stream.map_or(id::MIN, |stream| stream.numbers().last_id);
     let after_last = id::next(last).ok_or(Refusal::Text(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
@@ -66,7 +70,7 @@ fn next_id(ctx: &Ctx<'_>, place: Place, requested: Option<Parsed>) -> Result<Str
     }
 }
 
-fn append(ctx: &mut Ctx<'_>, place: Place, id: StreamId, options: &AddOrTrim) -> Outcome {
+fn append(ctx: &mut Ctx<'_>, location: Location, id: StreamId, options: &AddOrTrim) -> Outcome {
     let key = ctx.arg(1);
     let (args, first) = (ctx.args, options.end + 1);
     let pairs = (first..args.len()).step_by(2).map(|at| {
@@ -75,7 +79,7 @@ fn append(ctx: &mut Ctx<'_>, place: Place, id: StreamId, options: &AddOrTrim) ->
             args.get(at + 1).unwrap_or_default(),
         )
     });
-    let updated = ctx.update::<Stream, _>(key, place, |stream, tools| {
+    let updated = ctx.update::<Stream, _>(key, location, |stream, tools| {
         let limits = NodeLimits {
             bytes: tools.options.stream_node_max_bytes,
             entries: tools.options.stream_node_max_entries,

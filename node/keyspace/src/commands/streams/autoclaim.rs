@@ -39,19 +39,21 @@ struct Found {
 fn try_xautoclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
     // Look up the key before parsing, so that the read is counted even if an argument is invalid.
-    let place = ctx.keyspace.read_place(ctx.access(), key, ctx.effects);
+    let location = ctx.keyspace.read_location(ctx.access(), key, ctx.effects);
     let search = Search::parse(ctx)?;
-    check_group(ctx, place, key, name)?;
-    let Some(owner) = touch_consumer(ctx, key, place, name, consumer) else {
+    check_group(ctx, location, key, name)?;
+    let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
         return Ok(());
     };
     let now = ctx.now.0;
-    let place = ctx.keyspace.locate(ctx.access(), key);
-    let changed = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, entries, _| {
-            search.run(group, entries, owner.key, now)
-        })
-    });
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let changed = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, entries, _| {
+                search.run(group, entries, owner.key, now)
+            })
+        });
     let found = changed.unwrap_or_default();
     write_reply(ctx, &found, search.just_id);
     suppress_verbatim(ctx);

@@ -5,7 +5,7 @@ use super::propagate::{
     GroupName, propagate_claim, propagate_consumer, propagate_position, suppress_verbatim,
 };
 use super::reply::{write_entry, write_id};
-use super::{group_place, touch_consumer};
+use super::{group_location, touch_consumer};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
@@ -51,25 +51,27 @@ impl PelChange {
 
 fn try_xclaim(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(1), ctx.arg(2), ctx.arg(3));
-    let place = group_place(ctx, key, name)?;
+    let location = group_location(ctx, key, name)?;
     let claim = Claim::parse(ctx)?;
-    let Some(owner) = touch_consumer(ctx, key, place, name, consumer) else {
+    let Some(owner) = touch_consumer(ctx, key, location, name, consumer) else {
         return Ok(());
     };
     let now = ctx.now.0;
-    let place = ctx.keyspace.locate(ctx.access(), key);
-    let changed = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, entries, _| {
-            let moved = claim.last_id > group.last_id;
-            group.last_id = group.last_id.max(claim.last_id);
-            let changes: Vec<_> = claim
-                .ids
-                .iter()
-                .map(|id| claim.claim_one(*id, group, entries, owner.key, now))
-                .collect();
-            (moved, changes)
-        })
-    });
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let changed = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, entries, _| {
+                let moved = claim.last_id > group.last_id;
+                group.last_id = group.last_id.max(claim.last_id);
+                let changes: Vec<_> = claim
+                    .ids
+                    .iter()
+                    .map(|id| claim.claim_one(*id, group, entries, owner.key, now))
+                    .collect();
+                (moved, changes)
+            })
+        });
     let (moved, changes) = changed.unwrap_or_default();
     write_reply(ctx, &claim, &changes);
     propagate(ctx, &changes, moved, owner.new);
@@ -94,8 +96,8 @@ fn propagate(ctx: &mut Ctx<'_>, changes: &[Option<PelChange>], moved: bool, new_
     if new_consumer && !changes.iter().flatten().any(PelChange::is_claim) {
         propagate_consumer(ctx, target, consumer);
     }
-    let place = ctx.keyspace.locate(ctx.access(), key);
-    let stream = ctx.view_at::<Stream>(place);
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let stream = ctx.view_at::<Stream>(location);
     let Some((last_id, read)) = stream
         .and_then(|stream| stream.group(name))
         .map(|group| (group.last_id, group.entries_read))
@@ -120,8 +122,8 @@ pub(super) fn write_claimed(ctx: &mut Ctx<'_>, key: &[u8], ids: &[StreamId], jus
     if just_id {
         return ids.iter().for_each(|id| write_id(&mut ctx.reply, *id));
     }
-    let place = ctx.keyspace.locate(ctx.access(), key);
-    let entry = ctx.keyspace.entry(place);
+    let location = ctx.keyspace.locate(ctx.access(), key);
+    let entry = ctx.keyspace.entry(location);
     let Some(stream) = entry.and_then(super::stream_in) else {
         return;
     };

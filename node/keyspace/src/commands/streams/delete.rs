@@ -14,14 +14,14 @@ pub(crate) fn xdel(ctx: &mut Ctx<'_>) {
 
 fn try_xdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Stream>(key)?;
-    if !place.exists() {
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    if !location.exists() {
         ctx.reply.integer(0);
         return Ok(());
     }
     // Parse all IDs first, so that an invalid ID deletes nothing.
     let ids = ids_from(ctx, 2)?;
-    let updated = ctx.update::<Stream, _>(key, place, |stream, _| {
+    let updated = ctx.update::<Stream, _>(key, location, |stream, _| {
         ids.into_iter().filter(|id| stream.delete(*id)).count()
     });
     let deleted = updated.result as u64;

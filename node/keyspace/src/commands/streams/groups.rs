@@ -7,7 +7,7 @@ use crate::ctx::Ctx;
 use crate::encodings::stream::id::{self, until_nul};
 use crate::encodings::stream::{Group, Stream, StreamId};
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 const HELP: [&str; 14] = [
@@ -46,20 +46,23 @@ pub(crate) fn xgroup_create(ctx: &mut Ctx<'_>) {
 fn try_create(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx, true)?;
     let (key, name) = (ctx.arg(2), ctx.arg(3));
-    let place = ctx.place_of::<Stream>(key)?;
-    if !place.exists() && !options.make_stream {
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    if !location.exists() && !options.make_stream {
         return Err(NO_KEY);
     }
     if ctx.args.len() > 8 {
         return Err(usage_error(ctx));
     }
-    let id = id_arg(ctx, place, strict_id)?;
+    let id = id_arg(ctx, location, strict_id)?;
     let group = Group::new(id, options.entries_read);
-    let added = if place.exists() {
+    let added = if location.exists() {
         ctx.keyspace
-            .tend(place, |stream: &mut Stream| stream.add_group(name, group))
+            .update_metadata(location, |stream: &mut Stream| {
+                stream.add_group(name, group)
+            })
     } else {
-        let made = ctx.update::<Stream, _>(key, place, |stream, _| stream.add_group(name, group));
+        let made =
+            ctx.update::<Stream, _>(key, location, |stream, _| stream.add_group(name, group));
         made.result
     };
     if !added {
@@ -82,17 +85,18 @@ pub(crate) fn xgroup_setid(ctx: &mut Ctx<'_>) {
 fn try_setid(ctx: &mut Ctx<'_>) -> Outcome {
     let options = Options::parse(ctx, false)?;
     let (key, name) = (ctx.arg(2), ctx.arg(3));
-    let place = existing_group(ctx)?;
+    let location = existing_group(ctx)?;
     if ctx.args.len() > 7 {
         return Err(usage_error(ctx));
     }
-    let id = id_arg(ctx, place, |text| any_id(text, 0))?;
-    ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, _, _| {
-            group.last_id = id;
-            group.entries_read = options.entries_read;
-        })
-    });
+    let id = id_arg(ctx, location, |text| any_id(text, 0))?;
+    ctx.keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, _, _| {
+                group.last_id = id;
+                group.entries_read = options.entries_read;
+            })
+        });
     ctx.reply.ok();
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xgroup-setid", key);
@@ -107,17 +111,17 @@ pub(crate) fn xgroup_destroy(ctx: &mut Ctx<'_>) {
 
 fn try_destroy(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
-    let place = ctx.place_of::<Stream>(key)?;
-    let stream = ctx.view_at::<Stream>(place).ok_or(NO_KEY)?;
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    let stream = ctx.view_at::<Stream>(location).ok_or(NO_KEY)?;
     if stream.group(name).is_none() {
         ctx.reply.integer(0);
         return Ok(());
     }
     let removed = ctx
         .keyspace
-        .tend(place, |stream: &mut Stream| stream.remove_group(name));
+        .update_metadata(location, |stream: &mut Stream| stream.remove_group(name));
     if let Some(group) = removed {
-        ctx.keyspace.graveyard.bury_group(group);
+        ctx.keyspace.graveyard.lazy_free_group(group);
     }
     ctx.reply.integer(1);
     ctx.effects.changed(1);
@@ -135,13 +139,15 @@ pub(crate) fn xgroup_createconsumer(ctx: &mut Ctx<'_>) {
 
 fn try_createconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(2), ctx.arg(3), ctx.arg(4));
-    let place = existing_group(ctx)?;
+    let location = existing_group(ctx)?;
     let now = ctx.now.0;
-    let created = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, _, _| {
-            group.add_consumer(consumer, now).is_some()
-        })
-    });
+    let created = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, _, _| {
+                group.add_consumer(consumer, now).is_some()
+            })
+        });
     let created = created.unwrap_or(false);
     if created {
         ctx.effects.changed(1);
@@ -159,10 +165,12 @@ pub(crate) fn xgroup_delconsumer(ctx: &mut Ctx<'_>) {
 
 fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, name, consumer) = (ctx.arg(2), ctx.arg(3), ctx.arg(4));
-    let place = existing_group(ctx)?;
-    let removed = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(name, |group, _, _| group.remove_consumer(consumer))
-    });
+    let location = existing_group(ctx)?;
+    let removed = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(name, |group, _, _| group.remove_consumer(consumer))
+        });
     let removed = removed.flatten();
     if removed.is_some() {
         ctx.effects.changed(1);
@@ -173,12 +181,12 @@ fn try_delconsumer(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 /// Returns the location of the stream. Fails unless both the key and the group exist.
-fn existing_group(ctx: &mut Ctx<'_>) -> Result<Place, Refusal> {
+fn existing_group(ctx: &mut Ctx<'_>) -> Result<Location, Refusal> {
     let (key, name) = (ctx.arg(2), ctx.arg(3));
-    let place = ctx.place_of::<Stream>(key)?;
-    let stream = ctx.view_at::<Stream>(place).ok_or(NO_KEY)?;
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    let stream = ctx.view_at::<Stream>(location).ok_or(NO_KEY)?;
     match stream.group(name) {
-        Some(_) => Ok(place),
+        Some(_) => Ok(location),
         None => Err(no_group_of_key(key, name)),
     }
 }
@@ -186,14 +194,14 @@ fn existing_group(ctx: &mut Ctx<'_>) -> Result<Place, Refusal> {
 /// Parses the ID argument with `parse`, resolving `$` to the stream's last ID.
 fn id_arg(
     ctx: &Ctx<'_>,
-    place: Place,
+    location: Location,
     parse: fn(&[u8]) -> Result<StreamId, Refusal>,
 ) -> Result<StreamId, Refusal> {
     let text = ctx.arg(4);
     if until_nul(text) != b"$" {
         return parse(text);
     }
-    let stream = ctx.view_at::<Stream>(place);
+    let stream = ctx.view_at::<Stream>(location);
     Ok(stream.map_or(id::MIN, |stream| stream.numbers().last_id))
 }
 

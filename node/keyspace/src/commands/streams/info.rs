@@ -3,7 +3,7 @@
 use shoal_resp::ReplyWriter;
 
 use super::reply::{integer_or_null, write_entry, write_help, write_id};
-use super::{no_group_of_key, stream_in, stream_place};
+use super::{no_group_of_key, stream_in, stream_location};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::stream::id;
@@ -64,8 +64,8 @@ fn with_stream<'a>(ctx: &mut Ctx<'a>, subcommand: Subcommand<'a>) -> Outcome {
         now: ctx.now.0,
         full: super::info_full::parse(ctx),
     };
-    let place = stream_place(ctx, request.key)?;
-    let stream = ctx.keyspace.entry(place).and_then(stream_in);
+    let location = stream_location(ctx, request.key)?;
+    let stream = ctx.keyspace.entry(location).and_then(stream_in);
     subcommand(&request, stream.ok_or(Refusal::NoSuchKey)?, &mut ctx.reply)
 }
 

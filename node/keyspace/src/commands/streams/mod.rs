@@ -43,30 +43,30 @@ use crate::encodings::stream::id::until_nul;
 use crate::encodings::stream::{ConsumerKey, Group, Stream};
 use crate::entry::Entry;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// Looks up a stream and checks its type. The lookup counts as a read, as in Redis, even for
 /// commands that then modify the stream.
-fn stream_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal> {
+fn stream_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
     let access = ctx.access();
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    match ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    match ctx.keyspace.entry(location) {
         Some(entry) if stream_in(entry).is_none() => Err(Refusal::WrongType),
-        _ => Ok(place),
+        _ => Ok(location),
     }
 }
 
-/// Like `stream_place`, but fails with NOGROUP unless the stream and `group` exist.
-fn group_place(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Place, Refusal> {
-    let place = stream_place(ctx, key)?;
-    check_group(ctx, place, key, group)?;
-    Ok(place)
+/// Like `stream_location`, but fails with NOGROUP unless the stream and `group` exist.
+fn group_location(ctx: &mut Ctx<'_>, key: &[u8], group: &[u8]) -> Result<Location, Refusal> {
+    let location = stream_location(ctx, key)?;
+    check_group(ctx, location, key, group)?;
+    Ok(location)
 }
 
-/// Fails unless `place` holds a stream that has `group`.
-fn check_group(ctx: &Ctx<'_>, place: Place, key: &[u8], group: &[u8]) -> Outcome {
-    let entry = ctx.keyspace.entry(place);
+/// Fails unless `location` holds a stream that has `group`.
+fn check_group(ctx: &Ctx<'_>, location: Location, key: &[u8], group: &[u8]) -> Outcome {
+    let entry = ctx.keyspace.entry(location);
     let stream = entry.map(|entry| stream_in(entry).ok_or(Refusal::WrongType));
     let found = stream.transpose()?.and_then(|stream| stream.group(group));
     match found {
@@ -93,14 +93,16 @@ fn usage_error(ctx: &Ctx<'_>) -> Refusal {
 fn touch_consumer(
     ctx: &mut Ctx<'_>,
     key: &[u8],
-    place: Place,
+    location: Location,
     group: &[u8],
     name: &[u8],
 ) -> Option<ConsumerRef> {
     let now = ctx.now.0;
-    let consumer = ctx.keyspace.tend(place, |stream: &mut Stream| {
-        stream.edit_group(group, |group, _, _| find_or_add_consumer(group, name, now))
-    });
+    let consumer = ctx
+        .keyspace
+        .update_metadata(location, |stream: &mut Stream| {
+            stream.edit_group(group, |group, _, _| find_or_add_consumer(group, name, now))
+        });
     let consumer = consumer.flatten()?;
     if consumer.new {
         ctx.effects.changed(1);

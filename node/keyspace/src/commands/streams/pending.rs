@@ -3,7 +3,7 @@
 use shoal_resp::ReplyWriter;
 
 use super::args::{end_of_range, start_of_range};
-use super::group_place;
+use super::group_location;
 use super::reply::write_id;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -33,8 +33,8 @@ fn try_xpending(ctx: &mut Ctx<'_>) -> Outcome {
         _ => return Err(Refusal::Syntax),
     };
     let (key, name, now) = (ctx.arg(1), ctx.arg(2), ctx.now.0);
-    let place = group_place(ctx, key, name)?;
-    let stream = ctx.keyspace.entry(place).and_then(super::stream_in);
+    let location = group_location(ctx, key, name)?;
+    let stream = ctx.keyspace.entry(location).and_then(super::stream_in);
     if let Some(group) = stream.and_then(|stream| stream.group(name)) {
         match filter {
             None => summary(&mut ctx.reply, group),

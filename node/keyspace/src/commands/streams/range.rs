@@ -2,7 +2,7 @@
 
 use super::args::{end_of_range, start_of_range};
 use super::reply::write_entries;
-use super::stream_place;
+use super::stream_location;
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::stream::Stream;
@@ -15,9 +15,9 @@ pub(crate) fn xlen(ctx: &mut Ctx<'_>) {
 }
 
 fn try_xlen(ctx: &mut Ctx<'_>) -> Outcome {
-    let place = stream_place(ctx, ctx.arg(1))?;
+    let location = stream_location(ctx, ctx.arg(1))?;
     let length = ctx
-        .view_at::<Stream>(place)
+        .view_at::<Stream>(location)
         .map_or(0, |stream| stream.numbers().length);
     ctx.reply.integer(length.cast_signed());
     Ok(())
@@ -40,8 +40,8 @@ fn list(ctx: &mut Ctx<'_>, backwards: bool) -> Outcome {
     let start = start_of_range(ctx.arg(start_at))?;
     let end = end_of_range(ctx.arg(end_at))?;
     let count = count_option(ctx)?;
-    let place = stream_place(ctx, ctx.arg(1))?;
-    let Some(stream) = ctx.keyspace.entry(place).and_then(super::stream_in) else {
+    let location = stream_location(ctx, ctx.arg(1))?;
+    let Some(stream) = ctx.keyspace.entry(location).and_then(super::stream_in) else {
         ctx.reply.array(0);
         return Ok(());
     };

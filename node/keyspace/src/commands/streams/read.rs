@@ -8,7 +8,7 @@ use super::args::strict_id;
 use super::propagate::suppress_verbatim;
 use super::read_group::ReadGroup;
 use super::reply::write_entries;
-use super::{no_group, stream_in, stream_place};
+use super::{no_group, stream_in, stream_location};
 use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
@@ -146,8 +146,8 @@ impl<'a> Options<'a> {
     /// Resolves the ID argument of the `nth` stream.
     fn start_of(&self, ctx: &mut Ctx<'a>, nth: usize) -> Result<From, Refusal> {
         let (key, id) = (self.key(ctx, nth), ctx.arg(self.id_at(nth)));
-        let place = stream_place(ctx, key)?;
-        let stream = ctx.view_at::<Stream>(place);
+        let location = stream_location(ctx, key)?;
+        let stream = ctx.view_at::<Stream>(location);
         if let Some((group, _)) = self.group
             && stream.and_then(|stream| stream.group(group)).is_none()
         {
@@ -205,8 +205,8 @@ impl<'a> Options<'a> {
 
     fn serve_after(&self, ctx: &mut Ctx<'_>, key: &[u8], after: StreamId) -> bool {
         let access = ctx.access();
-        let place = ctx.keyspace.read_place(access, key, ctx.effects);
-        let stream = ctx.keyspace.entry(place).and_then(stream_in);
+        let location = ctx.keyspace.read_location(access, key, ctx.effects);
+        let stream = ctx.keyspace.entry(location).and_then(stream_in);
         let (Some(stream), Some(first)) = (stream, id::next(after)) else {
             return false;
         };
@@ -247,8 +247,8 @@ impl<'a> Options<'a> {
                 && until_nul(ctx.arg(self.id_at(nth))) == b"$"
             {
                 let copy = || ctx.args.iter().map(<[u8]>::to_vec).collect();
-                let place = command.get_or_insert_with(copy).get_mut(self.id_at(nth))?;
-                *place = IdText::new(*id).as_bytes().to_vec();
+                let location = command.get_or_insert_with(copy).get_mut(self.id_at(nth))?;
+                *location = IdText::new(*id).as_bytes().to_vec();
             }
         }
         command

@@ -30,13 +30,14 @@ impl<'a> ReadGroup<'a> {
     /// Writes the reply for this stream. Returns whether anything was written.
     pub(super) fn serve(&self, ctx: &mut Ctx<'_>, start: From) -> bool {
         let access = ctx.access();
-        let place = ctx.keyspace.read_place(access, self.key, ctx.effects);
+        let location = ctx.keyspace.read_location(access, self.key, ctx.effects);
         let delivers = start == From::New && self.last_delivered(ctx).is_some();
         if start == From::New && !delivers && ctx.keyspace.options.encodings_of_7_0 {
             // Redis 7.0 does not create the consumer when there are no new entries.
             return false;
         }
-        let Some(reader) = touch_consumer(ctx, self.key, place, self.group, self.consumer) else {
+        let Some(reader) = touch_consumer(ctx, self.key, location, self.group, self.consumer)
+        else {
             return false;
         };
         if reader.new && (self.no_ack || !delivers) {
@@ -69,16 +70,16 @@ impl<'a> ReadGroup<'a> {
 
     /// Returns the group's last delivered ID, or `None` if the stream has no newer entries.
     fn last_delivered(&self, ctx: &Ctx<'_>) -> Option<StreamId> {
-        let place = ctx.keyspace.locate(ctx.access(), self.key);
-        let stream = ctx.view_at::<Stream>(place)?;
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        let stream = ctx.view_at::<Stream>(location)?;
         let last = stream.group(self.group)?.last_id;
         stream.has_beyond(last).then_some(last)
     }
 
     /// Writes the entries after `after` and, unless NOACK was given, marks them as pending.
     fn deliver(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef, after: StreamId) {
-        let place = ctx.keyspace.locate(ctx.access(), self.key);
-        let stream = ctx.keyspace.entry(place).and_then(stream_in);
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        let stream = ctx.keyspace.entry(location).and_then(stream_in);
         let (mark, mut ids) = (ctx.reply.mark(), Vec::new());
         if let (Some(stream), Some(first)) = (stream, id::next(after)) {
             let entries = stream.entries().range(first, id::MAX);
@@ -94,20 +95,22 @@ impl<'a> ReadGroup<'a> {
             count: 1,
         };
         let no_ack = self.no_ack;
-        let position = ctx.keyspace.tend(place, |stream: &mut Stream| {
-            stream.edit_group(self.group, |group, _, numbers| {
-                for id in &ids {
-                    group.advance(*id, numbers);
-                    if !no_ack {
-                        group.assign(*id, delivery);
+        let position = ctx
+            .keyspace
+            .update_metadata(location, |stream: &mut Stream| {
+                stream.edit_group(self.group, |group, _, numbers| {
+                    for id in &ids {
+                        group.advance(*id, numbers);
+                        if !no_ack {
+                            group.assign(*id, delivery);
+                        }
                     }
-                }
-                if let Some(consumer) = group.consumer_mut(reader.key).filter(|_| !no_ack) {
-                    consumer.active = Some(delivery.time);
-                }
-                (group.last_id, group.entries_read)
-            })
-        });
+                    if let Some(consumer) = group.consumer_mut(reader.key).filter(|_| !no_ack) {
+                        consumer.active = Some(delivery.time);
+                    }
+                    (group.last_id, group.entries_read)
+                })
+            });
         let Some((last_id, entries_read)) = position else {
             return;
         };
@@ -124,8 +127,8 @@ impl<'a> ReadGroup<'a> {
 
     /// Writes the consumer's pending entries after `after`, and records their redelivery.
     fn redeliver_pending(&self, ctx: &mut Ctx<'_>, reader: ConsumerRef, after: StreamId) {
-        let place = ctx.keyspace.locate(ctx.access(), self.key);
-        let stream = ctx.keyspace.entry(place).and_then(stream_in);
+        let location = ctx.keyspace.locate(ctx.access(), self.key);
+        let stream = ctx.keyspace.entry(location).and_then(stream_in);
         let (mark, mut count, mut redelivered) = (ctx.reply.mark(), 0, Vec::new());
         if let Some(stream) = stream
             && let Some(first) = id::next(after)
@@ -147,12 +150,13 @@ impl<'a> ReadGroup<'a> {
         }
         ctx.reply.array_since(mark, count);
         let now = ctx.now.0;
-        ctx.keyspace.tend(place, |stream: &mut Stream| {
-            stream.edit_group(self.group, |group, _, _| {
-                redelivered
-                    .into_iter()
-                    .for_each(|id| group.redeliver(id, now));
-            })
-        });
+        ctx.keyspace
+            .update_metadata(location, |stream: &mut Stream| {
+                stream.edit_group(self.group, |group, _, _| {
+                    redelivered
+                        .into_iter()
+                        .for_each(|id| group.redeliver(id, now));
+                })
+            });
     }
 }

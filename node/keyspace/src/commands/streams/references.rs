@@ -50,8 +50,8 @@ pub(crate) fn xackdel(ctx: &mut Ctx<'_>) {
 fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
     let (references, ids) = parse(ctx, options)?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Stream>(key)?;
-    let stream = ctx.view_at::<Stream>(place);
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    let stream = ctx.view_at::<Stream>(location);
     let exists = stream.is_some_and(|stream| group.is_none_or(|name| stream.group(name).is_some()));
     if !exists {
         ctx.reply.array(ids.len());
@@ -61,7 +61,7 @@ fn delete(ctx: &mut Ctx<'_>, options: usize, group: Option<&[u8]>) -> Outcome {
     // Parse all IDs first, so that an invalid ID deletes nothing.
     let ids = ids.map(|at| strict_id(ctx.arg(at)));
     let ids = ids.collect::<Result<Vec<_>, _>>()?;
-    let updated = ctx.update::<Stream, _>(key, place, |stream, _| {
+    let updated = ctx.update::<Stream, _>(key, location, |stream, _| {
         let mut removed = Deletions::default();
         let delete = |id: &StreamId| match group {
             Some(group) if !removed.acknowledge(stream, group, *id) => -1,
@@ -129,7 +129,7 @@ impl Deletions {
     /// Deletes an entry. Returns 1 if it was deleted, -1 if missing, or 2 if kept by ACKED.
     fn delete(&mut self, stream: &mut Stream, id: StreamId, references: References) -> i64 {
         match references {
-            References::Acknowledged if stream.is_awaited(id) => return 2,
+            References::Acknowledged if stream.is_needed_by_groups(id) => return 2,
             References::Delete => self.release(stream, id),
             _ => {}
         }
@@ -151,7 +151,7 @@ impl Deletions {
 
     /// Removes an entry from the PELs of all groups.
     fn release(&mut self, stream: &mut Stream, id: StreamId) {
-        for group in stream.groups_awaiting(id) {
+        for group in stream.groups_with_pending(id) {
             self.acknowledge(stream, &group, id);
         }
     }
@@ -172,7 +172,8 @@ impl Deletions {
             return 0;
         };
         let all = stream.entries().range(id::MIN, end).map(|entry| entry.id);
-        let deletable = |id: &StreamId| references == References::Delete || !stream.is_awaited(*id);
+        let deletable =
+            |id: &StreamId| references == References::Delete || !stream.is_needed_by_groups(*id);
         let ids: Vec<StreamId> = all
             .filter(deletable)
             .take(usize::try_from(most).unwrap_or(usize::MAX))

@@ -23,11 +23,11 @@ struct Request {
 fn try_xsetid(ctx: &mut Ctx<'_>) -> Outcome {
     let request = parse(ctx)?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Stream>(key)?;
-    let stream = ctx.view_at::<Stream>(place).ok_or(Refusal::NoSuchKey)?;
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    let stream = ctx.view_at::<Stream>(location).ok_or(Refusal::NoSuchKey)?;
     let numbers = request.applied_to(stream)?;
     ctx.keyspace
-        .tend(place, |stream: &mut Stream| stream.set_numbers(numbers));
+        .update_metadata(location, |stream: &mut Stream| stream.set_numbers(numbers));
     ctx.reply.ok();
     ctx.effects.changed(1);
     ctx.notify(EventClass::STREAM, "xsetid", key);

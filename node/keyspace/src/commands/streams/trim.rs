@@ -18,14 +18,15 @@ pub(crate) fn xtrim(ctx: &mut Ctx<'_>) {
 fn try_xtrim(ctx: &mut Ctx<'_>) -> Outcome {
     let options = AddOrTrim::parse(ctx, false)?;
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Stream>(key)?;
-    let (Some(trim), true) = (&options.trim, place.exists()) else {
+    let location = ctx.locate_for_write::<Stream>(key)?;
+    let (Some(trim), true) = (&options.trim, location.exists()) else {
         ctx.reply.integer(0);
         return Ok(());
     };
     let references = options.references;
-    let updated =
-        ctx.update::<Stream, _>(key, place, |stream, _| Some(trim.apply(stream, references)));
+    let updated = ctx.update::<Stream, _>(key, location, |stream, _| {
+        Some(trim.apply(stream, references))
+    });
     let trimmed = updated.result.unwrap_or_default();
     if trimmed.deleted > 0 {
         ctx.notify(EventClass::STREAM, "xtrim", key);
@@ -224,7 +225,7 @@ impl ParsedTrim {
         let left = match self.trim.keep {
             _ if !self.trim.approximate => Vec::new(),
             Keep::Length(_) => stream.numbers().length.to_string().into_bytes(),
-            Keep::From(_) => IdText::new(stream.first_place()).as_bytes().to_vec(),
+            Keep::From(_) => IdText::new(stream.first_stored_id()).as_bytes().to_vec(),
         };
         Trimmed {
             deleted,

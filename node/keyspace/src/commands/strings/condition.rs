@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::commands::{Outcome, is_word, text_of};
 use crate::ctx::Ctx;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 
 /// An IFEQ, IFNE, IFDEQ or IFDNE option with its operand.
@@ -66,10 +66,10 @@ impl<'a> Condition<'a> {
         Ok(matches == self.equal)
     }
 
-    /// Evaluates the condition on the string at `place`.
-    pub(crate) fn holds_at(&self, ctx: &Ctx<'_>, place: Place) -> Result<bool, Refusal> {
+    /// Evaluates the condition on the string at `location`.
+    pub(crate) fn holds_at(&self, ctx: &Ctx<'_>, location: Location) -> Result<bool, Refusal> {
         let mut digits = itoa::Buffer::new();
-        let entry = ctx.keyspace.entry(place);
+        let entry = ctx.keyspace.entry(location);
         let text = entry.map(|entry| text_of(entry, &mut digits)).transpose()?;
         self.holds(text)
     }
@@ -115,9 +115,9 @@ fn try_delifeq(ctx: &mut Ctx<'_>) -> Outcome {
         operand: Operand::Text(ctx.arg(2)),
         equal: true,
     };
-    let place = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
-    let meets = condition.holds_at(ctx, place)?;
-    delete_if(ctx, place, meets);
+    let location = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
+    let meets = condition.holds_at(ctx, location)?;
+    delete_if(ctx, location, meets);
     Ok(())
 }
 
@@ -133,24 +133,26 @@ fn try_delex(ctx: &mut Ctx<'_>) -> Outcome {
         4 => true,
         _ => return Err(Refusal::Arity("delex")),
     };
-    let place = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
+    let location = ctx.keyspace.find(ctx.access(), ctx.arg(1), ctx.effects);
     // The condition is parsed only if the key exists and holds a string.
-    let meets = if conditional && let Some(entry) = ctx.keyspace.entry(place) {
+    let meets = if conditional && let Some(entry) = ctx.keyspace.entry(location) {
         let text = "ERR Key should be of string type if conditions are specified";
         text_of(entry, &mut itoa::Buffer::new()).map_err(|_| Refusal::Text(text))?;
         let condition = Condition::parse(ctx.arg(2), &mut ctx.args.iter().skip(3))?;
         let text = "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE";
-        condition.ok_or(Refusal::Text(text))?.holds_at(ctx, place)?
+        condition
+            .ok_or(Refusal::Text(text))?
+            .holds_at(ctx, location)?
     } else {
         true
     };
-    delete_if(ctx, place, meets);
+    delete_if(ctx, location, meets);
     Ok(())
 }
 
-fn delete_if(ctx: &mut Ctx<'_>, place: Place, meets: bool) {
+fn delete_if(ctx: &mut Ctx<'_>, location: Location, meets: bool) {
     let key = ctx.arg(1);
-    let deleted = meets && ctx.keyspace.delete(place);
+    let deleted = meets && ctx.keyspace.delete(location);
     if deleted {
         ctx.notify(EventClass::GENERIC, "del", key);
         ctx.effects.changed(1);

@@ -37,8 +37,8 @@ pub(crate) fn decrby(ctx: &mut Ctx<'_>) {
 
 fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let old = match ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let old = match ctx.keyspace.entry(location) {
         None => 0,
         Some(entry) => match entry.view() {
             View::Int(value) => value,
@@ -46,16 +46,16 @@ fn add(ctx: &mut Ctx<'_>, by: i64) -> Outcome {
         },
     };
     let new = old.checked_add(by).ok_or(Refusal::Overflow)?;
-    if place.exists() {
-        ctx.keyspace.edit(place, |entry| {
+    if location.exists() {
+        ctx.keyspace.edit(location, |entry| {
             if !entry.overwrite_int(new) {
                 let expiry = entry.expiry();
                 drop(entry.replace(Payload::Int(new), expiry));
             }
         });
-        ctx.keyspace.use_entry(place, access.now);
+        ctx.keyspace.record_access(location, access.now);
     } else {
-        ctx.insert(place, key, Entry::new(key, Payload::Int(new), None));
+        ctx.insert(location, key, Entry::new(key, Payload::Int(new), None));
     }
     ctx.notify(EventClass::STRING, "incrby", key);
     ctx.effects.changed(1);
@@ -71,8 +71,8 @@ pub(crate) fn incrbyfloat(ctx: &mut Ctx<'_>) {
 
 fn try_incrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, key) = (ctx.access(), ctx.arg(1));
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let old = match ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let old = match ctx.keyspace.entry(location) {
         None => Extended::ZERO,
         Some(entry) => {
             Extended::parse(text_of(entry, &mut itoa::Buffer::new())?).ok_or(Refusal::NotFloat)?
@@ -80,14 +80,14 @@ fn try_incrbyfloat(ctx: &mut Ctx<'_>) -> Outcome {
     };
     let by = Extended::parse(ctx.arg(2)).ok_or(Refusal::NotFloat)?;
     let new = old.add(by).ok_or(Refusal::FloatOverflow)?.to_text();
-    if place.exists() {
-        ctx.keyspace.edit(place, |entry| {
+    if location.exists() {
+        ctx.keyspace.edit(location, |entry| {
             let expiry = entry.expiry();
             drop(entry.replace(Payload::Bytes(&new), expiry));
         });
-        ctx.keyspace.use_entry(place, access.now);
+        ctx.keyspace.record_access(location, access.now);
     } else {
-        ctx.insert(place, key, Entry::new(key, Payload::Bytes(&new), None));
+        ctx.insert(location, key, Entry::new(key, Payload::Bytes(&new), None));
     }
     ctx.notify(EventClass::STRING, "incrbyfloat", key);
     ctx.effects.changed(1);

@@ -63,8 +63,8 @@ pub(crate) fn getdel(ctx: &mut Ctx<'_>) {
 fn try_getdel(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     reply_value(ctx, key)?;
-    let place = ctx.keyspace.find(ctx.access(), key, ctx.effects);
-    if ctx.keyspace.delete(place) {
+    let location = ctx.keyspace.find(ctx.access(), key, ctx.effects);
+    if ctx.keyspace.delete(location) {
         ctx.notify(EventClass::GENERIC, "del", key);
         ctx.effects.changed(1);
         ctx.effects.instead(&[b"DEL", key]);
@@ -82,8 +82,8 @@ fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
     let options = SetOptions::parse(ctx.args.slice(2..), Target::Get)?;
     let access = ctx.access();
-    let place = ctx.keyspace.find(access, key, ctx.effects);
-    let Some(entry) = ctx.keyspace.entry(place) else {
+    let location = ctx.keyspace.find(access, key, ctx.effects);
+    let Some(entry) = ctx.keyspace.entry(location) else {
         return reply_value(ctx, key);
     };
     if entry.string(&mut itoa::Buffer::new()).is_none() {
@@ -94,15 +94,15 @@ fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
     reply_value(ctx, key)?;
     match when {
         Some(when) if is_past(when, ctx) => {
-            ctx.keyspace.delete(place);
+            ctx.keyspace.delete(location);
             ctx.notify(EventClass::GENERIC, "del", key);
             ctx.effects.changed(1);
             let lazily = ctx.keyspace.options.lazy_expire;
-            ctx.effects.deleted_instead(lazily, key);
+            ctx.effects.propagate_deletion(lazily, key);
         }
         Some(when) => {
             ctx.keyspace
-                .edit(place, |entry| entry.set_expiry(Some(when)));
+                .edit(location, |entry| entry.set_expiry(Some(when)));
             ctx.notify(EventClass::GENERIC, "expire", key);
             ctx.effects.changed(1);
             ctx.effects.instead(&[
@@ -112,7 +112,7 @@ fn try_getex(ctx: &mut Ctx<'_>) -> Outcome {
             ]);
         }
         None if options.persist && had_expiry => {
-            ctx.keyspace.edit(place, |entry| entry.set_expiry(None));
+            ctx.keyspace.edit(location, |entry| entry.set_expiry(None));
             ctx.notify(EventClass::GENERIC, "persist", key);
             ctx.effects.changed(1);
             ctx.effects.instead(&[b"PERSIST", key]);

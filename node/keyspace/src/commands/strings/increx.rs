@@ -94,12 +94,12 @@ impl<'a> Request<'a> {
         }
         let when = self.expiry.when(ctx.now, "increx")?;
         let (access, key) = (ctx.access(), ctx.arg(1));
-        let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-        if (self.only_new && place.exists()) || (self.only_existing && !place.exists()) {
+        let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+        if (self.only_new && location.exists()) || (self.only_existing && !location.exists()) {
             ctx.reply.null();
             return Ok(());
         }
-        let (old, old_expiry) = match ctx.keyspace.entry(place) {
+        let (old, old_expiry) = match ctx.keyspace.entry(location) {
             Some(entry) => {
                 let old = N::parse(text_of(entry, &mut itoa::Buffer::new())?)?;
                 (old, entry.expiry())
@@ -134,13 +134,13 @@ impl<'a> Request<'a> {
             _ => old_expiry,
         };
         let text = new.text();
-        if place.exists() {
-            ctx.keyspace.edit(place, |entry| {
+        if location.exists() {
+            ctx.keyspace.edit(location, |entry| {
                 drop(entry.replace(new.payload(&text), expiry))
             });
-            ctx.keyspace.use_entry(place, access.now);
+            ctx.keyspace.record_access(location, access.now);
         } else {
-            ctx.insert(place, key, Entry::new(key, new.payload(&text), expiry));
+            ctx.insert(location, key, Entry::new(key, new.payload(&text), expiry));
         }
         ctx.notify(EventClass::STRING, N::EVENT, key);
         if expiry != old_expiry {

@@ -75,8 +75,8 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
     let (access, pairs) = (ctx.access(), ctx.args.slice(2..end));
     if options.only_new || options.only_existing {
         for key in pairs.iter().step_by(2) {
-            let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-            if place.exists() != options.only_existing {
+            let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+            if location.exists() != options.only_existing {
                 ctx.reply.integer(0);
                 return Ok(());
             }
@@ -91,8 +91,8 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
     for at in (0..pairs.len()).step_by(2) {
         let key = pairs.get(at).unwrap_or_default();
         let value = pairs.get(at + 1).unwrap_or_default();
-        let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-        store(ctx, place, key, value, when, options.keep_ttl);
+        let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+        store(ctx, location, key, value, when, options.keep_ttl);
         // Propagate one SET per key, because older servers lack MSETEX.
         ctx.effects
             .instead(&[&[b"SET", key, value], expiry].concat());
@@ -104,7 +104,7 @@ fn try_msetex(ctx: &mut Ctx<'_>) -> Outcome {
 fn store_all(ctx: &mut Ctx<'_>) {
     ctx.for_keys(1, 2, |ctx, access, at| {
         let (key, value) = (ctx.arg(at), ctx.arg(at + 1));
-        let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-        store(ctx, place, key, value, None, false);
+        let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+        store(ctx, location, key, value, None, false);
     });
 }

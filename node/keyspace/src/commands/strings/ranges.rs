@@ -16,18 +16,18 @@ pub(crate) fn append(ctx: &mut Ctx<'_>) {
 fn try_append(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, data) = (ctx.arg(1), ctx.arg(2));
     let access = ctx.access();
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let len = match ctx.keyspace.entry(place) {
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let len = match ctx.keyspace.entry(location) {
         None => {
-            ctx.insert(place, key, Entry::new(key, payload_of(data), None));
+            ctx.insert(location, key, Entry::new(key, payload_of(data), None));
             data.len()
         }
         Some(entry) => {
             let old = len_of(entry)?;
             let len = checked_len(ctx, old, data.len())?;
             ctx.keyspace
-                .edit(place, |entry| entry.edit_string(len, old, data));
-            ctx.keyspace.use_entry(place, access.now);
+                .edit(location, |entry| entry.edit_string(len, old, data));
+            ctx.keyspace.record_access(location, access.now);
             len
         }
     };
@@ -55,21 +55,22 @@ fn try_setrange(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, data) = (ctx.arg(1), ctx.arg(3));
     let offset = usize::try_from(ctx.int_arg(2)?).map_err(|_| Refusal::Offset)?;
     let access = ctx.access();
-    let place = ctx.keyspace.find_for_write(access, key, ctx.effects);
-    let old = ctx.keyspace.entry(place).map_or(Ok(0), len_of)?;
+    let location = ctx.keyspace.find_for_write(access, key, ctx.effects);
+    let old = ctx.keyspace.entry(location).map_or(Ok(0), len_of)?;
     if data.is_empty() {
         ctx.reply.integer(old as i64);
         return Ok(());
     }
     let end = checked_len(ctx, offset, data.len())?;
-    if !place.exists() {
+    if !location.exists() {
         let mut entry = blank(key, end);
         entry.edit_string(end, offset, data);
-        ctx.insert(place, key, entry);
+        ctx.insert(location, key, entry);
     } else {
-        ctx.keyspace
-            .edit(place, |entry| entry.edit_string(end.max(old), offset, data));
-        ctx.keyspace.use_entry(place, access.now);
+        ctx.keyspace.edit(location, |entry| {
+            entry.edit_string(end.max(old), offset, data)
+        });
+        ctx.keyspace.record_access(location, access.now);
     }
     ctx.notify(EventClass::STRING, "setrange", key);
     ctx.effects.changed(1);

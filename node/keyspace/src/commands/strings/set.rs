@@ -16,8 +16,8 @@ pub(crate) fn set(ctx: &mut Ctx<'_>) {
         return ctx.conclude(outcome);
     }
     let (key, value) = (ctx.arg(1), ctx.arg(2));
-    let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
-    store(ctx, place, key, value, None, false);
+    let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+    store(ctx, location, key, value, None, false);
     ctx.reply.ok();
 }
 
@@ -25,11 +25,11 @@ fn set_with_options(ctx: &mut Ctx<'_>) -> Outcome {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     let options = SetOptions::parse(ctx.args.slice(3..), Target::Set)?;
     let when = options.when(ctx.now, "set")?;
-    let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+    let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
     let meets = match options.condition {
-        _ if options.only_new && place.exists() => false,
-        _ if options.only_existing && !place.exists() => false,
-        Some(condition) => condition.holds_at(ctx, place)?,
+        _ if options.only_new && location.exists() => false,
+        _ if options.only_existing && !location.exists() => false,
+        Some(condition) => condition.holds_at(ctx, location)?,
         None => true,
     };
     if options.get {
@@ -41,7 +41,7 @@ fn set_with_options(ctx: &mut Ctx<'_>) -> Outcome {
         }
         return Ok(());
     }
-    store(ctx, place, key, value, when, options.keep_ttl);
+    store(ctx, location, key, value, when, options.keep_ttl);
     propagate_set(ctx, &options, when);
     if !options.get {
         ctx.reply.ok();
@@ -90,11 +90,11 @@ fn propagate_set_at(ctx: &mut Ctx<'_>, key: &[u8], value: &[u8], when: i64) {
 /// SETNX key value
 pub(crate) fn setnx(ctx: &mut Ctx<'_>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
-    let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
-    if place.exists() {
+    let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+    if location.exists() {
         return ctx.reply.integer(0);
     }
-    store(ctx, place, key, value, None, false);
+    store(ctx, location, key, value, None, false);
     ctx.reply.integer(1);
 }
 
@@ -113,8 +113,8 @@ pub(crate) fn psetex(ctx: &mut Ctx<'_>) {
 fn set_expiring(ctx: &mut Ctx<'_>, form: TimeForm, command: &'static str) -> Outcome {
     let (key, value) = (ctx.arg(1), ctx.arg(3));
     let when = form.resolve_positive(ctx.arg(2), ctx.now, command)?;
-    let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
-    store(ctx, place, key, value, Some(when), false);
+    let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+    store(ctx, location, key, value, Some(when), false);
     propagate_set_at(ctx, key, value, when);
     ctx.reply.ok();
     Ok(())
@@ -125,8 +125,8 @@ pub(crate) fn getset(ctx: &mut Ctx<'_>) {
     let (key, value) = (ctx.arg(1), ctx.arg(2));
     let outcome: Result<(), Refusal> = reply_value(ctx, key);
     if outcome.is_ok() {
-        let place = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
-        store(ctx, place, key, value, None, false);
+        let location = ctx.keyspace.find_for_write(ctx.access(), key, ctx.effects);
+        store(ctx, location, key, value, None, false);
         ctx.effects.instead(&[b"SET", key, value]);
     }
     ctx.conclude(outcome);

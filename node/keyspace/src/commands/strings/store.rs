@@ -3,7 +3,7 @@
 use crate::ctx::Ctx;
 use crate::entry::{Entry, INLINE_MAX, Payload};
 use crate::events::EventClass;
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{Keyspace, Location};
 use crate::numbers::parse_int;
 use crate::value::Value;
 
@@ -17,22 +17,22 @@ pub(super) fn payload_of(text: &[u8]) -> Payload<'_> {
     }
 }
 
-/// Stores a string at `place`, replacing a value of any type, and emits the keyspace events. With
+/// Stores a string at `location`, replacing a value of any type, and emits keyspace events. With
 /// `keep_ttl`, an existing key keeps its TTL.
 #[inline]
 pub(super) fn store(
     ctx: &mut Ctx<'_>,
-    place: Place,
+    location: Location,
     key: &[u8],
     text: &[u8],
     when: Option<i64>,
     keep_ttl: bool,
 ) {
-    let payload = match ctx.keyspace.lent.keep(text) {
+    let payload = match ctx.keyspace.shared_input.keep(text) {
         None => payload_of(text),
         Some(kept) => Payload::Boxed(Box::new(Value::String(kept))),
     };
-    store_payload(ctx, place, key, payload, when, keep_ttl);
+    store_payload(ctx, location, key, payload, when, keep_ttl);
     ctx.notify(EventClass::STRING, "set", key);
     if when.is_some() {
         ctx.notify(EventClass::GENERIC, "expire", key);
@@ -41,13 +41,13 @@ pub(super) fn store(
 }
 
 /// Like [`store`], but takes an owned string, never integer-encodes it, and clears any TTL.
-pub(crate) fn store_computed(ctx: &mut Ctx<'_>, place: Place, key: &[u8], text: Vec<u8>) {
+pub(crate) fn store_computed(ctx: &mut Ctx<'_>, location: Location, key: &[u8], text: Vec<u8>) {
     let payload = if text.len() > INLINE_MAX {
         Payload::Boxed(Box::new(Value::String(text.into())))
     } else {
         Payload::Raw(&text)
     };
-    store_payload(ctx, place, key, payload, None, false);
+    store_payload(ctx, location, key, payload, None, false);
     ctx.notify(EventClass::STRING, "set", key);
     ctx.effects.changed(1);
 }
@@ -55,34 +55,34 @@ pub(crate) fn store_computed(ctx: &mut Ctx<'_>, place: Place, key: &[u8], text: 
 #[inline]
 fn store_payload(
     ctx: &mut Ctx<'_>,
-    place: Place,
+    location: Location,
     key: &[u8],
     payload: Payload<'_>,
     when: Option<i64>,
     keep_ttl: bool,
 ) {
-    if place.exists() {
-        overwrite(ctx.keyspace, place, payload, when, keep_ttl);
-        ctx.keyspace.use_entry(place, ctx.now);
+    if location.exists() {
+        overwrite(ctx.keyspace, location, payload, when, keep_ttl);
+        ctx.keyspace.record_access(location, ctx.now);
     } else {
-        ctx.insert(place, key, Entry::new(key, payload, when));
+        ctx.insert(location, key, Entry::new(key, payload, when));
     }
 }
 
 #[inline]
 fn overwrite(
     keyspace: &mut Keyspace,
-    place: Place,
+    location: Location,
     payload: Payload<'_>,
     when: Option<i64>,
     keep_ttl: bool,
 ) {
-    let old = keyspace.edit(place, |entry| {
+    let old = keyspace.edit(location, |entry| {
         let when = if keep_ttl { entry.expiry() } else { when };
         entry.replace(payload, when)
     });
     if let Some(value) = old.flatten() {
-        keyspace.graveyard.bury_value(*value);
+        keyspace.graveyard.lazy_free_value(*value);
     }
 }
 

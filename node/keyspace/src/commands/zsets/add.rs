@@ -130,13 +130,13 @@ pub(crate) fn add_pairs(
     member_at: impl Fn(usize) -> usize,
 ) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Zset>(key)?;
+    let location = ctx.locate_for_write::<Zset>(key)?;
     let mut done = Added::default();
     // XX must not create the key.
-    if place.exists() || !options.old_only {
+    if location.exists() || !options.old_only {
         let args = ctx.args;
         let member = |at| args.get(member_at(at)).unwrap_or_default();
-        let updated = ctx.update(key, place, |zset: &mut Zset, tools| {
+        let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
             zset.expect(scores.len(), member(0).len(), tools);
             let mut done = Added::default();
             for (at, &score) in scores.iter().enumerate() {

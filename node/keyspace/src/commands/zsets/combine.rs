@@ -6,7 +6,7 @@ use crate::commands::is_word;
 use crate::ctx::Ctx;
 use crate::double;
 use crate::encodings::zset::{Zset, ZsetTree};
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::refusal::Refusal;
 use crate::value::Value;
 
@@ -38,7 +38,7 @@ fn reply_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) {
         let result = Zset::Tree(Box::new(result));
         let layout = Layout::new(request.with_scores, &ctx.reply);
         layout.write(&mut ctx.reply, result.as_ref().iter());
-        ctx.keyspace.graveyard.bury_value(Value::Zset(result));
+        ctx.keyspace.graveyard.lazy_free_value(Value::Zset(result));
         Ok(())
     });
     ctx.conclude(outcome);
@@ -84,7 +84,7 @@ pub(super) struct Form {
 #[derive(Debug)]
 pub(super) struct Request {
     form: Form,
-    places: Vec<Place>,
+    locations: Vec<Location>,
     weights: Vec<f64>,
     aggregate: Aggregate,
     with_scores: bool,
@@ -110,7 +110,7 @@ impl Request {
         let keys = ctx.args.slice(first..first + count);
         let mut request = Self {
             form,
-            places: inputs::find(ctx, keys)?,
+            locations: inputs::find(ctx, keys)?,
             weights: vec![1.0; count],
             aggregate: Aggregate::Sum,
             with_scores: false,
@@ -150,9 +150,9 @@ impl Request {
     }
 
     fn sources<'c>(&self, ctx: &'c Ctx<'_>) -> Vec<Source<'c>> {
-        let places = self.places.iter().zip(&self.weights);
-        let sources = places.map(|(&place, &weight)| Source {
-            input: inputs::at(ctx.keyspace, place),
+        let locations = self.locations.iter().zip(&self.weights);
+        let sources = locations.map(|(&location, &weight)| Source {
+            input: inputs::at(ctx.keyspace, location),
             weight,
         });
         sources.collect()

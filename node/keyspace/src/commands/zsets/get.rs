@@ -1,6 +1,6 @@
 //! Commands that read scores, ranks and member counts.
 
-use super::{lex_range, read_place, score_range, zset_at};
+use super::{lex_range, read_location, score_range, zset_at};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Range;
@@ -8,8 +8,8 @@ use crate::refusal::Refusal;
 
 /// ZCARD key
 pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
-    let outcome = read_place(ctx, ctx.arg(1)).map(|place| {
-        let len = zset_at(ctx.keyspace, place).map_or(0, |zset| zset.len());
+    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+        let len = zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len());
         ctx.reply.integer(len as i64);
     });
     ctx.conclude(outcome);
@@ -17,8 +17,8 @@ pub(crate) fn zcard(ctx: &mut Ctx<'_>) {
 
 /// ZSCORE key member
 pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
-    let outcome = read_place(ctx, ctx.arg(1)).map(|place| {
-        let zset = zset_at(ctx.keyspace, place);
+    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+        let zset = zset_at(ctx.keyspace, location);
         match zset.and_then(|zset| zset.score(ctx.arg(2), &ctx.keyspace.hasher)) {
             Some(score) => ctx.reply.double(score),
             None => ctx.reply.null(),
@@ -29,8 +29,8 @@ pub(crate) fn zscore(ctx: &mut Ctx<'_>) {
 
 /// ZMSCORE key member [member ...]
 pub(crate) fn zmscore(ctx: &mut Ctx<'_>) {
-    let outcome = read_place(ctx, ctx.arg(1)).map(|place| {
-        let (zset, members) = (zset_at(ctx.keyspace, place), ctx.args.slice(2..));
+    let outcome = read_location(ctx, ctx.arg(1)).map(|location| {
+        let (zset, members) = (zset_at(ctx.keyspace, location), ctx.args.slice(2..));
         ctx.reply.array(members.len());
         for member in members {
             match zset.and_then(|zset| zset.score(member, &ctx.keyspace.hasher)) {
@@ -65,8 +65,8 @@ fn reply_rank(
         4 => return Err(Refusal::Syntax),
         _ => return Err(Refusal::Arity(command)),
     };
-    let place = read_place(ctx, ctx.arg(1))?;
-    let zset = zset_at(ctx.keyspace, place);
+    let location = read_location(ctx, ctx.arg(1))?;
+    let zset = zset_at(ctx.keyspace, location);
     let found = zset.and_then(|zset| {
         let (rank, score) = zset.rank(ctx.arg(2), &ctx.keyspace.hasher)?;
         Some((from(rank, zset.len()), score))
@@ -102,8 +102,8 @@ pub(crate) fn zlexcount(ctx: &mut Ctx<'_>) {
 }
 
 fn reply_count(ctx: &mut Ctx<'_>, range: &Range<'_>) -> Outcome {
-    let place = read_place(ctx, ctx.arg(1))?;
-    let ranks = zset_at(ctx.keyspace, place).map(|zset| zset.ranks(range));
+    let location = read_location(ctx, ctx.arg(1))?;
+    let ranks = zset_at(ctx.keyspace, location).map(|zset| zset.ranks(range));
     ctx.reply
         .integer(ranks.map_or(0, |ranks| ranks.len() as i64));
     Ok(())

@@ -9,7 +9,7 @@ use crate::encodings::set::{Set, SetRef};
 use crate::encodings::zset::{Zset, ZsetRef};
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{Keyspace, Location};
 use crate::refusal::Refusal;
 
 #[derive(Clone, Copy, Debug)]
@@ -49,24 +49,24 @@ impl<'a> Input<'a> {
 }
 
 /// Looks up `keys` for reading, and checks that each existing key holds a set or sorted set.
-pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Place>, Refusal> {
+pub(super) fn find(ctx: &mut Ctx<'_>, keys: Args<'_>) -> Result<Vec<Location>, Refusal> {
     let (access, expired) = (ctx.access(), ctx.keyspace.stats.expired);
-    let mut places = Vec::with_capacity(keys.len());
+    let mut locations = Vec::with_capacity(keys.len());
     for key in keys.iter() {
-        let place = ctx.keyspace.read_place(access, key, ctx.effects);
-        if let Some(entry) = ctx.keyspace.entry(place) {
+        let location = ctx.keyspace.read_location(access, key, ctx.effects);
+        if let Some(entry) = ctx.keyspace.entry(location) {
             Input::of(entry).ok_or(Refusal::WrongType)?;
         }
-        places.push(place);
+        locations.push(location);
     }
     if ctx.keyspace.stats.expired != expired {
         // Deleting an expired key may have moved other entries, so locate all keys again.
         let locate = |key| ctx.keyspace.locate(access, key);
-        places = keys.iter().map(locate).collect();
+        locations = keys.iter().map(locate).collect();
     }
-    Ok(places)
+    Ok(locations)
 }
 
-pub(super) fn at(keyspace: &Keyspace, place: Place) -> Option<Input<'_>> {
-    keyspace.entry(place).and_then(Input::of)
+pub(super) fn at(keyspace: &Keyspace, location: Location) -> Option<Input<'_>> {
+    keyspace.entry(location).and_then(Input::of)
 }

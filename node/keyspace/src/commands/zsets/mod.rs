@@ -34,7 +34,7 @@ use crate::commands::bulk_item;
 use crate::ctx::Ctx;
 use crate::encodings::collection::Collection as _;
 use crate::encodings::zset::{Full, LexRange, ScoreRange, Zset, ZsetRef};
-use crate::keyspace::{Keyspace, Place};
+use crate::keyspace::{Keyspace, Location};
 use crate::refusal::Refusal;
 
 const INVALID_SCORE_BOUND: Refusal = Refusal::Text("ERR min or max is not a float");
@@ -49,18 +49,18 @@ impl From<Full> for Refusal {
 
 /// Looks up `key` for reading, and checks that it holds a sorted set if it exists.
 #[inline]
-pub(crate) fn read_place(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Place, Refusal> {
+pub(crate) fn read_location(ctx: &mut Ctx<'_>, key: &[u8]) -> Result<Location, Refusal> {
     let access = ctx.access();
-    let place = ctx.keyspace.read_place(access, key, ctx.effects);
-    match ctx.keyspace.entry(place).map(Zset::view) {
+    let location = ctx.keyspace.read_location(access, key, ctx.effects);
+    match ctx.keyspace.entry(location).map(Zset::view) {
         Some(None) => Err(Refusal::WrongType),
-        _ => Ok(place),
+        _ => Ok(location),
     }
 }
 
 #[inline]
-pub(crate) fn zset_at(keyspace: &Keyspace, place: Place) -> Option<ZsetRef<'_>> {
-    keyspace.entry(place).and_then(Zset::view)
+pub(crate) fn zset_at(keyspace: &Keyspace, location: Location) -> Option<ZsetRef<'_>> {
+    keyspace.entry(location).and_then(Zset::view)
 }
 
 fn score_range(min: &[u8], max: &[u8]) -> Result<ScoreRange, Refusal> {

@@ -7,7 +7,7 @@ use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
 use crate::events::EventClass;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 
@@ -56,33 +56,33 @@ fn try_pop(ctx: &mut Ctx<'_>, end: End) -> Outcome {
         _ => return Err(Refusal::Syntax),
     };
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Zset>(key)?;
+    let location = ctx.locate_for_write::<Zset>(key)?;
     // The reply is nested only in RESP3, and only if a count was given.
     let layout = match ctx.reply.version() {
         Version::Resp3 if count.is_some() => Layout::Pairs,
         _ => Layout::Flat,
     };
     let count = count.unwrap_or(1);
-    if !place.exists() || count == 0 {
+    if !location.exists() || count == 0 {
         ctx.reply.array(0);
         return Ok(());
     }
-    let popped = popped_count(ctx, place, count);
+    let popped = popped_count(ctx, location, count);
     layout.begin(&mut ctx.reply, popped);
-    pop(ctx, key, place, end, popped, layout);
+    pop(ctx, key, location, end, popped, layout);
     Ok(())
 }
 
-/// Returns `count`, capped at the size of the sorted set at `place`.
-pub(super) fn popped_count(ctx: &Ctx<'_>, place: Place, count: usize) -> usize {
-    zset_at(ctx.keyspace, place).map_or(0, |zset| zset.len().min(count))
+/// Returns `count`, capped at the size of the sorted set at `location`.
+pub(super) fn popped_count(ctx: &Ctx<'_>, location: Location, count: usize) -> usize {
+    zset_at(ctx.keyspace, location).map_or(0, |zset| zset.len().min(count))
 }
 
 /// Pops `count` members and writes them without an array header. The set must have that many.
 pub(super) fn pop(
     ctx: &mut Ctx<'_>,
     key: &[u8],
-    place: Place,
+    location: Location,
     end: End,
     count: usize,
     layout: Layout,
@@ -91,7 +91,7 @@ pub(super) fn pop(
     let reply = &mut ctx.reply;
     let updated = ctx
         .keyspace
-        .update(access, key, place, |zset: &mut Zset, tools| {
+        .update(access, key, location, |zset: &mut Zset, tools| {
             let len = zset.as_ref().len();
             let ranks = match end {
                 End::Min => 0..count.min(len),

@@ -6,7 +6,7 @@ use crate::blocking::{Awaited, BlockOn};
 use crate::commands::{Outcome, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::numbers::parse_int;
 use crate::refusal::Refusal;
 use shoal_resp::Args;
@@ -27,13 +27,13 @@ fn pop_or_wait(ctx: &mut Ctx<'_>, end: End) -> Outcome {
     let last = ctx.args.len() - 1;
     let timeout = ctx.timeout_arg(last)?;
     let keys = ctx.args.slice(1..last);
-    let Some((key, place)) = first_of(ctx, keys)? else {
+    let Some((key, location)) = first_of(ctx, keys)? else {
         ctx.block(BlockOn::new(Awaited::Zset, keys, timeout));
         return Ok(());
     };
     ctx.reply.array(3);
     ctx.reply.bulk(key);
-    pop(ctx, key, place, end, 1, Layout::Flat);
+    pop(ctx, key, location, end, 1, Layout::Flat);
     ctx.effects.instead(&[end.command(), key]);
     Ok(())
 }
@@ -47,7 +47,7 @@ pub(crate) fn zmpop(ctx: &mut Ctx<'_>) {
 fn try_zmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 1)?;
     match first_of(ctx, request.keys)? {
-        Some((key, place)) => pop_some(ctx, key, place, &request),
+        Some((key, location)) => pop_some(ctx, key, location, &request),
         None => ctx.reply.null_array(),
     }
     Ok(())
@@ -63,7 +63,7 @@ fn try_bzmpop(ctx: &mut Ctx<'_>) -> Outcome {
     let request = Request::parse(ctx, 2)?;
     let timeout = ctx.timeout_arg(1)?;
     match first_of(ctx, request.keys)? {
-        Some((key, place)) => pop_some(ctx, key, place, &request),
+        Some((key, location)) => pop_some(ctx, key, location, &request),
         None => ctx.block(BlockOn::new(Awaited::Zset, request.keys, timeout)),
     }
     Ok(())
@@ -108,22 +108,25 @@ impl<'a> Request<'a> {
 }
 
 /// Returns the first of `keys` that exists, and its location.
-fn first_of<'a>(ctx: &mut Ctx<'_>, keys: Args<'a>) -> Result<Option<(&'a [u8], Place)>, Refusal> {
+fn first_of<'a>(
+    ctx: &mut Ctx<'_>,
+    keys: Args<'a>,
+) -> Result<Option<(&'a [u8], Location)>, Refusal> {
     for key in keys {
-        let place = ctx.place_of::<Zset>(key)?;
-        if place.exists() {
-            return Ok(Some((key, place)));
+        let location = ctx.locate_for_write::<Zset>(key)?;
+        if location.exists() {
+            return Ok(Some((key, location)));
         }
     }
     Ok(None)
 }
 
-fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], place: Place, request: &Request<'_>) {
-    let count = popped_count(ctx, place, request.count);
+fn pop_some(ctx: &mut Ctx<'_>, key: &[u8], location: Location, request: &Request<'_>) {
+    let count = popped_count(ctx, location, request.count);
     ctx.reply.array(2);
     ctx.reply.bulk(key);
     ctx.reply.array(count);
-    pop(ctx, key, place, request.end, count, Layout::Pairs);
+    pop(ctx, key, location, request.end, count, Layout::Pairs);
     let mut digits = itoa::Buffer::new();
     let count = digits.format(count).as_bytes();
     ctx.effects.instead(&[request.end.command(), key, count]);

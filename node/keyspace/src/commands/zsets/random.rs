@@ -2,7 +2,7 @@
 
 use rand_core::Rng;
 
-use super::{Layout, read_place, zset_at};
+use super::{Layout, read_location, zset_at};
 use crate::commands::{Outcome, bulk_item, is_word};
 use crate::ctx::Ctx;
 use crate::encodings::choice::{below, distinct_below};
@@ -21,9 +21,9 @@ pub(crate) fn zrandmember(ctx: &mut Ctx<'_>) {
 }
 
 fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
-    let place = read_place(ctx, ctx.arg(1))?;
+    let location = read_location(ctx, ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
-    match zset_at(ctx.keyspace, place).and_then(|zset| zset.random(&mut rng)) {
+    match zset_at(ctx.keyspace, location).and_then(|zset| zset.random(&mut rng)) {
         Some((member, _)) => bulk_item(&mut ctx.reply, member),
         None => ctx.reply.null(),
     }
@@ -32,7 +32,7 @@ fn random_member(ctx: &mut Ctx<'_>) -> Outcome {
 }
 
 fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
-    let count = ctx.choice_arg(2)?;
+    let count = ctx.random_count_arg(2)?;
     let with_scores = match ctx.args.len() {
         3 => false,
         4 if is_word(ctx.arg(3), "WITHSCORES") => true,
@@ -41,9 +41,9 @@ fn random_members(ctx: &mut Ctx<'_>) -> Outcome {
     if with_scores && count.unsigned_abs() > (i64::MAX / 2) as u64 {
         return Err(Refusal::OutOfRange);
     }
-    let place = read_place(ctx, ctx.arg(1))?;
+    let location = read_location(ctx, ctx.arg(1))?;
     let mut rng = ctx.keyspace.rng.clone();
-    let Some(zset) = zset_at(ctx.keyspace, place) else {
+    let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(0);
         return Ok(());
     };

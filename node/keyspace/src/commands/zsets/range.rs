@@ -1,7 +1,7 @@
 //! ZRANGE and its older forms.
 
 use super::query::{By, Form, Query};
-use super::{Layout, read_place, zset_at};
+use super::{Layout, read_location, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 
@@ -48,8 +48,8 @@ fn try_reply_range(ctx: &mut Ctx<'_>, by: Option<By>, reverse: Option<bool>) -> 
         may_have_scores: true,
     };
     let query = Query::parse(ctx, form)?;
-    let place = read_place(ctx, ctx.arg(1))?;
-    let Some(zset) = zset_at(ctx.keyspace, place) else {
+    let location = read_location(ctx, ctx.arg(1))?;
+    let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(0);
         return Ok(());
     };

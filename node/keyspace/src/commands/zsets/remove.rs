@@ -15,9 +15,9 @@ pub(crate) fn zrem(ctx: &mut Ctx<'_>) {
 
 fn try_zrem(ctx: &mut Ctx<'_>) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Zset>(key)?;
+    let location = ctx.locate_for_write::<Zset>(key)?;
     let members = ctx.args.slice(2..);
-    let updated = ctx.update(key, place, |zset: &mut Zset, tools| {
+    let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
         let removed = members
             .iter()
             .filter(|member| zset.remove(member, tools.hasher).is_some());
@@ -51,8 +51,8 @@ pub(crate) fn zremrangebylex(ctx: &mut Ctx<'_>) {
 
 fn remove_range(ctx: &mut Ctx<'_>, range: &Range<'_>, event: &'static str) -> Outcome {
     let key = ctx.arg(1);
-    let place = ctx.place_of::<Zset>(key)?;
-    let updated = ctx.update(key, place, |zset: &mut Zset, tools| {
+    let location = ctx.locate_for_write::<Zset>(key)?;
+    let updated = ctx.update(key, location, |zset: &mut Zset, tools| {
         let ranks = zset.as_ref().ranks(range);
         zset.remove_ranks(ranks, tools.hasher)
     });

@@ -2,7 +2,7 @@
 
 use shoal_rdb::listpack::Element;
 
-use super::{read_place, zset_at};
+use super::{read_location, zset_at};
 use crate::commands::scanning::{Cursor, ScanOptions, Scanned};
 use crate::commands::{Outcome, bulk_item};
 use crate::ctx::Ctx;
@@ -17,8 +17,8 @@ pub(crate) fn zscan(ctx: &mut Ctx<'_>) {
 
 fn try_zscan(ctx: &mut Ctx<'_>) -> Outcome {
     let cursor = Cursor::parse(ctx.arg(2))?.0;
-    let place = read_place(ctx, ctx.arg(1))?;
-    let Some(zset) = zset_at(ctx.keyspace, place) else {
+    let location = read_location(ctx, ctx.arg(1))?;
+    let Some(zset) = zset_at(ctx.keyspace, location) else {
         ctx.reply.array(2);
         ctx.reply.bulk(b"0");
         ctx.reply.array(0);

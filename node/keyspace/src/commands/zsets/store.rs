@@ -2,7 +2,7 @@
 
 use super::combine::{Form as CombineForm, Operation, Request};
 use super::query::{Form, Query};
-use super::{read_place, zset_at};
+use super::{read_location, zset_at};
 use crate::commands::Outcome;
 use crate::ctx::Ctx;
 use crate::encodings::zset::Zset;
@@ -22,9 +22,9 @@ fn try_zrangestore(ctx: &mut Ctx<'_>) -> Outcome {
         may_have_scores: false,
     };
     let query = Query::parse(ctx, form)?;
-    let place = read_place(ctx, ctx.arg(2))?;
+    let location = read_location(ctx, ctx.arg(2))?;
     let mut result = Zset::default();
-    if let Some(zset) = zset_at(ctx.keyspace, place) {
+    if let Some(zset) = zset_at(ctx.keyspace, location) {
         let (tools, mut digits) = (ctx.keyspace.tools(), itoa::Buffer::new());
         let members = query.select(zset);
         if query.is_by_rank() {
@@ -67,7 +67,7 @@ fn store_combined(ctx: &mut Ctx<'_>, name: &'static str, operation: Operation) -
         counts: false,
     };
     let result = Request::parse(ctx, form)?.combine(ctx)?;
-    let result = Zset::settled(result, ctx.keyspace.tools());
+    let result = Zset::from_tree(result, ctx.keyspace.tools());
     store_result(ctx, ctx.arg(1), result, name);
     Ok(())
 }

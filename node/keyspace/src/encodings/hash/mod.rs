@@ -81,14 +81,14 @@ pub(crate) enum Lifetime {
 pub(crate) enum Before {
     Missing,
     /// The field had expired, but was not yet removed.
-    Over,
-    There,
+    Expired,
+    Present,
 }
 
 impl Before {
     /// Returns `true` if the field is new from a client's point of view.
     pub(crate) const fn is_new(self) -> bool {
-        !matches!(self, Self::There)
+        !matches!(self, Self::Present)
     }
 }
 
@@ -182,21 +182,25 @@ impl Hash {
                 if pack.has_more_than(max.saturating_mul(2)) {
                     self.become_table(tools.hasher);
                 }
-                return if new { Before::Missing } else { Before::There };
+                return if new {
+                    Before::Missing
+                } else {
+                    Before::Present
+                };
             }
             *self = Self::Timed(TimedPack::of_pairs(pack.as_ref()));
         }
         let old = self.as_ref().find(name, tools.hasher);
         let before = match old {
             None => Before::Missing,
-            Some(field) if field.is_alive(tools.now) => Before::There,
-            Some(_) => Before::Over,
+            Some(field) if field.is_alive(tools.now) => Before::Present,
+            Some(_) => Before::Expired,
         };
         let expire_at = match lifetime {
             Lifetime::Forever => None,
             Lifetime::Until(time) => Some(time),
             Lifetime::Kept => old
-                .filter(|_| before == Before::There)
+                .filter(|_| before == Before::Present)
                 .and_then(|old| old.expire_at),
         };
         match self {
@@ -267,7 +271,7 @@ impl Hash {
     /// Converts the hash to a plain pack if no field has a TTL any more.
     fn drop_unused_ttls(&mut self) {
         if let Self::Timed(timed) = self
-            && !timed.has_times()
+            && !timed.has_ttls()
         {
             *self = Self::Pack(timed.to_pairs());
         }
@@ -345,7 +349,7 @@ impl<'a> HashRef<'a> {
 
     /// Returns `true` if any field has a TTL.
     #[inline]
-    pub(crate) const fn has_times(self) -> bool {
+    pub(crate) const fn has_ttls(self) -> bool {
         match self {
             Self::Pack(_) => false,
             Self::Timed(_) => true,
@@ -355,7 +359,7 @@ impl<'a> HashRef<'a> {
 
     /// Returns the number of unexpired fields.
     pub(crate) fn count_alive(self, now: UnixMillis) -> usize {
-        if !self.has_times() {
+        if !self.has_ttls() {
             return self.len();
         }
         let mut alive = 0;

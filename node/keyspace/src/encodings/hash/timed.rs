@@ -4,7 +4,7 @@
 use shoal_rdb::listpack::Element;
 use shoal_slots::UnixMillis;
 
-use crate::encodings::pack::{Pack, PackRef, Wanted};
+use crate::encodings::pack::{Needle, Pack, PackRef};
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Field<'a> {
@@ -60,7 +60,7 @@ impl<'a> TimedRef<'a> {
     }
 
     fn find(self, name: &[u8]) -> Option<(usize, Field<'a>)> {
-        let wanted = Wanted::new(name);
+        let wanted = Needle::new(name);
         let mut triples = self.triples();
         let (at, _, field) = triples.find(|(_, name, _)| wanted.is(*name))?;
         Some((at, field))
@@ -110,7 +110,7 @@ impl TimedPack {
     }
 
     /// Returns `true` if any field has a TTL.
-    pub(crate) fn has_times(&self) -> bool {
+    pub(crate) fn has_ttls(&self) -> bool {
         let mut fields = self.as_ref().fields();
         fields.any(|(_, field)| field.expire_at.is_some())
     }

@@ -21,7 +21,7 @@ pub(crate) use quicklist::Quicklist;
 pub(crate) use view::ListRef;
 
 use super::collection::Collection;
-use super::pack::{Pack, PackRef, Wanted};
+use super::pack::{Needle, Pack, PackRef};
 use crate::entry::{Entry, PackKind, View};
 use crate::value::Value;
 
@@ -51,9 +51,9 @@ pub(crate) enum End {
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Direction {
     /// From the head to the tail.
-    Forth,
+    Forward,
     /// From the tail to the head.
-    Back,
+    Backward,
 }
 
 impl Default for List {
@@ -177,7 +177,7 @@ impl List {
         direction: Direction,
         limits: &Limits,
     ) -> usize {
-        let wanted = Wanted::new(text);
+        let wanted = Needle::new(text);
         let removed = match self {
             Self::Pack(pack) => remove_equal_in_pack(pack, &wanted, max, direction),
             Self::Listpack(node) => node.remove_equal(&wanted, max, direction),
@@ -268,7 +268,7 @@ impl List {
 
 fn remove_equal_in_pack(
     pack: &mut Pack,
-    wanted: &Wanted<'_>,
+    wanted: &Needle<'_>,
     max: usize,
     direction: Direction,
 ) -> usize {
@@ -284,8 +284,8 @@ fn remove_equal_in_pack(
     }
     let removed = found.len().min(max);
     let gone = match direction {
-        Direction::Forth => found.get(..removed),
-        Direction::Back => found.get(found.len() - removed..),
+        Direction::Forward => found.get(..removed),
+        Direction::Backward => found.get(found.len() - removed..),
     };
     for &at in gone.unwrap_or_default().iter().rev() {
         pack.remove(at, 1);

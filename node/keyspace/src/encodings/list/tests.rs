@@ -90,9 +90,9 @@ fn apply(list: &mut List, model: &mut Model, limits: &mut Limits, edit: Edit) {
             let text = model[at.index(model.len())].clone();
             let max = if max == 0 { usize::MAX } else { max };
             let direction = if forth {
-                Direction::Forth
+                Direction::Forward
             } else {
-                Direction::Back
+                Direction::Backward
             };
             let removed = list.remove_equal(&text, max, direction, limits);
             assert_eq!(removed, remove_equal(model, &text, max, forth));
@@ -146,7 +146,7 @@ fn check(list: &List, model: &Model) {
         (model.len(), model.is_empty())
     );
     assert_eq!(
-        seen(list, 0, Direction::Forth),
+        seen(list, 0, Direction::Forward),
         Vec::from_iter(model.iter().cloned())
     );
     if let List::Quicklist(list) = list {
@@ -184,7 +184,7 @@ proptest! {
         let from = model.len() / 2;
         if from > 0 {
             let back: Vec<_> = model.iter().take(from + 1).rev().cloned().collect();
-            prop_assert_eq!(seen(&list, from, Direction::Back), back);
+            prop_assert_eq!(seen(&list, from, Direction::Backward), back);
         }
         prop_assert_eq!(list.as_ref().get(model.len()), None);
     }
@@ -244,7 +244,7 @@ fn removing_most_elements_releases_memory() {
     }
     let full = list.heap_bytes();
     assert_eq!(
-        list.remove_equal(b"gone", usize::MAX, Direction::Forth, &limits),
+        list.remove_equal(b"gone", usize::MAX, Direction::Forward, &limits),
         87_500
     );
     assert!(

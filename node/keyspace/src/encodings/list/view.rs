@@ -55,10 +55,10 @@ impl<'a> ListRef<'a> {
         mut each: impl FnMut(Element<'a>) -> ControlFlow<()>,
     ) {
         match (self, direction) {
-            (Self::Pack(pack), Direction::Forth) => {
+            (Self::Pack(pack), Direction::Forward) => {
                 let _: ControlFlow<()> = pack.iter().skip(from).try_for_each(each);
             }
-            (Self::Pack(pack), Direction::Back) => {
+            (Self::Pack(pack), Direction::Backward) => {
                 // A pack can only be iterated forward, but is short enough to collect.
                 let elements: Vec<_> = pack.iter().take(from.saturating_add(1)).collect();
                 let _: ControlFlow<()> = elements.into_iter().rev().try_for_each(each);

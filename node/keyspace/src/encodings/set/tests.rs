@@ -7,7 +7,7 @@ use rand_core::SeedableRng;
 use rand_pcg::Pcg64Mcg;
 
 use super::*;
-use crate::encodings::tools::NOTHING_IS_OVER;
+use crate::encodings::tools::BEFORE_ANY_EXPIRY;
 
 /// Returns limits that are low enough for the tests to exceed.
 fn options(encodings_of_7_0: bool) -> Options {
@@ -50,7 +50,7 @@ proptest! {
         steps in proptest::collection::vec((0..3_u8, member()), 0..40),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
-        let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
+        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let (mut set, mut model) = (Set::default(), BTreeSet::new());
         for (op, member) in steps {
             let element = Element::Str(&member);
@@ -69,7 +69,7 @@ proptest! {
     fn pop_removes_exactly_the_returned_members(seed in any::<u64>(), of_7_0 in any::<bool>(),
         all in proptest::collection::btree_set(member(), 1..60), share in 0..100_usize) {
         let (hasher, options) = (KeyHasher::new(1), options(of_7_0));
-        let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
+        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let mut set = Set::default();
         for member in &all {
             set.add(Element::Str(member), tools);
@@ -92,7 +92,7 @@ proptest! {
         sets in proptest::collection::vec(proptest::collection::btree_set(member(), 0..14), 1..5),
     ) {
         let (hasher, options) = (KeyHasher::new(1), options(false));
-        let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
+        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let made: Vec<Set> = sets.iter().map(|members| {
             let mut set = Set::default();
             for member in members {
@@ -117,7 +117,7 @@ fn built(texts: &[&str], options: &Options) -> Set {
     let tools = Tools {
         hasher: &hasher,
         options,
-        now: NOTHING_IS_OVER,
+        now: BEFORE_ANY_EXPIRY,
     };
     let mut set = Set::for_members(Element::Str(texts[0].as_bytes()), 1, options);
     for text in texts {
@@ -159,7 +159,7 @@ fn bulk_add_selects_encoding_by_argument_count() {
     let tools = Tools {
         hasher: &hasher,
         options: &options,
-        now: NOTHING_IS_OVER,
+        now: BEFORE_ANY_EXPIRY,
     };
     let new = |first: &str, count| {
         encoding(&Set::for_members(
@@ -192,7 +192,7 @@ fn difference_encoding_depends_on_algorithm() {
     let tools = Tools {
         hasher: &hasher,
         options: &options,
-        now: NOTHING_IS_OVER,
+        now: BEFORE_ANY_EXPIRY,
     };
     let first = built(&["1", "2", "x"], &options);
     let x = built(&["x"], &options);
@@ -220,7 +220,7 @@ fn intersection_of_integers_is_intset() {
     let tools = Tools {
         hasher: &hasher,
         options: &options,
-        now: NOTHING_IS_OVER,
+        now: BEFORE_ANY_EXPIRY,
     };
     let (a, b) = (
         built(&["1", "2", "x"], &options),

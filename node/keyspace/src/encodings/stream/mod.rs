@@ -89,7 +89,7 @@ impl Stream {
     }
 
     /// Returns the ID of the first stored entry, even a tombstone, or [`id::MAX`] if there is none.
-    pub(crate) fn first_place(&self) -> StreamId {
+    pub(crate) fn first_stored_id(&self) -> StreamId {
         let first = self.nodes.first();
         first
             .and_then(|(from, node)| node.entries(from).next())
@@ -168,13 +168,13 @@ impl Stream {
     }
 
     /// Returns `true` if any group has not yet read or not yet acknowledged the entry.
-    pub(crate) fn is_awaited(&self, id: StreamId) -> bool {
+    pub(crate) fn is_needed_by_groups(&self, id: StreamId) -> bool {
         let mut groups = self.groups.values();
         groups.any(|group| group.last_id < id || group.pending(id).is_some())
     }
 
     /// Returns the names of the groups in which the entry is pending.
-    pub(crate) fn groups_awaiting(&self, id: StreamId) -> Vec<Arc<[u8]>> {
+    pub(crate) fn groups_with_pending(&self, id: StreamId) -> Vec<Arc<[u8]>> {
         let awaiting = self
             .groups
             .iter()

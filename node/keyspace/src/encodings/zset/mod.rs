@@ -109,7 +109,7 @@ impl Zset {
     }
 
     /// Converts a finished tree to a pack if it is within the listpack limits.
-    pub(crate) fn settled(tree: ZsetTree, tools: Tools<'_>) -> Self {
+    pub(crate) fn from_tree(tree: ZsetTree, tools: Tools<'_>) -> Self {
         let options = tools.options;
         let fits = |(member, _): (&[u8], f64)| member.len() <= options.zset_max_listpack_value;
         if tree.len() > options.zset_max_listpack_entries || !tree.walk(0, false).all(fits) {

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use shoal_rdb::listpack::Element;
 
 use super::*;
-use crate::encodings::tools::NOTHING_IS_OVER;
+use crate::encodings::tools::BEFORE_ANY_EXPIRY;
 use crate::options::Options;
 
 fn sorted(model: &BTreeMap<Vec<u8>, f64>) -> Vec<(Vec<u8>, f64)> {
@@ -36,7 +36,7 @@ proptest! {
     ) {
         let options = Options { zset_max_listpack_entries: limit, ..Options::default() };
         let hasher = KeyHasher::new(3);
-        let tools = Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER };
+        let tools = Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY };
         let (mut zset, mut model) = (Zset::default(), BTreeMap::new());
         for (kind, member, score) in steps {
             let (member, score) = (member.to_string().into_bytes(), f64::from(score) + 0.5);
@@ -78,7 +78,7 @@ proptest! {
         let hasher = KeyHasher::new(3);
         let mut zset = Zset::default();
         for text in &texts {
-            zset.set(text.as_bytes(), 0.0, Tools { hasher: &hasher, options: &options, now: NOTHING_IS_OVER }).unwrap();
+            zset.set(text.as_bytes(), 0.0, Tools { hasher: &hasher, options: &options, now: BEFORE_ANY_EXPIRY }).unwrap();
         }
         let range = LexRange::parse(min.as_bytes(), max.as_bytes()).unwrap();
         let inside = |text: &&String| !range.is_below(text.as_bytes()) && range.is_not_above(text.as_bytes());
@@ -95,7 +95,7 @@ fn loaded_pack_is_validated_and_sorted() {
     let tools = Tools {
         hasher: &hasher,
         options: &options,
-        now: NOTHING_IS_OVER,
+        now: BEFORE_ANY_EXPIRY,
     };
     let load = |texts: &[&str]| {
         let mut pack = Pack::default();
@@ -123,7 +123,7 @@ fn encoding_follows_listpack_limits() {
         let tools = Tools {
             hasher: &hasher,
             options,
-            now: NOTHING_IS_OVER,
+            now: BEFORE_ANY_EXPIRY,
         };
         let mut zset = Zset::default();
         zset.expect(texts.len(), texts[0].len(), tools);

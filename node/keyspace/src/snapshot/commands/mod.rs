@@ -95,7 +95,7 @@ impl CommandWriter {
         let Some(hash) = Hash::view(entry) else {
             return;
         };
-        if hash.has_times() {
+        if hash.has_ttls() {
             hash.for_each_field(|name, field| {
                 self.field(entry.key(), name.text(&mut itoa::Buffer::new()), field);
             });
@@ -126,7 +126,7 @@ impl CommandWriter {
             return;
         };
         let mut batcher = self.batcher(b"RPUSH", entry.key(), list.len(), 1);
-        list.visit_range(0, list.len(), Direction::Forth, |element| {
+        list.visit_range(0, list.len(), Direction::Forward, |element| {
             batcher.element(element);
         });
     }

@@ -59,7 +59,7 @@ impl CommandWriter {
                 out.element(Element::Str(member));
             }
             Part::ListNode(node) => {
-                ListRef::Listpack(node).visit_range(0, node.len(), Direction::Forth, |element| {
+                ListRef::Listpack(node).visit_range(0, node.len(), Direction::Forward, |element| {
                     out.element(element);
                 });
             }

@@ -9,7 +9,7 @@
 use super::Snapshot;
 use crate::database::Database;
 use crate::entry::Entry;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::stored::LargeValue;
 use crate::table::Table;
 
@@ -28,15 +28,17 @@ const HUGE: usize = 512 * 1024;
 
 impl Snapshot {
     /// Returns `true` if the entry is not yet written, and is so large that a change should wait.
-    pub(crate) fn must_write_first(&self, place: &Place, entry: &Entry) -> bool {
+    pub(crate) fn must_write_first(&self, location: &Location, entry: &Entry) -> bool {
         let huge = LargeValue::large(entry).is_some() && entry.memory() > HUGE;
-        huge && (self.position_of_large(place, entry).is_some()
-            || entry.mark() != self.mark && self.is_ahead(place) && self.output.wants(entry))
+        huge && (self.position_of_large(location, entry).is_some()
+            || entry.mark() != self.mark && self.is_ahead(location) && self.output.wants(entry))
     }
 
     /// Queues the entry to be written next, if [`Self::must_write_first`] is true.
-    pub(crate) fn prioritize(&mut self, place: &Place, entry: &Entry) {
-        if !self.must_write_first(place, entry) || self.position_of_large(place, entry).is_some() {
+    pub(crate) fn prioritize(&mut self, location: &Location, entry: &Entry) {
+        if !self.must_write_first(location, entry)
+            || self.position_of_large(location, entry).is_some()
+        {
             return;
         }
         entry.set_mark(self.mark);
@@ -45,9 +47,9 @@ impl Snapshot {
         self.large.insert(
             next,
             Large {
-                db: self.original(place.db),
-                table: Some(place.table),
-                hash: place.hash,
+                db: self.original(location.db),
+                table: Some(location.table),
+                hash: location.hash,
                 key: entry.key().into(),
             },
         );
@@ -81,19 +83,19 @@ impl Snapshot {
     }
 
     /// Writes the rest of a queued large value, because it is about to be modified.
-    pub(super) fn finish_touched(&mut self, place: &Place, entry: &Entry) {
-        if let Some(touched) = self.position_of_large(place, entry) {
+    pub(super) fn finish_touched(&mut self, location: &Location, entry: &Entry) {
+        if let Some(touched) = self.position_of_large(location, entry) {
             self.finish(touched, entry);
         }
     }
 
-    fn position_of_large(&self, place: &Place, entry: &Entry) -> Option<usize> {
+    fn position_of_large(&self, location: &Location, entry: &Entry) -> Option<usize> {
         if self.large.is_empty() {
             return None;
         }
-        let (db, table) = (self.original(place.db), Some(place.table));
+        let (db, table) = (self.original(location.db), Some(location.table));
         self.large.iter().position(|large| {
-            (large.hash, large.db, large.table) == (place.hash, db, table)
+            (large.hash, large.db, large.table) == (location.hash, db, table)
                 && *large.key == *entry.key()
         })
     }

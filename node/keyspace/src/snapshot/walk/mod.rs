@@ -18,7 +18,7 @@ use super::output::Output;
 use crate::database::Database;
 use crate::entry::Entry;
 use crate::hashing::KeyHasher;
-use crate::keyspace::Place;
+use crate::keyspace::Location;
 use crate::lazy_free::Graveyard;
 use crate::stored::LargeValue;
 use crate::table::{self, END, Table};
@@ -119,28 +119,28 @@ impl Snapshot {
         found.unwrap_or(usize::MAX)
     }
 
-    fn is_ahead(&self, place: &Place) -> bool {
+    fn is_ahead(&self, location: &Location) -> bool {
         let at = Cursor {
-            db: self.original(place.db),
-            table: place.table,
-            position: table::position_of(place.hash),
+            db: self.original(location.db),
+            table: location.table,
+            position: table::position_of(location.hash),
         };
         at >= self.cursor && !self.complete
     }
 
     /// Marks a new entry to be skipped, if the traversal has not passed its position.
-    pub(crate) fn mark_new(&self, place: &Place, entry: &Entry) {
-        let ahead = self.is_ahead(place);
+    pub(crate) fn mark_new(&self, location: &Location, entry: &Entry) {
+        let ahead = self.is_ahead(location);
         entry.set_mark(if ahead { self.mark } else { marks::NONE });
     }
 
     /// Writes an entry that is about to be changed or removed, unless it is already written.
-    pub(crate) fn save_early(&mut self, place: &Place, entry: &Entry) {
+    pub(crate) fn save_early(&mut self, location: &Location, entry: &Entry) {
         if !self.large.is_empty() {
-            self.finish_touched(place, entry);
+            self.finish_touched(location, entry);
         }
-        if entry.mark() != self.mark && self.is_ahead(place) {
-            self.output.write(self.original(place.db), entry);
+        if entry.mark() != self.mark && self.is_ahead(location) {
+            self.output.write(self.original(location.db), entry);
             entry.set_mark(self.mark);
         }
     }

@@ -13,7 +13,7 @@ use shoal_rdb::listpack::{Element, EncodedElement, bare, first_element, last_ele
 
 use super::limits::FRAME;
 use super::{Direction, End};
-use crate::encodings::pack::{Pack, PackRef, Wanted};
+use crate::encodings::pack::{Needle, Pack, PackRef};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
@@ -151,7 +151,7 @@ impl Node {
             return each(Element::Str(self.row()));
         }
         match direction {
-            Direction::Forth => {
+            Direction::Forward => {
                 let offset = if from == 0 { 0 } else { self.offset_of(from) };
                 let mut rest = self.row().get(offset..).unwrap_or_default();
                 while let Some((element, size)) = first_element(rest) {
@@ -159,7 +159,7 @@ impl Node {
                     rest = rest.get(size..).unwrap_or_default();
                 }
             }
-            Direction::Back => {
+            Direction::Backward => {
                 let offset = self.offset_of(from.saturating_add(1).min(self.len()));
                 let mut rest = self.row().get(..offset).unwrap_or_default();
                 while let Some((element, start)) = last_element(rest) {
@@ -172,7 +172,7 @@ impl Node {
     }
 
     pub(in crate::encodings::list) fn for_each<'n>(&'n self, mut each: impl FnMut(Element<'n>)) {
-        let _: ControlFlow<()> = self.visit(0, Direction::Forth, &mut |element| {
+        let _: ControlFlow<()> = self.visit(0, Direction::Forward, &mut |element| {
             each(element);
             ControlFlow::Continue(())
         });
@@ -226,7 +226,7 @@ impl Node {
     /// Removes the first `max` matching elements in `direction`. Returns the number removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
-        wanted: &Wanted<'_>,
+        wanted: &Needle<'_>,
         max: usize,
         direction: Direction,
     ) -> usize {
@@ -235,8 +235,8 @@ impl Node {
         let removed = found.min(max);
         if removed > 0 {
             let spared = match direction {
-                Direction::Forth => 0,
-                Direction::Back => found - removed,
+                Direction::Forward => 0,
+                Direction::Backward => found - removed,
             };
             let (mut seen, gone) = (0, spared..spared + removed);
             self.retain(|element| {

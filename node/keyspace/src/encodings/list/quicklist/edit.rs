@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::{Position, Quicklist, has_room, node_of};
 use crate::encodings::list::{Direction, End, Limits, Node};
-use crate::encodings::pack::Wanted;
+use crate::encodings::pack::Needle;
 
 impl Quicklist {
     /// Replaces the element at `index`, which must exist.
@@ -151,7 +151,7 @@ impl Quicklist {
     /// Removes the first `max` matching elements in `direction`. Returns the number removed.
     pub(in crate::encodings::list) fn remove_equal(
         &mut self,
-        wanted: &Wanted<'_>,
+        wanted: &Needle<'_>,
         max: usize,
         direction: Direction,
         limits: &Limits,
@@ -159,8 +159,8 @@ impl Quicklist {
         let mut left = max;
         for step in 0..self.nodes.len() {
             let at = match direction {
-                Direction::Forth => step,
-                Direction::Back => self.nodes.len() - 1 - step,
+                Direction::Forward => step,
+                Direction::Backward => self.nodes.len() - 1 - step,
             };
             if left == 0 {
                 break;

@@ -132,15 +132,15 @@ impl Quicklist {
         let (mut at, mut first) = (position.node, Some(position.index));
         while let Some(node) = self.nodes.get(at) {
             let start = first.take().unwrap_or(match direction {
-                Direction::Forth => 0,
-                Direction::Back => node.len() - 1,
+                Direction::Forward => 0,
+                Direction::Backward => node.len() - 1,
             });
             if node.visit(start, direction, each).is_break() {
                 return;
             }
             at = match direction {
-                Direction::Forth => at + 1,
-                Direction::Back => at.wrapping_sub(1),
+                Direction::Forward => at + 1,
+                Direction::Backward => at.wrapping_sub(1),
             };
         }
     }
