@@ -45,7 +45,7 @@ use pending::Pending;
 use pubsub::Message;
 use reconcile::Registrations;
 use replies::barrier::Barrier;
-use replies::echo::Echo;
+use replies::eviction_output::Echo;
 use replies::errors::ErrorCounts;
 use replies::pending_push::PendingPushes;
 use replies::shared_output::{LARGE_PIECE, SharedOutput};
