@@ -7,7 +7,7 @@ use super::DataPlane;
 use super::clients::{Clients, acl::Access, pause::Pause, pubsub::PubSub};
 use super::stats::timing::Timing;
 
-/// Lets a command handler that needs a single component take that in place of a context.
+/// Lets a command handler that needs a single component take it instead of a context.
 macro_rules! components {
     ($($field:ident: $component:ty),*) => {$(
         impl<'a> From<&'a mut DataPlane> for &'a mut $component {

@@ -1,4 +1,4 @@
-//! What the control plane says, carried out.
+//! Applies messages from the control plane.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::data_plane::Unblocker;
 use crate::messages::{ReplicationStatus, ToControl, ToData};
 
 impl DataPlane {
-    pub(crate) fn take_control(&mut self, message: ToData) {
+    pub(crate) fn apply_control(&mut self, message: ToData) {
         match message {
             ToData::View(view) => {
                 let previous = core::mem::replace(&mut self.view, view);
@@ -27,7 +27,7 @@ impl DataPlane {
                 }
                 Unblocker::of(self).redirect_blocked();
                 self.pubsub
-                    .end_lost(&self.view, &mut self.clients, &mut self.outbox);
+                    .unsubscribe_lost_slots(&self.view, &mut self.clients, &mut self.outbox);
                 self.migrations.saw_view(&self.view, self.outbox.now);
                 self.advance_migrations();
                 self.slot_stats.forget_lost(&self.view);
@@ -36,7 +36,7 @@ impl DataPlane {
                 }
             }
             ToData::BecomePrimary => self.become_primary(),
-            // What is still being loaded is told when it is there.
+            // The slots are reported when loading completes.
             ToData::NameSlots if self.loading.is_starting() => {}
             ToData::NameSlots => {
                 let slots = Box::new(slots_with_keys(&self.keyspace));
@@ -58,14 +58,15 @@ impl DataPlane {
                     self.serve_link();
                 }
             }
-            // Another replica than our successor wants the role. It follows the winner, or tries again.
+            // The request is from a replica other than the one that takes over for the shutdown.
+            // That replica will follow the winner or retry.
             ToData::PauseWrites { .. } if self.shutdown.is_handing_over() => {}
             ToData::PauseWrites { until } => {
                 self.pause.by_failover(until);
                 self.primary.begin_stream();
                 self.stream.note_growth();
                 self.primary.set_paused(true);
-                // Commands are executed whole, so nothing is under way: this is the end of the stream.
+                // Commands are atomic, so none is in progress and this is the final offset.
                 let offset = offset(&self.primary, self.upstream.as_deref());
                 self.outbox.tell_control(ToControl::PausedAt { offset });
             }
@@ -125,7 +126,7 @@ impl DataPlane {
         status(&self.primary, upstream, &self.view, &self.keyspace)
     }
 
-    /// The view in force.
+    /// Returns the current cluster view.
     #[must_use]
     pub const fn view(&self) -> &Arc<ClusterView> {
         &self.view

@@ -1,12 +1,12 @@
-//! What happens because time passes.
+//! Timers and the periodic cron tick.
 //!
-//! Precise deadlines (a `WAIT` that ends, a pause, the timers of replication) are kept where they belong and
-//! fire when due. Everything else happens in turns, `hz` per second: idle clients, active expiry, rates,
-//! news for the control plane. A turn does a bounded amount of each.
+//! Exact deadlines (`WAIT` timeouts, pauses, replication timers) are stored in their components and
+//! fire when due. Other periodic work runs `hz` times per second, in bounded amounts: idle client
+//! checks, active expiry, rate sampling and reports to the control plane.
 
 use shoal_slots::Instant;
 
-use super::dataset::{MemoryUsers, expire::Portion, large_payloads::LargePayloads};
+use super::dataset::{MemoryUsers, expire::ExpireCycle, large_payloads::LargePayloads};
 use super::persistence::snapshots::{BacklogGauge, Scheduler};
 use super::persistence::{aof::Surroundings, loading::FullResync};
 use super::replication::{StatusReporter, handover::synced_replicas, slot_changes::SlotReplicator};
@@ -14,11 +14,11 @@ use super::stats::hot_keys::Totals;
 use super::{DataPlane, Notifier, PrimaryLink, Settings, Unblocker};
 use crate::messages::ToControl;
 
-/// How much of the tables may be moved in a second, in bytes: about a thousandth of a processor's time.
+/// Bytes per second that hash table compaction may move. This costs about 0.1% of a CPU core.
 const MOVED_PER_SECOND: usize = 2 << 20;
 
-/// Generates `next_timer` and `fire_timers` from one list of `deadline => action` pairs, so that the
-/// two cannot disagree. `now` is the current instant.
+/// Generates `next_timer` and `fire_timers` from one list of `deadline => action` pairs, which
+/// keeps the two consistent. `now` is the current instant.
 macro_rules! timers {
     (|$plane:ident, $now:ident| $($due:expr => $fire:expr,)*) => {
         impl DataPlane {
@@ -51,7 +51,7 @@ timers! { |plane, now|
         plane.migrations.handle_timeout(&plane.keyspace, plane.outbox.now);
         plane.advance_migrations();
     },
-    // Before replication, which applies the primary's stream when the pause has ended.
+    // Must precede the replication timers, which apply the primary's stream once the pause ends.
     BacklogGauge::of(plane).due(now) => plane.check_snapshot_backlog(),
     (BacklogGauge::of(plane).is_aborted_and_idle() && !plane.scripts.is_suspended() && !plane.is_loading())
         .then_some(now) => Scheduler::of(plane).end_aborted_snapshot(),
@@ -72,13 +72,13 @@ timers! { |plane, now|
     // The dataset must not change under a suspended script.
     plane.expiry.due().filter(|_| !plane.scripts.is_suspended()) => {
         if is_due(plane.expiry.due(), now) && !plane.scripts.is_suspended() {
-            plane.expire_keys(Portion::Piece);
+            plane.expire_keys(ExpireCycle::Fast);
         }
     },
     plane.evictor.due().filter(|_| !plane.scripts.is_suspended()) => {
         if is_due(plane.evictor.due(), now) && !plane.scripts.is_suspended() {
-            plane.evictor.rest();
-            plane.make_room();
+            plane.evictor.cancel_step();
+            plane.evict_keys();
         }
     },
     plane.snapshots.due(&plane.primary, &plane.settings.saving) => Scheduler::of(plane).advance_snapshot(),
@@ -97,7 +97,7 @@ timers! { |plane, now|
         plane.handover.advance(synced_replicas(&plane.primary, &plane.clients), &mut plane.outbox);
         plane.follow_up();
     },
-    // The end of every call handles these two.
+    // These two need no action, because the steps that complete every call handle them.
     plane.aof.deadline() => {},
     (plane.pause.for_replicas() && plane.primary.may_release_writers(plane.outbox.now)).then_some(now) => {},
     Some(plane.next_cron) => if plane.next_cron <= now {
@@ -114,7 +114,7 @@ fn is_due(deadline: Option<Instant>, now: Instant) -> bool {
     deadline.is_some_and(|deadline| deadline <= now)
 }
 
-/// Returns when the load of a full resync continues.
+/// Returns the time of the next loading step of a full resync.
 fn resync_due(upstream: Option<&PrimaryLink>, settings: &Settings) -> Option<Instant> {
     upstream?.incoming.as_ref()?.due(&settings.saving)
 }
@@ -129,14 +129,15 @@ impl DataPlane {
         self.timing.calm_down(now.instant, &self.settings);
         let totals = Totals::of(&self.timing, &self.stats, &self.process);
         self.hot_keys.pass_time(now.instant, totals);
-        let turns = 1_000_000 / self.settings.cron_period.as_micros().max(1);
-        let turns = usize::try_from(turns).unwrap_or(10).max(1);
+        let ticks_per_second = 1_000_000 / self.settings.cron_period.as_micros().max(1);
+        let ticks_per_second = usize::try_from(ticks_per_second).unwrap_or(10).max(1);
         let timeout = self.settings.timeout;
-        self.clients.check_some(turns, timeout, &mut self.outbox);
+        self.clients
+            .check_timeouts_and_limits(ticks_per_second, timeout, &mut self.outbox);
         if !self.scripts.is_suspended() {
-            self.expire_keys(Portion::Turn);
+            self.expire_keys(ExpireCycle::Slow);
         }
-        self.keyspace.compact(MOVED_PER_SECOND / turns);
+        self.keyspace.compact(MOVED_PER_SECOND / ticks_per_second);
         Notifier::of(self).limit_tracking_table();
         self.tracking.forget_gone_readers(&mut self.keyspace);
         LargePayloads::end_offers(&mut self.keyspace);
@@ -147,9 +148,9 @@ impl DataPlane {
         self.aof.cron(self.is_loading(), around, &mut self.outbox);
         self.snapshots
             .look_after_held(&self.keyspace, &mut self.outbox);
-        let patience = self.settings.lost_data_patience;
+        let timeout = self.settings.lost_data_patience;
         let (primary, outbox) = (&mut self.primary, &mut self.outbox);
-        self.lost_data.look(&self.view, patience, primary, outbox);
+        self.lost_data.look(&self.view, timeout, primary, outbox);
         Scheduler::of(self).begin_due_snapshots();
         if self.settings.cluster_enabled {
             SlotReplicator::of(self).poll();

@@ -1,4 +1,4 @@
-//! The words of the data plane's face: what the shell tells it and what it tells the shell.
+//! The types that the data plane exchanges with its driver.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -14,32 +14,36 @@ use crate::disk::DiskRequest;
 use crate::link::DataLinkId;
 use crate::messages::Ticket;
 
-/// What a client said, as [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs) takes it.
+/// One client's part of the buffer passed to
+/// [`DataPlane::handle_inputs`](super::DataPlane::handle_inputs).
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct ClientInput {
-    /// Who said it.
+    /// The client that sent the bytes.
     pub client: ClientId,
-    /// Where it lies in the buffer.
+    /// The position of the bytes in the buffer.
     pub range: Range<usize>,
 }
 
-/// Who connected, as far as the shell can tell.
+/// The addresses and transport of a client connection.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct PeerInfo {
-    /// The peer's address as `CLIENT LIST` shows it: `127.0.0.1:50000`, `[::1]:50000`, `/path/to/socket:0`.
+    /// The peer's address in `CLIENT LIST` format: `127.0.0.1:50000`, `[::1]:50000` or
+    /// `/path/to/socket:0`.
     pub addr: String,
-    /// The address it connected to, in the same form.
+    /// The local address, in the same format.
     pub local_addr: String,
-    /// Whether it came over a Unix socket.
+    /// Whether the connection uses a Unix socket.
     pub unix: bool,
-    /// Whether it came through TLS.
+    /// Whether the connection uses TLS.
     pub tls: bool,
-    /// Whether it is in a network that this node is not in, or came through its gateway, as clients of published ports do.
+    /// Whether the peer is outside this node's networks or connects through its gateway, as the
+    /// clients of a container's published ports do.
     pub outside: bool,
 }
 
 impl PeerInfo {
-    /// Whether the peer is on this machine: protected mode and `enable-debug-command local` ask.
+    /// Returns whether the peer is on this machine, for protected mode and
+    /// `enable-debug-command local`.
     #[must_use]
     pub fn is_local(&self) -> bool {
         self.unix
@@ -48,7 +52,7 @@ impl PeerInfo {
             || self.addr.starts_with("::1")
     }
 
-    /// The address without the port, as `REPLCONF` and `ROLE` show it.
+    /// Returns the peer's address without the port, as used by `REPLCONF` and `ROLE`.
     #[must_use]
     pub fn ip(&self) -> &str {
         let host = self
@@ -59,10 +63,10 @@ impl PeerInfo {
     }
 }
 
-/// A connection that is not served: write the reply, then close.
+/// A refused connection. The driver writes the reply and then closes the connection.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Rejected {
-    /// An encoded error.
+    /// A RESP-encoded error reply.
     pub reply: Vec<u8>,
 }
 
@@ -74,181 +78,185 @@ impl Rejected {
     }
 }
 
-/// What happened on the connection to the primary that [`DataEvent::ConnectPrimary`] asked for.
+/// An event on the connection requested by [`DataEvent::ConnectPrimary`].
 #[derive(Clone, Copy, Debug)]
 pub enum PrimaryLinkInput<'a> {
-    /// The addresses of both ends, written as in [`PeerInfo`]. Comes before `Connected`, from a shell that knows them.
+    /// The addresses of both ends, formatted as in [`PeerInfo`]. Optional; precedes `Connected`.
     Addresses {
-        /// Where the primary was reached.
+        /// The primary's address.
         primary: &'a str,
-        /// Where from.
+        /// The local address.
         local: &'a str,
     },
-    /// It is established.
+    /// The connection is established.
     Connected,
-    /// Bytes arrived.
+    /// Bytes were received.
     Bytes(&'a [u8]),
-    /// It could not be established, or it ended.
+    /// The connection attempt failed, or the connection was closed.
     Closed,
 }
 
-/// What `SHUTDOWN` was asked to do.
+/// The options of a `SHUTDOWN`.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct ShutdownRequest {
-    /// `SAVE` or `NOSAVE`; `None` = save if save points are configured.
+    /// `SAVE` or `NOSAVE`. With `None`, the node saves if save points are configured.
     pub save: Option<bool>,
     /// `NOW`: do not wait for lagging replicas.
     pub now: bool,
-    /// `FORCE`: end even if the snapshot fails.
+    /// `FORCE`: exit even if the snapshot fails.
     pub force: bool,
-    /// `FAILOVER`: a replica takes over first, if this node is the primary of one in a cluster.
+    /// `FAILOVER`: promote a replica first, if this node is a cluster primary that has one.
     pub failover: bool,
-    /// `DEBUG RESTART`: start again after so long.
+    /// `DEBUG RESTART`: restart after this delay.
     pub restart: Option<Duration>,
 }
 
-/// What only the allocator can do or say.
+/// A request for the memory allocator.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum AllocatorRequest {
-    /// `MEMORY PURGE`: give unused memory back to the system.
+    /// `MEMORY PURGE`: return unused memory to the operating system.
     Purge,
-    /// `MEMORY MALLOC-STATS`: a report in the allocator's own words.
+    /// `MEMORY MALLOC-STATS`: return the allocator's statistics report.
     Stats,
-    /// `DEBUG MALLCTL`: a number by its name, to be shown and perhaps changed.
+    /// `DEBUG MALLCTL`: read a numeric allocator setting, and optionally change it.
     Control {
-        /// The allocator's name for it.
+        /// The name of the setting.
         name: Vec<u8>,
         /// The new value.
         value: Option<i64>,
     },
-    /// `DEBUG MALLCTL-STR`: a text by its name, to be shown and perhaps changed.
+    /// `DEBUG MALLCTL-STR`: read a string allocator setting, and optionally change it.
     Text {
-        /// The allocator's name for it.
+        /// The name of the setting.
         name: Vec<u8>,
-        /// The new value; `VOID` stands for nothing, to names that are not about a value.
+        /// The new value, or `VOID` for names that trigger an action and take no value.
         value: Option<Vec<u8>>,
     },
 }
 
-/// What the allocator answers.
+/// The result of an [`AllocatorRequest`].
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum AllocatorAnswer {
-    /// It is done.
+    /// The request succeeded and has no value.
     Done,
-    /// The number that was asked for.
+    /// The value of a numeric setting.
     Number(i64),
-    /// The text that was asked for.
+    /// The value of a string setting.
     Text(Vec<u8>),
-    /// A text for people.
+    /// A human-readable report.
     Report(String),
 }
 
-/// What the data plane asks of the shell.
+/// An action that the data plane requests from its driver.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum DataEvent {
-    /// This session has bytes to write although its own input did not cause them.
+    /// The client has output to write that its own input did not cause.
     Output(ClientId),
-    /// Write what `output` still gives for this session, then close it and say `handle_closed`.
+    /// Write the client's remaining `output`, close the connection, and call `handle_closed`.
     Close(ClientId),
-    /// This session is a replica, and `repl-disable-tcp-nodelay` is on: let the system wait for more before it sends a little.
+    /// Disable `TCP_NODELAY` for this client, which is a replica, as `repl-disable-tcp-nodelay`
+    /// requires.
     MergeWrites(ClientId),
-    /// Dial the primary (an older link of ours was closed before).
+    /// Connect to the primary. Any previous link has already been closed.
     ConnectPrimary {
         /// Host name or address.
         host: String,
         /// Client port.
         port: u16,
     },
-    /// Write to the link to the primary.
+    /// Write these bytes to the primary.
     PrimaryLinkWrite(Bytes),
-    /// Stop reading from the link to the primary, or go on with it: what it brought has no room yet.
+    /// Pause (`true`) or resume reading from the primary, to apply backpressure.
     PausePrimaryLink(bool),
-    /// Close the link to the primary, or stop dialling. No [`PrimaryLinkInput::Closed`] is expected for it.
+    /// Close the link to the primary, or cancel the connection attempt. The driver need not report
+    /// [`PrimaryLinkInput::Closed`].
     ClosePrimaryLink,
-    /// This node follows a primary from now on, or none any more.
+    /// This node has become a replica or a primary.
     RoleChanged {
-        /// Whether it follows one.
+        /// Whether this node is now a replica.
         is_replica: bool,
     },
-    /// Dial another server.
+    /// Connect to another server.
     LinkConnect {
-        /// Its name from now on.
+        /// The ID of the new connection.
         link: DataLinkId,
         /// Host name or address.
         host: String,
         /// Client port.
         port: u16,
     },
-    /// Write to such a connection.
+    /// Write to a connection opened by [`Self::LinkConnect`].
     LinkWrite {
-        /// Which.
+        /// The ID of the connection.
         link: DataLinkId,
-        /// What.
+        /// The bytes to write.
         bytes: Bytes,
     },
-    /// Close such a connection, or stop dialling. Nothing more is to be said of it; it may have ended already.
+    /// Close a connection opened by [`Self::LinkConnect`], or cancel the attempt, and report no
+    /// more input for it. The connection may already be closed.
     LinkClose {
-        /// Which.
+        /// The ID of the connection.
         link: DataLinkId,
     },
     /// `DEBUG SLEEP`: block this thread before writing any reply.
     Stall(Duration),
-    /// Accept clients: the data is here, or it takes a while and they are told so. Comes once, after
-    /// [`DataPlane::from_disk`](super::DataPlane::from_disk).
+    /// Start accepting clients: the dataset is loaded, or loading is slow and clients will receive
+    /// `LOADING`. Emitted once, after [`DataPlane::from_disk`](super::DataPlane::from_disk).
     Serve,
-    /// End the process: replicas have caught up, and what is to be saved is saved.
+    /// Exit the process. The wait for replicas and any final save have completed.
     Shutdown(ShutdownRequest),
-    /// `CONFIG REWRITE`: write what `rewritten_config` makes of the old file, then say `config_rewritten`.
+    /// `CONFIG REWRITE`: pass the old file to `rewritten_config`, write the result, and call
+    /// `config_rewritten`.
     RewriteConfig {
-        /// To be echoed.
+        /// The ticket to pass back with the result.
         ticket: Ticket,
     },
-    /// `CONFIG SET` changed options that the shell makes felt (`port`, `maxclients`, `loglevel`, `tls-…`): do what
-    /// [`DataPlane::config`](super::DataPlane::config) now says, then say `options_applied`.
+    /// `CONFIG SET` changed options that the driver implements, such as `port`, `maxclients` or
+    /// `tls-*`. Apply their values in [`DataPlane::config`](super::DataPlane::config), and call
+    /// `options_applied`.
     OptionsChanged {
-        /// To be echoed.
+        /// The ticket to pass back with the result.
         ticket: Ticket,
-        /// Canonical names.
+        /// The canonical names of the changed options.
         names: Vec<&'static str>,
     },
-    /// `DEBUG PANIC` and the like: log this and abort the process.
+    /// `DEBUG PANIC` and similar commands: log the reason and abort the process.
     Crash {
-        /// What to log.
+        /// The message to log.
         reason: String,
     },
-    /// `DEBUG CRASH-AND-RECOVER`: start the same program in the place of this process, without any of what belongs to
-    /// an orderly end.
+    /// `DEBUG CRASH-AND-RECOVER`: re-execute the program without a graceful shutdown.
     StartAgain {
-        /// How long to wait before that.
+        /// The delay before the restart.
         pause: Duration,
     },
-    /// Drop this, best on another thread: freeing it may take long.
+    /// Drop these values, preferably on another thread, because freeing them may be slow.
     Free(Graveyard),
-    /// Ask the allocator, then say `allocator_answered`.
+    /// Pass a request to the allocator, and call `allocator_answered`.
     Allocator {
-        /// To be echoed.
+        /// The ticket to pass back with the result.
         ticket: Ticket,
-        /// What is wanted.
+        /// The operation to perform.
         request: AllocatorRequest,
     },
-    /// Do this on the disk, then say `disk_answered`.
+    /// Perform a file operation, and call `disk_answered`.
     Disk(DiskRequest),
-    /// This node must not run on: log the reason and end the process with a failure.
+    /// Log an unrecoverable error and exit with a failure status.
     Fatal {
-        /// What to log.
+        /// The message to log.
         reason: String,
     },
-    /// A line for the log.
+    /// Write a line to the server log.
     Log {
-        /// How much it matters.
+        /// The severity.
         level: LogLevel,
-        /// The line, without time and newline.
+        /// The message, without a timestamp or newline.
         text: String,
     },
 }
 
-/// A method for each [`DataEvent`], so that a shell cannot pass over a new one by mistake.
+/// A handler with one method per [`DataEvent`], so that a driver cannot overlook a new event.
 pub trait DataEventHandler {
     /// [`DataEvent::Output`]
     fn output(&mut self, client: ClientId);
@@ -299,7 +307,7 @@ pub trait DataEventHandler {
 }
 
 impl DataEvent {
-    /// Calls the method that this event has.
+    /// Calls the method of `handler` that corresponds to this event.
     pub fn dispatch(self, handler: &mut impl DataEventHandler) {
         match self {
             Self::Output(client) => handler.output(client),
@@ -332,31 +340,30 @@ impl DataEvent {
     }
 }
 
-/// What the process and its allocator say of their memory, in bytes; shown by `INFO` and limited by `maxmemory`.
-/// Zero: not known.
+/// Memory statistics of the process and its allocator, for `INFO` and `maxmemory`. Values are in
+/// bytes, and zero means unknown.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct MemoryFacts {
     /// Resident memory of the process.
     pub rss: u64,
-    /// What the allocator has given out.
+    /// Memory allocated by the application.
     pub allocated: u64,
-    /// The pages that this lies in.
+    /// Size of the pages that contain allocations.
     pub active: u64,
-    /// All pages that the allocator holds.
+    /// Size of all resident pages that the allocator holds.
     pub resident: u64,
 }
 
-/// Facts about the process that only the shell can know; shown by `INFO`. Refreshed by the shell
-/// whenever it likes, about once a second.
+/// Process information for `INFO`. The driver refreshes it about once per second.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProcessFacts {
-    /// Process id.
+    /// The process ID.
     pub pid: u32,
-    /// `uname`-like: `Linux 6.1.0 x86_64`.
+    /// The operating system in `uname` format, such as `Linux 6.1.0 x86_64`.
     pub os: String,
     /// The path of the binary.
     pub executable: String,
-    /// Who watches over the process: `no`, `systemd` or `upstart`.
+    /// The process supervisor: `no`, `systemd` or `upstart`.
     pub supervised: &'static str,
     /// The path of the configuration file, or empty.
     pub config_file: String,

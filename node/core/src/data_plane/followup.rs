@@ -10,7 +10,7 @@ use super::persistence::snapshots::{Purpose, Scheduler};
 use super::replication::handover::Target;
 
 impl DataPlane {
-    /// Resumes the work that a pause was holding back, after a pause began or ended.
+    /// Propagates the start or end of a pause, and retries the work that was waiting.
     pub(crate) fn pause_changed(&mut self) {
         self.primary.set_paused(self.pause.for_failover());
         self.advance_migrations();

@@ -1,14 +1,14 @@
 //! The data plane: clients, commands, the keyspace and replication as one state machine.
 //!
-//! This file holds the state and the public interface. Every input is one *turn*
-//! (`pending_work.rs`): it records the time, does a bounded amount of work, and then resumes
-//! unblocked clients and propagates new writes. A blocked client's input stays unparsed, so its
+//! This file holds the state and the public interface. Each call with an input records the time,
+//! does a bounded amount of work, and then resumes unblocked clients and propagates new writes
+//! (`pending_work.rs`). A blocked client's input stays unparsed, so its
 //! replies keep their order.
 //!
 //! | Module | Contents |
 //! | --- | --- |
 //! | `execution` | parsing input, checks, routing, and calling a command's handler |
-//! | `commands` | the dispatch table and handlers of commands that are not about keys |
+//! | `commands` | the dispatch table and handlers of commands that do not operate on keys |
 //! | `clients` | sessions, the reply barrier, ACL, Pub/Sub, tracking, blocking, transactions |
 //! | `dataset` | expiry, eviction, memory accounting, scripts |
 //! | `persistence` | the AOF, snapshots, loading, shutdown |
@@ -70,7 +70,7 @@ use clients::session::Flags;
 use clients::{Clients, Notifier, Written};
 use clients::{acl, blocking, monitor, pubsub, tracking, transactions};
 use dataset::expire::Expiry;
-use dataset::memory::MemoryWatch;
+use dataset::memory::MemoryTracker;
 use dataset::{evict, large_payloads, own_keys, scripts};
 pub(crate) use execution::call::{is_word, parse_i64};
 use execution::names;
@@ -86,9 +86,9 @@ use settings::Settings;
 use stats::Stats;
 use stats::{hot_keys, slot_stats, timing};
 
-/// The version of Redis whose behaviour clients may expect.
+/// The Redis version whose behavior clients may expect.
 pub const REDIS_VERSION: &str = shoal_config::REDIS_VERSION;
-/// Our own version.
+/// The version of Shoal.
 pub const SHOAL_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because protected mode is enabled and no \
@@ -99,61 +99,65 @@ const PROTECTED_MODE: &str = "DENIED Shoal is running in protected mode because 
      Set the option in the configuration file, and restart. 3) Start the server with '--protected-mode no'. 4) Set up \
      an authentication password for the default user.";
 
-/// Whether a call comes from a thread that is not the plane's own.
+/// The state of inline execution, in which an I/O thread runs commands instead of the data thread.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Visit {
-    No,
-    Goes,
-    /// Another client has to be served before anything else is executed.
-    Over,
+enum Inline {
+    Off,
+    Running,
+    /// Inline execution has stopped, because deferred work must precede any further command.
+    Stopped,
 }
 
-/// Clients, data and the replication stream of one node.
+/// The state machine for the clients, dataset and replication stream of one node.
 ///
-/// One call in, drain the polls, wait, repeat.
+/// A driver passes in one input, drains the `poll_*` methods, waits, and repeats.
 ///
-/// - **Inputs** say what happened, and when. Of clients: [`connect`](Self::connect), [`handle_input`](Self::handle_input) or, for
-///   several at once, [`handle_inputs`](Self::handle_inputs), [`output_written`](Self::output_written),
-///   [`output_waits`](Self::output_waits), [`handle_closed`](Self::handle_closed). Of other connections:
-///   [`handle_primary_link`](Self::handle_primary_link), [`handle_link`](Self::handle_link). Of the control plane:
-///   [`handle_control`](Self::handle_control). Of the clock: [`handle_timeout`](Self::handle_timeout). Of a signal:
+/// - **Inputs** report an event and its time. Clients: [`connect`](Self::connect),
+///   [`handle_input`](Self::handle_input) or the batched [`handle_inputs`](Self::handle_inputs),
+///   [`output_written`](Self::output_written), [`output_waits`](Self::output_waits),
+///   [`handle_closed`](Self::handle_closed). Other connections:
+///   [`handle_primary_link`](Self::handle_primary_link), [`handle_link`](Self::handle_link).
+///   Control plane: [`handle_control`](Self::handle_control). Timers:
+///   [`handle_timeout`](Self::handle_timeout). Signals:
 ///   [`request_shutdown`](Self::request_shutdown).
-/// - **Answers** say what became of a [`DataEvent`]: [`disk_answered`](Self::disk_answered),
+/// - **Completions** report the result of a [`DataEvent`]: [`disk_answered`](Self::disk_answered),
 ///   [`options_applied`](Self::options_applied), [`config_rewritten`](Self::config_rewritten),
 ///   [`allocator_answered`](Self::allocator_answered).
-/// - **Polls** say what is to be done after each of these: [`poll_event`](Self::poll_event) until there is nothing more, then
-///   [`poll_to_control`](Self::poll_to_control) likewise, then [`poll_timeout`](Self::poll_timeout). What a client is to be sent
-///   is its [`output`](Self::output); once that is written, [`has_become_due`](Self::has_become_due) says whether the next
-///   timeout is to be asked for again.
-/// - **Facts** about the process are shown, or measured with: [`set_process_facts`](Self::set_process_facts),
+/// - **Polls** follow each input or completion: drain [`poll_event`](Self::poll_event), then drain
+///   [`poll_to_control`](Self::poll_to_control), then call [`poll_timeout`](Self::poll_timeout).
+///   After writing a client's [`output`](Self::output), poll the timeout again if
+///   [`has_become_due`](Self::has_become_due) returns `true`.
+/// - **Measurements** feed `INFO` and the limits: [`set_process_facts`](Self::set_process_facts),
 ///   [`set_memory_facts`](Self::set_memory_facts), [`timeout_took`](Self::timeout_took),
 ///   [`lend_stopwatch`](Self::lend_stopwatch), [`set_io_threads`](Self::set_io_threads).
-/// - **Getters** change nothing: [`config`](Self::config), [`rewritten_config`](Self::rewritten_config),
-///   [`acl_path`](Self::acl_path), [`keyspace`](Self::keyspace), [`view`](Self::view),
-///   [`replication_status`](Self::replication_status), [`clients`](Self::clients), [`has_output`](Self::has_output),
-///   [`missing_of`](Self::missing_of), [`is_ending`](Self::is_ending), [`unfinished_snapshot`](Self::unfinished_snapshot).
+/// - **Getters** have no side effects: [`config`](Self::config),
+///   [`rewritten_config`](Self::rewritten_config), [`acl_path`](Self::acl_path),
+///   [`keyspace`](Self::keyspace), [`view`](Self::view),
+///   [`replication_status`](Self::replication_status), [`clients`](Self::clients),
+///   [`has_output`](Self::has_output), [`missing_of`](Self::missing_of),
+///   [`is_ending`](Self::is_ending), [`unfinished_snapshot`](Self::unfinished_snapshot).
 ///
 /// # Threads
 ///
-/// A `DataPlane` can be moved to, used on and dropped on any thread. Lua cannot follow, so a move
-/// resets the variables of function libraries and aborts a script that is paused. See the
-/// [crate documentation](crate#threads).
+/// A `DataPlane` can be moved to, used on and dropped on any thread. Lua state cannot move, so a
+/// move resets the variables of function libraries and aborts a paused script. See the [crate
+/// documentation](crate#threads).
 ///
 /// # Ordering of replies
 ///
 /// After a call, a driver handles the events first, then writes the output of
-/// [replicas](Self::is_replica_client), and then that of other clients. In this order a process that
-/// is killed has acknowledged no write that it had not yet offered to the AOF and the replicas. A
+/// [replicas](Self::is_replica_client), and then that of other clients. This order ensures that a
+/// killed process has acknowledged only writes that it had passed to the AOF and the replicas. A
 /// driver with I/O threads keeps the order with [`may_reply_inline`](Self::may_reply_inline) and
 /// [`needs_catch_up`](Self::needs_catch_up).
 pub struct DataPlane {
-    // What a command on the hot path touches.
+    // Fields used on the fast path.
     keyspace: Keyspace,
     clients: Clients,
     view: Arc<ClusterView>,
-    /// Why commands must pass more than the usual checks.
+    /// The conditions that currently force commands onto the slow path.
     slow_path: SlowPath,
-    visit: Visit,
+    inline: Inline,
     /// Work that inline execution on an I/O thread has left to the data thread.
     deferred: PendingWork,
     effects: Effects,
@@ -163,20 +167,20 @@ pub struct DataPlane {
     hot_keys: hot_keys::HotKeys,
     names: names::Names,
     primary: Primary,
-    // The rest.
-    /// Users, and what is denied to them.
+    // Fields used less often.
+    /// ACL users and the ACL log.
     access: acl::Access,
     settings: Settings,
     config: Config,
-    /// Parses input of sessions that have none pending; taken out while in use.
+    /// The shared parser for clients without pending input. Moved out while in use.
     parser: RequestParser,
-    /// Requests found ahead; taken out while in use.
+    /// Scratch space for parsing a pipeline ahead. Moved out while in use.
     batch: Batch,
     pause: Pause,
     slot_changes: slot_changes::SlotChanges,
-    /// What the control plane was told of replication last, and when.
+    /// The last replication status sent to the control plane, and when it was sent.
     reported: Option<(crate::messages::ReplicationStatus, Instant)>,
-    /// What the links of the bus take, as the control plane said last.
+    /// Bytes in the buffers of cluster bus links, as last reported by the control plane.
     bus_buffers: u64,
     pubsub: pubsub::PubSub,
     blocked_clients: blocking::BlockedClients,
@@ -184,43 +188,42 @@ pub struct DataPlane {
     tracking: tracking::Tracking,
     monitors: monitor::Monitors,
     scripts: scripts::Scripting,
-    /// Keys on their way to other servers.
+    /// Key and slot migrations in progress.
     migrations: migration::Migrations,
     large_payloads: large_payloads::LargePayloads,
-    /// Changes on their way to replicas and to the log.
+    /// Writes to propagate to the replicas and the AOF.
     stream: stream::Stream,
     /// Present while this node is a replica.
     upstream: Option<Box<PrimaryLink>>,
-    /// What our primary, or a file, told us last.
+    /// The last command applied from the primary or the AOF.
     last_applied: Option<&'static CommandSpec>,
-    /// `FAILOVER`.
+    /// The state of the `FAILOVER` command.
     handover: handover::Handover,
     outbox: Outbox,
-    /// The append-only log.
     aof: aof::Aof,
     process: ProcessFacts,
     io_threads: usize,
-    /// Changed options that wait for the shell.
-    unsettled_options: shell_options::Unsettled,
+    /// `CONFIG SET` changes that the driver has not applied yet.
+    unsettled_options: shell_options::PendingChanges,
     rng: Pcg64Mcg,
     run_id: ReplId,
     started: Now,
     next_cron: Instant,
     /// Changes since the last snapshot.
     dirty: u64,
-    /// `DEBUG PAUSE-CRON 1`.
+    /// Set by `DEBUG PAUSE-CRON 1`.
     cron_paused: bool,
-    /// This node owns slots and started without their keys.
+    /// Recovery state for a node that owns slots but started without their keys.
     lost_data: lost_data::LostData,
     shutdown: shutdown::Shutdown,
     snapshots: snapshots::Snapshots,
     loading: loading::Loading,
-    /// A replica took bytes of a snapshot: there is room for more.
+    /// Whether a write to a replica has freed buffer space, which may make a timer due earlier.
     has_become_due: bool,
-    memory: MemoryWatch,
+    memory: MemoryTracker,
     evictor: evict::Evictor,
     expiry: Expiry,
-    /// Keys that clients of a replica made expire.
+    /// Keys that were given a TTL by clients of this writable replica.
     own_keys: own_keys::OwnKeys,
 }
 
@@ -234,19 +237,19 @@ impl core::fmt::Debug for DataPlane {
 }
 
 impl DataPlane {
-    /// A node without data, primary of its own. With `replicaof` in the configuration (and no cluster) it
-    /// follows that primary from the first `handle_timeout` on.
+    /// Creates an empty primary. If `replicaof` is configured and cluster mode is off, the node
+    /// starts replicating at the first `handle_timeout`.
     #[must_use]
     pub fn new(config: Config, seed: u64, now: Now) -> Self {
         Self::make(config, seed, now, false)
     }
 
-    /// A node that first loads what it finds on its disk. It may be talked to meanwhile.
+    /// Creates a node that loads its dataset from disk. The node accepts input while loading.
     #[must_use]
     pub fn from_disk(config: Config, seed: u64, now: Now) -> Self {
         let mut plane = Self::make(config, seed, now, true);
         if plane.settings.cluster_enabled {
-            // What to do with what is found, or is missing, depends on the role of this node.
+            // Loading depends on this node's role, which the control plane must report first.
             plane.outbox.tell_control(ToControl::Starting);
         } else {
             plane.aof.find(&mut plane.outbox);
@@ -254,7 +257,7 @@ impl DataPlane {
         plane
     }
 
-    /// Does nothing: all rules hold.
+    /// Does nothing, because all safety rules always apply.
     #[deprecated = "rules cannot be switched off any more"]
     pub const fn set_rules(&mut self, _: shoal_slots::Rules) {}
 
@@ -273,7 +276,7 @@ impl DataPlane {
                 ClusterView::builder(ViewNode::new(NodeId::ZERO, "", config.port())).build(),
             ),
             slow_path: SlowPath::default(),
-            visit: Visit::No,
+            inline: Inline::Off,
             deferred: PendingWork::None,
             effects: Effects::new(false),
             slot_stats: slot_stats::SlotStats::default(),
@@ -307,7 +310,7 @@ impl DataPlane {
             aof: log,
             process: ProcessFacts::default(),
             io_threads: 1,
-            unsettled_options: shell_options::Unsettled::new(),
+            unsettled_options: shell_options::PendingChanges::new(),
             rng,
             run_id,
             started: now,
@@ -319,7 +322,7 @@ impl DataPlane {
             snapshots: snapshots::Snapshots::new(now),
             loading: loading::Loading::default(),
             has_become_due: false,
-            memory: MemoryWatch::default(),
+            memory: MemoryTracker::default(),
             evictor: evict::Evictor::default(),
             expiry: Expiry::default(),
             own_keys: own_keys::OwnKeys::default(),
@@ -339,32 +342,33 @@ impl DataPlane {
         plane
     }
 
-    /// Makes the configured users, before any client is let in. `file` is what can be read in [`Self::acl_path`], or why
-    /// it cannot be read.
+    /// Creates the configured ACL users. Call this before accepting clients.
+    ///
+    /// `file` is the result of reading the file at [`Self::acl_path`].
     ///
     /// # Errors
-    /// What the log should say before the process ends.
+    /// Returns the message to log before exiting if the users cannot be loaded.
     pub fn start_users(&mut self, file: Option<Result<Vec<u8>, String>>) -> Result<(), String> {
         let lines = &self.config.directives().users;
         let path = self.acl_path();
         self.access.start(lines, path, file, &mut self.outbox)
     }
 
-    /// Where the ACL file is, if there is to be one.
+    /// Returns the path of the ACL file, if one is configured.
     #[must_use]
     pub fn acl_path(&self) -> Option<String> {
         acl::file_path(&self.config)
     }
 
-    /// What `ACL GENPASS` makes passwords of: from the system's generator, so that they cannot be guessed.
+    /// Seeds `ACL GENPASS`. `secret` must come from the operating system's random number generator.
     pub fn set_secret(&mut self, secret: [u8; 32]) {
         self.access.set_secret(secret);
     }
 
-    /// A client connected. `Err` says what to write before closing the connection.
+    /// Registers a new client connection.
     ///
     /// # Errors
-    /// [`Rejected`] when there are too many clients or protected mode forbids the peer.
+    /// Returns [`Rejected`] if `maxclients` is reached or protected mode forbids the peer.
     pub fn connect(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         let admitted = if self.clients.len() >= self.settings.clients_max {
@@ -381,15 +385,15 @@ impl DataPlane {
         Ok(self.clients.connect(peer, user, now))
     }
 
-    /// The node itself has questions, which `peer` made it ask: for metrics. This client may do everything, and `maxclients` does
-    /// not stop it, since a server that has too many clients is looked into.
+    /// Registers an internal client that collects metrics on behalf of `peer`. The client has all
+    /// permissions and is exempt from `maxclients`, so that a full server can still be monitored.
     ///
-    /// The client's monitoring queries (`PING`, `INFO`, `CLUSTER INFO`, `CONFIG GET` and reads of the
-    /// slow log and latency data) ignore `rename-command`, pauses and running scripts, and are not
-    /// counted as commands or errors.
+    /// The client's monitoring queries (`PING`, `INFO`, `CLUSTER INFO`, `CONFIG GET` and reads of
+    /// the slow log and latency data) ignore `rename-command`, pauses and running scripts, and are
+    /// not counted as commands or errors.
     ///
     /// # Errors
-    /// [`Rejected`] when protected mode forbids the peer.
+    /// Returns [`Rejected`] if protected mode forbids the peer.
     pub fn connect_own(&mut self, now: Now, peer: PeerInfo) -> Result<ClientId, Rejected> {
         self.outbox.now = now;
         check_protected_mode(&self.settings, &self.access, &peer)?;
@@ -401,25 +405,25 @@ impl DataPlane {
         Ok(client)
     }
 
-    /// Bytes arrived from a client. Everything complete in them is executed; replies are in `output`.
+    /// Executes the complete requests in a client's input. [`Self::output`] returns the replies.
     pub fn handle_input(&mut self, now: Now, client: ClientId, bytes: &[u8]) {
-        self.timed_turn(now, |plane| plane.take_input(client, bytes));
+        self.run_timed_call(now, |plane| plane.process_input(client, bytes));
     }
 
-    /// Bytes arrived from several clients; as `handle_input` for each of them in turn, but faster: the memory that
-    /// their commands need is sent for together.
+    /// Like [`Self::handle_input`] for each of `inputs` in order, but faster, because the keys of
+    /// all commands are prefetched together.
     pub fn handle_inputs(&mut self, now: Now, buffer: &[u8], inputs: &[ClientInput]) {
-        self.timed_turn(now, |plane| plane.take_inputs(buffer, inputs));
+        self.run_timed_call(now, |plane| plane.process_inputs(buffer, inputs));
     }
 
-    fn take_inputs(&mut self, buffer: &[u8], inputs: &[ClientInput]) {
+    fn process_inputs(&mut self, buffer: &[u8], inputs: &[ClientInput]) {
         for inputs in inputs.chunks(RequestBatch::CAPACITY) {
             let (clients, names) = (&self.clients, &self.names);
             self.batch
                 .prefetch(&self.parser, buffer, inputs, clients, names, &self.keyspace);
             for input in inputs {
                 let bytes = buffer.get(input.range.clone()).unwrap_or_default();
-                self.take_input(input.client, bytes);
+                self.process_input(input.client, bytes);
             }
         }
     }
@@ -446,18 +450,18 @@ impl DataPlane {
         inputs: &[ClientInput],
     ) -> bool {
         let due = self.next_timer();
-        // Not `turn`, which would perform deferred work on this thread.
+        // Bypass `run_call`, which would perform deferred work on this thread.
         self.outbox.now = now;
         self.update_slow_path();
         self.timing.begin_turn(self.stats.commands);
-        self.visit = Visit::Goes;
-        self.take_inputs(buffer, inputs);
-        self.visit = Visit::No;
+        self.inline = Inline::Running;
+        self.process_inputs(buffer, inputs);
+        self.inline = Inline::Off;
         self.reconcile_clients();
         self.timing.end_turn(now.instant, self.stats.commands);
         self.deferred = self.pending_work();
         self.needs_catch_up()
-            || self.outbox.has_news()
+            || self.outbox.has_queued()
             || self
                 .next_timer()
                 .is_some_and(|next| due.is_none_or(|due| next < due))
@@ -485,7 +489,8 @@ impl DataPlane {
         self.clients.flags_of(client).contains(Flags::REPLICA)
     }
 
-    /// Asks the plane's own thread for the output that a visitor has left, if there is any.
+    /// Queues a [`DataEvent::Output`] so that the data thread sends the client's output after
+    /// inline execution. Returns `false` if the client has no output.
     pub fn announce_output(&mut self, client: ClientId) -> bool {
         let is_left = !self.output(client).is_empty();
         if is_left {
@@ -495,14 +500,15 @@ impl DataPlane {
         is_left
     }
 
-    /// Does what [`Self::handle_inputs_as_visitor`] has left. Another input that comes first does so itself.
+    /// Performs the work that [`Self::handle_inputs_as_visitor`] deferred. Any other input that
+    /// arrives first also performs it.
     pub fn catch_up(&mut self, now: Now) {
         self.deferred = PendingWork::None;
-        self.timed_turn(now, |_| {});
+        self.run_timed_call(now, |_| {});
     }
 
-    /// How many bytes are missing of the argument that a client is about to send, as far as it has said. Until they are there
-    /// nothing is executed for it, however much it sends.
+    /// Returns the number of bytes missing from the argument that a client is sending, according to
+    /// its length prefix. No command of the client runs until they arrive.
     #[must_use]
     pub fn missing_of(&self, client: ClientId) -> usize {
         let session = self.clients.get(client);
@@ -510,15 +516,17 @@ impl DataPlane {
         pending.map_or(0, clients::pending::Pending::missing)
     }
 
-    /// What is to be written to this client. May be a part only: write, say `output_written`, ask again.
+    /// Returns the next bytes to write to a client. More may follow, so call this again after
+    /// [`Self::output_written`].
     pub fn output(&self, client: ClientId) -> &[u8] {
-        // A replica's stream comes straight out of the backlog, after its own replies.
+        // A replica's stream is read directly from the backlog, after any pending replies.
         let output = self.clients.output(client);
         output.unwrap_or_else(|| self.primary.output(key_of(client)))
     }
 
-    /// [`Self::output`] and [`Self::output_written`] in one, for a shell that writes on another thread: the next bytes for a client,
-    /// `max` at most. Messages to subscribers and large replies are not copied.
+    /// Removes and returns up to `max` bytes of a client's output, for a driver that writes on
+    /// another thread. Combines [`Self::output`] and [`Self::output_written`]. Pub/Sub messages and
+    /// large replies are not copied.
     pub fn take_output(&mut self, client: ClientId, max: usize) -> Option<Bytes> {
         let len = self.output(client).len().min(max);
         if len == 0 {
@@ -532,21 +540,22 @@ impl DataPlane {
         Some(bytes)
     }
 
-    /// So many bytes of what [`Self::take_output`] gave wait in the shell now, because the client does not read. They count for its
-    /// limits like the output that is still here.
+    /// Reports that the driver is buffering `len` bytes from [`Self::take_output`] because the
+    /// client is not reading. These bytes count toward the client's output limits.
     pub fn output_waits(&mut self, now: Now, client: ClientId, len: usize) {
         self.turn(now, |plane| {
             plane.clients.output_waits(client, len, &mut plane.outbox)
         });
     }
 
-    /// After [`DataEvent::Close`]: whether the client loses what it has not read yet, so that a shell must not wait for it.
+    /// Returns whether the driver must discard the client's unsent output after
+    /// [`DataEvent::Close`], instead of waiting for the client to read it.
     #[must_use]
     pub fn is_cut_off(&self, client: ClientId) -> bool {
         self.clients.flags_of(client).contains(Flags::CUT_OFF)
     }
 
-    /// The first `n` bytes of `output` were written.
+    /// Reports that the first `n` bytes of [`Self::output`] were written.
     pub fn output_written(&mut self, client: ClientId, n: usize) {
         let now = self.outbox.now;
         match self.clients.output_written(client, n, now.instant) {
@@ -562,7 +571,7 @@ impl DataPlane {
         self.reconcile_clients();
     }
 
-    /// The connection ended, for whatever reason (also after [`DataEvent::Close`]).
+    /// Reports that a client connection has closed for any reason, including [`DataEvent::Close`].
     pub fn handle_closed(&mut self, now: Now, client: ClientId) {
         self.turn(now, |plane| {
             if let Some(session) = plane.clients.disconnect(client) {
@@ -586,9 +595,9 @@ impl DataPlane {
         });
     }
 
-    /// Something happened on the link to the primary.
+    /// Handles an event on the link to the primary.
     pub fn handle_primary_link(&mut self, now: Now, input: PrimaryLinkInput<'_>) {
-        self.timed_turn(now, |plane| {
+        self.run_timed_call(now, |plane| {
             let Some(upstream) = &mut plane.upstream else {
                 return;
             };
@@ -600,7 +609,7 @@ impl DataPlane {
         });
     }
 
-    /// Something happened on a connection that [`DataEvent::LinkConnect`] asked for.
+    /// Handles an event on a connection requested by [`DataEvent::LinkConnect`].
     pub fn handle_link(&mut self, now: Now, link: DataLinkId, input: LinkInput<'_>) {
         self.turn(now, |plane| {
             plane.migrations.handle_link(link, input, &mut plane.outbox);
@@ -608,34 +617,35 @@ impl DataPlane {
         });
     }
 
-    /// A message of the control plane.
+    /// Handles a message from the control plane.
     pub fn handle_control(&mut self, now: Now, message: ToData) {
-        self.turn(now, |plane| plane.take_control(message));
+        self.turn(now, |plane| plane.apply_control(message));
     }
 
-    /// The next message for the control plane.
+    /// Returns the next message for the control plane.
     #[must_use]
     pub fn poll_to_control(&mut self) -> Option<ToControl> {
         self.outbox.poll_to_control()
     }
 
-    /// Time passed. Early or repeated calls change nothing.
+    /// Runs the timers that are due. Early or repeated calls have no effect.
     pub fn handle_timeout(&mut self, now: Now) {
-        self.timed_turn(now, |plane| plane.fire_timers());
+        self.run_timed_call(now, |plane| plane.fire_timers());
     }
 
-    /// When `handle_timeout` is to be called next.
+    /// Returns the time at which to call [`Self::handle_timeout`] next.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.next_timer()
     }
 
-    /// Whether `poll_timeout` may have come nearer by what was written since this was asked last.
+    /// Returns whether output written since the last call may have made [`Self::poll_timeout`]
+    /// earlier.
     pub const fn has_become_due(&mut self) -> bool {
         core::mem::replace(&mut self.has_become_due, false)
     }
 
-    /// The next wish to the shell.
+    /// Returns the next event for the driver.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<DataEvent> {
         debug_assert!(
@@ -651,63 +661,67 @@ impl DataPlane {
         Some(event)
     }
 
-    /// Gives the plane a stopwatch. Without one every command takes no time.
+    /// Sets the clock that times commands. Without one, all durations are zero.
     pub fn lend_stopwatch(&mut self, stopwatch: Stopwatch) {
         self.timing.lend_stopwatch(stopwatch);
     }
 
-    /// What `INFO` is to say of the process.
+    /// Sets the process information that `INFO` reports.
     pub fn set_process_facts(&mut self, facts: ProcessFacts) {
         self.aof.set_pid(facts.pid);
         self.process = facts;
     }
 
-    /// How many threads the shell has made of `io-threads`, for `INFO`.
+    /// Sets the thread count that `INFO` reports for `io-threads`.
     pub const fn set_io_threads(&mut self, count: usize) {
         self.io_threads = count;
     }
 
-    /// A signal asked for the end: as `SHUTDOWN`, but no client is answered. Nothing happens while `DEBUG PAUSE-CRON` is
-    /// on.
+    /// Starts a shutdown on a signal. Acts like `SHUTDOWN` without a client to reply to. The
+    /// shutdown is deferred while `DEBUG PAUSE-CRON` is on.
     pub fn request_shutdown(&mut self, now: Now, request: ShutdownRequest) {
-        self.turn(now, |plane| match plane.cron_paused {
-            true => plane.shutdown.want(request),
-            false => plane.begin_shutdown(request),
+        self.turn(now, |plane| {
+            if plane.cron_paused {
+                plane.shutdown.want(request);
+            } else {
+                plane.begin_shutdown(request);
+            }
         });
     }
 
-    /// Whether an end was asked for and not taken back.
+    /// Returns whether a shutdown has been requested and not aborted.
     #[must_use]
     pub const fn is_ending(&self) -> bool {
         self.shutdown.is_wanted()
     }
 
-    /// The path of a snapshot that is not complete: a shell that ends the process at once removes it.
+    /// Returns the path of a partially written snapshot, which a driver should remove if it exits
+    /// immediately.
     #[must_use]
     pub fn unfinished_snapshot(&self) -> Option<&str> {
         self.snapshots.unfinished_file()
     }
 
-    /// The options in force.
+    /// Returns the current configuration.
     #[must_use]
     pub const fn config(&self) -> &Config {
         &self.config
     }
 
-    /// The dataset, for the shell's start-up.
+    /// Returns the dataset.
     #[must_use]
     pub const fn keyspace(&self) -> &Keyspace {
         &self.keyspace
     }
 
-    /// Whether replies wait to be written.
+    /// Returns whether any client other than a replica has unsent output.
     #[must_use]
     pub fn has_output(&self) -> bool {
         let mut clients = self.clients.iter();
         clients.any(|session| !session.is_replica() && session.unsent() > 0)
     }
 
-    /// How many clients are connected.
+    /// Returns the number of connected clients.
     #[must_use]
     pub const fn clients(&self) -> usize {
         self.clients.len()

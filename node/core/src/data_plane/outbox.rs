@@ -1,5 +1,6 @@
-//! What one call leaves to others: to the shell, to the control plane, to the disk. The parts of the plane get it lent, so that
-//! none of them needs the plane to say something.
+//! Output queues for the driver, the control plane, the disk and other components.
+//!
+//! Components borrow the outbox, so they can emit output without access to the whole data plane.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -15,65 +16,73 @@ use super::replication::handover::Target;
 use crate::disk::{DiskOperation, DiskRequest, DiskTicket, FileKey, Lane};
 use crate::messages::{Ticket, ToControl};
 
-/// What one part of the plane wants of others that it does not know. Carried out by `DataPlane::follow_up`, in order, when that
-/// part has returned.
+/// A request from one component to others that it cannot access. `DataPlane::follow_up` handles
+/// these in order after the component returns.
 #[derive(Debug)]
 pub(crate) enum Followup {
-    /// A client that waits under this ticket gets this reply.
-    Answer { ticket: Ticket, reply: Vec<u8> },
-    /// A client is to be closed when it has its reply.
+    /// Send `reply` to the client that is blocked on `ticket`.
+    Answer {
+        ticket: Ticket,
+        reply: Vec<u8>,
+    },
+    /// Close the client after its reply is sent.
     CloseAfterReply(ClientId),
-    /// Commands that were held back are tried again.
+    /// Retry the commands that were postponed.
     ReleaseHeld,
-    /// What is due of keys on their way to other servers is done.
+    /// Perform the migration work that is due.
     AdvanceMigrations,
-    /// This node follows another one.
+    /// Become a replica of the target.
     Follow(Target),
-    /// It is a primary again.
     BecomePrimary,
-    /// The end of the stream stands still, because a replica is to take our role; or not any more.
+    /// Pause (`true`) or resume writes for `FAILOVER`, which needs a fixed replication offset.
     HoldWrites(bool),
-    /// Writes wait for a disk that is too slow for the append-only log, or do not any more.
+    /// Pause (`true`) or resume writes because the disk cannot keep up with the AOF.
     PauseForDisk(bool),
-    /// The snapshot that becomes the next base of the log begins as soon as no other is being made.
+    /// Start the base snapshot of an AOF rewrite as soon as no other snapshot is running.
     BeginRewriteSnapshot,
-    /// It is given up.
+    /// Cancel the base snapshot of an AOF rewrite.
     DropRewriteSnapshot,
-    /// A file of the log is loaded.
+    /// Load one file of the AOF.
     LoadLogFile {
         path: String,
-        /// It is of before Redis 7.
+        /// Whether the file is a single-file AOF from before Redis 7.
         old: bool,
         part: LoadedPart,
     },
-    /// There is no log: `dbfilename` is loaded.
+    /// Load `dbfilename`, because there is no AOF.
     LoadSavedSnapshot,
-    /// The log is loaded, and is to be opened for writing.
+    /// Open the loaded AOF for writing.
     OpenLog,
-    /// The node has its data. `empty`: there was none.
-    BeginService { empty: bool },
-    /// `DEBUG LOADAOF`: all keys go, and come back from the log.
+    /// Start serving clients after loading. `empty` is set if there was no data to load.
+    BeginService {
+        empty: bool,
+    },
+    /// `DEBUG LOADAOF`: delete all keys and reload them from the AOF.
     ReloadLog,
-    /// They are back, or the log cannot be loaded.
-    LogReloaded { loaded: bool },
-    /// The snapshot of `DEBUG RELOAD` is saved, and is loaded next.
+    /// `DEBUG LOADAOF` has succeeded or failed.
+    LogReloaded {
+        loaded: bool,
+    },
+    /// Load the snapshot that `DEBUG RELOAD` has saved.
     ReloadSnapshot(Ticket, ReloadOptions),
     /// The snapshot before a shutdown is saved, or has failed.
-    FinalSnapshotEnded { done: bool },
-    /// The log has everything: the process may end.
+    FinalSnapshotEnded {
+        done: bool,
+    },
+    /// Continue the shutdown now that the AOF is flushed.
     ContinueShutdown,
 }
 
-/// Messages in the order in which they were said, and the time of the call in which that happens.
+/// FIFO queues of the data plane's output, and the time of the current call.
 #[derive(Debug)]
 pub(crate) struct Outbox {
-    /// When the call from outside began.
+    /// The time at which the current call into the data plane began.
     pub(crate) now: Now,
     events: VecDeque<DataEvent>,
     to_control: VecDeque<ToControl>,
     followups: VecDeque<Followup>,
-    /// What the operations are for that the disk has not answered yet.
-    asked: BTreeMap<DiskTicket, DiskPurpose>,
+    /// The purpose of each disk operation in flight.
+    disk_in_flight: BTreeMap<DiskTicket, DiskPurpose>,
     next_disk_ticket: u64,
     next_file: u64,
     next_ticket: u64,
@@ -86,32 +95,32 @@ impl Outbox {
             events: VecDeque::new(),
             to_control: VecDeque::new(),
             followups: VecDeque::new(),
-            asked: BTreeMap::new(),
+            disk_in_flight: BTreeMap::new(),
             next_disk_ticket: 0,
             next_file: 0,
             next_ticket: 1,
         }
     }
 
-    /// What follows in this call happens later: a command slept.
+    /// Advances the time of the current call after a command has slept.
     pub(crate) fn pass_time(&mut self, slept: Duration) {
         let micros = u64::try_from(slept.as_micros()).unwrap_or(u64::MAX);
         self.now.instant += slept;
         self.now.unix_micros = self.now.unix_micros.saturating_add(micros);
     }
 
-    /// Asks something of the shell.
+    /// Queues an event for the driver.
     pub(crate) fn push(&mut self, event: DataEvent) {
         self.events.push_back(event);
     }
 
-    /// A line for the node's log file.
+    /// Queues a line for the server log.
     pub(crate) fn log(&mut self, level: LogLevel, text: impl Into<String>) {
         let text = text.into();
         self.push(DataEvent::Log { level, text });
     }
 
-    /// This node must not run on.
+    /// Requests that the process exit with an unrecoverable error.
     pub(crate) fn give_up(&mut self, reason: String) {
         self.push(DataEvent::Fatal { reason });
     }
@@ -120,12 +129,12 @@ impl Outbox {
         self.to_control.push_back(message);
     }
 
-    /// Asks something of another part of the plane.
+    /// Queues a request for another component.
     pub(crate) fn then(&mut self, followup: Followup) {
         self.followups.push_back(followup);
     }
 
-    /// Answers the client that waits under this ticket.
+    /// Queues a reply for the client that is blocked on `ticket`.
     pub(crate) fn answer(&mut self, ticket: Ticket, reply: impl Into<Vec<u8>>) {
         let reply = reply.into();
         self.then(Followup::Answer { ticket, reply });
@@ -139,11 +148,11 @@ impl Outbox {
         self.followups.pop_front()
     }
 
-    /// Asks for an operation. Its answer comes back with this purpose.
+    /// Queues a disk operation. [`Self::purpose_of`] returns `purpose` when it completes.
     pub(crate) fn ask_disk(&mut self, lane: Lane, operation: DiskOperation, purpose: DiskPurpose) {
         let ticket = DiskTicket(self.next_disk_ticket);
         self.next_disk_ticket += 1;
-        self.asked.insert(ticket, purpose);
+        self.disk_in_flight.insert(ticket, purpose);
         self.push(DataEvent::Disk(DiskRequest {
             lane,
             ticket,
@@ -151,27 +160,28 @@ impl Outbox {
         }));
     }
 
-    /// What an operation was for that the disk has answered.
+    /// Removes and returns the purpose of a completed disk operation.
     pub(crate) fn purpose_of(&mut self, ticket: DiskTicket) -> Option<DiskPurpose> {
-        self.asked.remove(&ticket)
+        self.disk_in_flight.remove(&ticket)
     }
 
-    /// A name for a file that is about to be opened.
+    /// Allocates a key for a file that is about to be opened.
     pub(crate) const fn name_file(&mut self) -> FileKey {
         let key = FileKey(self.next_file);
         self.next_file += 1;
         key
     }
 
-    /// A number under which a client waits for an answer of the shell, the control plane or the disk.
+    /// Allocates a ticket that matches a blocked client with a result from the driver, the control
+    /// plane or the disk.
     pub(crate) const fn draw_ticket(&mut self) -> Ticket {
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;
         ticket
     }
 
-    /// Whether there is something for the shell, the control plane or another part of this plane.
-    pub(crate) fn has_news(&self) -> bool {
+    /// Returns whether any event, control plane message or followup is queued.
+    pub(crate) fn has_queued(&self) -> bool {
         !(self.events.is_empty() && self.to_control.is_empty()) || self.has_followups()
     }
 
@@ -183,7 +193,7 @@ impl Outbox {
         self.to_control.pop_front()
     }
 
-    /// The memory of what was published here and the control plane has not been given yet.
+    /// Returns the size in bytes of the Pub/Sub messages queued for the control plane.
     pub(crate) fn published(&self) -> u64 {
         let bytes = |message: &ToControl| match message {
             ToControl::Publish {

@@ -11,7 +11,7 @@ use super::replication::Propagator;
 use super::{DataEvent, DataPlane};
 
 /// Capacity, in bytes, that a scratch buffer may keep between calls.
-const BUFFER_KEPT_MAX: usize = 256 * 1024;
+const SCRATCH_CAPACITY_MAX: usize = 256 * 1024;
 
 /// One kind of work at the end of a call.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -30,11 +30,11 @@ enum Step {
     Broadcasts,
     /// Enforces `maxmemory-clients`.
     ClientEviction,
-    /// Releases held replies. Their clients may then send more writes before the next AOF sync.
+    /// Releases withheld replies, so that their clients can send more writes before the next sync.
     Barrier,
     /// Writes the AOF buffer.
     Aof,
-    /// Hands removed values to the lazy-free thread.
+    /// Passes deleted values to the lazy-free thread.
     LazyFree,
     /// Shrinks scratch buffers after a large command.
     Buffers,
@@ -71,7 +71,7 @@ impl Step {
             Self::Barrier => false,
             Self::Aof => plane.aof.has_unwritten(),
             Self::LazyFree => !plane.keyspace.graveyard().is_empty(),
-            Self::Buffers => plane.clients.sink.capacity() > BUFFER_KEPT_MAX,
+            Self::Buffers => plane.clients.sink.capacity() > SCRATCH_CAPACITY_MAX,
         }
     }
 
@@ -108,7 +108,7 @@ impl Step {
                 }
             }
             Self::Buffers => {
-                plane.stream.give_back_buffer(BUFFER_KEPT_MAX);
+                plane.stream.give_back_buffer(SCRATCH_CAPACITY_MAX);
                 if self.is_pending(plane) {
                     plane.clients.sink = Vec::new();
                 }
@@ -132,7 +132,7 @@ pub(crate) enum PendingWork {
 }
 
 impl DataPlane {
-    /// Returns the work that [`Self::finish_turn`] would perform now.
+    /// Returns the work that [`Self::finish_call`] would perform now.
     pub(crate) fn pending_work(&self) -> PendingWork {
         let any = |steps: &[Step]| steps.iter().any(|step| step.is_pending(self));
         if any(&Step::EXECUTE) {
@@ -154,18 +154,18 @@ impl DataPlane {
         self.outbox.now = now;
         self.update_slow_path();
         work(self);
-        self.finish_turn();
+        self.finish_call();
     }
 
     /// Like [`Self::turn`], and counts the call in the event-loop statistics.
-    pub(crate) fn timed_turn(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
+    pub(crate) fn run_timed_call(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
         self.turn(now, |plane| {
             plane.timing.begin_turn(plane.stats.commands);
             work(plane);
         });
     }
 
-    fn finish_turn(&mut self) {
+    fn finish_call(&mut self) {
         self.deferred = PendingWork::None;
         self.reconcile_clients();
         // Excludes ready keys, which stay pending for as long as a script is suspended.

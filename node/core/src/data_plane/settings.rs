@@ -1,7 +1,7 @@
-//! The options that the data plane looks at while it works, as plain values.
+//! Cached values of the options that the data plane reads frequently.
 //!
-//! `shoal-config` keeps every option of redis.conf; reading one costs a match or an allocation.
-//! Options that commands or cron ticks use are copied here at startup and after `CONFIG SET`.
+//! Reading an option from `shoal-config` costs a match or an allocation, so the options that
+//! commands or cron ticks use are copied here at startup and after `CONFIG SET`.
 
 use core::time::Duration;
 
@@ -17,13 +17,13 @@ use shoal_rdb::Family;
 use shoal_replication::{Credentials, LagLimit, PrimaryConfig, ReplicaConfig};
 use shoal_resp::Limits;
 
-/// What the data plane wants to know of the configuration.
+/// A copy of the options that commands and cron ticks use.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub(crate) cluster_enabled: bool,
     /// `cluster-allow-cross-slot-keys`
     pub(crate) cross_slot_keys: bool,
-    /// `cluster-slot-stats-enabled`, in a cluster.
+    /// `cluster-slot-stats-enabled`. Always `false` outside cluster mode.
     pub(crate) slot_stats: bool,
     pub(crate) databases: usize,
     pub(crate) cron_period: Duration,
@@ -31,9 +31,9 @@ pub(crate) struct Settings {
     pub(crate) clients_max: usize,
     pub(crate) protected_mode: bool,
     pub(crate) limits: Limits,
-    /// `client-query-buffer-limit`: how much of a client's input may wait without having been looked at.
+    /// `client-query-buffer-limit`: the maximum unparsed input per client, in bytes.
     pub(crate) query_buffer_max: usize,
-    /// Normal clients, replicas, subscribers.
+    /// `client-output-buffer-limit` for normal clients, replicas and subscribers, in that order.
     pub(crate) output_limits: [BufferLimit; 3],
     pub(crate) reply_limits: ReplyLimits,
     pub(crate) replica_read_only: bool,
@@ -43,16 +43,16 @@ pub(crate) struct Settings {
     pub(crate) on_error: OnError,
     pub(crate) debug_command: Allowed,
     pub(crate) expire_effort: u32,
-    /// Zero: no limit.
+    /// The limit in bytes, or zero for no limit.
     pub(crate) maxmemory: u64,
     /// `maxmemory-clients`, in bytes.
     pub(crate) clients_memory_max: Option<u64>,
-    /// `appendfsync always`.
+    /// Whether `appendfsync` is `always`.
     pub(crate) syncs_always: bool,
     pub(crate) eviction_tenacity: u32,
-    /// How long a script runs before others are told; zero: as long as it likes.
+    /// How long a script may run before other clients receive `BUSY`. Zero means no limit.
     pub(crate) busy_reply_threshold: Duration,
-    /// `tracking-table-max-keys`. Zero: no limit.
+    /// `tracking-table-max-keys`, or zero for no limit.
     pub(crate) tracking_keys_max: usize,
     pub(crate) replica_ignore_maxmemory: bool,
     pub(crate) lazy_eviction: bool,
@@ -60,21 +60,21 @@ pub(crate) struct Settings {
     pub(crate) notifications: Notifications,
     pub(crate) saving: Saving,
     pub(crate) thresholds: Thresholds,
-    /// `hotkey-*`
+    /// The `hotkey-*` options.
     pub(crate) hot_keys: hot_keys::Wanted,
     /// `latency-tracking-info-percentiles`
     pub(crate) percentiles: Vec<f64>,
-    /// How long a node that lost its data waits for a replica that has it. Zero: not at all.
+    /// How long a node that has lost its data waits for a replica with a copy. Zero disables this.
     pub(crate) lost_data_patience: Duration,
 }
 
 impl Settings {
-    /// Whether writes need replicas. Without a number, or without a greatest lag, they do not.
+    /// Returns whether `min-replicas-to-write` applies. A zero count or maximum lag disables it.
     pub(crate) const fn wants_replicas(&self) -> bool {
         self.min_replicas > 0 && !self.min_replicas_lag.is_zero()
     }
 
-    /// Whether this is a node of a cluster with more than one database.
+    /// Returns whether cluster mode is on and there is more than one database.
     pub(crate) const fn has_cluster_databases(&self) -> bool {
         self.cluster_enabled && self.databases > 1
     }
@@ -83,7 +83,7 @@ impl Settings {
         let cluster_enabled = config.cluster_enabled();
         let mut limits = Limits::default();
         limits.bulk_len_max = config.proto_max_bulk_len();
-        // Arguments that are here as a whole do not count for it, however many: they count as memory of their client.
+        // Fully parsed arguments count toward the client's memory, not toward this limit.
         limits.query_buffer_max = usize::MAX;
         let clients_memory_max =
             memory::limit(config.read(options::MAXMEMORY_CLIENTS), config.maxmemory());
@@ -127,21 +127,21 @@ impl Settings {
     }
 }
 
-/// What matters to snapshots and files.
+/// The persistence options.
 #[derive(Clone, Debug)]
 pub(crate) struct Saving {
-    /// Seconds and changes.
+    /// The `save` points, as pairs of seconds and changes.
     pub(crate) points: Vec<(u64, u64)>,
     pub(crate) stop_writes_on_error: bool,
     pub(crate) compress: bool,
     pub(crate) checksum: bool,
     pub(crate) incremental_fsync: bool,
-    /// For rewrites of the append-only log.
+    /// `aof-rewrite-incremental-fsync`
     pub(crate) incremental_fsync_of_log: bool,
     pub(crate) delete_sync_files: bool,
     /// `rdb-key-save-delay`
     pub(crate) key_delay: i64,
-    /// How much of a file is loaded before clients get a turn, in bytes.
+    /// The number of bytes to load from a file before serving clients again.
     pub(crate) load_piece: u64,
     /// `key-load-delay`
     pub(crate) load_delay: i64,
@@ -166,7 +166,7 @@ impl Saving {
     }
 }
 
-/// What the keyspace is made for.
+/// Builds the configuration of the keyspace.
 pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
     let mut settings = KeyspaceConfig::standalone(databases);
@@ -175,7 +175,7 @@ pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
     settings
 }
 
-/// The keyspace's options that may change while it runs.
+/// Updates the keyspace options that can change at runtime.
 pub(crate) fn tune_keyspace(config: &Config, options: &mut Options) {
     options.hash_max_listpack_entries = size(config.hash_max_listpack_entries());
     options.hash_max_listpack_value = size(config.hash_max_listpack_value());
@@ -221,7 +221,7 @@ fn eviction_policy(config: &Config) -> EvictionPolicy {
     }
 }
 
-/// What the machine that serves our replicas is told.
+/// Builds the configuration of the primary side of replication.
 pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     let mut settings = PrimaryConfig::new();
     settings.backlog_size = config.repl_backlog_size();
@@ -233,7 +233,7 @@ pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     settings.diskless_sync_max_replicas = config.read(options::REPL_DISKLESS_SYNC_MAX_REPLICAS);
     settings.writer_patience = config.repl_lag_patience();
     settings.accept_node_id = config.cluster_enabled();
-    // It says what a replica can read.
+    // A replica's version determines which formats it can read.
     settings.accept_version = true;
     let [_, limit, _] = config.output_buffer_limits();
     settings.lag_limit = LagLimit {
@@ -244,14 +244,15 @@ pub(crate) fn primary_config(config: &Config) -> PrimaryConfig {
     settings
 }
 
-/// What the machine that follows our primary is told.
+/// Builds the configuration of the replica side of replication.
 pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
-    let port = config
-        .replica_announce_port()
-        .unwrap_or_else(|| match config.tls_replication() {
-            true if config.tls_port() != 0 => config.tls_port(),
-            _ => config.port(),
-        });
+    let port = config.replica_announce_port().unwrap_or_else(|| {
+        if config.tls_replication() && config.tls_port() != 0 {
+            config.tls_port()
+        } else {
+            config.port()
+        }
+    });
     let mut settings = ReplicaConfig::new(port);
     settings.announce_ip = config.replica_announce_ip();
     settings.credentials = config.masterauth().map(|password| Credentials {
@@ -259,7 +260,7 @@ pub(crate) fn replica_config(config: &Config) -> ReplicaConfig {
         password,
     });
     settings.timeout = config.repl_timeout();
-    // Without it Valkey 9 sends an older form, and nothing at all if that cannot hold one of its values.
+    // Otherwise Valkey 9 sends an older RDB format, or nothing if a value does not fit that format.
     settings.announce_version = Some(super::replication::slot_changes::UNDERSTOOD.to_owned());
     settings
 }

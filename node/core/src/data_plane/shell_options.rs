@@ -1,5 +1,7 @@
-//! Options that the shell makes felt: it listens, changes directories, reads certificates, and may find that it cannot.
-//! The client waits for its word, and a change that cannot be is taken back.
+//! Options that the driver applies, for example by rebinding a port or loading certificates.
+//!
+//! Applying them can fail, so `CONFIG SET` blocks until the driver reports the result, and is
+//! reverted on failure.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +13,15 @@ use shoal_slots::Now;
 use super::DataPlane;
 use crate::messages::Ticket;
 
-/// Changes that wait for the shell.
-pub(crate) type Unsettled = BTreeMap<Ticket, Vec<Update>>;
+/// `CONFIG SET` changes that the driver has not applied yet, by the ticket of the blocked client.
+pub(crate) type PendingChanges = BTreeMap<Ticket, Vec<Update>>;
 
-/// A changed option that the shell makes felt.
+/// A changed option that the driver must apply.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ShellOption {
-    /// Its canonical name.
+    /// The canonical name of the option.
     pub name: &'static str,
-    /// What it is about.
+    /// The part of the driver that the option affects.
     pub concern: Concern,
 }
 
@@ -45,7 +47,7 @@ pub enum Concern {
     TlsPort,
     /// `metrics-port`
     MetricsPort,
-    /// `tls-…`, and `bind-source-addr`
+    /// `tls-*` and `bind-source-addr`
     Tls,
     /// `maxclients`
     Descriptors,
@@ -66,7 +68,7 @@ pub enum Concern {
 }
 
 impl Concern {
-    /// `None`: the plane alone follows this option.
+    /// Returns `None` if the option does not affect the driver.
     fn of(id: Id) -> Option<Self> {
         Some(match id {
             Id::BIND => Self::Addresses,
@@ -88,12 +90,12 @@ impl Concern {
     }
 }
 
-/// Why the shell could not follow `CONFIG SET`.
+/// The error that the driver reports if it cannot apply a `CONFIG SET`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct NotApplied {
-    /// The option, by its canonical name.
+    /// The canonical name of the option that failed.
     pub option: &'static str,
-    /// Why, as the client is told.
+    /// The reason to include in the error reply.
     pub reason: String,
 }
 

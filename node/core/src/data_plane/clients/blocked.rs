@@ -1,7 +1,7 @@
-//! Why a session executes nothing at the moment, and by when that ends without help.
+//! The reasons for which a client is blocked, and the deadlines of blocked clients.
 //!
-//! A blocked session's input is kept unparsed in `Pending`, so the order of replies holds by itself.
-//! Deadlines live in one ordered set: the next one is found without looking at every session.
+//! A blocked client's input stays unparsed in `Pending`, which keeps its replies in order.
+//! Deadlines are stored in one ordered set, so finding the next one needs no scan of the sessions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,39 +11,39 @@ use super::sessions::ClientId;
 use crate::data_plane::replication::waits::Wait;
 use crate::messages::Ticket;
 
-/// What a session waits for.
+/// The event that a blocked client is waiting for.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Blocked {
-    /// The answer of the control plane (`CLUSTER …`).
+    /// The control plane's reply to a `CLUSTER` subcommand.
     Admin(Ticket),
-    /// The shell: to write the configuration file, to listen elsewhere, to ask the allocator.
+    /// A result from the driver, such as a rewritten configuration file or allocator statistics.
     Shell(Ticket),
-    /// `MIGRATE`: another server to take its keys.
+    /// The target's reply to `MIGRATE`.
     Migrate(Ticket),
-    /// A snapshot to be saved (`SAVE`, `DEBUG RELOAD`).
+    /// The completion of a snapshot (`SAVE`, `DEBUG RELOAD`).
     Job(Ticket),
-    /// `WAIT`, `WAITAOF`: others to have what the client wrote.
+    /// Acknowledgments of the client's writes (`WAIT`, `WAITAOF`).
     Wait(Wait),
-    /// One of its keys to be signalled: it keeps its request (`blocking`).
+    /// One of the keys of a blocking command becoming ready. The session stores the request.
     Keys {
-        /// When it answers anyway.
+        /// The time at which the command times out.
         deadline: Option<Instant>,
     },
-    /// A pause to end; its next command is the one it keeps, or the first of its pending input.
+    /// The end of a pause. The client then resumes with its stored command or its pending input.
     Paused,
-    /// Its script to end.
+    /// The end of the client's script.
     Script,
-    /// The process to end.
+    /// The exit of the process.
     Shutdown,
 }
 
 impl Blocked {
-    /// Whether it is a command that blocks, which `CLIENT UNBLOCK` may end.
+    /// Returns whether the client is in a blocking command, which `CLIENT UNBLOCK` can interrupt.
     pub(crate) const fn is_blocking_command(&self) -> bool {
         matches!(self, Self::Wait(_) | Self::Keys { .. })
     }
 
-    /// Whether its session is shown as blocked. To wait for an answer of the control plane is a matter of our own.
+    /// Returns whether the client is reported as blocked. Waits that are internal to Shoal are not.
     pub(crate) const fn is_shown(&self) -> bool {
         !matches!(
             self,
@@ -60,12 +60,12 @@ impl Blocked {
     }
 }
 
-/// The deadlines of all blocked clients, and those that wait for answers or acknowledgements.
+/// Indexes of the blocked clients: by deadline, by ticket, and those awaiting acknowledgments.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting {
     deadlines: BTreeSet<(Instant, ClientId)>,
     tickets: BTreeMap<Ticket, ClientId>,
-    /// Sessions in `WAIT` or `WAITAOF`, looked at whenever a replica or the disk has more than before.
+    /// Clients in `WAIT` or `WAITAOF`, which are checked whenever a replica or the AOF advances.
     pub(crate) for_acks: Vec<ClientId>,
 }
 
@@ -102,12 +102,12 @@ impl Waiting {
         }
     }
 
-    /// How many deadlines there are.
+    /// Returns the number of blocked clients that have a deadline.
     pub(crate) fn deadlines(&self) -> usize {
         self.deadlines.len()
     }
 
-    /// The client that waits for this answer.
+    /// Returns the client that is blocked on `ticket`.
     pub(crate) fn holder(&self, ticket: Ticket) -> Option<ClientId> {
         self.tickets.get(&ticket).copied()
     }
@@ -116,7 +116,7 @@ impl Waiting {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// A client that has waited long enough.
+    /// Returns a client whose deadline has passed, if any.
     pub(crate) fn expired(&self, now: Instant) -> Option<ClientId> {
         self.deadlines
             .first()

@@ -1,27 +1,28 @@
-//! Output buffers, lent to the sessions that have something to say.
+//! A pool of output buffers.
 //!
-//! Ten thousand idle connections must not keep ten thousand buffers: a session takes one when it starts to
-//! answer and gives it back when everything is written. Buffers that grew large are freed instead of kept.
+//! A session takes a buffer for its first reply and returns it when all output is written, so idle
+//! connections hold none. Buffers that have grown large are freed instead of pooled.
 
-/// Buffers to lend.
 #[derive(Debug, Default)]
 pub(crate) struct Buffers {
     free: Vec<Vec<u8>>,
 }
 
-/// How large a fresh buffer is: a pipeline of small replies fits.
-const FRESH: usize = 16 * 1024;
-/// A buffer larger than this is freed, not kept.
+/// The capacity of a new buffer in bytes, enough for a pipeline of small replies.
+const INITIAL_CAPACITY: usize = 16 * 1024;
+/// The largest capacity in bytes of a buffer that is returned to the pool.
 const KEPT_BYTES_MAX: usize = 64 * 1024;
-/// How many are kept.
+/// The maximum number of buffers in the pool.
 const KEPT_COUNT_MAX: usize = 128;
 
 impl Buffers {
     pub(crate) fn take(&mut self) -> Vec<u8> {
-        self.free.pop().unwrap_or_else(|| Vec::with_capacity(FRESH))
+        self.free
+            .pop()
+            .unwrap_or_else(|| Vec::with_capacity(INITIAL_CAPACITY))
     }
 
-    /// The memory of spare buffers.
+    /// Returns the total capacity of the pooled buffers in bytes.
     pub(crate) fn memory(&self) -> u64 {
         let each = self.free.iter().map(|buffer| buffer.capacity() as u64);
         each.sum()

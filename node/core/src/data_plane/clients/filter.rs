@@ -1,4 +1,4 @@
-//! Which clients `CLIENT LIST` and `CLIENT KILL` are about, told as to Valkey 9.
+//! The filters of `CLIENT LIST` and `CLIENT KILL`, in the syntax of Valkey 9.
 
 use core::mem::discriminant;
 
@@ -9,12 +9,12 @@ use super::line::{ClientType, flag_letters};
 use super::session::{Flags, Session};
 use crate::data_plane::execution::call::{Call, SYNTAX, is_word};
 
-/// All letters that the flags of a client can have, here or in Valkey.
+/// The valid client flag letters, in Shoal or in Valkey.
 const FLAGS: &str = "ABEIMNOPRSTUbcdeirtux";
-/// The letters of `CLIENT CAPA`: redirect.
+/// The valid `CLIENT CAPA` letters: `r` for `redirect`.
 const CAPABILITIES: &str = "r";
 
-/// Conditions that must all hold.
+/// A set of conditions that a client must all match.
 #[derive(Debug, Default)]
 pub(crate) struct ClientFilter {
     conditions: Vec<Condition>,
@@ -23,24 +23,24 @@ pub(crate) struct ClientFilter {
 
 #[derive(Debug)]
 struct Condition {
-    what: Attribute,
-    /// It must not be so.
+    attribute: Attribute,
+    /// Whether the condition is negated.
     not: bool,
 }
 
 #[derive(Debug)]
 enum Attribute {
     Address(String),
-    /// Connected for so many seconds.
+    /// The minimum connection age in seconds.
     Age(u64),
-    /// Letters of capabilities, if any.
+    /// The required capability letters. May be empty.
     Capabilities(String),
     Db(usize),
-    /// All these letters.
+    /// The required flag letters.
     Flags(String),
-    /// One of these numbers.
+    /// Client IDs, of which one must match.
     Ids(Vec<u64>),
-    /// Silent for so many seconds.
+    /// The minimum idle time in seconds.
     Idle(u64),
     Ip(String),
     LibName(Vec<u8>),
@@ -52,10 +52,10 @@ enum Attribute {
 }
 
 impl Attribute {
-    fn is_of(&self, session: &Session, now: Instant) -> bool {
+    fn matches(&self, session: &Session, now: Instant) -> bool {
         let about = &session.about;
-        // A client without a name is not called "".
-        let called = |name: &[u8], wanted: &[u8]| !name.is_empty() && name == wanted;
+        // An unnamed client does not match the empty string.
+        let has_name = |name: &[u8], wanted: &[u8]| !name.is_empty() && name == wanted;
         match self {
             Self::Address(address) => *address == about.peer.addr,
             Self::Age(seconds) => now.since(about.created).as_secs() >= *seconds,
@@ -70,10 +70,10 @@ impl Attribute {
             Self::Ids(ids) => ids.contains(&session.number),
             Self::Idle(seconds) => now.since(session.last_active).as_secs() >= *seconds,
             Self::Ip(ip) => ip == about.peer.ip(),
-            Self::LibName(name) => called(&about.lib_name, name),
-            Self::LibVersion(version) => called(&about.lib_version, version),
+            Self::LibName(name) => has_name(&about.lib_name, name),
+            Self::LibVersion(version) => has_name(&about.lib_version, version),
             Self::LocalAddress(address) => *address == about.peer.local_addr,
-            Self::Name(name) => called(&about.name, name),
+            Self::Name(name) => has_name(&about.name, name),
             Self::Type(kind) => ClientType::of(session) == *kind,
             Self::User(name) => name == session.user.name(),
         }
@@ -81,7 +81,7 @@ impl Attribute {
 }
 
 impl ClientFilter {
-    /// The client with this address: `CLIENT KILL address`.
+    /// Returns the filter for the legacy form `CLIENT KILL address`.
     pub(crate) fn of_address(address: &[u8]) -> Self {
         let mut filter = Self::default();
         let address = String::from_utf8_lossy(address).into_owned();
@@ -89,7 +89,7 @@ impl ClientFilter {
         filter
     }
 
-    /// What follows `CLIENT KILL` or `CLIENT LIST`. The error is to be answered.
+    /// Parses the arguments of `CLIENT KILL` or `CLIENT LIST`, or returns the error reply.
     pub(crate) fn parse(call: &Call<'_>, users: &Users, databases: usize) -> Result<Self, String> {
         let mut filter = Self::default();
         let mut next = 2;
@@ -102,7 +102,7 @@ impl ClientFilter {
                 None => (&word[..], false),
             };
             next += 2;
-            let what = match (name, not) {
+            let attribute = match (name, not) {
                 (b"addr", _) => Attribute::Address(text()),
                 (b"capa", _) => {
                     Attribute::Capabilities(letters("capa", text(), CAPABILITIES, not)?)
@@ -136,47 +136,48 @@ impl ClientFilter {
                 }
                 _ => return Err(SYNTAX.to_owned()),
             };
-            filter.add(what, not);
+            filter.add(attribute, not);
         }
         Ok(filter)
     }
 
-    /// Adds a condition. One of the same kind is replaced; ids come together.
-    fn add(&mut self, what: Attribute, not: bool) {
-        let kind = discriminant(&what);
+    /// Adds a condition, replacing any of the same kind. Lists of IDs are merged instead.
+    fn add(&mut self, attribute: Attribute, not: bool) {
+        let kind = discriminant(&attribute);
         let mut known = self.conditions.iter_mut();
-        let known = known.find(|it| it.not == not && discriminant(&it.what) == kind);
-        match (known.map(|known| &mut known.what), what) {
+        let known = known.find(|it| it.not == not && discriminant(&it.attribute) == kind);
+        match (known.map(|known| &mut known.attribute), attribute) {
             (Some(Attribute::Ids(known)), Attribute::Ids(more)) => known.extend(more),
-            (Some(known), what) => *known = what,
-            (None, what) => self.conditions.push(Condition { what, not }),
+            (Some(known), attribute) => *known = attribute,
+            (None, attribute) => self.conditions.push(Condition { attribute, not }),
         }
     }
 
-    /// Whether the client that asks is left out, if `SKIPME` does not say it.
-    pub(crate) fn skips_me(&self, unsaid: bool) -> bool {
-        self.skip_me.unwrap_or(unsaid)
+    /// Returns whether the calling client is excluded, or `default` if `SKIPME` was not given.
+    pub(crate) fn skips_me(&self, default: bool) -> bool {
+        self.skip_me.unwrap_or(default)
     }
 
     pub(crate) fn includes(&self, session: &Session, now: Instant) -> bool {
         let mut conditions = self.conditions.iter();
-        conditions.all(|condition| condition.what.is_of(session, now) != condition.not)
+        conditions.all(|condition| condition.attribute.matches(session, now) != condition.not)
     }
 
-    /// Whether a client is named by this address.
+    /// Returns whether the filter has a condition on this peer address.
     pub(crate) fn names_address(&self, wanted: &str) -> bool {
         let mut conditions = self.conditions.iter();
-        conditions.any(|it| matches!(&it.what, Attribute::Address(address) if address == wanted))
+        conditions
+            .any(|it| matches!(&it.attribute, Attribute::Address(address) if address == wanted))
     }
 }
 
-/// All numbers from argument `first` on; at least one.
+/// Parses one or more client IDs, starting at argument `first`.
 fn ids(call: &Call<'_>, first: usize) -> Result<Vec<u64>, String> {
     let numbers = (first..).map_while(|at| call.arg_i64(at));
     let ids = numbers.map(|number| u64::try_from(number).ok().filter(|id| *id > 0));
     match ids.collect::<Option<Vec<u64>>>() {
         Some(ids) if !ids.is_empty() => Ok(ids),
-        // Redis' words, not Valkey's "syntax error".
+        // Use the error text of Redis; Valkey replies "syntax error".
         Some(_) if call.arg_is(1, "list") => Err("ERR Invalid client ID".to_owned()),
         _ => Err("ERR client-id should be greater than 0".to_owned()),
     }
@@ -196,14 +197,15 @@ fn db(value: Option<i64>, databases: usize, not: bool) -> Result<usize, String> 
     db.ok_or_else(|| format!("ERR {name} number should be between 0 and {last}"))
 }
 
-/// The letters, if all of them are known.
+/// Returns `letters` if all of them are in `known`, or else the error reply.
 fn letters(name: &str, letters: String, known: &str, not: bool) -> Result<String, String> {
     if letters.chars().all(|letter| known.contains(letter)) {
         return Ok(letters);
     }
-    let place = match not {
-        true => format!("the NOT-{} filter", name.to_ascii_uppercase()),
-        false => "the provided filter".to_owned(),
+    let location = if not {
+        format!("the NOT-{} filter", name.to_ascii_uppercase())
+    } else {
+        "the provided filter".to_owned()
     };
-    Err(format!("ERR Unknown {name} found in {place}: {letters}"))
+    Err(format!("ERR Unknown {name} found in {location}: {letters}"))
 }

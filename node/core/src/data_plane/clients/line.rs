@@ -1,4 +1,4 @@
-//! The line of `CLIENT LIST` and `CLIENT INFO`.
+//! Formats a client as a line of `CLIENT LIST` or `CLIENT INFO`.
 
 use std::fmt::Write as _;
 
@@ -9,16 +9,12 @@ use super::pubsub::Topic;
 use super::session::{Flags, Session};
 use super::tracking::ClientTracking;
 
-/// The classes of clients that filters name.
+/// The client types of the `TYPE` filter.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum ClientType {
-    /// All others.
     Normal,
-    /// Our primary.
     Primary,
-    /// Replicas of ours.
     Replica,
-    /// Subscribers.
     PubSub,
 }
 
@@ -35,7 +31,7 @@ impl ClientType {
     }
 
     pub(crate) fn of(session: &Session) -> Self {
-        if session.id.is_nobody() {
+        if session.id.is_replay() {
             Self::Primary
         } else if session.is_replica() {
             Self::Replica
@@ -47,8 +43,8 @@ impl ClientType {
     }
 }
 
-/// One line, without the newline. `running` is the length of the request that asks for it, if that came from this session:
-/// it counts as unread.
+/// Formats a client without a trailing newline. `running` is the length in bytes of the client's
+/// current request, which counts toward `qbuf`.
 pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> String {
     let about = &session.about;
     let lossy = String::from_utf8_lossy;
@@ -113,20 +109,22 @@ pub(crate) fn client_line(session: &Session, now: Instant, running: usize) -> St
     line
 }
 
-/// Something like the number of the connection's descriptor, which only the shell knows: no two have the same.
+/// Returns a unique placeholder for `fd`, because only the driver knows the real descriptor.
 fn descriptor(session: &Session) -> usize {
-    match session.id.is_nobody() {
-        true => 7,
-        false => session.id.index() + 8,
+    if session.id.is_replay() {
+        7
+    } else {
+        session.id.index() + 8
     }
 }
 
-/// How many commands are queued; -1 outside of a transaction.
+/// Returns the number of queued commands, or -1 outside a transaction.
 fn queued(session: &Session) -> i64 {
     let len = session.transaction.as_ref().map_or(0, |it| it.len());
-    match session.flags.contains(Flags::MULTI) {
-        true => i64::try_from(len).unwrap_or(i64::MAX),
-        false => -1,
+    if session.flags.contains(Flags::MULTI) {
+        i64::try_from(len).unwrap_or(i64::MAX)
+    } else {
+        -1
     }
 }
 
@@ -138,7 +136,7 @@ pub(super) fn flag_letters(session: &Session) -> String {
     let touched = transaction.is_some_and(|transaction| transaction.is_touched());
     for (set, letter) in [
         (session.is_replica(), 'S'),
-        (session.id.is_nobody(), 'M'),
+        (session.id.is_replay(), 'M'),
         (session.flags.contains(Flags::MONITOR), 'O'),
         (session.flags.contains(Flags::SUBSCRIBED), 'P'),
         (session.flags.contains(Flags::MULTI), 'x'),

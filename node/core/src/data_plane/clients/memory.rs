@@ -1,8 +1,8 @@
-//! What clients hold in memory: `maxmemory-clients` closes those that hold the most.
+//! Client memory accounting, for `maxmemory-clients` and `maxmemory`.
 //!
-//! Ordinary connections, which have small buffers and wait for nothing, are not looked at one by one. The others are
-//! counted whenever what they hold may have changed, so that `maxmemory` sees at once what unread replies and half
-//! requests take.
+//! A connection with a small buffer and no other state counts as a fixed size. Other connections
+//! are recounted whenever their usage may have changed, so unread replies and partial requests
+//! count toward `maxmemory` immediately.
 
 use core::time::Duration;
 
@@ -10,21 +10,21 @@ use shoal_slots::Instant;
 
 use super::session::Session;
 
-/// An output buffer of at most this size is lent for a turn, and counts for no client.
-const LENT_MAX: usize = 16 * 1024;
-/// A limit smaller than this is taken for this: with less, no client could say anything.
+/// The size in bytes up to which an output buffer is not charged to its client.
+const UNCHARGED_OUTPUT_MAX: usize = 16 * 1024;
+/// The lowest effective `maxmemory-clients`, in bytes. A lower limit would evict every client.
 const LIMIT_MIN: u64 = 128 * 1024;
 
-/// What is counted of a client, in bytes. Replicas hold nothing here: the stream is counted elsewhere.
+/// The memory charged to a client, in bytes. For a replica, only `stream` is nonzero.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Counted {
-    /// What it holds beyond what every connection needs.
+    /// Memory in use beyond the fixed size of a connection.
     held: u64,
-    /// What it will hold as soon as the argument is there that it sends. No key is evicted for a mere announcement.
+    /// The missing part of a partially received argument. This never causes key eviction.
     announced: u64,
-    /// What of that the allocator has already given, though nothing is written there.
+    /// Memory that is allocated for that argument but not written yet.
     reserved: u64,
-    /// The copy of a part of the stream that waits for a replica in the shell.
+    /// Replication stream data that the driver has buffered for a replica.
     stream: u64,
 }
 
@@ -34,12 +34,12 @@ impl Counted {
     }
 }
 
-/// The greatest of many numbers, as far as they are not older than some seconds.
+/// The maximum of a value over a sliding window of a few seconds.
 #[derive(Debug, Default)]
 pub(crate) struct RecentMax {
-    /// For each second, the one that passes first.
+    /// The maximum of each second, newest first.
     seconds: [u64; Self::SECONDS],
-    /// When the first of them is over.
+    /// The end of the newest second.
     ends: Instant,
 }
 
@@ -48,14 +48,14 @@ impl RecentMax {
 
     #[inline]
     pub(crate) fn note(&mut self, now: Instant, number: usize) {
-        self.turn(now);
+        self.advance(now);
         let [newest, ..] = &mut self.seconds;
         *newest = (*newest).max(number as u64);
     }
 
-    /// Time passed; on an idle node it may be more than a second.
+    /// Advances the window to `now`, which may be several seconds later on an idle node.
     #[inline]
-    fn turn(&mut self, now: Instant) {
+    fn advance(&mut self, now: Instant) {
         if now >= self.ends {
             let passed = now.since(self.ends).as_secs().saturating_add(1);
             let passed = usize::try_from(passed).map_or(Self::SECONDS, |n| n.min(Self::SECONDS));
@@ -70,37 +70,37 @@ impl RecentMax {
     }
 }
 
-/// Memory of all clients, in bytes.
+/// The memory usage of all clients, in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct ClientMemory {
     all: Counted,
-    /// The largest input of one client.
+    /// The largest recent input buffer of a single client.
     pub(crate) inputs: RecentMax,
-    /// The largest output.
+    /// The largest recent output buffer of a single client.
     pub(crate) outputs: RecentMax,
-    /// How many connections are about to end: they count no more.
+    /// The number of closing connections, which no longer count toward the limit.
     pub(crate) closing: usize,
-    /// How many connections were closed for it.
+    /// The number of clients evicted by `maxmemory-clients`.
     pub(crate) evicted: u64,
 }
 
 impl ClientMemory {
-    /// What all of them hold beyond what every connection needs.
+    /// Returns the memory that clients use beyond the fixed size of each connection.
     pub(crate) const fn held(&self) -> u64 {
         self.all.held
     }
 
-    /// What the allocator counts as given to them, though it takes no memory yet.
+    /// Returns the memory that is allocated for clients but not yet resident.
     pub(crate) const fn reserved(&self) -> u64 {
         self.all.reserved
     }
 
-    /// What waits for replicas in the shell.
+    /// Returns the size of the replication stream data that the driver has buffered.
     pub(crate) const fn stream(&self) -> u64 {
         self.all.stream
     }
 
-    /// A client is counted anew. Returns how much more it holds.
+    /// Replaces a client's usage with `to`. Returns by how many bytes `held` grew.
     pub(super) const fn change(&mut self, counted: &mut Counted, to: Counted) -> u64 {
         let from = core::mem::replace(counted, to);
         self.all.held = self.all.held + to.held - from.held;
@@ -110,36 +110,36 @@ impl ClientMemory {
         to.held.saturating_sub(from.held)
     }
 
-    /// This client is gone.
+    /// Removes a disconnected client from the totals.
     pub(super) fn forget(&mut self, session: &Session) {
         self.change(&mut { session.counted }, Counted::default());
         self.closing -= usize::from(session.is_closing());
     }
 
-    /// What `maxmemory-clients` limits, with so many connections.
+    /// Returns the usage that counts toward `maxmemory-clients`, given the number of connections.
     pub(crate) const fn limited(&self, connections: usize) -> u64 {
         let open = connections - self.closing;
         (open * Session::FIXED_MEMORY) as u64 + self.all.total()
     }
 
-    /// Time passed: what is too long ago counts no more.
-    pub(crate) fn turn(&mut self, now: Instant) {
-        self.inputs.turn(now);
-        self.outputs.turn(now);
+    /// Advances the windows of the recent maximums.
+    pub(crate) fn advance(&mut self, now: Instant) {
+        self.inputs.advance(now);
+        self.outputs.advance(now);
     }
 }
 
 impl Session {
-    /// What is to be counted of it.
+    /// Returns the memory to charge to this client.
     #[inline]
     pub(super) fn count(&self) -> Counted {
         if self.is_replica() {
             return Counted {
-                stream: self.in_shell as u64,
+                stream: self.in_driver as u64,
                 ..Counted::default()
             };
         }
-        let ordinary = self.output_memory() <= LENT_MAX
+        let ordinary = self.output_memory() <= UNCHARGED_OUTPUT_MAX
             && self.pending.is_none()
             && self.waiter.is_none()
             && self.transaction.is_none()
@@ -157,7 +157,7 @@ impl Session {
     }
 }
 
-/// The limit that `maxmemory-clients` sets: bytes, or (negative) percents of `maxmemory`.
+/// Converts `maxmemory-clients` to bytes. A negative value is a percentage of `maxmemory`.
 pub(crate) fn limit(option: i64, maxmemory: u64) -> Option<u64> {
     let limit = match u64::try_from(option) {
         Ok(bytes) => bytes,
@@ -172,7 +172,7 @@ mod tests {
     use shoal_slots::Instant;
 
     #[test]
-    fn what_was_large_is_forgotten_after_some_seconds() {
+    fn recent_max_drops_values_older_than_window() {
         let mut recent = RecentMax::default();
         recent.note(Instant::ORIGIN, 500);
         recent.note(Instant::ORIGIN, 3);
@@ -180,12 +180,12 @@ mod tests {
             recent.note(Instant::from_micros(second * 1_000_000), 7);
             assert_eq!(recent.get(), 500);
         }
-        recent.turn(Instant::from_micros(8_000_000));
+        recent.advance(Instant::from_micros(8_000_000));
         assert_eq!(recent.get(), 7);
     }
 
     #[test]
-    fn the_limit_is_bytes_or_a_share_of_maxmemory() {
+    fn limit_accepts_bytes_or_percentage_of_maxmemory() {
         assert_eq!(limit(0, 1 << 30), None);
         assert_eq!(limit(1 << 20, 0), Some(1 << 20));
         assert_eq!(limit(-5, 100 << 20), Some(5 << 20));

@@ -1,7 +1,7 @@
-//! Connections of clients: what is known of each, and what each is yet to be told.
+//! Client connections: their state, buffered input and pending output.
 //!
 //! Other components borrow [`Clients`] to reply to a client, push to it, block it or close it. The
-//! consequences for the rest of the plane are queued here and applied by [`reconcile`].
+//! effects on the rest of the data plane are queued here and applied by [`reconcile`].
 
 pub(crate) mod acl;
 pub(crate) mod blocked;
@@ -45,10 +45,10 @@ use pending::Pending;
 use pubsub::Message;
 use reconcile::Registrations;
 use replies::barrier::Barrier;
-use replies::eviction_output::Echo;
 use replies::errors::ErrorCounts;
+use replies::eviction_output::EvictionOutput;
 use replies::pending_push::PendingPushes;
-use replies::shared_output::{LARGE_PIECE, SharedOutput};
+use replies::shared_output::{LARGE_CHUNK, SharedOutput};
 use session::{Flags, Session};
 use sessions::Sessions;
 use transactions::Transaction;
@@ -56,55 +56,56 @@ use transactions::Transaction;
 pub(crate) use notifier::Notifier;
 pub use sessions::ClientId;
 
-/// What a client may leave unread before it has authenticated (CVE-2025-21605: without this, refusals alone fill the memory).
+/// The maximum unread output of an unauthenticated client, in bytes. Without a limit, `NOAUTH`
+/// errors could exhaust memory (CVE-2025-21605).
 const UNAUTHENTICATED_OUTPUT_MAX: usize = 1024;
-/// Replies to a client that reads none are kept up to so many bytes, as long as its transaction goes on.
+/// The size in bytes above which a transaction's replies are limited, or discarded if unwanted.
 const UNREAD_IN_TRANSACTION: usize = 64 * 1024;
-/// The least number of clients that a turn of the cron looks at; all are seen once per second or better.
-const CHECKED_PER_TURN_MIN: usize = 50;
+/// The minimum number of clients checked per cron tick. Each client is checked about once a second.
+const CHECKED_PER_TICK_MIN: usize = 50;
 
-/// See the module.
+/// All client sessions and the state that they share.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     sessions: Sessions,
     buffers: Buffers,
-    /// Replies to no client end here.
+    /// A scratch buffer for replies that have no recipient.
     pub(crate) sink: Vec<u8>,
     pushes: PendingPushes,
     waiting: Waiting,
-    /// Clients that were unblocked: their pending input is to be looked at before the call ends.
+    /// Unblocked clients whose pending input must be processed before the current call returns.
     resumed: VecDeque<ClientId>,
     pub(crate) memory: ClientMemory,
-    /// What clients are told because keys were evicted.
-    pub(crate) echo: Echo,
+    /// The memory used by notifications about evicted keys.
+    pub(crate) eviction_output: EvictionOutput,
     pub(crate) errors: ErrorCounts,
     pub(crate) closes: Closes,
-    /// Normal clients, replicas, subscribers.
+    /// `client-output-buffer-limit` for normal clients, replicas and subscribers, in that order.
     output_limits: [BufferLimit; 3],
     /// `maxmemory-clients`, in bytes.
     memory_max: Option<u64>,
     barrier: Barrier,
     last_number: u64,
-    /// Where the next cron turn goes on with looking at them.
-    next_place: usize,
-    /// When the log was last told of a kind of misbehaviour that any client can repeat endlessly.
-    last_complaint: Option<Instant>,
+    /// The slab index at which the next cron tick continues checking clients.
+    next_index: usize,
+    /// The time of the last rate-limited warning about a misbehaving client.
+    last_warning: Option<Instant>,
     /// Whether memory use or one of the following queues has changed since the last [`reconcile`].
     changed: bool,
-    /// Clients that close when they have their last reply.
+    /// Clients to close after their last reply.
     closing: VecDeque<ClientId>,
     ended: VecDeque<Registrations>,
 }
 
-/// What a client was sent.
+/// The kind of output that was written to a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Written {
     Replies,
-    /// It is a replica, and got some of the replication stream.
+    /// Part of the replication stream, written to a replica.
     Stream,
 }
 
-/// Connections that were closed for taking too much, since the start or `CONFIG RESETSTAT`.
+/// Counts of clients closed for exceeding a buffer limit, since startup or `CONFIG RESETSTAT`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Closes {
     pub(crate) by_output_limit: u64,
@@ -112,14 +113,14 @@ pub(crate) struct Closes {
 }
 
 impl Clients {
-    /// The options have changed.
+    /// Applies changed settings.
     pub(crate) fn follow(&mut self, settings: &Settings) {
         self.output_limits = settings.output_limits;
         self.memory_max = settings.clients_memory_max;
         self.enable_barrier(settings.syncs_always);
     }
 
-    /// A client connected.
+    /// Creates the session of a new connection.
     pub(crate) fn connect(&mut self, peer: PeerInfo, user: &Arc<User>, now: Now) -> ClientId {
         let number = self.draw_number();
         self.sessions.insert(|id| {
@@ -129,19 +130,19 @@ impl Clients {
         })
     }
 
-    /// What `CLIENT ID` answers the next client.
+    /// Allocates the next `CLIENT ID`.
     pub(crate) const fn draw_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
     }
 
-    /// The connection ended.
+    /// Removes and returns the session of a closed connection.
     pub(crate) fn disconnect(&mut self, client: ClientId) -> Option<Box<Session>> {
         self.deregister(client);
         let mut session = self.sessions.remove(client)?;
         self.pushes.take(client);
         self.memory.forget(&session);
-        self.echo.follow(client, 0, 0);
+        self.eviction_output.follow(client, 0, 0);
         self.buffers.give_back(core::mem::take(&mut session.output));
         Some(session)
     }
@@ -156,9 +157,9 @@ impl Clients {
         self.sessions.get_mut(client)
     }
 
-    /// As `get_mut`, for a client that is about to be answered: its session has a buffer.
+    /// Like [`Self::get_mut`], and ensures that the session has an output buffer.
     #[inline]
-    pub(crate) fn get_to_answer(&mut self, client: ClientId) -> Option<&mut Session> {
+    pub(crate) fn get_with_buffer(&mut self, client: ClientId) -> Option<&mut Session> {
         let session = self.sessions.get_mut(client)?;
         if session.output.capacity() == 0 {
             session.output = self.buffers.take();
@@ -166,7 +167,6 @@ impl Clients {
         Some(session)
     }
 
-    /// How many clients are connected.
     pub(crate) const fn len(&self) -> usize {
         self.sessions.len()
     }
@@ -175,37 +175,36 @@ impl Clients {
         self.sessions.iter()
     }
 
-    /// The ids of all clients, for walks that change sessions on the way.
+    /// Returns a copy of all client IDs, for loops that modify sessions.
     pub(crate) fn ids(&self) -> Vec<ClientId> {
         self.iter().map(|session| session.id).collect()
     }
 
-    /// The flags of a client; of one that is gone: closing.
+    /// Returns the flags of a client, or `CLOSING` if it has disconnected.
     #[inline]
     pub(crate) fn flags_of(&self, client: ClientId) -> Flags {
         self.get(client)
             .map_or(Flags::CLOSING, |session| session.flags)
     }
 
-    /// Sets or clears a flag of a client.
     pub(crate) fn set_flag(&mut self, client: ClientId, flag: Flags, on: bool) {
         if let Some(session) = self.get_mut(client) {
             session.flags.set(flag, on);
         }
     }
 
-    /// The database that a client has selected.
+    /// Returns the database that a client has selected.
     pub(crate) fn db_of(&self, client: ClientId) -> usize {
         self.get(client).map_or(0, |session| session.db)
     }
 
-    /// The address of a client, for the log.
+    /// Returns the peer address of a client, or an empty string if it has disconnected.
     pub(crate) fn peer_of(&self, client: ClientId) -> &str {
         let session = self.get(client);
         session.map_or("", |session| session.about.peer.addr.as_str())
     }
 
-    /// A client as `CLIENT LIST` shows it, for logs. `running`: see [`client_line`].
+    /// Formats a client as in `CLIENT LIST`. See [`client_line`] for `running`.
     pub(crate) fn line_of(&self, client: ClientId, now: Instant, running: usize) -> String {
         let session = self.get(client);
         session.map_or_else(String::new, |session| client_line(session, now, running))
@@ -213,8 +212,8 @@ impl Clients {
 
     // ---- Input ----
 
-    /// Keeps input that cannot be executed yet. Its amount is bounded whatever the client waits for.
-    pub(crate) fn keep_input(
+    /// Buffers input that cannot be executed yet, and enforces the query buffer limit.
+    pub(crate) fn buffer_input(
         &mut self,
         client: ClientId,
         bytes: &[u8],
@@ -229,7 +228,7 @@ impl Clients {
             .pending
             .get_or_insert_with(|| Box::new(Pending::new(RequestParser::new(limits), &[])));
         pending.extend(bytes);
-        // A stranger gets no arguments of unlimited number.
+        // Count parsed arguments too, so that an unauthenticated client cannot send unlimited ones.
         let waiting = if limits.unauthenticated {
             pending.rest().len()
         } else {
@@ -240,8 +239,8 @@ impl Clients {
         }
     }
 
-    /// The bytes are not requests: says so and closes. Nothing behind them is looked at.
-    pub(crate) fn refuse_bytes(
+    /// Replies with a protocol error and closes the client, ignoring the rest of its input.
+    pub(crate) fn reject_protocol_error(
         &mut self,
         client: ClientId,
         error: RequestError,
@@ -254,8 +253,8 @@ impl Clients {
         self.errors.count(text.as_bytes());
         self.reply(client).error(&text);
         let peer = self.peer_of(client);
-        let complaint = format!("{error} from client: addr={peer}");
-        self.complain(&complaint, outbox);
+        let warning = format!("{error} from client: addr={peer}");
+        self.warn_rate_limited(&warning, outbox);
         self.close_after_reply(client);
     }
 
@@ -268,34 +267,34 @@ impl Clients {
         self.close_after_reply(client);
     }
 
-    /// A client speaks HTTP to us: a browser may have been tricked into it.
+    /// Closes a client that sent HTTP, which may be a cross-protocol attack through a browser.
     pub(crate) fn refuse_cross_protocol(&mut self, client: ClientId, outbox: &mut Outbox) {
         let peer = self.peer_of(client);
-        let complaint = format!(
+        let warning = format!(
             "Possible SECURITY ATTACK detected. It looks like somebody is sending POST or Host: commands to Shoal. \
              This is likely due to an attacker attempting to use Cross Protocol Scripting to compromise your \
              instance. Connection from {peer} aborted."
         );
-        self.complain(&complaint, outbox);
+        self.warn_rate_limited(&warning, outbox);
         self.close_now(client, outbox);
     }
 
-    /// Logs what any stranger can provoke, at most once per second.
-    fn complain(&mut self, text: &str, outbox: &mut Outbox) {
+    /// Logs a warning that any client can trigger, at most once per second.
+    fn warn_rate_limited(&mut self, text: &str, outbox: &mut Outbox) {
         let now = outbox.now.instant;
         let is_recent = |last| now.since(last) < Duration::from_secs(1);
-        if !self.last_complaint.is_some_and(is_recent) {
-            self.last_complaint = Some(now);
+        if !self.last_warning.is_some_and(is_recent) {
+            self.last_warning = Some(now);
             outbox.log(LogLevel::Warning, printable(text.as_bytes()));
         }
     }
 
     // ---- Replies and pushes ----
 
-    /// A writer at the end of this client's output.
+    /// Returns a writer that appends to the client's output, or to the sink if it has disconnected.
     #[inline]
     pub(crate) fn reply(&mut self, client: ClientId) -> ReplyWriter<'_> {
-        // Not by `get_to_answer`, which would keep `self` borrowed for the other case, too.
+        // Calling `get_with_buffer` would keep `self` borrowed in the `None` arm.
         match self.sessions.get_mut(client) {
             Some(session) => {
                 if session.output.capacity() == 0 {
@@ -343,14 +342,15 @@ impl Clients {
         let mut reply = self.reply(client);
         let start = reply.len();
         write(&mut reply);
-        if flags.is_mute() {
+        if flags.suppresses_reply() {
             reply.truncate(start);
         }
         self.count_error_at(client, start);
         self.announce(client, outbox);
     }
 
-    /// Sends what is no reply, whatever `CLIENT REPLY` says. Returns its length; none if the client is closing.
+    /// Sends a push message, regardless of `CLIENT REPLY`. Returns its length in bytes, or `None`
+    /// if the client is closing.
     pub(crate) fn push(
         &mut self,
         client: ClientId,
@@ -373,7 +373,8 @@ impl Clients {
         Some(len)
     }
 
-    /// As `push`, for a message that other clients get, too. A subscriber that keeps up gets a reference and needs no buffer.
+    /// Like [`Self::push`], for a message with several recipients. A subscriber that keeps up
+    /// shares the encoded message and needs no buffer.
     pub(crate) fn push_message(
         &mut self,
         client: ClientId,
@@ -391,10 +392,10 @@ impl Clients {
         }
         if !session.output.is_empty() {
             session.output.extend_from_slice(bytes);
-        } else if session.shared.is_empty() || bytes.len() >= LARGE_PIECE {
+        } else if session.shared.is_empty() || bytes.len() >= LARGE_CHUNK {
             session.shared.push(bytes.clone());
         } else {
-            // Short messages go out with one write.
+            // Coalesce short messages into one write.
             let before = session.shared.pop_short().unwrap_or_default();
             let mut push = self.reply(client);
             push.raw(&before);
@@ -406,22 +407,22 @@ impl Clients {
         Some(bytes.len())
     }
 
-    /// A command of this client is about to be executed: pushes to it wait meanwhile.
+    /// Starts deferring pushes to a client whose command is about to run.
     pub(crate) fn begin_command(&mut self, client: ClientId) {
         self.pushes.begin_command(self.sessions.get(client));
     }
 
-    /// It was executed, or waits for something.
+    /// Stops deferring pushes after the client's command has completed or blocked.
     pub(crate) fn end_command(&mut self, client: ClientId, outbox: &mut Outbox) {
         self.pushes.end_command();
         let session = self.get(client);
         if session.is_some_and(|session| session.blocked.is_some()) {
-            // There is no reply yet.
+            // A blocked command has no reply yet, so the pushes need not wait.
             self.send_pending(client, outbox);
         }
     }
 
-    /// Nothing stands in the way of pushes any more, unless a transaction has begun its reply and waits for something.
+    /// Sends a client's deferred pushes, unless it is in the middle of the reply to `EXEC`.
     #[inline]
     pub(crate) fn send_pending(&mut self, client: ClientId, outbox: &mut Outbox) {
         if !self.pushes.is_empty()
@@ -445,7 +446,8 @@ impl Clients {
         self.count_memory_of(client);
     }
 
-    /// What is to be written to a client. None if that is the replication stream: it is a replica that has all its replies.
+    /// Returns the next bytes to write to a client. Returns `None` for a replica without pending
+    /// replies, whose output is the replication stream.
     pub(crate) fn output(&self, client: ClientId) -> Option<&[u8]> {
         let Some(session) = self.get(client) else {
             return Some(&[]);
@@ -454,7 +456,7 @@ impl Clients {
             return None;
         }
         if session.flags.contains(Flags::CUT_OFF) {
-            // A transaction goes on without its client, which would take a later reply for the one that it has lost.
+            // A transaction may still add replies, which the client would mistake for lost ones.
             return Some(&[]);
         }
         if let Some(piece) = session.shared.front() {
@@ -464,17 +466,18 @@ impl Clients {
         Some(session.output.get(session.sent..end).unwrap_or_default())
     }
 
-    /// [`Self::output`] as a piece that can be shared, if it is one or is large enough to become one.
+    /// Returns [`Self::output`] as shared bytes, if it is already shared or is large.
     pub(crate) fn share_output(&mut self, client: ClientId) -> Option<&Bytes> {
         let session = self.get(client)?;
-        if session.shared.is_empty() && session.unsent() > LARGE_PIECE {
-            self.seal_output(client);
+        if session.shared.is_empty() && session.unsent() > LARGE_CHUNK {
+            self.freeze_output(client);
         }
         self.get(client)?.shared.front()
     }
 
-    /// Makes a piece of what is in the buffer of a client, between two of its commands. False if that must stay where it is.
-    pub(crate) fn seal_output(&mut self, client: ClientId) -> bool {
+    /// Moves a client's output buffer to its shared chunks. Call only between commands. Returns
+    /// `false` if there is no unsent output or the reply barrier is active.
+    pub(crate) fn freeze_output(&mut self, client: ClientId) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(session) =
             session.filter(|it| !self.barrier.is_active() && it.sent < it.output.len())
@@ -487,7 +490,8 @@ impl Clients {
         true
     }
 
-    /// The first `n` bytes of [`Self::output`], or of the stream, were written. None if the client is gone.
+    /// Consumes `n` written bytes of [`Self::output`] or of the replication stream. Returns `None`
+    /// if the client has disconnected.
     pub(crate) fn output_written(
         &mut self,
         client: ClientId,
@@ -501,9 +505,10 @@ impl Clients {
             return Some(Written::Stream);
         }
         self.memory.outputs.note(now, session.unsent());
-        match session.shared.is_empty() {
-            true => session.sent = (session.sent + n).min(session.output.len()),
-            false => session.shared.advance(n),
+        if session.shared.is_empty() {
+            session.sent = (session.sent + n).min(session.output.len());
+        } else {
+            session.shared.advance(n);
         }
         if session.unsent() == 0 {
             session.sent = 0;
@@ -517,16 +522,16 @@ impl Clients {
         Some(Written::Replies)
     }
 
-    /// So many bytes that count as written wait in the shell.
+    /// Records that the driver is buffering `len` bytes of output, and enforces the limits.
     pub(crate) fn output_waits(&mut self, client: ClientId, len: usize, outbox: &mut Outbox) {
         let session = self.sessions.get_mut(client);
         if let Some(session) = session.filter(|it| !it.flags.contains(Flags::CUT_OFF)) {
-            session.in_shell = len;
+            session.in_driver = len;
             self.limit_output(client, outbox);
         }
     }
 
-    /// Counts the reply that starts here, if it is an error.
+    /// Updates the error statistics if the reply at offset `start` is an error.
     pub(crate) fn count_error_at(&mut self, client: ClientId, start: usize) {
         let session = self.sessions.get(client);
         let reply = session.and_then(|session| session.output.get(start..));
@@ -535,7 +540,7 @@ impl Clients {
 
     // ---- Waiting ----
 
-    /// Lets a client wait. Its command's reply comes later.
+    /// Blocks a client, deferring the reply to its command.
     pub(crate) fn block(&mut self, client: ClientId, blocked: Blocked) {
         if let Some(session) = self.sessions.get_mut(client) {
             self.waiting.add(client, &blocked);
@@ -543,30 +548,29 @@ impl Clients {
         }
     }
 
-    /// Ends a client's wait; its pending input is looked at before the call ends.
+    /// Unblocks a client. Its pending input is processed before the current call returns.
     pub(crate) fn unblock(&mut self, client: ClientId, now: Instant) -> Option<Blocked> {
         let blocked = self.forget_block(client)?;
         if let Some(session) = self.sessions.get_mut(client) {
-            // It was not idle: it waited for us, and is about to get its answer.
+            // Time spent blocked does not count as idle time.
             session.last_active = now;
         }
         self.resume_later(client);
         Some(blocked)
     }
 
-    /// As `unblock`, but its pending input stays where it is.
+    /// Like [`Self::unblock`], but does not resume the client's pending input.
     pub(crate) fn forget_block(&mut self, client: ClientId) -> Option<Blocked> {
         let blocked = self.sessions.get_mut(client)?.blocked.take()?;
         self.waiting.remove(client, &blocked);
         Some(blocked)
     }
 
-    /// Which clients wait for what, and until when.
     pub(crate) const fn waiting(&self) -> &Waiting {
         &self.waiting
     }
 
-    /// Has the pending input of a client looked at before the call ends.
+    /// Schedules a client's pending input to be processed before the current call returns.
     pub(crate) fn resume_later(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client)
             && !session.flags.contains(Flags::RESUMING)
@@ -576,7 +580,7 @@ impl Clients {
         }
     }
 
-    /// The next client whose pending input is to be looked at.
+    /// Dequeues the next client scheduled by [`Self::resume_later`].
     pub(crate) fn next_resumed(&mut self) -> Option<ClientId> {
         let client = self.resumed.pop_front()?;
         if let Some(session) = self.sessions.get_mut(client) {
@@ -585,14 +589,13 @@ impl Clients {
         Some(client)
     }
 
-    /// Whether the pending input of a client is to be looked at.
     pub(crate) fn has_resumed(&self) -> bool {
         !self.resumed.is_empty()
     }
 
     // ---- Transactions ----
 
-    /// The transaction that this command executes, if it is `EXEC`.
+    /// Returns the client's open transaction if `spec` is `EXEC`.
     pub(crate) fn transaction_to_execute(
         &self,
         client: ClientId,
@@ -603,7 +606,7 @@ impl Clients {
         session.transaction.as_deref().filter(|_| begun)
     }
 
-    /// A command could not be queued: `EXEC` is to fail.
+    /// Makes the next `EXEC` fail because a command could not be queued.
     pub(crate) fn fail_transaction(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client)
             && session.flags.contains(Flags::MULTI)
@@ -613,7 +616,7 @@ impl Clients {
         }
     }
 
-    /// The transaction is over: what was queued and watched is forgotten.
+    /// Discards a client's queued commands and watched keys.
     pub(crate) fn end_transaction(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client) {
             session.flags.remove(Flags::MULTI);
@@ -632,9 +635,9 @@ impl Clients {
         }
     }
 
-    // ---- Limits and the end of a connection ----
+    // ---- Limits and closing ----
 
-    /// What this client holds may have changed.
+    /// Updates the memory accounting after a client's usage may have changed.
     #[inline]
     pub(crate) fn count_memory_of(&mut self, client: ClientId) {
         if let Some(session) = self.sessions.get_mut(client) {
@@ -642,21 +645,21 @@ impl Clients {
             if count != session.counted {
                 let grown = self.memory.change(&mut session.counted, count);
                 let output = session.output_memory() as u64;
-                let read = self.echo.follow(client, grown, output);
+                let read = self.eviction_output.follow(client, grown, output);
                 if read > 0 {
-                    self.echo.keep(read, self.buffers.memory());
+                    self.eviction_output.keep(read, self.buffers.memory());
                 }
                 self.changed = true;
             }
         }
     }
 
-    /// The memory of buffers that are kept for later replies.
+    /// Returns the total capacity of the pooled output buffers in bytes.
     pub(crate) fn spare_memory(&self) -> u64 {
         self.buffers.memory()
     }
 
-    /// Closes the clients that hold the most, until the rest is within `maxmemory-clients`.
+    /// Closes the clients that use the most memory until the total is within `maxmemory-clients`.
     /// Returns `true` if a client was closed.
     #[inline]
     pub(crate) fn evict(&mut self, outbox: &mut Outbox) -> bool {
@@ -681,7 +684,7 @@ impl Clients {
         }
     }
 
-    /// Closes a client that leaves too much unread. True if it did.
+    /// Closes a client that exceeds its output buffer limit. Returns `true` if it was closed.
     pub(crate) fn enforce_output_limit(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
         let Some(session) = self.sessions.get_mut(client) else {
             return false;
@@ -692,9 +695,10 @@ impl Clients {
         let now = outbox.now.instant;
         let unsent = session.untaken() + self.pushes.len(client);
         let [normal, _, subscriber] = self.output_limits;
-        let limit = match session.flags.contains(Flags::SUBSCRIBED) {
-            true => subscriber,
-            false => normal,
+        let limit = if session.flags.contains(Flags::SUBSCRIBED) {
+            subscriber
+        } else {
+            normal
         };
         let hard = usize::try_from(limit.hard).unwrap_or(usize::MAX);
         let soft = usize::try_from(limit.soft).unwrap_or(usize::MAX);
@@ -718,18 +722,19 @@ impl Clients {
         true
     }
 
-    /// Looks at a client whose output grew much, without waiting for the end of its input. True if it was closed.
+    /// Enforces the output buffer limit and `maxmemory-clients` after a client's output has grown.
+    /// Returns `true` if the client is closing.
     #[cold]
     pub(crate) fn limit_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
-        // Its own limit first: what that frees must not cost another client its connection.
+        // Check this client first, because closing it may make evicting others unnecessary.
         self.enforce_output_limit(client, outbox);
         self.count_memory_of(client);
         self.evict(outbox);
         self.flags_of(client).contains(Flags::CLOSING)
     }
 
-    /// The same after a command of a transaction, whose reply begins at `start`. The commands behind it are executed in any
-    /// case, but replies that no client gets do not fill the memory.
+    /// Like [`Self::limit_output`], after a command in a transaction whose reply begins at `start`.
+    /// The remaining commands run regardless, so large replies that will never be sent are dropped.
     pub(crate) fn limit_output_in_transaction(
         &mut self,
         client: ClientId,
@@ -742,7 +747,7 @@ impl Clients {
         if session.output.len() <= UNREAD_IN_TRANSACTION {
             return;
         }
-        if !session.flags.is_mute() && !session.is_closing() {
+        if !session.flags.suppresses_reply() && !session.is_closing() {
             self.limit_output(client, outbox);
         } else if session.output.len() > start + UNREAD_IN_TRANSACTION {
             session.output.truncate(start);
@@ -750,20 +755,23 @@ impl Clients {
         }
     }
 
-    /// Part of the cron turn: idle clients go, and so do those that leave too much unread for too long. `turns`: how many there
-    /// are in a second.
-    pub(crate) fn check_some(
+    /// Checks a share of the clients for the idle timeout and the output buffer limits. Called on
+    /// each cron tick.
+    pub(crate) fn check_timeouts_and_limits(
         &mut self,
-        turns: usize,
+        ticks_per_second: usize,
         timeout: Option<Duration>,
         outbox: &mut Outbox,
     ) {
         let now = outbox.now.instant;
-        self.memory.turn(now);
-        let places = self.sessions.places();
-        for _ in 0..(places / turns).max(CHECKED_PER_TURN_MIN).min(places) {
-            self.next_place = (self.next_place + 1) % places;
-            let Some(session) = self.sessions.at(self.next_place) else {
+        self.memory.advance(now);
+        let slab_len = self.sessions.slab_len();
+        for _ in 0..(slab_len / ticks_per_second)
+            .max(CHECKED_PER_TICK_MIN)
+            .min(slab_len)
+        {
+            self.next_index = (self.next_index + 1) % slab_len;
+            let Some(session) = self.sessions.at(self.next_index) else {
                 continue;
             };
             let client = session.id;
@@ -776,7 +784,6 @@ impl Clients {
         }
     }
 
-    /// `CONFIG RESETSTAT`.
     pub(crate) fn reset_stats(&mut self) {
         self.errors.reset();
         self.closes = Closes::default();
@@ -790,12 +797,12 @@ impl Clients {
         }
     }
 
-    /// Closes a client without writing what it has not yet got.
+    /// Closes a client and discards its unsent output.
     pub(crate) fn close_now(&mut self, client: ClientId, outbox: &mut Outbox) {
         let mut was_deferred = false;
         if let Some(session) = self.sessions.get_mut(client) {
             session.sent = 0;
-            session.in_shell = 0;
+            session.in_driver = 0;
             was_deferred = session.held.take().is_some_and(|held| held.defers_close());
             session.shared = SharedOutput::default();
             session.flags.insert(Flags::CUT_OFF);
@@ -820,7 +827,7 @@ impl Clients {
         true
     }
 
-    /// Ends whatever a client has begun: it waits for nothing, and watches, tracks and listens to nothing any more.
+    /// Cancels a client's blocked command, transaction, subscriptions, tracking and `MONITOR`.
     pub(crate) fn deregister(&mut self, client: ClientId) {
         self.forget_block(client);
         let Some(session) = self.sessions.get_mut(client) else {

@@ -1,6 +1,6 @@
-//! `MONITOR`: clients that see every command as it is executed.
+//! `MONITOR`: streams every executed command to the monitoring clients.
 //!
-//! While one does, all commands take the slow path; otherwise nothing here is asked.
+//! While any client is monitoring, all commands take the slow path.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -16,14 +16,13 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::stats::timing::redacted;
 use crate::data_plane::{ClientId, DataPlane, PrimaryLink, SlowPath};
 
-/// What executes a command.
+/// The origin of a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Actor {
-    /// This client itself.
     Client(ClientId),
-    /// A script that this client runs.
+    /// A script called by this client.
     Script(ClientId),
-    /// Our primary, in this database.
+    /// This node's primary, with the selected database.
     Primary(usize),
 }
 
@@ -39,24 +38,22 @@ impl Actor {
     }
 }
 
-/// The clients that watch.
+/// The clients in `MONITOR` mode.
 #[derive(Debug, Default)]
 pub(crate) struct Monitors {
     clients: BTreeSet<ClientId>,
 }
 
 impl Monitors {
-    /// Whether no client does.
     pub(crate) fn is_empty(&self) -> bool {
         self.clients.is_empty()
     }
 
-    /// This client does not watch any more.
     pub(crate) fn forget(&mut self, client: ClientId) {
         self.clients.remove(&client);
     }
 
-    /// Shows a command.
+    /// Sends a command to all monitors.
     #[cold]
     fn show(
         &self,
@@ -76,7 +73,7 @@ impl Monitors {
             line.push(b' ');
             quote(arg, &mut line);
         }
-        // What was quoted is ASCII.
+        // Quoted arguments are ASCII, so the conversion is lossless.
         let line = String::from_utf8_lossy(&line);
         for &watcher in &self.clients {
             // The command may have closed or reset the monitor.
@@ -92,8 +89,8 @@ impl Monitors {
 }
 
 impl DataPlane {
-    /// Sends a command to the monitors. Callers call this both before and after execution: a
-    /// command that calls others is shown before it is executed, and any other after.
+    /// Sends a command to the monitors. Call this both before and after execution: a command that
+    /// calls other commands is shown before it runs, and any other command afterward.
     #[inline]
     pub(crate) fn show_command(
         &mut self,

@@ -22,7 +22,7 @@ context! {
 }
 
 impl Notifier<'_> {
-    /// Reports the keys that were touched to `WATCH`, client tracking and migrations.
+    /// Reports the modified keys to `WATCH`, client tracking and migrations.
     ///
     /// `changed` is whether the current command changed data, and `author` is its client.
     pub(crate) fn touched_keys(self, changed: bool, author: Option<ClientId>) {

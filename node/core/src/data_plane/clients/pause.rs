@@ -1,10 +1,9 @@
-//! Holding commands back: `CLIENT PAUSE`, the pauses of a manual failover and of `FAILOVER`, that before the end, and
-//! those for a disk which takes the append-only log more slowly than it grows, for a replica that can hardly keep up,
-//! and for a snapshot with too large a backlog.
+//! Client pauses.
 //!
-//! They are independent, and what either holds is held. A command that is held was parsed but not
-//! executed: its bytes stay in the session's pending input, and the session waits here in the order in
-//! which it came.
+//! Commands can be paused by `CLIENT PAUSE`, a manual failover, `FAILOVER`, a shutdown, a disk that
+//! cannot keep up with the AOF, a lagging replica, or a snapshot with a large backlog. The causes
+//! are independent, and a command waits while any of them applies. A postponed command stays in the
+//! session's pending input, and sessions resume in arrival order.
 
 use std::collections::VecDeque;
 
@@ -13,16 +12,15 @@ use shoal_slots::{ClusterView, Instant, Role};
 use super::blocked::Blocked;
 use crate::data_plane::{ClientId, Clients, Outbox};
 
-/// Which commands `CLIENT PAUSE` holds back.
+/// The commands that `CLIENT PAUSE` postpones.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum PauseKind {
-    /// Those that write or may replicate.
+    /// Commands that write or may replicate.
     Writes,
-    /// All.
     All,
 }
 
-/// The pauses and who waits.
+/// The active pauses and the clients that they have postponed.
 #[derive(Debug, Default)]
 pub(crate) struct Pause {
     client: Option<(Instant, PauseKind)>,
@@ -36,7 +34,7 @@ pub(crate) struct Pause {
 }
 
 impl Pause {
-    /// `CLIENT PAUSE`. A running pause is only ever made longer and wider, as with the reference servers.
+    /// Applies `CLIENT PAUSE`. As in Redis, an active pause can only become longer or stricter.
     pub(crate) fn by_client(&mut self, until: Instant, kind: PauseKind) {
         self.client = Some(match self.client {
             Some((old_until, old_kind)) => (old_until.max(until), old_kind.max(kind)),
@@ -44,52 +42,52 @@ impl Pause {
         });
     }
 
-    /// `CLIENT UNPAUSE`.
+    /// Applies `CLIENT UNPAUSE`.
     pub(crate) const fn end_by_client(&mut self) {
         self.client = None;
     }
 
-    /// Whether clients asked for it: then the stream of a primary waits, too.
+    /// Returns whether `CLIENT PAUSE` is active, which also pauses the stream from the primary.
     pub(crate) const fn for_client(&self) -> bool {
         self.client.is_some()
     }
 
-    /// A manual failover began.
+    /// Starts the pause for a manual failover.
     pub(crate) const fn by_failover(&mut self, until: Instant) {
         self.failover = Some(until);
     }
 
-    /// It ended.
+    /// Ends the pause for a manual failover.
     pub(crate) const fn end_by_failover(&mut self) {
         self.failover = None;
     }
 
-    /// Whether the end of the stream has to stand still, because a replica takes our role over there.
+    /// Returns whether the replication offset must stay fixed so that a replica can take over.
     pub(crate) const fn for_failover(&self) -> bool {
         self.failover.is_some() || self.handover
     }
 
-    /// `FAILOVER` began, or ended.
+    /// Starts or ends the pause for `FAILOVER`.
     pub(crate) const fn by_handover(&mut self, on: bool) {
         self.handover = on;
     }
 
-    /// The process is about to end.
+    /// Starts the pause for a shutdown.
     pub(crate) const fn by_shutdown(&mut self) {
         self.shutdown = true;
     }
 
-    /// It is not.
+    /// Ends the pause after an aborted shutdown.
     pub(crate) const fn end_by_shutdown(&mut self) {
         self.shutdown = false;
     }
 
-    /// The disk is too slow for the log, or not any more.
+    /// Starts or ends the pause for a disk that cannot keep up with the AOF.
     pub(crate) const fn by_disk(&mut self, slow: bool) {
         self.disk = slow;
     }
 
-    /// A replica can hardly keep up, or can again.
+    /// Starts or ends the pause for a lagging replica.
     pub(crate) const fn by_replicas(&mut self, slow: bool) {
         self.replicas = slow;
     }
@@ -108,13 +106,13 @@ impl Pause {
         self.snapshot || self.disk
     }
 
-    /// Whether anything is held back: keys do not expire meanwhile, so that the stream stands still.
+    /// Returns whether any pause is active. Keys do not expire meanwhile, so nothing is propagated.
     pub(crate) const fn is_active(&self) -> bool {
         let waits = self.shutdown || self.replicas || self.for_full_buffer();
         self.client.is_some() || self.for_failover() || waits
     }
 
-    /// Whether a command is to be held back; `writes` = it writes, or may replicate.
+    /// Returns whether a command must wait. `writes` is set if it writes or may replicate.
     pub(crate) fn holds(&self, writes: bool) -> bool {
         match self.client {
             Some((_, PauseKind::All)) => true,
@@ -126,7 +124,7 @@ impl Pause {
         self.held.push_back(client);
     }
 
-    /// Drops pauses whose time is over. True if one was.
+    /// Removes the expired pauses. Returns `true` if that ended the last active pause.
     pub(crate) fn expire(&mut self, now: Instant) -> bool {
         let before = self.is_active();
         self.client = self.client.filter(|(until, _)| *until > now);
@@ -134,7 +132,7 @@ impl Pause {
         before && !self.is_active()
     }
 
-    /// Unblocks the held clients in their order. Their commands may be held again.
+    /// Unblocks the postponed clients in arrival order. Their commands may be postponed again.
     pub(crate) fn release(&mut self, clients: &mut Clients, outbox: &Outbox) {
         for client in self.held.drain(..) {
             if clients.get(client).and_then(|it| it.blocked) == Some(Blocked::Paused) {
@@ -143,8 +141,8 @@ impl Pause {
         }
     }
 
-    /// Ends the pause of a manual failover on a replica, once the view shows its new role too, so
-    /// that held writes are redirected. Returns whether the pause ended.
+    /// Ends the pause of a manual failover once the view shows this node as a replica, so that
+    /// postponed writes are redirected. Returns whether the pause ended.
     pub(crate) fn end_if_demoted(&mut self, view: &ClusterView) -> bool {
         let ends = view.my_role() == Role::Replica && self.for_failover();
         if ends {
@@ -168,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_is_only_widened() {
+    fn second_client_pause_keeps_later_deadline_and_stricter_mode() {
         let mut pause = Pause::default();
         pause.by_client(at(10), PauseKind::Writes);
         assert!(pause.holds(true) && !pause.holds(false));
@@ -180,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_pause_survives_unpause() {
+    fn failover_pause_survives_client_unpause() {
         let mut pause = Pause::default();
         pause.by_client(at(10), PauseKind::All);
         pause.by_failover(at(20));
@@ -190,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_handover_pauses_without_a_deadline() {
+    fn failover_command_pause_has_no_deadline() {
         let mut pause = Pause::default();
         pause.by_handover(true);
         assert!(pause.for_failover() && pause.holds(true) && !pause.holds(false));

@@ -1,30 +1,31 @@
-//! Input of a client that waits to be executed.
+//! The query buffer: client input that cannot be executed yet.
 //!
-//! A large argument is read where it will stay: to copy it would keep other clients waiting. The first of a request lies in the
-//! buffer. Each further one is *detached*: it gets memory of its own, and an empty argument stands in for it in the buffer.
+//! Large arguments are received into their final allocation, because copying them would stall other
+//! clients. The first large argument of a request stays in the buffer. Each further one is
+//! *detached*: it gets its own allocation, and an empty placeholder replaces it in the buffer.
 
 use bytes::Bytes;
 use shoal_resp::RequestParser;
 
-/// An argument as long as this is large.
+/// The minimum length in bytes of a large argument.
 pub(crate) const LARGE_ARGUMENT: usize = 1024 * 1024;
-/// Room behind a large argument, for the short ones that follow it.
+/// Extra capacity in bytes after a large argument, for the short arguments that follow it.
 const TAIL: usize = 64 * 1024;
-/// Behind more arguments than these none is detached: the parser goes over them again each time.
+/// The highest index of a detached argument. Each detach reparses all preceding arguments.
 const DETACHED_INDEX_MAX: usize = 10_000;
-/// What memory is given in.
+/// The size of a memory page in bytes.
 const PAGE: usize = 4096;
 
-/// Input that could not be executed yet: half a request, or everything behind a blocking command.
+/// Input that cannot be executed yet: a partial request, or the requests after a blocked command.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    /// The parser that already looked at what follows `start`.
+    /// The parser, with its progress in the input after `start`.
     pub(crate) parser: RequestParser,
     pub(crate) buffer: Vec<u8>,
-    /// How much of the buffer is done with. Moved along instead of shifting the buffer, so that a long
-    /// pipeline behind many blocking commands is not copied for each of them.
+    /// The offset of the first unconsumed byte. Advancing it avoids shifting a long pipeline after
+    /// each blocking command.
     pub(crate) start: usize,
-    /// Arguments of the first request, with their places in it.
+    /// The detached arguments of the first request, with their argument indices.
     pub(crate) detached: Vec<(usize, Bytes)>,
     arriving: Option<Arriving>,
 }
@@ -48,12 +49,12 @@ impl Pending {
         }
     }
 
-    /// The bytes not yet executed.
+    /// Returns the unconsumed part of the buffer.
     pub(crate) fn rest(&self) -> &[u8] {
         self.buffer.get(self.start..).unwrap_or_default()
     }
 
-    /// How many bytes wait, detached ones included.
+    /// Returns the number of unconsumed bytes, including detached arguments.
     pub(crate) fn len(&self) -> usize {
         self.rest().len() + self.detached_len()
     }
@@ -63,7 +64,7 @@ impl Pending {
         complete.sum::<usize>() + self.arriving.as_ref().map_or(0, |it| it.bytes.len())
     }
 
-    /// How many of these bytes are no arguments yet.
+    /// Returns the number of bytes that have not been parsed into arguments yet.
     pub(crate) fn unparsed(&self) -> usize {
         match &self.arriving {
             Some(arriving) => arriving.bytes.len(),
@@ -71,19 +72,21 @@ impl Pending {
         }
     }
 
-    /// How many bytes are missing of the argument under way, as far as the client has said.
+    /// Returns the number of bytes missing from the current argument, according to its length
+    /// prefix.
     pub(crate) fn missing(&self) -> usize {
         let in_buffer = self.parser.bytes_wanted(self.rest().len()).unwrap_or(0);
         in_buffer + self.arriving.as_ref().map_or(0, |it| it.missing)
     }
 
-    /// Adds what has come. A large argument gets its whole place at once: memory that was never written to takes none.
+    /// Appends received bytes. Reserves the full length of a large argument at once, which is cheap
+    /// because unwritten pages are not resident.
     pub(crate) fn extend(&mut self, mut bytes: &[u8]) {
         if let Some(arriving) = &mut self.arriving {
-            let its;
-            (its, bytes) = bytes.split_at(arriving.missing.min(bytes.len()));
-            arriving.bytes.extend_from_slice(its);
-            arriving.missing -= its.len();
+            let head;
+            (head, bytes) = bytes.split_at(arriving.missing.min(bytes.len()));
+            arriving.bytes.extend_from_slice(head);
+            arriving.missing -= head.len();
         }
         if let Some(whole) = self.arriving.take_if(|it| it.missing == 0) {
             self.detached.push((whole.index, whole.bytes.into()));
@@ -103,7 +106,7 @@ impl Pending {
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Detaches the argument in which the parser stands, if that is large and so is what came before it.
+    /// Detaches the argument that is being parsed if both it and the preceding input are large.
     pub(crate) fn detach_if_large(&mut self) {
         let (parsed, missing) = (self.parser.bytes_parsed(), self.missing());
         if self.arriving.is_some() || parsed.min(missing) < LARGE_ARGUMENT {
@@ -113,7 +116,7 @@ impl Pending {
         let Some(last) = before.last().filter(|_| before.len() <= DETACHED_INDEX_MAX) else {
             return;
         };
-        // Its line end goes into the buffer, and ends the stand-in.
+        // The argument's CRLF goes into the buffer, where it terminates the placeholder.
         let (index, missing) = (before.len(), missing - 2);
         let begun = self.rest().get(parsed..).unwrap_or_default();
         let mut bytes = Vec::new();
@@ -129,12 +132,13 @@ impl Pending {
         self.buffer.truncate(self.start + last.end + 2);
         self.buffer.extend_from_slice(b"$0\r\n");
         let mut parser = RequestParser::new(*self.parser.limits());
-        // It stops in the stand-in. If the limits have changed meanwhile, the next call finds the same error.
+        // Parsing stops in the placeholder. If changed limits cause an error, the next call hits it
+        // too.
         let _ = parser.parse(self.rest());
         self.parser = parser;
     }
 
-    /// How much memory it takes: the pages that were written to.
+    /// Returns the resident memory in bytes, which counts only the pages that have been written.
     pub(crate) fn memory(&self) -> usize {
         self.buffer_memory() + self.detached_len()
     }
@@ -144,18 +148,18 @@ impl Pending {
         written.min(self.buffer.capacity())
     }
 
-    /// What the client has announced beyond that: the rest of a large argument.
+    /// Returns the additional bytes needed once the current argument has fully arrived.
     pub(crate) fn announced(&self) -> usize {
         (self.buffer.len() + self.missing()).saturating_sub(self.buffer_memory())
     }
 
-    /// How much memory is reserved for the rest of an argument, but not taken yet.
+    /// Returns the bytes that are allocated but not yet resident.
     pub(crate) fn reserved(&self) -> usize {
         let detached = self.arriving.as_ref().map_or(0, |it| it.missing);
         self.buffer.capacity() - self.buffer_memory() + detached
     }
 
-    /// Bytes up to `n` after `start` are done with.
+    /// Consumes `n` bytes.
     pub(crate) fn advance(&mut self, n: usize) {
         self.start = (self.start + n).min(self.buffer.len());
         if self.start > self.buffer.len() / 2 {

@@ -1,11 +1,11 @@
 //! Applies changes in [`Clients`](super::Clients) to the other components.
 //!
-//! Code that replies to a client or closes it has nothing else to do. The plane reconciles at fixed
-//! points: before every command (of a client, a transaction, a script or the primary), and after
-//! each step that ends a call. `DataPlane::poll_event` asserts that no call has left changes behind.
+//! Code that replies to a client or closes it needs no further cleanup. The data plane reconciles
+//! before every command (of a client, a transaction, a script or the primary), and after each step
+//! that completes a call. `DataPlane::poll_event` asserts that no changes are left.
 //!
-//! Until then a registry may still list a client whose session has given up the registration, so
-//! code that iterates over a registry checks the session.
+//! Until then, a registry may list a client whose session has dropped the registration, so code
+//! that iterates over a registry must check the session.
 
 use super::blocking::Waiter;
 use super::pubsub::Subscriptions;
@@ -14,7 +14,7 @@ use super::transactions::Transaction;
 use crate::data_plane::replication::key_of;
 use crate::data_plane::{ClientId, DataPlane};
 
-/// Registrations that a session has given up, and that other components must remove.
+/// Registrations that a session has dropped, and that other components must remove.
 #[derive(Debug)]
 pub(super) struct Registrations {
     pub(super) client: ClientId,
@@ -61,7 +61,7 @@ impl DataPlane {
                 self.primary.detach(self.outbox.now, key_of(client));
             }
         }
-        // The writes of a running transaction or script have no position until it ends.
+        // The writes of a running transaction or script have no AOF position until it ends.
         if self.stream.is_open() && !self.scripts.is_suspended() {
             self.clients.changed =
                 self.clients.barrier.is_active() || !self.clients.closing.is_empty();

@@ -1,8 +1,7 @@
-//! What the data plane remembers of one client connection.
+//! The state of one client connection.
 //!
-//! The fields that every command touches come first and are plain; what only `CLIENT LIST` or a replica
-//! needs sits behind a box, so that an idle connection is small. Neither the input nor the output buffer
-//! exists while the connection is idle (see `buffers.rs`).
+//! Fields that every command uses are stored inline. Rarely used state is boxed, and an idle
+//! connection has no input or output buffer (see `buffers.rs`), which keeps it small.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -26,52 +25,52 @@ use super::transactions::Transaction;
 use crate::data_plane::event::PeerInfo;
 
 bitflags! {
-    /// States of a connection that make a command take the slow path.
+    /// The state flags of a connection.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub(crate) struct Flags: u32 {
-        /// Has not given the password yet.
+        /// The client must still authenticate.
         const UNAUTHENTICATED = 1;
-        /// `ASKING` came: holds for the next command, whatever it is.
+        /// `ASKING` was received, and applies to the next command.
         const ASKING = 1 << 1;
-        /// `READONLY` came.
+        /// `READONLY` was received.
         const READONLY = 1 << 2;
         /// `CLIENT REPLY OFF`.
         const REPLY_OFF = 1 << 3;
-        /// `CLIENT REPLY SKIP` came: the next command will not be answered.
+        /// `CLIENT REPLY SKIP` was received, so the next command gets no reply.
         const REPLY_SKIP_NEXT = 1 << 4;
-        /// This command is not answered.
+        /// The current command gets no reply.
         const REPLY_SKIP = 1 << 5;
-        /// This connection is a replica of ours.
+        /// The client is a replica of this node.
         const REPLICA = 1 << 6;
         /// `CLIENT NO-EVICT ON`.
         const NO_EVICT = 1 << 7;
         /// `CLIENT NO-TOUCH ON`.
         const NO_TOUCH = 1 << 8;
-        /// No more input is looked at; it is closed when the output is written.
+        /// Further input is ignored, and the connection closes once its output is written.
         const CLOSING = 1 << 9;
-        /// An `Output` event for it is queued.
+        /// A `DataEvent::Output` is queued for the client.
         const ANNOUNCED = 1 << 10;
-        /// It waits in the queue of sessions whose left-over input is to be looked at.
+        /// The client is queued to have its pending input processed.
         const RESUMING = 1 << 11;
-        /// `MULTI` came.
+        /// The client is inside `MULTI`.
         const MULTI = 1 << 12;
-        /// It listens to channels or patterns.
+        /// The client is subscribed to a channel or pattern.
         const SUBSCRIBED = 1 << 14;
-        /// A command of its `EXEC` waits for an answer from outside.
+        /// The client's `EXEC` is suspended because one of its commands has blocked.
         const EXECUTING = 1 << 13;
-        /// It is told of changes of what it has read.
+        /// `CLIENT TRACKING ON`.
         const TRACKING = 1 << 15;
-        /// It watches every command.
+        /// The client is in `MONITOR` mode.
         const MONITOR = 1 << 16;
-        /// Its user may not do everything.
+        /// The client's ACL user is restricted, so its commands need permission checks.
         const LIMITED = 1 << 17;
-        /// It is remembered with every key that it reads.
-        const REMEMBERED = 1 << 18;
-        /// It selected a database, or asked how many a cluster has.
+        /// Tracking is in the default mode, which records every key that the client reads.
+        const TRACKS_READS = 1 << 18;
+        /// The client has selected a database or queried the number of cluster databases.
         const KNOWS_DATABASES = 1 << 19;
-        /// `CLIENT CAPA redirect` came: it finds the primary when a replica names it.
+        /// `CLIENT CAPA redirect`: the client follows a `REDIRECT` from a replica to its primary.
         const FOLLOWS = 1 << 20;
-        /// It is closed without the output that it has not read yet.
+        /// The client is being closed, and its unsent output is discarded.
         const CUT_OFF = 1 << 21;
         /// The node opened this session itself, for metrics or a probe (`own_queries.rs`).
         const OWN = 1 << 31;
@@ -79,8 +78,8 @@ bitflags! {
 }
 
 impl Flags {
-    /// States in which a command must pass every check.
-    pub(crate) const CAREFUL: Self = Self::UNAUTHENTICATED
+    /// Flags that force every command onto the slow path.
+    pub(crate) const SLOW_PATH: Self = Self::UNAUTHENTICATED
         .union(Self::ASKING)
         .union(Self::REPLY_OFF)
         .union(Self::REPLY_SKIP_NEXT)
@@ -89,38 +88,38 @@ impl Flags {
         .union(Self::CLOSING)
         .union(Self::MULTI)
         .union(Self::SUBSCRIBED);
-    /// States in which it depends on the command whether it must pass every check.
-    pub(crate) const SPECIAL: Self = Self::CAREFUL
+    /// Flags that force some or all commands onto the slow path.
+    pub(crate) const SPECIAL: Self = Self::SLOW_PATH
         .union(Self::TRACKING)
         .union(Self::LIMITED)
         .union(Self::FOLLOWS);
 
-    /// What other parts keep a list of.
+    /// Flags that correspond to a registration in another component.
     pub(crate) const REGISTERED: Self = Self::SUBSCRIBED
         .union(Self::TRACKING)
-        .union(Self::REMEMBERED)
+        .union(Self::TRACKS_READS)
         .union(Self::MONITOR);
 
-    /// Whether the reply of the command at hand is to be thrown away.
-    pub(crate) const fn is_mute(self) -> bool {
+    /// Returns whether the reply to the current command must be discarded.
+    pub(crate) const fn suppresses_reply(self) -> bool {
         self.intersects(Self::REPLY_OFF.union(Self::REPLY_SKIP))
     }
 }
 
-/// What went to and fro, counted once for all that comes or goes together.
+/// Per-client traffic counters, updated once per read or write.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Traffic {
-    /// Bytes that came.
+    /// Bytes received.
     pub(crate) input: u64,
-    /// Bytes that were written.
+    /// Bytes written.
     pub(crate) output: u64,
-    /// Commands that were executed.
+    /// Commands executed.
     pub(crate) commands: u64,
 }
 
-/// What is asked for only by `CLIENT LIST` and its like.
+/// Rarely used client metadata, mainly for `CLIENT LIST`.
 #[derive(Debug)]
-pub(crate) struct About {
+pub(crate) struct ClientInfo {
     pub(crate) peer: PeerInfo,
     pub(crate) name: Vec<u8>,
     pub(crate) lib_name: Vec<u8>,
@@ -135,47 +134,46 @@ pub(crate) struct Session {
     pub(crate) flags: Flags,
     pub(crate) version: Version,
     pub(crate) db: usize,
-    /// The user that it has authenticated as.
+    /// The authenticated ACL user.
     pub(crate) user: Arc<User>,
-    /// Replies not yet written to the socket, from `sent` on.
+    /// The output buffer. The bytes from offset `sent` have not been written yet.
     pub(crate) output: Vec<u8>,
     pub(crate) sent: usize,
-    /// What is written before `output`.
+    /// Shared chunks that are written before `output`.
     pub(super) shared: SharedOutput,
-    /// How much has left here for another thread, and waits there.
-    pub(super) in_shell: usize,
+    /// Bytes of output that the driver has taken but not written yet.
+    pub(super) in_driver: usize,
     pub(crate) last_command: Option<&'static CommandSpec>,
-    /// The stream's offset after its last write: what `WAIT` waits for.
+    /// The replication offset after the client's last write, for `WAIT`.
     pub(crate) write_offset: ReplOffset,
-    /// The log's position after its last write: what `WAITAOF` waits for.
+    /// The AOF position after the client's last write, for `WAITAOF`.
     pub(crate) write_position: u64,
-    /// When something last came from it or went to it.
+    /// The time of the last read or write on the connection.
     pub(crate) last_active: Instant,
     pub(crate) traffic: Traffic,
     pub(crate) pending: Option<Box<Pending>>,
     pub(crate) blocked: Option<Blocked>,
-    /// The command that waits to be executed again.
+    /// The blocked command to execute again.
     pub(crate) waiter: Option<Box<Waiter>>,
-    /// What it queues and watches.
+    /// The queued commands and watched keys.
     pub(crate) transaction: Option<Box<Transaction>>,
-    /// What it listens to.
     pub(crate) subscriptions: Option<Box<Subscriptions>>,
     /// The part of `output` that the reply barrier withholds.
     pub(super) held: Option<Box<HeldOutput>>,
-    /// What it wants to be told of.
+    /// The `CLIENT TRACKING` settings.
     pub(crate) tracking: Option<Box<ClientTracking>>,
-    /// What of its memory is counted with that of all clients.
+    /// This client's current contribution to the total client memory.
     pub(super) counted: Counted,
-    /// Since when the output is over the soft limit of its class.
+    /// The time at which the output exceeded its soft limit.
     pub(super) soft_limit_since: Option<Instant>,
-    /// What `CLIENT ID` answers.
+    /// The ID that `CLIENT ID` returns.
     pub(crate) number: u64,
-    pub(crate) about: Box<About>,
+    pub(crate) about: Box<ClientInfo>,
 }
 
 impl Session {
-    /// What every connection needs, however little it says.
-    pub(crate) const FIXED_MEMORY: usize = size_of::<Self>() + size_of::<About>();
+    /// The minimum memory usage of a connection, in bytes.
+    pub(crate) const FIXED_MEMORY: usize = size_of::<Self>() + size_of::<ClientInfo>();
 
     pub(crate) fn new(
         id: ClientId,
@@ -195,7 +193,7 @@ impl Session {
             output: Vec::new(),
             sent: 0,
             shared: SharedOutput::default(),
-            in_shell: 0,
+            in_driver: 0,
             last_command: None,
             write_offset: ReplOffset::default(),
             write_position: 0,
@@ -211,7 +209,7 @@ impl Session {
             counted: Counted::default(),
             soft_limit_since: None,
             number,
-            about: Box::new(About {
+            about: Box::new(ClientInfo {
                 peer,
                 name: Vec::new(),
                 lib_name: Vec::new(),
@@ -221,22 +219,23 @@ impl Session {
         }
     }
 
-    /// Replies that wait to be written.
+    /// Returns the number of output bytes that the driver has not taken yet.
     pub(crate) fn unsent(&self) -> usize {
         self.shared.len() + self.output.len() - self.sent.min(self.output.len())
     }
 
-    /// The same with those that wait in the shell. What a replica gets there is the stream, which has its own limit.
+    /// Returns [`Self::unsent`] plus the bytes that the driver has buffered. A replica's buffered
+    /// bytes are excluded, because the replication stream has its own limit.
     pub(crate) fn untaken(&self) -> usize {
-        self.unsent() + if self.is_replica() { 0 } else { self.in_shell }
+        self.unsent() + if self.is_replica() { 0 } else { self.in_driver }
     }
 
-    /// The memory of its output. A message counts for each subscriber that keeps it alive.
+    /// Returns the output memory in bytes. A shared message counts in full for each subscriber.
     pub(super) const fn output_memory(&self) -> usize {
-        self.output.capacity() + self.shared.len() + self.in_shell
+        self.output.capacity() + self.shared.len() + self.in_driver
     }
 
-    /// Bytes of input that wait to be executed.
+    /// Returns the number of input bytes that have not been executed yet.
     pub(crate) fn unread(&self) -> usize {
         self.pending.as_ref().map_or(0, |pending| pending.len())
     }
@@ -255,22 +254,24 @@ impl Session {
         self.flags.contains(Flags::CLOSING)
     }
 
-    /// For how long it has said and read nothing, though it could.
+    /// Returns the idle time for `timeout`, which is zero for clients that are expected to be
+    /// silent.
     pub(crate) fn idle_for(&self, now: Instant) -> Duration {
         let quiet = Flags::REPLICA | Flags::CLOSING | Flags::SUBSCRIBED | Flags::MONITOR;
-        match self.flags.intersects(quiet) || self.blocked.is_some() {
-            true => Duration::ZERO,
-            false => now.since(self.last_active),
+        if self.flags.intersects(quiet) || self.blocked.is_some() {
+            Duration::ZERO
+        } else {
+            now.since(self.last_active)
         }
     }
 
-    /// From now on this session is that user's.
+    /// Switches the session to `user`.
     pub(crate) fn become_user(&mut self, user: &Arc<User>) {
         self.flags.set(Flags::LIMITED, !user.is_unrestricted());
         self.user = Arc::clone(user);
     }
 
-    /// Memory this connection holds, roughly.
+    /// Returns the approximate memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         let pending = self.pending.as_ref().map_or(0, |pending| pending.memory());
         let waiter = self.waiter.as_ref().map_or(0, |waiter| waiter.memory());
@@ -287,46 +288,51 @@ impl Session {
             + self.transaction_memory()
     }
 
-    /// What it has announced beyond the memory that it holds: the rest of a large argument.
+    /// Returns the additional bytes needed once the current argument has fully arrived.
     pub(crate) fn announced(&self) -> usize {
         self.pending
             .as_ref()
             .map_or(0, |pending| pending.announced())
     }
 
-    /// Memory of what it queues and watches.
+    /// Returns the memory of the queued commands and watched keys, in bytes.
     pub(crate) fn transaction_memory(&self) -> usize {
         self.transaction
             .as_ref()
             .map_or(0, |transaction| transaction.memory())
     }
 
-    /// How many names of a kind it listens to.
+    /// Returns the number of subscriptions of one kind.
     pub(crate) fn subscribed_to(&self, topic: Topic) -> usize {
         self.subscriptions
             .as_ref()
             .map_or(0, |all| all.of(topic).len())
     }
 
-    /// What `RESET` does, and a fresh connection has.
+    /// Restores the flags, protocol, database and name of a new connection, for `RESET`.
     pub(crate) fn reset(&mut self) {
         let kept =
             Flags::LIMITED | Flags::CLOSING | Flags::ANNOUNCED | Flags::RESUMING | Flags::FOLLOWS;
-        // RESET itself is the command that has no reply after CLIENT REPLY SKIP.
+        // After `CLIENT REPLY SKIP`, the reply to `RESET` itself must still be skipped.
         self.flags &= kept | Flags::REPLY_SKIP;
         self.version = Version::Resp2;
         self.db = 0;
         self.about.name.clear();
     }
 
-    /// Whether it executes something before it looks at its input again.
-    pub(crate) const fn keeps_command(&self) -> bool {
+    /// Returns whether a stored command or transaction must run before any further input.
+    pub(crate) const fn has_stored_command(&self) -> bool {
         self.waiter.is_some() || self.flags.contains(Flags::EXECUTING)
     }
 
-    /// After `AUTH` or `RESET` the next request may look different: gives the parser other limits. Returns whether that is so.
+    /// Updates the parser's limits if the authentication state has changed, as after `AUTH` or
+    /// `RESET`. Returns whether it has.
     #[inline]
-    pub(crate) fn adjust(&self, parser: &mut RequestParser, authenticated: &Limits) -> bool {
+    pub(crate) fn update_parser_limits(
+        &self,
+        parser: &mut RequestParser,
+        authenticated: &Limits,
+    ) -> bool {
         let locked = self.flags.contains(Flags::UNAUTHENTICATED);
         let changed = locked != parser.limits().unauthenticated;
         if changed {
@@ -335,7 +341,7 @@ impl Session {
         changed
     }
 
-    /// The ceilings for its requests.
+    /// Returns the request size limits, which are lower before authentication.
     pub(crate) fn limits(&self, authenticated: &Limits) -> Limits {
         if self.flags.contains(Flags::UNAUTHENTICATED) {
             Limits::unauthenticated()

@@ -1,12 +1,12 @@
-//! All sessions, in a slab: finding one by its id is an index and a comparison.
+//! A generational slab of sessions.
 //!
-//! A [`ClientId`] carries the generation of its place, so that an id kept by the shell or in a queue after
-//! the connection ended finds no session instead of another one. Places are reused lowest first, and iteration
-//! is by place, so behaviour does not depend on addresses or hashing.
+//! A [`ClientId`] includes the generation of its entry, so a stale ID finds no session instead of a
+//! later one. The most recently freed entry is reused first and iteration is by index, so behavior
+//! does not depend on addresses or hashing.
 
 use super::session::Session;
 
-/// Names one client connection. Never reused.
+/// The unique ID of a client connection.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct ClientId {
     index: u32,
@@ -14,25 +14,24 @@ pub struct ClientId {
 }
 
 impl ClientId {
-    /// No connection: the origin of commands of our primary and of files.
+    /// The ID for commands that have no client connection: those from the primary or the AOF.
     pub(crate) const NOBODY: Self = Self {
         index: u32::MAX,
         generation: u32::MAX,
     };
 
-    /// Whether it is that one.
-    pub(crate) fn is_nobody(self) -> bool {
+    pub(crate) fn is_replay(self) -> bool {
         self == Self::NOBODY
     }
 
-    /// A dense number below the greatest number of connections that ever existed at once: an index for the
-    /// shell's own tables. Reused after the connection ended.
+    /// Returns a dense index for the driver's own tables. It is less than the peak number of
+    /// connections, and is reused after the connection closes.
     #[must_use]
     pub const fn index(self) -> usize {
         self.index as usize
     }
 
-    /// Both parts in one number, for machines that keep names of their own.
+    /// Packs the ID into an integer, for components that use opaque keys.
     pub(crate) const fn to_u64(self) -> u64 {
         (self.generation as u64) << 32 | self.index as u64
     }
@@ -46,41 +45,40 @@ impl ClientId {
 }
 
 #[derive(Debug, Default)]
-struct Place {
+struct Entry {
     generation: u32,
     session: Option<Box<Session>>,
 }
 
-/// The slab.
 #[derive(Debug, Default)]
 pub(crate) struct Sessions {
-    places: Vec<Place>,
+    entries: Vec<Entry>,
     free: Vec<u32>,
     len: usize,
 }
 
 impl Sessions {
-    /// Makes a session with the id it will have.
+    /// Allocates an ID and inserts the session that `make` creates for it.
     pub(crate) fn insert(&mut self, make: impl FnOnce(ClientId) -> Session) -> ClientId {
         let index = self.free.pop().unwrap_or_else(|| {
-            self.places.push(Place::default());
-            u32::try_from(self.places.len() - 1).unwrap_or(u32::MAX)
+            self.entries.push(Entry::default());
+            u32::try_from(self.entries.len() - 1).unwrap_or(u32::MAX)
         });
-        let place = &mut self.places[index as usize];
+        let entry = &mut self.entries[index as usize];
         let id = ClientId {
             index,
-            generation: place.generation,
+            generation: entry.generation,
         };
-        place.session = Some(Box::new(make(id)));
+        entry.session = Some(Box::new(make(id)));
         self.len += 1;
         id
     }
 
     #[inline]
     pub(crate) fn get(&self, id: ClientId) -> Option<&Session> {
-        let place = self.places.get(id.index())?;
-        if place.generation == id.generation {
-            place.session.as_deref()
+        let entry = self.entries.get(id.index())?;
+        if entry.generation == id.generation {
+            entry.session.as_deref()
         } else {
             None
         }
@@ -88,21 +86,21 @@ impl Sessions {
 
     #[inline]
     pub(crate) fn get_mut(&mut self, id: ClientId) -> Option<&mut Session> {
-        let place = self.places.get_mut(id.index())?;
-        if place.generation == id.generation {
-            place.session.as_deref_mut()
+        let entry = self.entries.get_mut(id.index())?;
+        if entry.generation == id.generation {
+            entry.session.as_deref_mut()
         } else {
             None
         }
     }
 
     pub(crate) fn remove(&mut self, id: ClientId) -> Option<Box<Session>> {
-        let place = self.places.get_mut(id.index())?;
-        if place.generation != id.generation {
+        let entry = self.entries.get_mut(id.index())?;
+        if entry.generation != id.generation {
             return None;
         }
-        let session = place.session.take()?;
-        place.generation = place.generation.wrapping_add(1);
+        let session = entry.session.take()?;
+        entry.generation = entry.generation.wrapping_add(1);
         self.free.push(id.index);
         self.len -= 1;
         Some(session)
@@ -113,19 +111,19 @@ impl Sessions {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Session> {
-        self.places
+        self.entries
             .iter()
-            .filter_map(|place| place.session.as_deref())
+            .filter_map(|entry| entry.session.as_deref())
     }
 
-    /// How many places exist: the bound of a walk by [`Self::at`].
-    pub(crate) const fn places(&self) -> usize {
-        self.places.len()
+    /// Returns the number of entries, including vacant ones. This bounds the index of [`Self::at`].
+    pub(crate) const fn slab_len(&self) -> usize {
+        self.entries.len()
     }
 
-    /// The session at a place, for walks that go on in a later call.
-    pub(crate) fn at(&self, place: usize) -> Option<&Session> {
-        self.places.get(place)?.session.as_deref()
+    /// Returns the session at `index`, for scans that span several calls.
+    pub(crate) fn at(&self, index: usize) -> Option<&Session> {
+        self.entries.get(index)?.session.as_deref()
     }
 }
 
@@ -138,7 +136,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn an_old_id_finds_nobody() {
+    fn stale_id_does_not_find_session_in_reused_entry() {
         let mut sessions = Sessions::default();
         let user = Arc::new(User::default_user(Policy::default()));
         let make = |id| Session::new(id, 1, PeerInfo::default(), &user, Now::default());

@@ -1,67 +1,68 @@
-//! Making room when the memory is over `maxmemory`.
+//! Key eviction for `maxmemory`.
 //!
-//! Whether it is over is looked at after every command that changed something and after every answer of the allocator,
-//! and is remembered. While it is, every command first evicts, a bounded number of keys; what is still
-//! too much goes in the pauses between commands.
+//! Memory usage is compared with the limit after every write and every allocator sample, and the
+//! result is cached. While usage is over the limit, each command first evicts a bounded number of
+//! keys, and a timer continues the eviction between commands.
 
 use core::time::Duration;
 
 use shoal_keyspace::{Effects, Eviction, Keyspace};
 use shoal_slots::{Instant, Now};
 
-/// The refusal of a command that may need memory.
+/// The error for a command that may allocate while no memory can be freed.
 pub(crate) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
 
-/// How soon eviction goes on if one turn was not enough.
+/// The delay before the next eviction step if one step was not enough.
 const PAUSE: Duration = Duration::from_micros(500);
-/// How long others have to read what they were told of evicted keys, before its memory is a reason to evict more.
-const REST: Duration = Duration::from_millis(100);
-/// Keys evicted in 50 µs, which is what `maxmemory-eviction-tenacity` counts in.
-const KEYS_PER_STEP: f64 = 25.0;
-/// Fewer keys than this are not worth stopping for.
+/// The time that clients get to read eviction notifications before eviction resumes.
+const NOTIFICATION_GRACE: Duration = Duration::from_millis(100);
+/// The number of keys evicted in 50 µs, the time unit of `maxmemory-eviction-tenacity`.
+const KEYS_PER_TENACITY_UNIT: f64 = 25.0;
+/// The minimum key limit of an eviction step.
 const KEYS_MIN: usize = 16;
 
-/// How an attempt to make room ended.
+/// The result of an eviction step.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Room {
-    /// There is room, or making some is not up to us.
-    Enough,
-    /// Not yet, but more keys can go.
-    Soon,
-    /// There is none, and nothing to be evicted.
-    None,
+pub(crate) enum EvictResult {
+    /// Usage is within the limit, or this node must not evict now.
+    Done,
+    /// Usage is still over the limit, and more keys can be evicted.
+    InProgress,
+    /// Usage is over the limit, and no key can be evicted.
+    Failed,
 }
 
-/// Whether the memory is over its limit, and what is done about it.
+/// The state of `maxmemory` eviction.
 #[derive(Debug, Default)]
 pub(crate) struct Evictor {
-    /// It is, as far as was last looked at.
+    /// Whether usage was over the limit at the last check.
     is_over: bool,
-    /// When eviction goes on.
+    /// The time of the next eviction step.
     at: Option<Instant>,
-    /// Since when it is although keys are evicted, or cannot be.
+    /// The time since which eviction has failed to bring usage within the limit.
     over_since: Option<Instant>,
-    /// How long that was so before, in all.
+    /// The total duration of earlier periods over the limit.
     over_for: Duration,
 }
 
 impl Evictor {
-    /// Whether the memory is over its limit.
+    /// Returns whether usage was over `maxmemory` at the last check.
     pub(crate) const fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// When eviction goes on.
+    /// Returns the time of the next eviction step.
     pub(crate) const fn due(&self) -> Option<Instant> {
         self.at
     }
 
-    /// Eviction does not go on by itself.
-    pub(crate) const fn rest(&mut self) {
+    /// Cancels the next eviction step.
+    pub(crate) const fn cancel_step(&mut self) {
         self.at = None;
     }
 
-    /// The memory was looked at. `may_evict`: keys may go for it. Returns whether it has come over its limit, or within.
+    /// Records whether usage is over the limit, and schedules eviction if `may_evict` is set.
+    /// Returns whether usage has crossed the limit in either direction.
     pub(crate) fn note(&mut self, over: bool, may_evict: bool, now: Instant) -> bool {
         if !over {
             self.at = None;
@@ -73,7 +74,8 @@ impl Evictor {
         core::mem::replace(&mut self.is_over, over) != over
     }
 
-    /// Evicts keys until there are `excess` bytes less, but not too many at once. Adds them to `gone`, with their databases.
+    /// Evicts a bounded number of keys to free `excess` bytes. Appends each key and its database to
+    /// `evicted`.
     pub(crate) fn evict(
         &mut self,
         tenacity: u32,
@@ -81,70 +83,71 @@ impl Evictor {
         now: Now,
         keyspace: &mut Keyspace,
         effects: &mut Effects,
-        gone: &mut Vec<(usize, Vec<u8>)>,
-    ) -> Room {
+        evicted: &mut Vec<(usize, Vec<u8>)>,
+    ) -> EvictResult {
         let goal = (keyspace.memory_used() as u64).saturating_sub(excess);
         let snapshot_limit = keyspace.snapshot_batch_limit();
-        for _ in 0..keys_per_turn(tenacity) {
+        for _ in 0..keys_per_step(tenacity) {
             if keyspace.memory_used() as u64 <= goal {
-                return Room::Enough;
+                return EvictResult::Done;
             }
             if keyspace.snapshot_memory() > snapshot_limit {
                 break;
             }
             match keyspace.evict(now.unix(), effects) {
-                Eviction::Evicted { db, key } => gone.push((db, key)),
-                Eviction::Searching => return Room::Soon,
-                Eviction::Nothing => return Room::None,
+                Eviction::Evicted { db, key } => evicted.push((db, key)),
+                Eviction::Searching => return EvictResult::InProgress,
+                Eviction::Nothing => return EvictResult::Failed,
             }
         }
-        Room::Soon
+        EvictResult::InProgress
     }
 
-    /// An attempt to make room ended, and the memory was looked at since if it was enough.
-    pub(crate) fn settle(&mut self, room: Room, now: Instant) {
-        self.at = match room {
-            Room::Enough => self.at.map(|_| now + REST),
-            Room::Soon => Some(now + PAUSE),
-            Room::None => None,
+    /// Schedules the next step according to the result of this one. After a successful step, call
+    /// this only once usage has been checked again.
+    pub(crate) fn finish_step(&mut self, result: EvictResult, now: Instant) {
+        self.at = match result {
+            EvictResult::Done => self.at.map(|_| now + NOTIFICATION_GRACE),
+            EvictResult::InProgress => Some(now + PAUSE),
+            EvictResult::Failed => None,
         };
-        if room != Room::Enough {
+        if result != EvictResult::Done {
             self.over_since.get_or_insert(now);
         }
     }
 
-    /// For how long the memory has been over its limit.
+    /// Returns the duration of the current period over the limit.
     pub(crate) fn over(&self, now: Instant) -> Duration {
         self.over_since
             .map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// For how long it was in all.
+    /// Returns the total time spent over the limit.
     pub(crate) fn over_in_all(&self, now: Instant) -> Duration {
         self.over_for + self.over(now)
     }
 }
 
-/// How many keys are evicted before commands get their turn. The reference server limits the time: 50 µs per unit up
-/// to ten, then fifteen percent more for each, and none at a hundred.
-fn keys_per_turn(tenacity: u32) -> usize {
+/// Returns the maximum number of keys per eviction step. This approximates the time limit of Redis:
+/// 50 µs per unit of tenacity up to 10, then 15% more per unit, and unlimited at 100.
+fn keys_per_step(tenacity: u32) -> usize {
     let steps = match tenacity {
         0..=10 => f64::from(tenacity),
         11..=99 => 10.0 * 1.15_f64.powf(f64::from(tenacity) - 10.0),
         _ => return usize::MAX,
     };
-    ((KEYS_PER_STEP * steps) as usize).max(KEYS_MIN)
+    ((KEYS_PER_TENACITY_UNIT * steps) as usize).max(KEYS_MIN)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::keys_per_turn;
+    use super::keys_per_step;
 
     #[test]
-    fn tenacity_decides_how_long_commands_wait() {
-        assert_eq!(keys_per_turn(0), 16);
-        assert_eq!(keys_per_turn(10), 250);
-        assert!(keys_per_turn(99) > 50_000_000);
-        assert_eq!(keys_per_turn(100), usize::MAX);
+    fn keys_per_step_grows_with_tenacity() {
+        assert_eq!(keys_per_step(0), 16);
+        assert_eq!(keys_per_step(10), 250);
+        assert!(keys_per_step(99) > 50_000_000);
+        assert_eq!(keys_per_step(100), usize::MAX);
     }
 }

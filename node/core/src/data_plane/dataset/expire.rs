@@ -1,67 +1,67 @@
-//! Active expiry: how much is looked at, and how often, by `active-expire-effort`.
+//! Active expiry, tuned by `active-expire-effort`.
 //!
-//! Each cron turn looks at a few keys. If many of them are past their time there must be more, so short pieces follow
-//! in quick succession until few are: together they take a quarter of the processor (more with more effort), as
-//! in the reference server, but no command waits longer than for one piece.
+//! Each cron tick runs a *slow cycle* that checks a few keys. While many of the checked keys have
+//! expired, short *fast cycles* follow in quick succession. As in Redis, they use about 25% of a
+//! CPU core (more at higher effort), but a command never waits for more than one cycle.
 
 use core::time::Duration;
 
 use shoal_keyspace::{Effects, Keyspace};
 use shoal_slots::{Instant, Now};
 
-/// How many keys a cron turn looks at, with the least effort; each step of effort adds a quarter.
-const KEYS_PER_TURN: usize = 400;
-/// How soon the next piece follows while many keys are past their time.
-const PIECE_PAUSE: Duration = Duration::from_millis(1);
-/// How many keys fit a quarter of that pause.
-const KEYS_PER_PIECE: usize = 2500;
-/// What each step of effort adds to that: two percent of the processor.
-const KEYS_PER_STEP: usize = 200;
-/// A field of a large hash takes as long to remove as so many keys take to look at.
+/// The keys checked per slow cycle at the lowest effort. Each effort level adds 25%.
+const KEYS_PER_SLOW_CYCLE: usize = 400;
+/// The interval between fast cycles while many keys have expired.
+const FAST_CYCLE_INTERVAL: Duration = Duration::from_millis(1);
+/// The keys checked per fast cycle at the lowest effort, which takes 25% of that interval.
+const KEYS_PER_FAST_CYCLE: usize = 2500;
+/// The keys that each effort level adds to a fast cycle, about 2% of a CPU core.
+const KEYS_PER_EFFORT_LEVEL: usize = 200;
+/// The cost of removing a field from a large hash, in key checks.
 const KEYS_PER_FIELD: usize = 3;
-/// How soon the next piece follows while many fields are past their time: a million go in a second and a half.
-const FIELDS_PAUSE: Duration = Duration::from_micros(600);
-/// How many percent may be past their time with the least effort; each step of effort takes off one.
+/// The interval between fast cycles while many fields have expired. Removes a million in 1.5 s.
+const FIELD_CYCLE_INTERVAL: Duration = Duration::from_micros(600);
+/// The tolerated percentage of expired keys at the lowest effort. Each effort level subtracts one.
 const STALE_PERCENT: usize = 10;
 
-/// How much is looked at.
+/// The kind of an active expiry cycle.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Portion {
-    /// In a turn of the cron.
-    Turn,
-    /// In a piece between two of them.
-    Piece,
+pub(crate) enum ExpireCycle {
+    /// The cycle of a cron tick.
+    Slow,
+    /// An additional cycle between cron ticks.
+    Fast,
 }
 
-/// Where active expiry stands.
+/// The state and statistics of active expiry.
 #[derive(Debug, Default)]
 pub(crate) struct Expiry {
-    /// `DEBUG SET-ACTIVE-EXPIRE 0`.
+    /// Set by `DEBUG SET-ACTIVE-EXPIRE 0`.
     disabled: bool,
-    /// When the next piece is due.
-    piece_at: Option<Instant>,
-    /// Since the last cron turn.
+    /// The time of the next fast cycle.
+    fast_cycle_at: Option<Instant>,
+    /// The number of keys checked since the last cron tick.
     checked: usize,
     expired: usize,
     stale: f64,
     capped: u64,
     spent: Duration,
-    /// This turn expired keys.
+    /// Whether anything has expired since the last call to [`Self::took`].
     busy: bool,
 }
 
-/// The work on hash fields that is left in a cron tick or piece.
+/// The remaining budget for hash field expiry in the current cycle.
 #[derive(Debug)]
 pub(crate) struct FieldWork {
     budget: usize,
     /// Number of databases that have field TTLs and were not visited yet.
     databases: usize,
-    /// Another piece follows if more than this percentage of the checked fields had expired.
+    /// A fast cycle follows if more than this percentage of the checked fields had expired.
     stale_percent: usize,
 }
 
 impl Expiry {
-    /// `DEBUG SET-ACTIVE-EXPIRE`.
+    /// Applies `DEBUG SET-ACTIVE-EXPIRE`.
     pub(crate) const fn enable(&mut self, on: bool) {
         self.disabled = !on;
     }
@@ -70,30 +70,30 @@ impl Expiry {
         !self.disabled
     }
 
-    /// When the next piece is due.
+    /// Returns the time of the next fast cycle.
     pub(crate) const fn due(&self) -> Option<Instant> {
-        self.piece_at
+        self.fast_cycle_at
     }
 
-    /// No piece follows.
-    pub(crate) const fn rest(&mut self) {
-        self.piece_at = None;
+    /// Cancels the next fast cycle.
+    pub(crate) const fn cancel_fast_cycle(&mut self) {
+        self.fast_cycle_at = None;
     }
 
     /// Deletes some expired keys. Returns the work to pass to [`Self::expire_fields`].
     pub(crate) fn expire_keys(
         &mut self,
-        portion: Portion,
+        cycle: ExpireCycle,
         effort: u32,
         now: Now,
         keyspace: &mut Keyspace,
         effects: &mut Effects,
     ) -> FieldWork {
-        // From 0 to 9.
+        // Map the option's range of 1 to 10 onto 0 to 9.
         let effort = effort.clamp(1, 10) as usize - 1;
-        let budget = match portion {
-            Portion::Turn => KEYS_PER_TURN + KEYS_PER_TURN / 4 * effort,
-            Portion::Piece => KEYS_PER_PIECE + KEYS_PER_STEP * effort,
+        let budget = match cycle {
+            ExpireCycle::Slow => KEYS_PER_SLOW_CYCLE + KEYS_PER_SLOW_CYCLE / 4 * effort,
+            ExpireCycle::Fast => KEYS_PER_FAST_CYCLE + KEYS_PER_EFFORT_LEVEL * effort,
         };
         let report = keyspace.expire_cycle(now.unix(), budget, effects);
         self.checked += report.checked;
@@ -101,7 +101,7 @@ impl Expiry {
         self.busy |= report.expired > 0;
         let stale_percent = STALE_PERCENT - effort;
         let behind = report.is_behind(stale_percent);
-        self.piece_at = behind.then(|| now.instant + PIECE_PAUSE);
+        self.fast_cycle_at = behind.then(|| now.instant + FAST_CYCLE_INTERVAL);
         let databases = (0..keyspace.database_count()).filter(|db| keyspace.timed_hashes(*db) > 0);
         FieldWork {
             budget: budget / KEYS_PER_FIELD,
@@ -127,12 +127,12 @@ impl Expiry {
         work.databases -= 1;
         self.busy |= report.expired > 0;
         if report.is_behind(work.stale_percent) {
-            self.piece_at = Some(now.instant + FIELDS_PAUSE);
+            self.fast_cycle_at = Some(now.instant + FIELD_CYCLE_INTERVAL);
         }
         Some(report.db)
     }
 
-    /// Ends a cron period: what was found in it counts for a twentieth.
+    /// Updates the moving average of expired keys, giving the last cron period a weight of 5%.
     pub(crate) fn end_period(&mut self) {
         let current = if self.checked == 0 {
             0.0
@@ -140,11 +140,12 @@ impl Expiry {
             self.expired as f64 / self.checked as f64
         };
         self.stale = current * 0.05 + self.stale * 0.95;
-        self.capped += u64::from(self.piece_at.is_some());
+        self.capped += u64::from(self.fast_cycle_at.is_some());
         (self.checked, self.expired) = (0, 0);
     }
 
-    /// The turn took so long. Returns whether it expired keys.
+    /// Adds `time` to the expiry CPU time if the timer call expired anything. Returns whether it
+    /// did.
     pub(crate) fn took(&mut self, time: Duration) -> bool {
         let busy = core::mem::take(&mut self.busy);
         if busy {
@@ -153,22 +154,22 @@ impl Expiry {
         busy
     }
 
-    /// The estimated share of keys that are past their time.
+    /// Returns the estimated fraction of keys that have expired but are not deleted yet.
     pub(crate) const fn stale(&self) -> f64 {
         self.stale
     }
 
-    /// In how many cron periods the processor's share was used up.
+    /// Returns the number of cron periods in which expiry used its whole CPU budget.
     pub(crate) const fn capped(&self) -> u64 {
         self.capped
     }
 
-    /// How long the turns took that expired keys.
+    /// Returns the total duration of the timer calls that expired keys.
     pub(crate) const fn spent(&self) -> Duration {
         self.spent
     }
 
-    /// `CONFIG RESETSTAT`.
+    /// Resets the statistics for `CONFIG RESETSTAT`.
     pub(crate) const fn reset(&mut self) {
         self.stale = 0.0;
         self.capped = 0;

@@ -1,5 +1,7 @@
-//! `RESTORE` of large values and `DUMP` of long strings. To unpack a million elements takes as long as a thousand commands: it is
-//! done in steps, while the client that wants it waits and others go on. Then the command runs, and finds its work done.
+//! Incremental `RESTORE` of large values and `DUMP` of long strings.
+//!
+//! The payload is decoded or encoded in steps while its client waits, so that other clients are not
+//! stalled. The command then runs with the prepared result.
 
 use core::time::Duration;
 
@@ -11,14 +13,14 @@ use shoal_slots::{Instant, Now};
 use crate::data_plane::ClientId;
 use crate::data_plane::execution::call::is_word;
 
-/// A payload or a string as long as this, in bytes, is worked through in steps.
+/// The minimum length in bytes of a payload or string that is processed in steps.
 pub(crate) const LARGE: usize = 1024 * 1024;
-/// How far the beginnings of two steps are apart at least. Other clients have a turn in between.
-const BETWEEN: Duration = Duration::from_micros(100);
-/// How long finished work is kept for its client.
-const KEPT: Duration = Duration::from_secs(1);
+/// The minimum interval between the starts of two steps. Other clients run in between.
+const STEP_INTERVAL: Duration = Duration::from_micros(100);
+/// How long a finished result is kept for its client.
+const RESULT_TTL: Duration = Duration::from_secs(1);
 
-/// A payload on its way.
+/// A payload that is being encoded or decoded for a client.
 #[derive(Debug)]
 struct Job {
     client: ClientId,
@@ -50,7 +52,7 @@ impl Work {
         len.is_some_and(|len| len >= LARGE)
     }
 
-    /// `None` if the command will be refused.
+    /// Starts processing a payload. Returns `None` if the command is going to fail.
     fn begin(
         spec: &CommandSpec,
         db: usize,
@@ -71,8 +73,8 @@ impl Work {
         keyspace.begin_unpacking(args.get(3)?).map(Self::Restore)
     }
 
-    /// Returns whether more is left.
-    fn go_on(&mut self, keyspace: &Keyspace) -> bool {
+    /// Performs one step. Returns whether more steps are needed.
+    fn step(&mut self, keyspace: &Keyspace) -> bool {
         match self {
             Self::Restore(unpacking) => keyspace.unpack_some(unpacking),
             Self::Dump(packing) => packing.go_on(),
@@ -89,18 +91,19 @@ impl Work {
 
 #[derive(Clone, Copy, Debug)]
 enum Stage {
-    /// It goes on at this time.
+    /// The next step is due at this time.
     Working(Instant),
-    /// Its client may come for it until then. One that is held back for longer, or may not do it any more, does not.
+    /// The result is kept until this time, in case its command is postponed again or rejected.
     Ready(Instant),
 }
 
-/// The large payload that is being made or unpacked, if there is one.
+/// The large payload in progress, if any. Only one is processed at a time.
 #[derive(Debug, Default)]
 pub(crate) struct LargePayloads(Option<Box<Job>>);
 
 impl LargePayloads {
-    /// Whether a command has to wait until its payload is done, or another one. If this one is, the keyspace gets it.
+    /// Returns whether a command must wait for its own payload or another client's. If its payload
+    /// is ready, passes the result to the keyspace.
     pub(crate) fn holds_back(
         &mut self,
         client: ClientId,
@@ -131,13 +134,13 @@ impl LargePayloads {
         self.0.is_some()
     }
 
-    /// When the payload at hand goes on.
+    /// Returns the time of the next step, or at which an unclaimed result is dropped.
     pub(crate) fn due(&self) -> Option<Instant> {
         let (Stage::Working(due) | Stage::Ready(due)) = self.0.as_ref()?.stage;
         Some(due)
     }
 
-    /// Does a step, if it is time. Returns whether held commands may go on.
+    /// Performs a step if one is due. Returns whether postponed commands should be retried.
     pub(crate) fn advance(&mut self, keyspace: &mut Keyspace, now: Instant) -> bool {
         let Some(job) = self.0.as_mut() else {
             return false;
@@ -146,18 +149,19 @@ impl LargePayloads {
             Stage::Working(due) | Stage::Ready(due) if due > now => false,
             Stage::Ready(_) => self.forget(None, keyspace),
             Stage::Working(_) => {
-                let more = job.work.go_on(keyspace);
-                job.stage = match more {
-                    true => Stage::Working(now + BETWEEN),
-                    false => Stage::Ready(now + KEPT),
+                let more = job.work.step(keyspace);
+                job.stage = if more {
+                    Stage::Working(now + STEP_INTERVAL)
+                } else {
+                    Stage::Ready(now + RESULT_TTL)
                 };
                 !more
             }
         }
     }
 
-    /// Forgets what was done for a client, or for any with `None`: the client is gone, or the data is another. Returns
-    /// whether held commands may go on.
+    /// Drops the job of a disconnected `client`, or any job if `client` is `None` because the
+    /// dataset was replaced. Returns whether postponed commands should be retried.
     pub(crate) fn forget(&mut self, client: Option<ClientId>, keyspace: &mut Keyspace) -> bool {
         let job = self
             .0
@@ -165,13 +169,13 @@ impl LargePayloads {
         let Some(job) = job else {
             return false;
         };
-        // The keyspace has large values freed elsewhere.
+        // Drop the work through the keyspace, which frees large values lazily.
         job.work.offer(keyspace);
         Self::end_offers(keyspace);
         true
     }
 
-    /// A command that was refused has not taken its payload.
+    /// Drops any prepared result that a rejected command has left in the keyspace.
     pub(crate) fn end_offers(keyspace: &mut Keyspace) {
         keyspace.offer_unpacked(None);
         keyspace.offer_packed(None);

@@ -1,8 +1,8 @@
-//! How much memory is used, known without asking the allocator each time.
+//! Memory accounting.
 //!
-//! Only the allocator knows the truth, and asking it takes longer than a command. So the shell asks it some times per
-//! second, and between two answers our own books say what was added and freed since. In a simulation,
-//! where there is no allocator to ask, the books are all there is.
+//! Querying the allocator takes longer than a command, so the driver samples it a few times per
+//! second. Between samples, the usage that components report estimates the change. A simulation has
+//! no allocator samples and uses the reported usage alone.
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
@@ -13,31 +13,32 @@ use crate::data_plane::persistence::{aof::Aof, snapshots::Snapshots};
 use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{Clients, DataPlane, MemoryFacts, Outbox, Pause, PrimaryLink, Settings};
 
-/// What the parts of the plane know to hold, in bytes.
+/// The memory usage that each component reports, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Books {
+pub(crate) struct MemoryUsage {
     pub(crate) keyspace: u64,
-    /// What is deleted already but not freed.
+    /// Deleted values that have not been freed yet.
     pub(crate) garbage: u64,
-    /// What is kept for a snapshot.
+    /// Data retained for a running snapshot.
     pub(crate) snapshot: u64,
-    /// The stream for the replicas.
+    /// The replication stream, including the backlog.
     pub(crate) stream: u64,
-    /// What the stream holds beyond the size of its backlog: whole chunks, and what replicas have not read yet.
+    /// The part of `stream` beyond the backlog size: chunk overhead and data that replicas have not
+    /// read yet.
     pub(crate) surplus: u64,
-    /// The same while there are replicas, to which INFO ascribes it.
+    /// Equal to `surplus` if there are replicas, to which `INFO` attributes it, and otherwise zero.
     pub(crate) replicas: u64,
-    /// What clients have not read.
+    /// Client buffers and other per-client state.
     pub(crate) clients: u64,
-    /// What of it tells them of evicted keys.
-    pub(crate) echo: u64,
-    /// What the disk has not written.
+    /// The part of `clients` that holds notifications about evicted keys.
+    pub(crate) eviction_output: u64,
+    /// AOF data that has not been written yet.
     pub(crate) aof: u64,
-    /// How long commands took.
+    /// Command latency statistics.
     pub(crate) timing: u64,
 }
 
-impl Books {
+impl MemoryUsage {
     const fn sum(&self) -> u64 {
         self.keyspace
             + self.garbage
@@ -48,62 +49,60 @@ impl Books {
             + self.timing
     }
 
-    /// What `maxmemory` does not limit. Evicting keys would lead to more evictions otherwise, as every `DEL` goes into the
-    /// stream and the log, and every old value into the snapshot.
+    /// Returns the bytes that do not count toward `maxmemory`. Eviction increases them (each `DEL`
+    /// is propagated, and snapshots retain old values), so counting them would cause more eviction.
     pub(crate) const fn not_limited(&self) -> u64 {
-        self.surplus + self.aof + self.snapshot + self.echo + self.garbage
+        self.surplus + self.aof + self.snapshot + self.eviction_output + self.garbage
     }
 }
 
-/// What is known of the memory.
+/// The last allocator sample, from which the current memory usage is estimated.
 #[derive(Debug, Default)]
-pub(crate) struct MemoryWatch {
-    /// The last answer of the allocator.
+pub(crate) struct MemoryTracker {
     facts: MemoryFacts,
-    /// The books at that moment.
+    /// The total usage that components reported at the time of the sample.
     books: u64,
-    /// What was used before there was any data.
+    /// The allocated bytes at the first sample, before any data was loaded.
     startup: Option<u64>,
-    /// The most that was ever used.
     peak: u64,
 }
 
-impl MemoryWatch {
-    /// The allocator answered.
-    pub(crate) fn set_facts(&mut self, facts: MemoryFacts, books: &Books) {
+impl MemoryTracker {
+    /// Records an allocator sample.
+    pub(crate) fn set_facts(&mut self, facts: MemoryFacts, books: &MemoryUsage) {
         self.facts = facts;
         self.books = books.sum();
         self.startup.get_or_insert(facts.allocated);
         self.note_peak(books);
     }
 
-    /// What the allocator said last.
+    /// Returns the last allocator sample.
     pub(crate) const fn facts(&self) -> MemoryFacts {
         self.facts
     }
 
-    /// The memory in use, in bytes: `used_memory`.
-    pub(crate) fn used(&self, books: &Books) -> u64 {
+    /// Returns `used_memory`, in bytes.
+    pub(crate) fn used(&self, books: &MemoryUsage) -> u64 {
         (self.facts.allocated + books.sum())
             .saturating_sub(self.books)
             .max(books.sum())
     }
 
-    /// What of it counts for `maxmemory`.
-    pub(crate) fn limited(&self, books: &Books) -> u64 {
+    /// Returns the bytes that count toward `maxmemory`.
+    pub(crate) fn limited(&self, books: &MemoryUsage) -> u64 {
         self.used(books).saturating_sub(books.not_limited())
     }
 
-    pub(crate) fn note_peak(&mut self, books: &Books) {
+    pub(crate) fn note_peak(&mut self, books: &MemoryUsage) {
         self.peak = self.peak.max(self.used(books));
     }
 
-    /// The most that was ever used.
+    /// Returns the peak memory usage in bytes.
     pub(crate) const fn peak(&self) -> u64 {
         self.peak
     }
 
-    /// What was used before there was any data, if that is known.
+    /// Returns the bytes used before any data was loaded, or zero if unknown.
     pub(crate) fn startup(&self) -> u64 {
         self.startup.unwrap_or_default()
     }
@@ -121,13 +120,13 @@ context! {
 
 impl MemoryUsers<'_> {
     /// Returns the memory that each component reports.
-    pub(crate) fn books(self) -> Books {
+    pub(crate) fn books(self) -> MemoryUsage {
         let backlog = self.primary.backlog();
         let stream = backlog.map_or(0, |backlog| backlog.memory() as u64);
         let kept = backlog.map_or(0, shoal_replication::Backlog::size);
         let copies = self.clients.memory.stream();
         let (stream, surplus) = (stream + copies, stream.saturating_sub(kept) + copies);
-        Books {
+        MemoryUsage {
             keyspace: self.keyspace.memory_used() as u64,
             garbage: self.keyspace.graveyard().pending_bytes(),
             snapshot: self.snapshots.memory(self.keyspace),
@@ -138,7 +137,7 @@ impl MemoryUsers<'_> {
                 _ => surplus,
             },
             clients: self.clients.memory.held(),
-            echo: self.clients.echo.memory(),
+            eviction_output: self.clients.eviction_output.memory(),
             aof: self.aof.memory(),
             timing: self.timing.commands().memory(),
         }
@@ -150,7 +149,7 @@ context! {
     pub(crate) struct MemoryLimit from DataPlane {
         mut { evictor: Evictor }
         ref {
-            memory: MemoryWatch, keyspace: Keyspace, clients: Clients, primary: Primary,
+            memory: MemoryTracker, keyspace: Keyspace, clients: Clients, primary: Primary,
             snapshots: Snapshots, aof: Aof, timing: Timing, loading: Loading, pause: Pause,
             upstream: Option<Box<PrimaryLink>>, settings: Settings, outbox: Outbox,
         }

@@ -1,8 +1,7 @@
-//! What keeps the dataset within its bounds: keys whose time is over are deleted, and others are evicted while the memory is over
-//! `maxmemory`.
+//! Active expiry, eviction, memory accounting and scripts.
 //!
-//! Both change the data without a command of a client. A replica leaves them to its primary, and while writes are held back the
-//! stream must stand still.
+//! Expiry and eviction change the dataset without a client command. A replica leaves them to its
+//! primary, and both stop during a pause so that the replication offset stays fixed.
 
 pub(crate) mod evict;
 pub(crate) mod expire;
@@ -20,14 +19,14 @@ use super::clients::session::Flags;
 use super::event::MemoryFacts;
 use super::replication::Propagator;
 use super::{ClientId, DataPlane};
-use evict::Room;
-use expire::Portion;
+use evict::EvictResult;
+use expire::ExpireCycle;
 pub(crate) use memory::{MemoryLimit, MemoryUsers};
 
 impl DataPlane {
     /// Runs one step of active expiry.
-    pub(crate) fn expire_keys(&mut self, portion: Portion) {
-        if let Portion::Turn = portion {
+    pub(crate) fn expire_keys(&mut self, cycle: ExpireCycle) {
+        if let ExpireCycle::Slow = cycle {
             self.expiry.end_period();
             // A writable replica expires the keys to which its own clients gave a TTL.
             if self.own_keys.len() > 0
@@ -43,14 +42,14 @@ impl DataPlane {
             }
         }
         if !self.expiry.is_enabled() || self.is_replica() || self.pause.is_active() {
-            return self.expiry.rest();
+            return self.expiry.cancel_fast_cycle();
         }
         self.effects.clear();
         let (now, effort) = (self.outbox.now, self.settings.expire_effort);
         let (keyspace, effects) = (&mut self.keyspace, &mut self.effects);
         let mut work = self
             .expiry
-            .expire_keys(portion, effort, now, keyspace, effects);
+            .expire_keys(cycle, effort, now, keyspace, effects);
         self.propagate_effects_of_nobody();
         while let Some(db) =
             self.expiry
@@ -68,15 +67,17 @@ impl DataPlane {
         self.watch_memory();
     }
 
-    /// What the allocator says of itself. The shell asks it some times per second.
+    /// Records a sample of the allocator's statistics. Call this a few times per second.
     pub fn set_memory_facts(&mut self, mut facts: MemoryFacts) {
-        // No key is evicted for what clients have only announced.
+        // Memory reserved for arguments that have not arrived yet must not cause eviction.
         facts.allocated = facts
             .allocated
             .saturating_sub(self.clients.memory.reserved());
         let books = MemoryUsers::of(self).books();
         self.memory.set_facts(facts, &books);
-        self.clients.echo.keep(0, self.clients.spare_memory());
+        self.clients
+            .eviction_output
+            .keep(0, self.clients.spare_memory());
         self.watch_memory();
     }
 
@@ -89,8 +90,8 @@ impl DataPlane {
         }
     }
 
-    /// Makes room before a command. True if there is none, and the command needs some: as it says itself, or because
-    /// it would be queued. `flags` are those of the command, or of all that a transaction is made of.
+    /// Evicts keys before a command. Returns `true` if memory is still exhausted and the command
+    /// has `DENYOOM` or would be queued. For `EXEC`, `flags` are those of the whole transaction.
     pub(crate) fn is_out_of_memory(
         &mut self,
         client: ClientId,
@@ -100,12 +101,12 @@ impl DataPlane {
         if !self.evictor.is_over() {
             return false;
         }
-        let room = self.make_room();
-        // If it has copies of evicted keys, it hears so before the reply, which has not begun.
-        self.clients.echo.sound(Some((1, 1)));
+        let result = self.evict_keys();
+        // Send the invalidations for evicted keys before the reply begins.
+        self.clients.eviction_output.set_share(Some((1, 1)));
         self.clients.send_pending(client, &mut self.outbox);
-        self.clients.echo.sound(None);
-        if room != Room::None {
+        self.clients.eviction_output.set_share(None);
+        if result != EvictResult::Failed {
             return false;
         }
         let queued = self.clients.flags_of(client).contains(Flags::MULTI)
@@ -113,40 +114,40 @@ impl DataPlane {
         queued || flags.contains(CommandFlags::DENYOOM)
     }
 
-    /// Evicts keys until there is room, but not too many at once.
-    pub(crate) fn make_room(&mut self) -> Room {
-        // Clients that take too much go before any key does.
+    /// Evicts a bounded number of keys to get below `maxmemory`.
+    pub(crate) fn evict_keys(&mut self) -> EvictResult {
+        // Evict clients over `maxmemory-clients` before any key.
         if self.clients.evict(&mut self.outbox) {
             self.watch_memory();
         }
         if !self.evictor.is_over() || !MemoryLimit::of(self).may_evict() {
-            return Room::Enough;
+            return EvictResult::Done;
         }
-        // What an eviction makes others say (to replicas, to clients with copies) must not lead to more evictions.
+        // Fix the target first, so that the output caused by eviction cannot cause more eviction.
         let excess = self.memory.limited(&MemoryUsers::of(self).books());
         let excess = excess.saturating_sub(self.settings.maxmemory);
         let (now, tenacity) = (self.outbox.now, self.settings.eviction_tenacity);
         let (keyspace, effects) = (&mut self.keyspace, &mut self.effects);
-        let mut gone = Vec::new();
-        let room = self
+        let mut evicted = Vec::new();
+        let result = self
             .evictor
-            .evict(tenacity, excess, now, keyspace, effects, &mut gone);
-        self.dirty += gone.len() as u64;
+            .evict(tenacity, excess, now, keyspace, effects, &mut evicted);
+        self.dirty += evicted.len() as u64;
         let lazy = self.settings.lazy_eviction;
-        for (db, key) in &gone {
+        for (db, key) in &evicted {
             Propagator::of(self).delete(*db, key, lazy);
         }
-        self.clients.echo.sound(Some((1, 1)));
+        self.clients.eviction_output.set_share(Some((1, 1)));
         self.propagate_effects_of_nobody();
-        self.clients.echo.sound(None);
-        if room == Room::Enough {
+        self.clients.eviction_output.set_share(None);
+        if result == EvictResult::Done {
             self.watch_memory();
         }
-        self.evictor.settle(room, now.instant);
-        room
+        self.evictor.finish_step(result, now.instant);
+        result
     }
 
-    /// The shell says how long the last `handle_timeout` took: the only way to know what expiry and snapshots cost.
+    /// Reports how long the last [`Self::handle_timeout`] took, for expiry and snapshot timing.
     pub fn timeout_took(&mut self, time: Duration) {
         self.snapshots.call_took(time);
         if self.expiry.took(time) {

@@ -1,7 +1,7 @@
-//! Keys that clients of a writable replica gave a time to live.
+//! Expiry of keys that clients of a writable replica have given a TTL.
 //!
-//! A replica leaves expiry to its primary, which knows nothing of these: without this list they would
-//! stay for ever. Nothing is kept while `replica-read-only` says yes, nor beyond the role.
+//! A replica relies on its primary to delete expired keys, but the primary does not know these
+//! keys. The set is empty with `replica-read-only yes`, and is cleared when the role changes.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -11,15 +11,15 @@ use shoal_keyspace::{Effects, Keyspace};
 use shoal_resp::Args;
 use shoal_slots::UnixMillis;
 
-/// How many are looked at in a cron turn.
-const KEYS_PER_TURN: usize = 100;
+/// The number of keys checked per cron tick.
+const KEYS_PER_TICK: usize = 100;
 
-/// See the module.
+/// The keys that a writable replica must expire itself.
 #[derive(Debug, Default)]
 pub(crate) struct OwnKeys {
-    /// Database and name.
+    /// Pairs of database index and key name.
     keys: BTreeSet<(usize, Vec<u8>)>,
-    /// The one that was looked at last.
+    /// The scan cursor: the last key that was checked.
     last: Option<(usize, Vec<u8>)>,
 }
 
@@ -33,7 +33,7 @@ impl OwnKeys {
         self.last = None;
     }
 
-    /// A client changed something.
+    /// Records those keys of a write command that have a TTL.
     pub(crate) fn remember(
         &mut self,
         db: usize,
@@ -48,14 +48,14 @@ impl OwnKeys {
         }
     }
 
-    /// Deletes those whose time is over, and forgets those that have none any more.
+    /// Checks a batch of keys, deleting the expired ones and untracking those without a TTL.
     pub(crate) fn expire(
         &mut self,
         now: UnixMillis,
         keyspace: &mut Keyspace,
         effects: &mut Effects,
     ) {
-        for _ in 0..KEYS_PER_TURN {
+        for _ in 0..KEYS_PER_TICK {
             let Some(own) = self.next() else {
                 break;
             };
@@ -65,7 +65,7 @@ impl OwnKeys {
         }
     }
 
-    /// The next one, going round.
+    /// Advances the cursor. Returns `None` at the end of a pass, and then starts over.
     fn next(&mut self) -> Option<(usize, Vec<u8>)> {
         let after = match self.last.take() {
             Some(last) => (Bound::Excluded(last), Bound::Unbounded),
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_are_looked_at_in_turn() {
+    fn cursor_visits_all_keys_then_restarts() {
         let mut own = OwnKeys::default();
         for key in [b"a", b"b"] {
             own.keys.insert((0, key.to_vec()));

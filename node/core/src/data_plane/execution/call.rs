@@ -1,4 +1,4 @@
-//! One command on its way through the data plane, and small helpers to read its arguments.
+//! The context of a command handler, and helpers for parsing arguments.
 
 use std::borrow::Cow;
 
@@ -15,23 +15,22 @@ pub(crate) const SYNTAX: &str = "ERR syntax error";
 pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 pub(crate) const INVALID_SLOT: &str = "ERR Invalid or out of range slot";
 
-/// A command that passed every check, for the handlers of this crate.
+/// A command that has passed all checks, as passed to its handler.
 #[derive(Clone, Copy)]
 pub(crate) struct Call<'a> {
     pub(crate) now: Now,
     pub(crate) client: ClientId,
     pub(crate) spec: &'static CommandSpec,
-    /// All arguments; the command's name is the first.
+    /// All arguments, starting with the command name.
     pub(crate) args: Args<'a>,
 }
 
 impl<'a> Call<'a> {
-    /// Argument `index`, or nothing.
     pub(crate) fn arg(&self, index: usize) -> Option<&'a [u8]> {
         self.args.get(index)
     }
 
-    /// Whether argument `index` is this word, in any case.
+    /// Returns whether argument `index` equals `word`, ignoring case.
     pub(crate) fn arg_is(&self, index: usize, word: &str) -> bool {
         self.arg(index).is_some_and(|arg| is_word(arg, word))
     }
@@ -47,7 +46,7 @@ impl<'a> Call<'a> {
         String::from_utf8_lossy(self.arg(index).unwrap_or_default())
     }
 
-    /// Argument `index` as a number.
+    /// Parses argument `index` as an integer.
     pub(crate) fn arg_i64(&self, index: usize) -> Option<i64> {
         self.arg(index).and_then(parse_i64)
     }
@@ -74,18 +73,18 @@ impl<'a> Call<'a> {
     }
 }
 
-/// What the loop over a session's input does after a command.
+/// The action that the input loop takes after a command.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Flow {
-    /// Go on with the next request.
+    /// Continue with the next request.
     Next,
-    /// The command is done with, but nothing more is executed now: the session blocked or ended.
+    /// Consume the request and stop, because the client has blocked or is closing.
     Stop,
-    /// The command was not executed: keep its bytes and try again later.
+    /// Keep the request and retry it later, because it was not executed.
     Hold,
 }
 
-/// Whether an argument is this word, in any case.
+/// Returns whether `arg` equals `word`, ignoring ASCII case.
 pub(crate) fn is_word(arg: &[u8], word: &str) -> bool {
     arg.eq_ignore_ascii_case(word.as_bytes())
 }
@@ -109,7 +108,7 @@ pub(crate) fn parse_database(settings: &Settings, args: Args<'_>) -> Result<usiz
         .ok_or("ERR DB index is out of range")
 }
 
-/// Text for a log line or an error: bytes that are not printable become escapes.
+/// Escapes non-printable bytes for a log line or an error message.
 pub(crate) fn printable(bytes: &[u8]) -> String {
     bytes.escape_ascii().to_string()
 }

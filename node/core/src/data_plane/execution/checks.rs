@@ -31,7 +31,7 @@ const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
     /// Executes a request on the slow path.
-    pub(super) fn execute_slowly(&mut self, client: ClientId, request: Request<'_>) -> Flow {
+    pub(super) fn execute_slow(&mut self, client: ClientId, request: Request<'_>) -> Flow {
         if self.clients.flags_of(client).contains(Flags::OWN)
             && let Some(flow) = self.execute_own_query(client, request.args)
         {
@@ -41,7 +41,7 @@ impl DataPlane {
             return Flow::Stop;
         };
         let before = session.flags;
-        // ASKING and SKIP hold for one command, whatever it is; this one.
+        // `ASKING` and `CLIENT REPLY SKIP` apply to this command only.
         session
             .flags
             .remove(Flags::ASKING | Flags::REPLY_SKIP | Flags::REPLY_SKIP_NEXT);
@@ -58,14 +58,14 @@ impl DataPlane {
             return Flow::Stop;
         };
         if flow == Flow::Hold {
-            // Not executed: it will find things as they were.
+            // Restore the one-shot flags for the retry.
             session.flags = before;
             self.clients.block(client, Blocked::Paused);
             self.pause.hold(client);
             return flow;
         }
         if asking && session.flags.contains(Flags::MULTI) {
-            // It holds for a whole transaction.
+            // `ASKING` applies to a whole transaction.
             session.flags.insert(Flags::ASKING);
         }
         if matches!(session.blocked, Some(Blocked::Keys { .. })) {
@@ -76,7 +76,7 @@ impl DataPlane {
         if closed { Flow::Stop } else { flow }
     }
 
-    /// Checks a command and, if nothing speaks against it, executes or queues it.
+    /// Checks a command, and executes or queues it if all checks pass.
     pub(crate) fn check_and_run(
         &mut self,
         client: ClientId,
@@ -87,7 +87,7 @@ impl DataPlane {
         let resolved = self.names.resolve(args);
         let named = match &resolved {
             Ok(spec) => Some(*spec),
-            Err(error) => miscalled_command(error),
+            Err(error) => command_with_wrong_arity(error),
         };
         if let Some(session) = self.clients.get_mut(client) {
             session.last_command = named;
@@ -128,7 +128,7 @@ impl DataPlane {
                 None => {}
             }
         }
-        // EXEC does what was queued, and a script may say of itself what it does.
+        // EXEC inherits the flags of its queued commands, and a script may declare its own.
         let flags = match self.clients.transaction_to_execute(client, spec) {
             Some(transaction) => transaction.flags(spec.flags),
             None => self
@@ -145,7 +145,7 @@ impl DataPlane {
         };
         if let Some(text) = Refusals::of(self).redirection(caller, flags) {
             if self.handover.is_offered() {
-                // The other one may not know yet that it is the primary, and would send the client back.
+                // The failover target may not be the primary yet, and would redirect back here.
                 return Flow::Hold;
             }
             return Admission::of(self).redirect(client, spec, &text);
@@ -177,7 +177,7 @@ impl DataPlane {
             return Admission::of(self).reject(client, spec, text);
         }
         self.throttle_for_snapshot();
-        // Some client must be able to end a pause, and replicas are never held back.
+        // `CLIENT UNPAUSE` must work during a pause, and replicas are never paused.
         let paused = self.slow_path.contains(SlowPath::PAUSED)
             && !is_replica
             && !attributes(spec).contains(Attributes::ALLOW_PAUSED)
@@ -236,11 +236,11 @@ impl DataPlane {
         flow
     }
 
-    /// What is to be done after every command that was not executed the fast way; its reply begins at `start`.
-    /// Returns whether the session was closed for it.
+    /// Completes a slow-path command whose reply begins at `start`: updates statistics, applies
+    /// `CLIENT REPLY` and enforces output limits. Returns whether the client was closed.
     pub(crate) fn finish_command(&mut self, client: ClientId, start: usize) -> bool {
         self.stats.commands += 1;
-        // The shell has not slept yet.
+        // Account for `DEBUG SLEEP`, which the driver performs only after this call.
         self.outbox.pass_time(self.timing.wake_up());
         self.clients.count_error_at(client, start);
         let Some(session) = self.clients.get_mut(client) else {
@@ -249,7 +249,7 @@ impl DataPlane {
         let reply = session.output.get(start..).unwrap_or_default();
         let imports = &mut self.migrations.imports;
         imports.check_reply(client, reply, &mut self.outbox);
-        if session.flags.is_mute() {
+        if session.flags.suppresses_reply() {
             session.output.truncate(start);
         }
         if session.is_replica() && session.output.len() > start {
@@ -264,7 +264,7 @@ impl DataPlane {
 }
 
 /// Returns the command of a request that has the wrong number of arguments.
-fn miscalled_command(error: &CommandError) -> Option<&'static CommandSpec> {
+fn command_with_wrong_arity(error: &CommandError) -> Option<&'static CommandSpec> {
     match error {
         CommandError::WrongArity { name } => find_by_full_name(name.as_bytes()),
         _ => None,

@@ -1,4 +1,4 @@
-//! Conditions under which a command is held back and executed later.
+//! Conditions under which a command is postponed.
 
 use shoal_keyspace::Keyspace;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
@@ -61,7 +61,7 @@ impl Holds<'_> {
             Some(transaction) => transaction
                 .commands()
                 .any(|kept| moves(kept.spec, kept.args())),
-            // It will only be queued.
+            // The command will only be queued, so it need not wait.
             None if self.clients.flags_of(client).contains(Flags::MULTI) => false,
             None => moves(spec, args),
         }
@@ -85,7 +85,7 @@ impl Holds<'_> {
         let was_busy = payloads.due().is_some();
         let waits = payloads.holds_back(client, db, spec, args, self.keyspace, now);
         if was_busy && payloads.due().is_none() {
-            // The next client may begin.
+            // Let the next waiting client start its payload.
             self.outbox.then(Followup::ReleaseHeld);
         }
         waits

@@ -1,8 +1,8 @@
-//! From bytes to commands: the loop over one session's input.
+//! The loop that parses and executes a client's input.
 //!
-//! Bytes are parsed where they are. Only what cannot be executed yet is copied: half a request, or
-//! whatever stands behind a command that blocks. Half a request takes its parser along, which knows how far it
-//! has looked, so the work per byte stays constant however the bytes are cut.
+//! Input is parsed in place. Only the bytes that cannot be executed yet are copied: a partial
+//! request, or the requests after a blocked command. A partial request keeps its parser state, so
+//! parsing takes linear time however the input is fragmented.
 
 use bytes::Bytes;
 use shoal_resp::{Args, Limits, Progress, RequestParser};
@@ -10,48 +10,48 @@ use shoal_resp::{Args, Limits, Progress, RequestParser};
 use super::call::Flow;
 use super::prefetch::Batch;
 use super::recorder::Recorder;
-use super::{Foreseen, Request};
+use super::{Request, Resolved};
 use crate::data_plane::clients::pending::{LARGE_ARGUMENT, Pending};
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::replication::key_of;
 use crate::data_plane::stats::timing::LogKind;
-use crate::data_plane::{ClientId, DataPlane, Visit};
+use crate::data_plane::{ClientId, DataPlane, Inline};
 
-/// Where the loop over an input stands, and how many bytes it has done with since it was asked last.
+/// The result of one iteration of the input loop, with the number of bytes consumed.
 #[derive(Clone, Copy)]
 enum Step {
-    /// There may be more to execute.
-    GoOn(usize),
-    /// Nothing more is executed now.
+    /// More requests may follow.
+    Continue(usize),
+    /// No more requests can be executed now.
     End(usize),
 }
 
 impl Step {
     const fn taken(self) -> usize {
         match self {
-            Self::GoOn(taken) | Self::End(taken) => taken,
+            Self::Continue(taken) | Self::End(taken) => taken,
         }
     }
 
-    /// The same step with `before` more bytes done with.
+    /// Adds `before` to the number of bytes consumed.
     const fn after(self, before: usize) -> Self {
         match self {
-            Self::GoOn(taken) => Self::GoOn(before + taken),
+            Self::Continue(taken) => Self::Continue(before + taken),
             Self::End(taken) => Self::End(before + taken),
         }
     }
 }
 
-/// A batch may add so much to an output before that is looked at again: small replies are not looked at one by one, but a
-/// few large ones fill the memory.
-const UNWATCHED_OUTPUT: usize = 64 * 1024;
+/// The output growth in bytes between checks of the limits within a batch. Checking every small
+/// reply would be slow, but a few large replies could exhaust memory.
+const OUTPUT_CHECK_INTERVAL: usize = 64 * 1024;
 
-/// Replies behind so much output go into a new buffer: to let this one grow would copy it again and again.
-const SEALED_OUTPUT: usize = 512 * 1024;
+/// The output size in bytes at which a new buffer is started, to avoid repeated reallocation.
+const OUTPUT_FREEZE_LEN: usize = 512 * 1024;
 
 impl DataPlane {
-    /// Executes what is complete in this client's input with `bytes` at its end.
-    pub(crate) fn take_input(&mut self, client: ClientId, bytes: &[u8]) {
+    /// Appends `bytes` to a client's input, and executes the complete requests.
+    pub(crate) fn process_input(&mut self, client: ClientId, bytes: &[u8]) {
         let now = self.outbox.now;
         self.stats.net_input += bytes.len() as u64;
         self.stats.reads += 1;
@@ -61,12 +61,15 @@ impl DataPlane {
             session.last_active = now.instant;
             session.traffic.input += bytes.len() as u64;
             if session.is_replica() {
-                // Even an empty line: that is what a replica sends while it loads.
+                // Any input counts as activity: a replica sends empty lines while it loads.
                 self.primary.touch(now, key_of(client));
             }
-            if session.blocked.is_some() || session.pending.is_some() || session.keeps_command() {
+            if session.blocked.is_some()
+                || session.pending.is_some()
+                || session.has_stored_command()
+            {
                 self.clients
-                    .keep_input(client, bytes, &self.settings, &mut self.outbox);
+                    .buffer_input(client, bytes, &self.settings, &mut self.outbox);
                 self.run_pending(client);
             } else {
                 let limits = session.limits(&self.settings.limits);
@@ -75,7 +78,7 @@ impl DataPlane {
                 let done = self.run(client, bytes, &mut parser);
                 let rest = bytes.get(done..).unwrap_or_default();
                 let session = self.clients.get_mut(client);
-                // A parser that stopped in the middle of what it refused is not used again.
+                // After a protocol error the parser is in the middle of a request, so drop it.
                 if let Some(session) = session.filter(|session| !session.is_closing()) {
                     if rest.is_empty() {
                         self.parser = parser;
@@ -94,30 +97,30 @@ impl DataPlane {
         inputs.note(now.instant, kept.max(bytes.len()));
         self.clients.submit_output(client);
         self.clients.count_memory_of(client);
-        // Clients that speak next in this turn already find the others gone. What a visitor has left is executed first: without
-        // threads it would never have waited.
-        if self.visit != Visit::Over {
+        // Evict now, so that later clients in the batch see the result. Commands deferred by inline
+        // execution run first, as they would without I/O threads.
+        if self.inline != Inline::Stopped {
             self.clients.evict(&mut self.outbox);
         }
     }
 
-    /// Executes what is complete in the input that waits, unless the client is blocked.
+    /// Executes the complete requests in a client's pending input, unless the client is blocked.
     pub(crate) fn run_pending(&mut self, client: ClientId) {
-        let may_go_on = |session: &&mut Session| session.blocked.is_none() && !session.is_closing();
-        let Some(session) = self.clients.get_mut(client).filter(may_go_on) else {
+        let can_run = |session: &&mut Session| session.blocked.is_none() && !session.is_closing();
+        let Some(session) = self.clients.get_mut(client).filter(can_run) else {
             return;
         };
-        if self.visit != Visit::No && session.keeps_command() {
+        if self.inline != Inline::Off && session.has_stored_command() {
             self.clients.resume_later(client);
             return;
         }
-        // What it was about to execute comes before its input.
+        // A stored command or transaction precedes the pending input.
         if let Some(waiter) = session.waiter.take() {
             self.retry(client, waiter);
         } else if session.flags.contains(Flags::EXECUTING) {
             self.resume_transaction(client);
         }
-        let Some(session) = self.clients.get_mut(client).filter(may_go_on) else {
+        let Some(session) = self.clients.get_mut(client).filter(can_run) else {
             return;
         };
         let Some(mut pending) = session.pending.take() else {
@@ -142,7 +145,8 @@ impl DataPlane {
         }
     }
 
-    /// As `run`, for an input with large arguments, which may be stored where they are.
+    /// Like [`Self::run`], for input with large arguments that the keyspace can store without a
+    /// copy.
     fn run_large(
         &mut self,
         client: ClientId,
@@ -152,7 +156,7 @@ impl DataPlane {
         let input = Bytes::from(core::mem::take(&mut pending.buffer));
         self.keyspace.lend_input(Some(input.clone()));
         let rest = input.get(pending.start..).unwrap_or_default();
-        let mut first = Step::GoOn(0);
+        let mut first = Step::Continue(0);
         if !pending.detached.is_empty() {
             let detached = pending.detached.iter().map(|(_, bytes)| bytes.clone());
             self.keyspace.lend_arguments(detached);
@@ -162,14 +166,14 @@ impl DataPlane {
             pending.detached.clear();
         }
         let done = match first {
-            Step::GoOn(taken) => {
+            Step::Continue(taken) => {
                 taken + self.run(client, rest.get(taken..).unwrap_or_default(), parser)
             }
             Step::End(taken) => taken,
         };
         self.keyspace.lend_input(None);
         if done < rest.len() && input.is_unique() {
-            // Not executed yet, or no part of it was worth keeping.
+            // No value references the buffer, so reuse it for the remaining input.
             pending.buffer = Vec::from(input);
             return done;
         }
@@ -178,25 +182,26 @@ impl DataPlane {
         0
     }
 
-    /// The loop. Returns how many bytes of `input` are done with.
+    /// Executes the requests in `input`, and returns the number of bytes consumed.
     fn run(&mut self, client: ClientId, input: &[u8], parser: &mut RequestParser) -> usize {
         let mut batch = core::mem::take(&mut self.batch);
         let mut done = 0;
-        let mut step = Step::GoOn(0);
-        while let Step::GoOn(taken) = step {
+        let mut step = Step::Continue(0);
+        while let Step::Continue(taken) = step {
             done += taken;
             let rest = input.get(done..).unwrap_or_default();
-            step = match rest.is_empty() {
-                true => Step::End(0),
-                false => self.run_batch(client, rest, parser, &mut batch),
+            step = if rest.is_empty() {
+                Step::End(0)
+            } else {
+                self.run_batch(client, rest, parser, &mut batch)
             };
         }
         self.batch = batch;
         done + step.taken()
     }
 
-    /// Executes the requests that are found together at the front of `input`, and then the one that was not
-    /// found with them.
+    /// Executes the batch of requests that can be parsed ahead at the start of `input`, and then
+    /// the request that ended the batch.
     fn run_batch(
         &mut self,
         client: ClientId,
@@ -212,18 +217,18 @@ impl DataPlane {
         let (db, mut start) = session.map_or((0, 0), |it| (it.db, it.output.len()));
         batch.find(parser, input, db, &self.names, &self.keyspace);
         if self.hot_keys.wants(executed + batch.len() as u64) {
-            // The one behind these is looked at.
+            // End the batch before the request that `HOTKEYS` samples.
             batch.shorten(self.hot_keys.distance(executed));
         }
-        let unwatched = UNWATCHED_OUTPUT.min(self.timing.large_reply().saturating_sub(1));
-        let (mut done, mut looked_at) = (0, unwatched);
-        for (request, foreseen) in batch.iter(input) {
+        let check_interval = OUTPUT_CHECK_INTERVAL.min(self.timing.large_reply().saturating_sub(1));
+        let (mut done, mut next_check) = (0, check_interval);
+        for (request, resolved) in batch.iter(input) {
             let len = request.bytes.len();
             let request = Request {
                 args: request.args,
                 raw: Some(request.bytes),
             };
-            match self.execute_request(client, request, foreseen) {
+            match self.execute_request(client, request, resolved) {
                 Flow::Next => done += len,
                 Flow::Stop => return Step::End(done + len),
                 Flow::Hold => return Step::End(done),
@@ -232,35 +237,35 @@ impl DataPlane {
                 return Step::End(input.len());
             };
             let mut output = session.output.len();
-            let otherwise = session.adjust(parser, &self.settings.limits);
-            if output > looked_at {
+            let limits_changed = session.update_parser_limits(parser, &self.settings.limits);
+            if output > next_check {
                 Recorder::of(self).note_reply(client, request.args, output - start);
                 let closed = self.clients.limit_output(client, &mut self.outbox);
                 if closed {
                     return Step::End(input.len());
                 }
-                if output >= SEALED_OUTPUT && self.clients.seal_output(client) {
+                if output >= OUTPUT_FREEZE_LEN && self.clients.freeze_output(client) {
                     output = 0;
                 }
-                looked_at = output + unwatched;
+                next_check = output + check_interval;
             }
             start = output;
-            if otherwise {
-                // What follows was found under the old limits: it is to be looked at again.
-                return Step::GoOn(done);
+            if limits_changed {
+                // The rest of the batch was parsed under the old limits, so parse it again.
+                return Step::Continue(done);
             }
         }
         if self.clients.enforce_output_limit(client, &mut self.outbox) {
             return Step::End(input.len());
         }
         if batch.is_full() || done == input.len() {
-            return Step::GoOn(done);
+            return Step::Continue(done);
         }
         let rest = input.get(done..).unwrap_or_default();
         self.run_next(client, rest, &[], parser).after(done)
     }
 
-    /// Executes whatever stands at the front of `input`, with the arguments that were detached from it.
+    /// Parses and executes the first request in `input`, substituting its `detached` arguments.
     fn run_next(
         &mut self,
         client: ClientId,
@@ -279,32 +284,33 @@ impl DataPlane {
                     }
                     (request.args, request.raw) = (Args::from_slices(&args), None);
                 }
-                let foreseen = Foreseen::of(request.args, &self.names, &self.keyspace);
-                match self.execute_observed(client, request, foreseen) {
-                    Flow::Next => Step::GoOn(consumed),
+                let resolved = Resolved::of(request.args, &self.names, &self.keyspace);
+                match self.execute_observed(client, request, resolved) {
+                    Flow::Next => Step::Continue(consumed),
                     Flow::Stop => return Step::End(consumed),
                     Flow::Hold => return Step::End(0),
                 }
             }
-            Ok(Progress::Skipped { consumed }) => Step::GoOn(consumed),
+            Ok(Progress::Skipped { consumed }) => Step::Continue(consumed),
             Ok(Progress::Incomplete) => return Step::End(0),
             Err(error) => {
-                self.clients.refuse_bytes(client, error, &mut self.outbox);
+                self.clients
+                    .reject_protocol_error(client, error, &mut self.outbox);
                 return Step::End(input.len());
             }
         };
         if let Some(session) = self.clients.get(client) {
-            session.adjust(parser, &self.settings.limits);
+            session.update_parser_limits(parser, &self.settings.limits);
         }
         step
     }
 
-    /// Executes a request, and notes what it cost where that is wanted: `COMMANDLOG` and `HOTKEYS` ask.
+    /// Executes a request, and records its cost for `COMMANDLOG` and `HOTKEYS` if needed.
     fn execute_observed(
         &mut self,
         client: ClientId,
         request: Request<'_>,
-        foreseen: Option<Foreseen>,
+        resolved: Option<Resolved>,
     ) -> Flow {
         let output = |plane: &Self| plane.clients.get(client).map_or(0, |it| it.output.len());
         let start = output(self);
@@ -315,7 +321,7 @@ impl DataPlane {
                 self.timing.read(),
             )
         });
-        let flow = self.execute_request(client, request, foreseen);
+        let flow = self.execute_request(client, request, resolved);
         if flow == Flow::Hold {
             return flow;
         }
@@ -340,12 +346,12 @@ impl DataPlane {
     }
 }
 
-/// A parser to leave behind where one is taken out; costs nothing.
+/// Returns a placeholder for a parser that is moved out. Does not allocate.
 fn fresh_parser() -> RequestParser {
     RequestParser::new(Limits::default())
 }
 
-/// The request that the parser just found at the front of `input`.
+/// Returns the request that `parser` has just parsed at the start of `input`.
 #[inline]
 fn request<'a>(parser: &'a RequestParser, input: &'a [u8], consumed: usize) -> Request<'a> {
     let raw = if parser.is_inline() {

@@ -31,26 +31,26 @@ use shoal_slots::{ClusterView, Slot, plain_slot};
 use super::clients::acl::Permissions;
 use super::clients::session::Flags;
 use super::dataset::large_payloads::LARGE;
-use super::{ClientId, DataPlane, Notifier, Visit};
+use super::{ClientId, DataPlane, Inline, Notifier};
 use call::Flow;
 use names::Names;
 use owned_request::encoded_len;
 use refusals::Refusals;
 use slow_path::SlowPath;
 
-/// What a pause of writes holds back.
+/// The flags of the commands that a write pause postpones.
 pub(crate) const MAY_WRITE: CommandFlags = CommandFlags::WRITE.union(CommandFlags::MAY_REPLICATE);
 
-/// A request as it came.
+/// A parsed request.
 #[derive(Clone, Copy)]
 pub(crate) struct Request<'a> {
     pub(crate) args: Args<'a>,
-    /// Its bytes, if they can be put into the stream as they are (not those of an inline request).
+    /// The RESP encoding, if it can be propagated unchanged. `None` for an inline request.
     pub(crate) raw: Option<&'a [u8]>,
 }
 
 impl Request<'_> {
-    /// How many bytes it has as an array of strings.
+    /// Returns the length in bytes of the request as a RESP array.
     #[inline]
     pub(crate) fn len(&self) -> usize {
         match self.raw {
@@ -60,22 +60,22 @@ impl Request<'_> {
     }
 }
 
-/// A command on the keyspace that a request is about, found before its turn.
+/// A keyspace command that was resolved ahead of execution, as a candidate for the fast path.
 #[derive(Clone, Copy)]
-pub(crate) struct Foreseen {
+pub(crate) struct Resolved {
     spec: &'static CommandSpec,
     run: KeyspaceHandler,
-    /// Its only key, if the command has exactly one.
+    /// The command's key, if it has exactly one.
     key: Option<KnownKey>,
 }
 
-impl Foreseen {
-    /// What a request is about, if it is a command on the keyspace. That depends on nothing but its bytes: requests that came
-    /// together are looked at before the first of them runs (`prefetch.rs`).
+impl Resolved {
+    /// Resolves a request if it is a keyspace command that never blocks. The result depends only on
+    /// the request, so a whole pipeline can be resolved before it runs (`prefetch.rs`).
     #[inline(always)]
     pub(crate) fn of(args: Args<'_>, names: &Names, keyspace: &Keyspace) -> Option<Self> {
-        if !names.are_usual() {
-            // What names mean is found out when it is time.
+        if !names.are_default() {
+            // With `rename-command`, the slow path resolves the name.
             return None;
         }
         let spec = lookup(args.first()?)?;
@@ -85,7 +85,7 @@ impl Foreseen {
         if spec.flags.contains(CommandFlags::BLOCKING)
             || attributes(spec).contains(Attributes::RETURNS_PAYLOAD)
         {
-            // Its client may have to wait.
+            // These commands may have to wait, which only the slow path supports.
             return None;
         }
         let key = only_key(spec).and_then(|index| args.get(index));
@@ -96,17 +96,17 @@ impl Foreseen {
         })
     }
 
-    /// Returns the slot of the keys if this node serves it without further checks.
-    /// `replica_will_do` is set if the client accepts reads from a replica.
+    /// Returns the slot of the keys if this node serves it without further checks. `replica_reads`
+    /// is set if the client accepts reads from a replica.
     #[inline]
-    fn plain_slot(self, view: &ClusterView, args: Args<'_>, replica_will_do: bool) -> Option<Slot> {
+    fn plain_slot(self, view: &ClusterView, args: Args<'_>, replica_reads: bool) -> Option<Slot> {
         let Some(key) = self.key else {
             let mut keys = self.spec.keys(args).map(|position| position.key);
-            let several = !replica_will_do;
+            let several = !replica_reads;
             return several.then(|| plain_slot(view, &mut keys))?;
         };
         let slot = key.slot()?;
-        let plain = if replica_will_do {
+        let plain = if replica_reads {
             view.serves_reads_plainly(slot)
         } else {
             view.serves_plainly(slot)
@@ -114,19 +114,19 @@ impl Foreseen {
         plain.then_some(slot)
     }
 
-    /// What it will look at, if it has a single key.
+    /// Returns the prefetch hint for the command's key, if it has exactly one.
     #[inline(always)]
     pub(crate) fn ahead(&self, db: usize, args: Args<'_>, keyspace: &Keyspace) -> Option<KeyAhead> {
         Some(keyspace.foresee(db, self.key?, self.spec, args))
     }
 }
 
-/// What is known of the keys of a command.
+/// Precomputed properties of a command's keys.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct KnownKeys {
-    /// The slot of all of them.
+    /// The slot of all keys.
     slot: Option<Slot>,
-    /// The hash of the only one.
+    /// The hash of the key, if there is exactly one.
     hash: Option<u64>,
 }
 
@@ -137,41 +137,41 @@ impl DataPlane {
         &mut self,
         client: ClientId,
         request: Request<'_>,
-        foreseen: Option<Foreseen>,
+        resolved: Option<Resolved>,
     ) -> Flow {
         self.reconcile_clients();
-        // One that is so long may be worth doing in steps.
-        let is_plain = |foreseen: &Foreseen| {
-            let may_run = match self.visit {
-                Visit::No => true,
-                Visit::Goes => !foreseen.spec.key_specs.is_empty(),
-                Visit::Over => false,
+        // Large requests take the slow path, which may process them in steps.
+        let is_plain = |resolved: &Resolved| {
+            let may_run = match self.inline {
+                Inline::Off => true,
+                Inline::Running => !resolved.spec.key_specs.is_empty(),
+                Inline::Stopped => false,
             };
             may_run && request.len() < LARGE
         };
-        let done = foreseen
+        let done = resolved
             .filter(is_plain)
-            .and_then(|foreseen| self.execute_fast(client, request, foreseen));
-        done.unwrap_or_else(|| match self.visit {
-            Visit::No => self.execute_slowly(client, request),
-            Visit::Goes | Visit::Over => {
+            .and_then(|resolved| self.execute_fast(client, request, resolved));
+        done.unwrap_or_else(|| match self.inline {
+            Inline::Off => self.execute_slow(client, request),
+            Inline::Running | Inline::Stopped => {
                 // An I/O thread leaves the command to `catch_up` on the data thread.
-                self.visit = Visit::Over;
+                self.inline = Inline::Stopped;
                 self.clients.resume_later(client);
                 Flow::Hold
             }
         })
     }
 
-    /// The fast path; `None` if it is not open to this request.
+    /// Executes a request on the fast path. Returns `None` if the request needs the slow path.
     #[inline]
     fn execute_fast(
         &mut self,
         client: ClientId,
         request: Request<'_>,
-        foreseen: Foreseen,
+        resolved: Resolved,
     ) -> Option<Flow> {
-        let Foreseen { spec, run, key } = foreseen;
+        let Resolved { spec, run, key } = resolved;
         let session = self.clients.get_mut(client)?;
         session.last_command = Some(spec);
         let caller = session.flags;
@@ -179,11 +179,11 @@ impl DataPlane {
         let reads = spec.flags.contains(CommandFlags::READONLY);
         if caller.intersects(Flags::SPECIAL) {
             let db = session.db;
-            // A client that tracks keys and writes may have to hear of it behind the reply; and CLIENT CACHING holds for one
-            // command.
-            let tracks =
-                caller.contains(Flags::TRACKING) && !(reads && caller.contains(Flags::REMEMBERED));
-            if caller.intersects(Flags::CAREFUL)
+            // A tracking client's write may need an invalidation after the reply, and
+            // `CLIENT CACHING` must be cleared after one command.
+            let tracks = caller.contains(Flags::TRACKING)
+                && !(reads && caller.contains(Flags::TRACKS_READS));
+            if caller.intersects(Flags::SLOW_PATH)
                 || tracks
                 || Refusals::of(self).may_redirect(caller)
                 || (caller.contains(Flags::LIMITED)
@@ -192,9 +192,10 @@ impl DataPlane {
                 return None;
             }
         }
-        let unusual = match reads {
-            true => SlowPath::READS,
-            false => SlowPath::all(),
+        let unusual = if reads {
+            SlowPath::READS
+        } else {
+            SlowPath::all()
         };
         if self.slow_path.intersects(unusual) || !spec.takes(args.len()) {
             return None;
@@ -204,8 +205,8 @@ impl DataPlane {
             hash: key.map(|key| key.hash()),
         };
         if self.settings.cluster_enabled {
-            let replica_will_do = reads && caller.contains(Flags::READONLY);
-            keys.slot = Some(foreseen.plain_slot(&self.view, args, replica_will_do)?);
+            let replica_reads = reads && caller.contains(Flags::READONLY);
+            keys.slot = Some(resolved.plain_slot(&self.view, args, replica_reads)?);
         }
         self.stats.commands += 1;
         if let Some(start) = self.run_on_keyspace(client, spec, run, request, keys) {
@@ -223,7 +224,7 @@ impl DataPlane {
     }
 }
 
-/// The position of a command's only key, if its rule is that simple.
+/// Returns the argument index of a command's key, if it has exactly one at a fixed position.
 #[inline]
 pub(crate) fn only_key(spec: &CommandSpec) -> Option<usize> {
     match spec.key_specs {

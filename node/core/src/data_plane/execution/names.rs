@@ -1,7 +1,7 @@
-//! What commands are called: as in the table, but for `rename-command`, which gives them other names, or none.
+//! Command name resolution with `rename-command`.
 //!
-//! Rules of ACLs go by the names of the table, and so does COMMAND; what clients, scripts and files call commands goes
-//! by the new names. Where nothing is renamed, which is nearly everywhere, one look says so.
+//! ACL rules and `COMMAND` use the original names. Clients, scripts and the AOF use the new names.
+//! If no command is renamed, resolution costs one extra check.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use shoal_config::Config;
 use shoal_keyspace::command::{CommandError, CommandSpec, lookup, resolve, resolve_with};
 use shoal_resp::Args;
 
-/// What names mean that do not mean what the table says; in small letters. Nothing: the command has no name.
+/// Lowercase names whose meaning differs from the command table. `None` marks a removed name.
 type Renamed = BTreeMap<Vec<u8>, Option<&'static CommandSpec>>;
 
-/// See the module.
+/// The command names in effect.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
     renamed: Option<Box<Renamed>>,
 }
 
 impl Names {
-    /// What the configuration says.
+    /// Applies the `rename-command` directives of `config`.
     pub(crate) fn of(config: &Config) -> Self {
         let mut names = Renamed::new();
         for (from, to) in &config.directives().renamed_commands {
@@ -38,13 +38,13 @@ impl Names {
         }
     }
 
-    /// Whether all commands are called as in the table.
+    /// Returns whether no command is renamed.
     #[inline]
-    pub(crate) const fn are_usual(&self) -> bool {
+    pub(crate) const fn are_default(&self) -> bool {
         self.renamed.is_none()
     }
 
-    /// The command that a request names.
+    /// Looks up the command of a request, and checks its arity.
     #[inline]
     pub(crate) fn resolve(
         &self,

@@ -1,6 +1,6 @@
 //! Queries that the node sends to itself for metrics and probes ([`DataPlane::connect_own`]).
 //!
-//! Monitoring must work when clients are held back, and must not change the figures it reads. These
+//! Monitoring must work while clients are paused, and must not change the figures it reads. These
 //! queries therefore ignore `rename-command`, pauses and running scripts, and they appear in no
 //! command statistics, error counts, slow log or `MONITOR` output.
 
@@ -18,7 +18,7 @@ impl DataPlane {
     pub(super) fn execute_own_query(&mut self, client: ClientId, args: Args<'_>) -> Option<Flow> {
         let caller = self.clients.flags_of(client);
         let spec = resolve(args).ok()?;
-        if caller.intersects(Flags::CAREFUL)
+        if caller.intersects(Flags::SLOW_PATH)
             || !attributes(spec).contains(Attributes::INTERNAL_QUERY)
         {
             return None;

@@ -1,12 +1,11 @@
-//! A request that outlives the input it came in, because it is executed later: queued by a transaction, or waiting
-//! for data.
+//! Owned copies of requests that are executed later: queued in a transaction, or blocked.
 
 use shoal_keyspace::command::CommandSpec;
 use shoal_resp::{ArgRange, Args, write_args};
 
 use super::Request;
 
-/// The bytes of a request, and where its arguments lie in them.
+/// A RESP-encoded request and the byte ranges of its arguments.
 #[derive(Debug)]
 pub(crate) struct OwnedRequest {
     pub(crate) spec: &'static CommandSpec,
@@ -48,18 +47,18 @@ impl OwnedRequest {
         }
     }
 
-    /// The memory it holds.
+    /// Returns the memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         size_of::<Self>() + self.bytes.len() + size_of_val::<[ArgRange]>(&self.args)
     }
 }
 
-/// How long `*n\r\n` or `$n\r\n` is.
+/// Returns the length of `*n\r\n` or `$n\r\n`.
 fn header_len(number: usize) -> usize {
     number.checked_ilog10().unwrap_or(0) as usize + 1 + 3
 }
 
-/// How many bytes a request is as an array of bulk strings.
+/// Returns the length in bytes of `args` as a RESP array of bulk strings.
 pub(crate) fn encoded_len(args: Args<'_>) -> usize {
     let each = |arg: &[u8]| header_len(arg.len()) + arg.len() + 2;
     header_len(args.len()) + args.iter().map(each).sum::<usize>()
@@ -71,7 +70,7 @@ mod tests {
     use shoal_keyspace::command::lookup;
 
     #[test]
-    fn the_arguments_are_found_again() {
+    fn owned_request_round_trips_arguments() {
         let long = vec![b'x'; 1234];
         for words in [
             &[&b"set"[..], b"", b"0123456789"][..],

@@ -80,7 +80,7 @@ impl Refusals<'_> {
         read_only: bool,
         out_of_memory: bool,
     ) -> Option<Cow<'static, str>> {
-        let obeyed = caller.contains(Flags::REPLICA);
+        let from_replication = caller.contains(Flags::REPLICA);
         let stale = self.slow_path.contains(SlowPath::STALE);
         if flags.contains(ScriptFlags::UNDECLARED) {
             return stale.then_some(MASTER_DOWN.into());
@@ -93,13 +93,13 @@ impl Refusals<'_> {
                  is not set on the script.".into());
         }
         if !flags.contains(ScriptFlags::NO_WRITES) {
-            if self.is_read_only() && !obeyed {
+            if self.is_read_only() && !from_replication {
                 return Some(
                     "READONLY Can not run script with write flag on readonly replica".into(),
                 );
             }
             if self.slow_path.contains(SlowPath::DISK)
-                && !obeyed
+                && !from_replication
                 && let Some(text) = self.disk_error_for_script()
             {
                 return Some(text.into());

@@ -43,7 +43,7 @@ impl DataPlane {
         (failed || full).then_some(start)
     }
 
-    /// As `run_on_keyspace`, for a command that may wait for data.
+    /// Like [`Self::run_on_keyspace`], for a command that may block on keys.
     pub(crate) fn run_blocking(
         &mut self,
         client: ClientId,
@@ -84,7 +84,7 @@ impl DataPlane {
         Flow::Next
     }
 
-    /// What a handler of the keyspace gets to work with.
+    /// Builds the context for a keyspace handler. Returns `None` if the client has disconnected.
     #[inline(always)]
     fn context<'a>(
         &'a mut self,
@@ -93,7 +93,7 @@ impl DataPlane {
         request: Request<'a>,
         keys: KnownKeys,
     ) -> Option<Ctx<'a>> {
-        let session = self.clients.get_to_answer(client)?;
+        let session = self.clients.get_with_buffer(client)?;
         let as_7_0 = self.keyspace.options().encodings_of_7_0;
         let all_keys = !session.flags.contains(Flags::LIMITED) || {
             let (selected, count) = (session.db, self.settings.databases);
@@ -121,7 +121,7 @@ impl DataPlane {
         })
     }
 
-    /// Runs a handler in the name of a client who does not see its reply.
+    /// Runs a keyspace handler on behalf of a client, and discards the reply.
     pub(crate) fn run_unanswered(
         &mut self,
         client: ClientId,
@@ -147,7 +147,7 @@ impl DataPlane {
         self.after_handler(client, spec, request, db);
     }
 
-    /// Looks at what a handler left behind.
+    /// Publishes the keyspace notifications of a handler, and propagates its effects.
     #[inline]
     pub(crate) fn after_handler(
         &mut self,
@@ -169,7 +169,7 @@ impl DataPlane {
         }
     }
 
-    /// Runs a command that is about the node.
+    /// Runs the handler of a non-keyspace command, such as a connection, server or cluster command.
     pub(crate) fn run_on_node(
         &mut self,
         client: ClientId,
@@ -196,7 +196,7 @@ impl DataPlane {
     }
 }
 
-/// Whether a command may read keys that it does not name. Only SORT asks.
+/// Returns whether a command may read keys that are not in its arguments. Only `SORT` is checked.
 #[inline]
 pub(crate) fn reads_all_keys(
     user: &User,

@@ -1,9 +1,8 @@
-//! When commands must pass more than the usual checks.
+//! Node-wide conditions that force commands onto the slow path.
 //!
-//! The conditions change rarely and are asked on every command, so they are kept as one set of bits: as long as it
-//! is empty, one comparison is all that the hot path pays for them. The set is derived from what the parts of the plane
-//! say, as a whole: at the beginning of every call from outside, after `follow_up`, after a command that is about the node,
-//! and before the input of a client that waited. Elsewhere the parts themselves are asked.
+//! The conditions change rarely but are tested for every command, so they are cached as a bit set.
+//! The set is recomputed at the start of every call, after `follow_up`, after a non-keyspace
+//! command, and before an unblocked client resumes. Other code queries the components directly.
 
 use bitflags::bitflags;
 
@@ -13,40 +12,40 @@ use crate::data_plane::persistence::loading::LoadState;
 use crate::data_plane::replication::Propagator;
 
 bitflags! {
-    /// What is unusual at the moment.
+    /// The conditions that currently require additional checks.
     #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
     pub(crate) struct SlowPath: u16 {
-        /// Some commands are held back.
+        /// A pause is active.
         const PAUSED = 1;
         /// A dataset is being loaded.
         const LOADING = 1 << 1;
-        /// This node is a replica that must not show what may be old.
+        /// The link to the primary is down, and `replica-serve-stale-data` is off.
         const STALE = 1 << 2;
         /// This node is a replica.
         const REPLICA = 1 << 3;
-        /// Writes need replicas (`min-replicas-to-write`).
+        /// `min-replicas-to-write` applies.
         const MIN_REPLICAS = 1 << 4;
-        /// The memory is over `maxmemory`.
+        /// Memory usage is over `maxmemory`.
         const MEMORY = 1 << 5;
-        /// Keys are on their way to another server.
+        /// Keys are being migrated to another server.
         const MOVING = 1 << 6;
-        /// What was executed cannot be written to the disk.
+        /// Writes are refused because saving a snapshot or writing the AOF has failed.
         const DISK = 1 << 7;
-        /// A client sees every command (`MONITOR`).
+        /// A client is in `MONITOR` mode.
         const MONITORED = 1 << 8;
-        /// A script stands still in the middle.
+        /// A script is suspended.
         const SCRIPT = 1 << 9;
-        /// A dataset is being loaded beside an older state of itself, which is shown meanwhile.
+        /// A new dataset is being loaded while the old one is still served.
         const ASYNC_LOADING = 1 << 10;
         /// A snapshot is running: writes may have to wait for it.
         const SNAPSHOT = 1 << 11;
-        /// It is counted what each slot costs.
+        /// Per-slot statistics are enabled.
         const SLOT_STATS = 1 << 12;
     }
 }
 
 impl SlowPath {
-    /// What concerns reads, too. Writes take the slow path for any of them.
+    /// The conditions that affect reads. Every condition affects writes.
     pub(crate) const READS: Self = Self::PAUSED
         .union(Self::LOADING)
         .union(Self::ASYNC_LOADING)
@@ -58,7 +57,7 @@ impl SlowPath {
 }
 
 impl DataPlane {
-    /// Looks at all conditions again.
+    /// Recomputes all slow path conditions.
     pub(crate) fn update_slow_path(&mut self) {
         let upstream = self.upstream.as_ref();
         let (replica, paused) = (upstream.is_some(), self.pause.is_active());
@@ -85,8 +84,8 @@ impl DataPlane {
         slow.set(SlowPath::SLOT_STATS, settings.slot_stats);
         self.slow_path = slow;
         self.effects.enabled = Propagator::of(self).is_recorded();
-        // While writes are held back nothing may enter the stream, so nothing expires either. What is past its time stays while
-        // a log is loaded, too: deletions are in it.
+        // Keys must not expire during a pause, because nothing may be propagated, or while the AOF
+        // loads, because it contains the deletions.
         self.keyspace
             .set_replica(replica || paused || self.aof.is_loading());
         self.keyspace.attend_moving(self.migrations.wants_touched());

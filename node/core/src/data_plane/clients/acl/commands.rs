@@ -13,9 +13,9 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::settings::Settings;
 use crate::data_plane::{DataPlane, ProcessFacts};
 
-/// How many entries `ACL LOG` shows without an argument.
+/// The default number of entries that `ACL LOG` returns.
 const LOG_SHOWN: i64 = 10;
-/// How many bits `ACL GENPASS` gives without an argument.
+/// The default number of bits for `ACL GENPASS`.
 const PASSWORD_BITS: i64 = 256;
 
 const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via \
@@ -23,7 +23,7 @@ const NO_FILE: &str = "ERR This Redis instance is not configured to use an ACL f
      order to store users in the Redis configuration.";
 
 context! {
-    /// The state for inspecting users, and for changing them along with their connections.
+    /// The state needed to inspect ACL users, and to update users and their connections.
     pub(crate) struct AclContext from DataPlane {
         mut { access: Access, clients: Clients, outbox: Outbox }
         ref { settings: Settings, config: Config, process: ProcessFacts }

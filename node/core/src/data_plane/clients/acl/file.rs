@@ -1,4 +1,4 @@
-//! `ACL LOAD` and `ACL SAVE`: the file is read, or replaced, on the disk's own thread, and the client waits.
+//! `ACL LOAD` and `ACL SAVE`. The client blocks while a disk thread reads or replaces the file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,30 +20,26 @@ use crate::messages::Ticket;
 const NOT_SAVED: &str = "ERR There was an error trying to save the ACLs. Please check the server logs for more \
      information";
 
-/// What the disk is doing with the ACL file.
+/// A disk operation of `ACL LOAD` or `ACL SAVE`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum AclStep {
-    /// Tells how long it is.
-    Measure,
-    /// Reads it.
+    /// Gets the length of the file.
+    Length,
     Read,
-    /// Makes the new one.
+    /// Creates the temporary file.
     Create(FileKey),
-    /// Writes it.
     Write(FileKey),
-    /// Waits until it is on the disk.
     Sync(FileKey),
-    /// Closes it.
     Close,
-    /// Gives it its name.
+    /// Renames the temporary file to the ACL file.
     Rename,
 }
 
 impl AclStep {
-    /// What the log says when it fails.
+    /// Returns the prefix of the log message for a failure of this step.
     const fn failure(self) -> &'static str {
         match self {
-            Self::Measure | Self::Read => "Reading ACL file for ACL LOAD",
+            Self::Length | Self::Read => "Reading ACL file for ACL LOAD",
             Self::Create(_) => "Opening temp ACL file for ACL SAVE",
             Self::Write(_) => "Writing ACL file for ACL SAVE",
             Self::Sync(_) | Self::Close => "Syncing ACL file for ACL SAVE",
@@ -52,11 +48,11 @@ impl AclStep {
     }
 }
 
-/// The ACL file, and the number under which a client waits until it is read or replaced.
+/// A load or save of the ACL file, with the ticket of the blocked client.
 #[derive(Debug)]
 pub(crate) struct AclFile {
     path: String,
-    /// A file beside it, which will replace it.
+    /// The temporary file that `ACL SAVE` renames to `path`.
     new_path: String,
     ticket: Ticket,
 }
@@ -71,13 +67,13 @@ impl AclFile {
         }
     }
 
-    /// `ACL LOAD`
+    /// Starts `ACL LOAD`.
     pub(crate) fn load(&self, outbox: &mut Outbox) {
         let path = self.path.clone();
-        self.ask(DiskOperation::Length { path }, AclStep::Measure, outbox);
+        self.submit(DiskOperation::Length { path }, AclStep::Length, outbox);
     }
 
-    /// `ACL SAVE`
+    /// Starts `ACL SAVE`.
     pub(crate) fn save(&self, outbox: &mut Outbox) {
         let file = outbox.name_file();
         let create = DiskOperation::CreateToReplace {
@@ -85,15 +81,15 @@ impl AclFile {
             path: self.new_path.clone(),
             replaced: self.path.clone(),
         };
-        self.ask(create, AclStep::Create(file), outbox);
+        self.submit(create, AclStep::Create(file), outbox);
     }
 
-    fn ask(&self, operation: DiskOperation, step: AclStep, outbox: &mut Outbox) {
+    fn submit(&self, operation: DiskOperation, step: AclStep, outbox: &mut Outbox) {
         let ticket = self.ticket;
         outbox.ask_disk(Lane::Load, operation, DiskPurpose::Acl { step, ticket });
     }
 
-    /// The disk did its step.
+    /// Handles the result of a disk operation, and starts the next one or replies to the client.
     pub(crate) fn step_done(
         &self,
         step: AclStep,
@@ -103,19 +99,19 @@ impl AclFile {
         outbox: &mut Outbox,
     ) {
         match (result, step) {
-            (Ok(DiskDone::Length { len }), AclStep::Measure) => {
+            (Ok(DiskDone::Length { len }), AclStep::Length) => {
                 let read = DiskOperation::Read {
                     path: self.path.clone(),
                     offset: 0,
                     len: usize::try_from(len).unwrap_or(usize::MAX),
                 };
-                self.ask(read, AclStep::Read, outbox);
+                self.submit(read, AclStep::Read, outbox);
             }
             (Ok(DiskDone::Read { bytes }), AclStep::Read) => {
                 self.loaded(&bytes, access, clients, outbox);
             }
-            (Ok(_), _) => self.go_on_saving(step, access, outbox),
-            (Err(error), AclStep::Measure | AclStep::Read) => {
+            (Ok(_), _) => self.continue_save(step, access, outbox),
+            (Err(error), AclStep::Length | AclStep::Read) => {
                 let path = &self.path;
                 let text = format!("ERR Error loading ACLs, opening file '{path}': {error}");
                 self.answer(Err(&text), outbox);
@@ -152,7 +148,7 @@ impl AclFile {
         }
     }
 
-    fn go_on_saving(&self, step: AclStep, access: &Access, outbox: &mut Outbox) {
+    fn continue_save(&self, step: AclStep, access: &Access, outbox: &mut Outbox) {
         let (operation, next) = match step {
             AclStep::Create(file) => {
                 let bytes = Bytes::from(access.users.save());
@@ -164,11 +160,11 @@ impl AclFile {
                 let (from, to) = (self.new_path.clone(), self.path.clone());
                 (DiskOperation::Rename { from, to }, AclStep::Rename)
             }
-            AclStep::Rename | AclStep::Measure | AclStep::Read => {
+            AclStep::Rename | AclStep::Length | AclStep::Read => {
                 return self.answer(Ok(()), outbox);
             }
         };
-        self.ask(operation, next, outbox);
+        self.submit(operation, next, outbox);
     }
 
     fn saving_failed(&self, step: AclStep, error: &DiskError, outbox: &mut Outbox) {

@@ -1,7 +1,7 @@
-//! Which client may do what on this node.
+//! Authentication and access control lists (ACL).
 //!
-//! Every session holds its user, as it is now: when a rule changes a user, the sessions of that user get the new one.
-//! A user that may do everything is not asked about at all; a session of any other one carries a flag.
+//! Each session holds a reference to its user, which is replaced when the user's rules change.
+//! Permissions are checked only for sessions with `Flags::LIMITED`, whose user is restricted.
 
 pub(crate) mod commands;
 mod file;
@@ -30,7 +30,7 @@ const BOTH: &str = "Configuring Shoal with users defined in redis.conf and at th
      invalid. This setup is very likely to lead to configuration errors and security holes, please define either an \
      ACL file or declare users directly in your redis.conf, but not both.";
 
-/// Users, and what was denied to them.
+/// The ACL users, the ACL log and the denial counters.
 #[derive(Debug)]
 pub(crate) struct Access {
     users: Users,
@@ -41,7 +41,7 @@ pub(crate) struct Access {
     denials: Denials,
 }
 
-/// How often something was denied, by its reason.
+/// Counts of ACL denials by reason.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Denials {
     pub(crate) auth: u64,
@@ -52,15 +52,16 @@ pub(crate) struct Denials {
 }
 
 impl Access {
-    /// The user `default` with the configured password; `seed` makes passwords that are only fit for tests.
+    /// Creates the `default` user with the configured password. `seed` initializes `ACL GENPASS`
+    /// predictably, which is suitable only for tests.
     pub(crate) fn new(config: &Config, seed: u64) -> Self {
         let mut users = Users::new(policy(config));
         if let Some(password) = config.requirepass() {
             users.set_default_password(Some(&password));
         }
         let mut secret = [0; 32];
-        for (place, byte) in secret.iter_mut().zip(seed.to_le_bytes()) {
-            *place = byte;
+        for (target, byte) in secret.iter_mut().zip(seed.to_le_bytes()) {
+            *target = byte;
         }
         Self {
             users,
@@ -71,7 +72,7 @@ impl Access {
         }
     }
 
-    /// The options have changed.
+    /// Applies a changed configuration.
     pub(crate) fn follow(&mut self, config: &Config) {
         self.users.set_policy(policy(config));
         self.log_len_max = config.read(options::ACLLOG_MAX_LEN);
@@ -85,18 +86,17 @@ impl Access {
         self.denials
     }
 
-    /// `CONFIG RESETSTAT`.
     pub(crate) fn reset_stats(&mut self) {
         self.denials = Denials::default();
     }
 
-    /// What `ACL GENPASS` makes passwords of.
+    /// Seeds `ACL GENPASS`.
     pub(crate) fn set_secret(&mut self, secret: [u8; 32]) {
         self.tokens = Tokens::new(secret);
     }
 
-    /// Makes the users of the configuration's `user` lines, or those of the ACL file at `path`: what is in it, or why that cannot
-    /// be read.
+    /// Creates the users from the `user` directives in `lines`, or from the ACL file at `path`.
+    /// `file` is the result of reading that file.
     pub(crate) fn start(
         &mut self,
         lines: &[Vec<Vec<u8>>],
@@ -123,13 +123,13 @@ impl Access {
         loaded.map_err(|why| format!("Aborting Shoal startup because of ACL errors: {why}"))
     }
 
-    /// Takes the users from an ACL file, `path` being its name for errors.
+    /// Loads the users from the contents of an ACL file. `path` is used only in error messages.
     fn load(&mut self, file: &[u8], path: &str) -> Result<(), String> {
         let text = read_text(file).map_err(|error| format!("{path}: {error}"))?;
         self.users.load(&text, path)
     }
 
-    /// All users as `user` lines of the configuration, without that word.
+    /// Returns each user as a `user` directive, without the leading keyword.
     pub(crate) fn lines(&self) -> Vec<Vec<u8>> {
         let line = |line: Vec<u8>| line.strip_prefix(b"user ").map(<[u8]>::to_vec);
         let users = self.users.iter();
@@ -138,7 +138,7 @@ impl Access {
             .collect()
     }
 
-    /// `CONFIG SET requirepass`
+    /// Applies `CONFIG SET requirepass`.
     pub(crate) fn set_default_password(
         &mut self,
         password: Option<&[u8]>,
@@ -157,7 +157,8 @@ impl Access {
         clients: &mut Clients,
         outbox: &mut Outbox,
     ) -> bool {
-        let replacement = |session: &Session| is_of(session, changed).then_some(&changed.after);
+        let replacement =
+            |session: &Session| belongs_to(session, changed).then_some(&changed.after);
         self.update_sessions(replacement, issuer, clients, outbox)
     }
 
@@ -172,16 +173,16 @@ impl Access {
         clients: &mut Clients,
         outbox: &mut Outbox,
     ) -> bool {
-        let mut doomed = Vec::new();
-        // No client has to authenticate as long as `default` is open.
+        let mut to_close = Vec::new();
+        // No client has to authenticate while the `default` user needs no password.
         let open = !self.users.must_authenticate();
         for id in clients.ids() {
             let Some(session) = clients.get_mut(id) else {
                 continue;
             };
             if let Some(user) = replacement(session) {
-                if loses(session, &session.user, user) {
-                    doomed.push(id);
+                if loses_channel(session, &session.user, user) {
+                    to_close.push(id);
                 }
                 session.become_user(user);
             }
@@ -189,10 +190,10 @@ impl Access {
                 session.flags.remove(Flags::UNAUTHENTICATED);
             }
         }
-        close_all(&doomed, issuer, clients, outbox)
+        close_all(&to_close, issuer, clients, outbox)
     }
 
-    /// Makes a session that of the user `default`, which may have to say so first.
+    /// Resets a session to the `default` user, and requires authentication if that user does.
     pub(crate) fn make_default(&self, session: &mut Session) {
         let user = self.users.default_user();
         session.become_user(user);
@@ -241,7 +242,8 @@ fn policy(config: &Config) -> Policy {
     }
 }
 
-/// Closes the clients of users that are no more. Returns whether `issuer` is among them, as `user_changed`.
+/// Closes the clients of deleted users. Returns whether `issuer` is one of them, in which case the
+/// caller must close it after its reply.
 fn users_removed(
     names: &[Vec<u8>],
     issuer: ClientId,
@@ -251,40 +253,42 @@ fn users_removed(
     let is_removed = |session: &&Session| {
         !session.is_closing() && names.iter().any(|name| name == session.user.name())
     };
-    let doomed: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
-    for id in &doomed {
-        // The rest of a transaction is still executed, and `default` may have rights that its sender never had.
+    let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
+    for id in &to_close {
+        // The rest of a running transaction still executes, so it must not gain the permissions of
+        // the `default` user.
         if let Some(session) = clients.get_mut(*id) {
             let without_rights = User::new(session.user.name(), Policy::default());
             session.become_user(&Arc::new(without_rights));
             session.flags.insert(Flags::UNAUTHENTICATED);
         }
     }
-    close_all(&doomed, issuer, clients, outbox)
+    close_all(&to_close, issuer, clients, outbox)
 }
 
 fn close_all(
-    doomed: &[ClientId],
+    to_close: &[ClientId],
     issuer: ClientId,
     clients: &mut Clients,
     outbox: &mut Outbox,
 ) -> bool {
-    for id in doomed.iter().filter(|id| **id != issuer) {
+    for id in to_close.iter().filter(|id| **id != issuer) {
         clients.close_now(*id, outbox);
     }
-    doomed.contains(&issuer)
+    to_close.contains(&issuer)
 }
 
-/// Whether this session is that of a user that was changed. A removed user's is not, whatever has that name by now.
-fn is_of(session: &Session, changed: &Changed) -> bool {
+/// Returns whether the session belongs to the changed user. A session of a deleted user does not
+/// belong to a new user of the same name.
+fn belongs_to(session: &Session, changed: &Changed) -> bool {
     match &changed.before {
         Some(before) if before.name() != b"default" => Arc::ptr_eq(before, &session.user),
         _ => changed.after.name() == b"default" && session.user.name() == b"default",
     }
 }
 
-/// Whether this subscriber listens to something that its user may not hear any more.
-fn loses(session: &Session, before: &User, after: &User) -> bool {
+/// Returns whether the session is subscribed to a channel or pattern that `after` forbids.
+fn loses_channel(session: &Session, before: &User, after: &User) -> bool {
     if !session.flags.contains(Flags::SUBSCRIBED) || after.hears_all_of(before) {
         return false;
     }

@@ -16,7 +16,7 @@ use crate::data_plane::settings::Settings;
 use crate::data_plane::{ClientId, DataPlane};
 
 context! {
-    /// The state for checking a command and recording its denial.
+    /// The state needed to check a command's permissions and to log a denial.
     pub(crate) struct Permissions from DataPlane {
         mut { access: Access }
         ref { clients: Clients, scripts: Scripting, settings: Settings, outbox: Outbox }
@@ -27,7 +27,7 @@ impl<'a> Permissions<'a> {
     /// Returns the user of a client. A script that outlives its caller keeps the user that it
     /// started with. Commands from the primary or the AOF have no user and are not checked.
     pub(crate) fn user_of(&self, client: ClientId) -> Option<&'a Arc<User>> {
-        if client.is_nobody() {
+        if client.is_replay() {
             return None;
         }
         let user = self.clients.get(client).map(|session| &session.user);

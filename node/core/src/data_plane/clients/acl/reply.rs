@@ -1,4 +1,4 @@
-//! Users and log entries as replies.
+//! Formats the replies of `ACL GETUSER` and `ACL LOG`.
 
 use shoal_acl::{Entry, Policy, Selector, User};
 use shoal_resp::ReplyWriter;
@@ -6,8 +6,8 @@ use shoal_slots::UnixMillis;
 
 use crate::data_plane::execution::reply::ReplyWriterExt;
 
-/// What `ACL GETUSER` answers. Databases are only spoken of where there is something to say: when a cluster has several, or
-/// when this user may not use all.
+/// Writes the reply of `ACL GETUSER`. Includes the `databases` field only if the cluster has
+/// several databases or the user is restricted to some.
 pub(super) fn user(
     reply: &mut ReplyWriter<'_>,
     user: &User,
@@ -36,7 +36,7 @@ pub(super) fn user(
     }
 }
 
-/// Three or four pairs of a map.
+/// Writes a selector as three map entries, or four if `databases` is set.
 fn selector(reply: &mut ReplyWriter<'_>, selector: &Selector, policy: Policy, databases: bool) {
     let commands = selector.describe_commands(policy);
     reply.field("commands").bulk(&commands);
@@ -48,7 +48,7 @@ fn selector(reply: &mut ReplyWriter<'_>, selector: &Selector, policy: Policy, da
     }
 }
 
-/// An entry of `ACL LOG`.
+/// Writes one entry of `ACL LOG`.
 pub(super) fn log_entry(reply: &mut ReplyWriter<'_>, entry: &Entry, now: UnixMillis, as_7_0: bool) {
     reply.map(if as_7_0 { 7 } else { 10 });
     reply.field("count").count(entry.count);

@@ -1,11 +1,11 @@
-//! Commands that wait for data: `BLPOP` and its like.
+//! Commands that block on keys, such as `BLPOP`.
 //!
-//! A client that blocks keeps its request and stands in a line for each of its keys ([`BlockedClients`]). When a key is
-//! signalled, those in its line execute their command again, first come first served ([`serve`]): there is one code
-//! for both attempts, and whatever the command changes is repeated as it always is. A client that is not served leaves
-//! when its time is over, or when this node is not the place to wait any more.
+//! A blocked client stores its request and joins a FIFO queue for each key ([`BlockedClients`]).
+//! When a key becomes ready, the queued clients execute their commands again ([`serve`]), so
+//! retries share the execution and propagation code of the first attempt. A client also stops
+//! waiting on a timeout, or when this node's role or slots change.
 //!
-//! While no client is blocked (and none watches a key, see `transactions`), one question is all that a command pays.
+//! While no key is blocked on or watched, this module costs each command a single check.
 
 mod serve;
 mod unblock;
@@ -23,31 +23,31 @@ use crate::data_plane::execution::owned_request::OwnedRequest;
 
 pub(crate) use unblock::{ROLE_CHANGED, Unblocker};
 
-/// A client's command that waits to be executed again, and where the client stands in line for it.
+/// A blocked command and its position in the wait queues.
 #[derive(Debug)]
 pub(crate) struct Waiter {
     pub(crate) request: OwnedRequest,
-    /// `ASKING` came before it.
+    /// Whether `ASKING` preceded the command.
     asking: bool,
     deadline: Option<Instant>,
     awaited: Awaited,
     even_if_deleted: bool,
-    /// Its lines; none if it waits for something else than keys, the end of a pause.
+    /// The keys that the command is queued on. Empty while it waits for the end of a pause.
     keys: Vec<KeyName>,
-    /// The memory of their names.
+    /// The memory used by `keys`, in bytes.
     key_bytes: usize,
-    /// Its number in all of these lines.
+    /// The sequence number that orders this command in all its queues.
     number: u64,
 }
 
 impl Waiter {
-    /// The first attempt decides until when it waits.
+    /// Creates a waiter. A retry keeps the deadline of the first attempt.
     pub(crate) fn new(request: OwnedRequest, on: &BlockOn, attempt: Attempt, now: Instant) -> Self {
-        let in_time = on.timeout.map(|timeout| now + timeout);
+        let deadline = on.timeout.map(|timeout| now + timeout);
         Self {
             request,
             asking: attempt.asking,
-            deadline: attempt.again.unwrap_or(in_time),
+            deadline: attempt.again.unwrap_or(deadline),
             awaited: on.awaited,
             even_if_deleted: on.even_if_deleted,
             keys: Vec::new(),
@@ -56,18 +56,18 @@ impl Waiter {
         }
     }
 
-    /// The memory it holds.
+    /// Returns the memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.request.memory() + self.key_bytes
     }
 }
 
-/// How a request comes to be executed.
+/// The context of a first or repeated attempt to execute a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
-    /// `ASKING` came before it.
+    /// Whether `ASKING` preceded the request.
     pub(crate) asking: bool,
-    /// It was executed before, and waits until then.
+    /// `None` for the first attempt. For a retry, the optional deadline of the first attempt.
     pub(crate) again: Option<Option<Instant>>,
 }
 
@@ -80,43 +80,43 @@ impl Attempt {
     }
 }
 
-/// Clients in the order in which they came.
+/// The clients blocked on one key, in arrival order.
 #[derive(Debug, Default)]
-struct Line {
+struct WaitQueue {
     clients: BTreeMap<u64, ClientId>,
-    /// How many of them are to be woken by the deletion of the key.
+    /// The number of these clients that must be woken if the key is deleted.
     even_if_deleted: usize,
 }
 
-/// The line that is being served. Clients that join it meanwhile are not served now.
+/// The queue that is being served. `numbers` excludes clients that join it in the meantime.
 #[derive(Debug)]
 struct Served {
     name: KeyName,
     numbers: Range<u64>,
 }
 
-/// What is to become of a client whose key was signalled.
+/// The action to take for a client whose key became ready.
 #[derive(Clone, Copy, Debug)]
 enum Wake {
-    /// Its command may find something now.
+    /// Execute the command again.
     Retry(ClientId),
-    /// The stream is gone that it waits for, which version 7.0 has words of its own for.
+    /// Reply with Redis 7.0's error for a deleted stream.
     StreamGone(ClientId),
 }
 
-/// Clients that wait for keys: a line per key, ordered by when they came.
+/// The clients that are blocked on keys, in one FIFO queue per key.
 ///
-/// A client draws one number for all of its lines. A command that is executed again and still finds nothing draws a new one: it
-/// goes to the end, as with the reference server.
+/// A client has the same sequence number in all its queues. As in Redis, a retry that blocks again
+/// gets a new number and moves to the back.
 #[derive(Debug, Default)]
 pub(crate) struct BlockedClients {
-    lines: BTreeMap<KeyName, Line>,
+    queues: BTreeMap<KeyName, WaitQueue>,
     next_number: u64,
     served: Option<Served>,
 }
 
 impl BlockedClients {
-    /// A command found nothing: its client stands in line for each of these keys.
+    /// Blocks a client and adds it to the queue of each key.
     pub(crate) fn block(
         &mut self,
         client: ClientId,
@@ -139,9 +139,9 @@ impl BlockedClients {
         self.next_number += 1;
         for name in &waiter.keys {
             keyspace.attend(name.db, &name.key, Interest::Blocked);
-            let line = self.lines.entry(name.clone()).or_default();
-            line.clients.insert(waiter.number, client);
-            line.even_if_deleted += usize::from(waiter.even_if_deleted);
+            let queue = self.queues.entry(name.clone()).or_default();
+            queue.clients.insert(waiter.number, client);
+            queue.even_if_deleted += usize::from(waiter.even_if_deleted);
             waiter.key_bytes += size_of::<KeyName>() + name.key.capacity();
         }
         let deadline = waiter.deadline;
@@ -151,7 +151,7 @@ impl BlockedClients {
         }
     }
 
-    /// Takes a client out of its lines. What it wanted to execute is returned.
+    /// Removes a client from its queues, and returns its blocked command.
     fn release(
         &mut self,
         client: ClientId,
@@ -163,28 +163,28 @@ impl BlockedClients {
         Some(waiter)
     }
 
-    /// A client does not stand in its lines any more.
+    /// Removes a waiter from its queues.
     pub(crate) fn forget(&mut self, waiter: &mut Waiter, keyspace: &mut Keyspace) {
         waiter.key_bytes = 0;
         for name in waiter.keys.drain(..) {
-            if let Some(line) = self.lines.get_mut(&name) {
-                if line.clients.remove(&waiter.number).is_some() {
-                    line.even_if_deleted -= usize::from(waiter.even_if_deleted);
+            if let Some(queue) = self.queues.get_mut(&name) {
+                if queue.clients.remove(&waiter.number).is_some() {
+                    queue.even_if_deleted -= usize::from(waiter.even_if_deleted);
                 }
-                if line.clients.is_empty() {
-                    self.lines.remove(&name);
+                if queue.clients.is_empty() {
+                    self.queues.remove(&name);
                 }
             }
             keyspace.neglect(name.db, &name.key, Interest::Blocked);
         }
     }
 
-    /// Whether a client is being served: what its command signals is looked at after it.
+    /// Returns whether a queue is being served. Keys that become ready meanwhile are served later.
     const fn is_serving(&self) -> bool {
         self.served.is_some()
     }
 
-    /// The next client whose key was signalled and may have something for it. Until none is left, [`Self::is_serving`] holds.
+    /// Returns the next client to wake. [`Self::is_serving`] is `true` until this returns `None`.
     fn next_to_wake(
         &mut self,
         clients: &Clients,
@@ -199,10 +199,10 @@ impl BlockedClients {
                 self.served = Some(Served { name, numbers });
                 continue;
             };
-            let line = self.lines.get(name);
+            let queue = self.queues.get(name);
             let first =
-                line.and_then(|line| Some((line, line.clients.range(numbers.clone()).next()?)));
-            let Some((line, (&number, &client))) = first else {
+                queue.and_then(|queue| Some((queue, queue.clients.range(numbers.clone()).next()?)));
+            let Some((queue, (&number, &client))) = first else {
                 self.served = None;
                 continue;
             };
@@ -214,23 +214,25 @@ impl BlockedClients {
                 if as_7_0 && waiter.even_if_deleted && !holds {
                     return Some(Wake::StreamGone(client));
                 }
-                // Version 7.0 wakes the client even for a key past its time, which its command then deletes.
+                // Redis 7.0 wakes the client even for an expired key, which the command then
+                // deletes.
                 if waiter.even_if_deleted || (as_7_0 || exists) && holds {
                     return Some(Wake::Retry(client));
                 }
             }
-            if !exists && line.even_if_deleted == 0 {
-                // It was all taken: no client behind will find anything either.
+            if !exists && queue.even_if_deleted == 0 {
+                // The key has been consumed, so the remaining clients would find nothing.
                 self.served = None;
             }
         }
     }
 
-    /// All clients, in the order in which they came.
+    /// Returns all blocked clients in arrival order.
     fn clients(&self) -> Vec<ClientId> {
-        let lines = self.lines.values();
-        let all = lines.flat_map(|line| {
-            line.clients
+        let queues = self.queues.values();
+        let all = queues.flat_map(|queue| {
+            queue
+                .clients
                 .iter()
                 .map(|(number, client)| (*number, *client))
         });
@@ -238,14 +240,14 @@ impl BlockedClients {
         all.into_values().collect()
     }
 
-    /// For how many keys clients wait.
+    /// Returns the number of keys that clients are blocked on.
     pub(crate) fn keys(&self) -> usize {
-        self.lines.len()
+        self.queues.len()
     }
 
-    /// For how many of them clients wait even for their deletion.
+    /// Returns the number of keys whose deletion would wake a client.
     pub(crate) fn keys_even_if_deleted(&self) -> usize {
-        let minding = |line: &&Line| line.even_if_deleted > 0;
-        self.lines.values().filter(minding).count()
+        let wakes_on_delete = |queue: &&WaitQueue| queue.even_if_deleted > 0;
+        self.queues.values().filter(wakes_on_delete).count()
     }
 }

@@ -1,20 +1,21 @@
-//! Executes a blocked command again when one of its keys is signaled.
+//! Executes a blocked command again when one of its keys becomes ready.
 //!
-//! Clients are served after each command (and transaction) of a client or of our primary, and at the end of every call from
-//! outside for what happened besides. What a woken command does may signal further keys; that goes on until nothing
-//! is signalled any more. It ends, because a served client leaves its lines, and one that blocks again stands behind
-//! all that were there when its key was signalled.
+//! Clients are served after each command or transaction, including those from the primary, and at
+//! the end of each call into the data plane. A woken command may make further keys ready, so
+//! serving repeats until none is. This terminates because a served client leaves its queues, and a
+//! client that blocks again is not retried for the same signal.
 
 use super::{Attempt, Unblocker, Waiter, Wake};
 use crate::data_plane::clients::blocked::Blocked;
 use crate::data_plane::execution::call::Flow;
 use crate::data_plane::execution::recorder::Recorder;
-use crate::data_plane::{ClientId, DataPlane, Notifier, Visit};
+use crate::data_plane::{ClientId, DataPlane, Inline, Notifier};
 
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
 
 impl DataPlane {
-    /// Runs `execute` as a command of `client`, whose pushes wait for the end of its reply.
+    /// Runs `execute` as a command of `client`, deferring pushes to the client until after the
+    /// reply.
     pub(crate) fn execute_for<T>(
         &mut self,
         client: ClientId,
@@ -26,20 +27,20 @@ impl DataPlane {
         result
     }
 
-    /// Serves all clients whose key was signalled.
+    /// Serves the clients that are blocked on ready keys.
     #[inline]
     pub(crate) fn serve_ready(&mut self) {
         if self.keyspace.is_attended() && !self.scripts.is_suspended() {
-            self.serve_signalled();
+            self.serve_ready_keys();
         }
     }
 
     #[cold]
-    fn serve_signalled(&mut self) {
+    fn serve_ready_keys(&mut self) {
         Notifier::of(self).touched_keys(true, None);
-        if self.visit != Visit::No && self.keyspace.has_ready() {
-            // The next command must not run before a client that waited for this key.
-            self.visit = Visit::Over;
+        if self.inline != Inline::Off && self.keyspace.has_ready() {
+            // Stop inline execution: the blocked client must be served before the next command.
+            self.inline = Inline::Stopped;
             return;
         }
         if self.blocked_clients.is_serving() {
@@ -64,7 +65,7 @@ impl DataPlane {
         }
     }
 
-    /// Executes a command that waited. Its client may block again.
+    /// Executes a blocked command again. The client may block again.
     pub(crate) fn retry(&mut self, client: ClientId, waiter: Box<Waiter>) {
         self.reconcile_clients();
         let Some(session) = self.clients.get(client) else {
@@ -79,7 +80,7 @@ impl DataPlane {
             plane.check_and_run(client, attempt, waiter.request.request())
         });
         if flow == Flow::Hold {
-            // It keeps its request, which is not part of the session's input any more.
+            // Store the request, because it is no longer in the session's input buffer.
             if let Some(session) = self.clients.get_mut(client) {
                 session.waiter = Some(waiter);
             }

@@ -1,4 +1,4 @@
-//! Ends the wait of a blocked client without executing its command again.
+//! Unblocks a client without executing its command again.
 
 use shoal_config::Config;
 use shoal_keyspace::Keyspace;
@@ -20,7 +20,7 @@ pub(crate) const ROLE_CHANGED: &str =
     "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)";
 
 context! {
-    /// Answers blocked clients after a timeout, an acknowledgment, or a change of role or slots.
+    /// Replies to blocked clients after a timeout, an acknowledgment, or a change of role or slots.
     pub(crate) struct Unblocker from DataPlane {
         mut {
             clients: Clients, blocked_clients: BlockedClients, keyspace: Keyspace, stats: Stats,
@@ -54,7 +54,7 @@ impl Unblocker<'_> {
             }
             (None, _) => {}
         }
-        // A command that is not executed again counts as executed.
+        // Count the command now, because no retry will count it.
         if let Some(waiter) = waiter {
             self.stats.commands += 1;
             self.count_delayed(client);
@@ -83,7 +83,7 @@ impl Unblocker<'_> {
                     self.end_wait(client, Some(ROLE_CHANGED));
                     self.clients.close_after_reply(client);
                 }
-                // It reads, and takes what a replica has.
+                // A replica can serve reads for a `READONLY` client, so it stays blocked.
                 Some(waiter)
                     if session.flags.contains(Flags::READONLY)
                         && waiter.request.spec.flags.contains(CommandFlags::READONLY) => {}
@@ -115,7 +115,7 @@ impl Unblocker<'_> {
         }
     }
 
-    /// Answers the clients in `WAIT` or `WAITAOF` whose writes have enough acknowledgments.
+    /// Replies to the clients in `WAIT` or `WAITAOF` whose writes have enough acknowledgments.
     pub(crate) fn poll_waits(&mut self) {
         for client in self.clients.waiting().for_acks.clone() {
             let session = self.clients.get(client);

@@ -1,4 +1,4 @@
-//! The commands of publishers and subscribers.
+//! The Pub/Sub commands.
 
 use bytes::Bytes;
 use shoal_keyspace::glob_matches;
@@ -17,7 +17,7 @@ use crate::data_plane::{ClientId, DataPlane};
 use crate::messages::ToControl;
 
 context! {
-    /// The state for delivering a message to local subscribers and to other nodes.
+    /// The state needed to deliver a message to local subscribers and to other nodes.
     pub(crate) struct Publisher from DataPlane {
         mut {
             pubsub: PubSub,
@@ -67,16 +67,16 @@ pub(crate) fn publish(mut cx: Publisher<'_>, call: &Call<'_>, topic: Topic) -> O
 }
 
 context! {
-    /// The state for changing and listing subscriptions.
+    /// The state needed to change and list subscriptions.
     pub(crate) struct SubscriptionContext from DataPlane {
         mut { pubsub: PubSub, clients: Clients, outbox: Outbox }
     }
 }
 
 impl SubscriptionContext<'_> {
-    /// Confirms a change. The confirmation is a push too, so `CLIENT REPLY OFF` does not mute it.
+    /// Confirms a subscription change with a push, which `CLIENT REPLY OFF` does not suppress.
     fn confirm(&mut self, client: ClientId, kind: &[u8], name: Option<&[u8]>, count: usize) {
-        if self.clients.flags_of(client).is_mute() {
+        if self.clients.flags_of(client).suppresses_reply() {
             self.clients.push(client, self.outbox, |it| {
                 write_confirmation(it, kind, name, count);
             });

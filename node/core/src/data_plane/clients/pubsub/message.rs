@@ -1,9 +1,9 @@
-//! A message on its way to subscribers.
+//! The encoding of Pub/Sub messages.
 
 use bytes::Bytes;
 use shoal_resp::{ReplyWriter, Version};
 
-/// Encoded once for each version of the protocol, however many subscribers there are.
+/// A message that is encoded at most once per protocol version and shared by all subscribers.
 pub(crate) struct Message<'a> {
     parts: &'a [&'a [u8]],
     resp2: Option<Bytes>,
@@ -20,7 +20,7 @@ impl<'a> Message<'a> {
     }
 
     pub(crate) fn encoded(&mut self, version: Version) -> &Bytes {
-        /// Enough for the header of a part and its line end.
+        /// An upper bound on the bytes of a bulk string's header and CRLF.
         const FRAMING: usize = 16;
         let encoded = match version {
             Version::Resp2 => &mut self.resp2,

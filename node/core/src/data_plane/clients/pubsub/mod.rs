@@ -1,7 +1,8 @@
-//! Publish and subscribe: which clients listen to what, and how messages reach them.
+//! Pub/Sub subscriptions and message delivery.
 //!
-//! A message goes to the subscribers of its channel in the order in which they came, then to those of every pattern
-//! that fits. In a cluster it also goes over the bus, to all nodes, or with `SPUBLISH` to those of the shard.
+//! A message goes to the subscribers of its channel in subscription order, and then to those of
+//! each matching pattern. In a cluster, the bus also carries it to all nodes, or for `SPUBLISH` to
+//! the nodes of the shard.
 
 pub(crate) mod commands;
 mod message;
@@ -22,14 +23,14 @@ pub(crate) use commands::Publisher;
 pub(crate) use message::Message;
 pub(crate) use notifications::Notifications;
 
-/// What can be subscribed to.
+/// The kind of a subscription.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Topic {
-    /// Channels by name.
+    /// `SUBSCRIBE`
     Channel,
-    /// Channels by a pattern of their names.
+    /// `PSUBSCRIBE`
     Pattern,
-    /// Channels that belong to a slot.
+    /// `SSUBSCRIBE`: a channel that belongs to a slot.
     Shard,
 }
 
@@ -51,7 +52,7 @@ impl Topic {
     }
 }
 
-/// Clients by the name that they listen to, in the order in which they subscribed.
+/// The subscribers of each channel or pattern, in subscription order.
 type Listeners = BTreeMap<Vec<u8>, BTreeMap<u64, ClientId>>;
 
 /// All subscriptions of a node.
@@ -63,17 +64,17 @@ pub(crate) struct PubSub {
     last_number: u64,
 }
 
-/// What became of a message.
+/// The result of delivering a message on this node.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Delivered {
-    /// How many clients here got it.
+    /// The number of clients that received the message.
     pub(crate) receivers: i64,
-    /// What was sent to the subscribers of its channel.
+    /// The bytes sent to the subscribers of the channel, excluding pattern subscribers.
     pub(crate) bytes: u64,
 }
 
 impl PubSub {
-    /// The clients that listen to names of a kind.
+    /// Returns the subscribers for one kind of subscription.
     pub(crate) const fn listeners(&self, topic: Topic) -> &Listeners {
         match topic {
             Topic::Channel => &self.channels,
@@ -90,7 +91,7 @@ impl PubSub {
         }
     }
 
-    /// Subscribes a client, if it is not yet. Returns how many subscriptions it has.
+    /// Subscribes a client if it is not subscribed yet. Returns its subscription count.
     fn subscribe(&mut self, session: &mut Session, topic: Topic, name: &[u8]) -> usize {
         let subscriptions = session.subscriptions.get_or_insert_default();
         if !subscriptions.of(topic).contains_key(name) {
@@ -104,7 +105,7 @@ impl PubSub {
         subscriptions.count_for(topic)
     }
 
-    /// Ends a subscription, if there is one. Returns how many are left.
+    /// Removes a subscription if it exists. Returns the client's remaining subscription count.
     fn unsubscribe(&mut self, session: &mut Session, topic: Topic, name: &[u8]) -> usize {
         let Some(subscriptions) = &mut session.subscriptions else {
             return 0;
@@ -120,7 +121,7 @@ impl PubSub {
         left
     }
 
-    /// A client listens to nothing any more.
+    /// Removes all subscriptions of a client.
     pub(crate) fn forget(&mut self, subscriptions: &Subscriptions) {
         for topic in [Topic::Channel, Topic::Pattern, Topic::Shard] {
             for (name, number) in subscriptions.of(topic) {
@@ -139,7 +140,7 @@ impl PubSub {
         }
     }
 
-    /// Gives a message to all clients here that want it.
+    /// Delivers a message to the matching subscribers on this node.
     pub(crate) fn deliver(
         &self,
         topic: Topic,
@@ -179,8 +180,8 @@ impl PubSub {
         delivered
     }
 
-    /// Ends the subscriptions to channels whose slot this node's shard does not serve any more, and tells their clients.
-    pub(crate) fn end_lost(
+    /// Unsubscribes and notifies the clients of shard channels whose slot has left this shard.
+    pub(crate) fn unsubscribe_lost_slots(
         &mut self,
         view: &ClusterView,
         clients: &mut Clients,
@@ -199,18 +200,18 @@ impl PubSub {
                 continue;
             };
             let left = self.unsubscribe(session, Topic::Shard, &channel);
-            let what = Topic::Shard.unsubscribed();
+            let kind = Topic::Shard.unsubscribed();
             clients.push(client, outbox, |it| {
-                write_confirmation(it, what, Some(&channel), left);
+                write_confirmation(it, kind, Some(&channel), left);
             });
         }
     }
 }
 
-/// What a subscriber is told of each name: what happened, and how many are left.
-fn write_confirmation(reply: &mut ReplyWriter<'_>, what: &[u8], name: Option<&[u8]>, count: usize) {
+/// Writes a subscribe or unsubscribe confirmation with the client's subscription count.
+fn write_confirmation(reply: &mut ReplyWriter<'_>, kind: &[u8], name: Option<&[u8]>, count: usize) {
     reply.push(3);
-    reply.bulk(what);
+    reply.bulk(kind);
     match name {
         Some(name) => reply.bulk(name),
         None => reply.null(),
@@ -218,18 +219,18 @@ fn write_confirmation(reply: &mut ReplyWriter<'_>, what: &[u8], name: Option<&[u
     reply.integer(i64::try_from(count).unwrap_or(i64::MAX));
 }
 
-/// What one client listens to: names with the numbers of their subscriptions.
+/// One client's channels and patterns, each with the sequence number of its subscription.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriptions {
     channels: BTreeMap<Vec<u8>, u64>,
     patterns: BTreeMap<Vec<u8>, u64>,
     shard: BTreeMap<Vec<u8>, u64>,
-    /// The memory of the names: asked for with every message.
+    /// The memory usage in bytes, cached because every delivered message reads it.
     bytes: usize,
 }
 
-/// What a name takes besides its letters.
-const NAME: usize = size_of::<(Vec<u8>, u64)>();
+/// The overhead of one subscription in bytes, excluding the name itself.
+const ENTRY_OVERHEAD: usize = size_of::<(Vec<u8>, u64)>();
 
 impl Subscriptions {
     pub(crate) const fn of(&self, topic: Topic) -> &BTreeMap<Vec<u8>, u64> {
@@ -240,16 +241,16 @@ impl Subscriptions {
         }
     }
 
-    /// Adds a name, which is not there yet, with the number of its subscription.
+    /// Adds a subscription. `name` must not be present yet.
     fn insert(&mut self, topic: Topic, name: &[u8], number: u64) {
-        self.bytes += name.len() + NAME;
+        self.bytes += name.len() + ENTRY_OVERHEAD;
         self.of_mut(topic).insert(name.to_vec(), number);
     }
 
-    /// Removes a name. Returns the number of its subscription, if there was one.
+    /// Removes a subscription and returns its sequence number, if it existed.
     fn remove(&mut self, topic: Topic, name: &[u8]) -> Option<u64> {
         let number = self.of_mut(topic).remove(name)?;
-        self.bytes -= name.len() + NAME;
+        self.bytes -= name.len() + ENTRY_OVERHEAD;
         Some(number)
     }
 
@@ -261,7 +262,7 @@ impl Subscriptions {
         }
     }
 
-    /// The number in the reply to a subscription: channels of shards are counted by themselves.
+    /// Returns the subscription count for a confirmation. Shard channels are counted separately.
     fn count_for(&self, topic: Topic) -> usize {
         match topic {
             Topic::Channel | Topic::Pattern => self.channels.len() + self.patterns.len(),
@@ -273,7 +274,7 @@ impl Subscriptions {
         self.channels.is_empty() && self.patterns.is_empty() && self.shard.is_empty()
     }
 
-    /// The memory of the names.
+    /// Returns the memory usage in bytes.
     pub(crate) const fn memory(&self) -> usize {
         self.bytes
     }
@@ -283,18 +284,18 @@ impl Subscriptions {
 mod tests {
     use super::*;
 
-    /// Every message to a subscriber asks for its memory. A constant function cannot walk through the names.
+    /// Every delivery reads the memory usage. A `const fn` cannot iterate, which proves it is O(1).
     #[test]
-    fn the_memory_of_names_is_known_without_looking_at_them() {
-        const fn ask(all: &Subscriptions) -> usize {
+    fn subscription_memory_is_computed_in_constant_time() {
+        const fn usage(all: &Subscriptions) -> usize {
             all.memory()
         }
         let mut all = Subscriptions::default();
         all.insert(Topic::Channel, b"news", 1);
         all.insert(Topic::Pattern, b"n*", 2);
-        assert_eq!(ask(&all), 2 * NAME + 6);
+        assert_eq!(usage(&all), 2 * ENTRY_OVERHEAD + 6);
         assert_eq!(all.remove(Topic::Channel, b"news"), Some(1));
         assert_eq!(all.remove(Topic::Channel, b"news"), None);
-        assert_eq!(ask(&all), NAME + 2);
+        assert_eq!(usage(&all), ENTRY_OVERHEAD + 2);
     }
 }

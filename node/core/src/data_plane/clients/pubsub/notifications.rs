@@ -1,4 +1,4 @@
-//! Keyspace notifications: events of keys as messages on channels of their own.
+//! Keyspace notifications, which publish key events as Pub/Sub messages.
 
 use shoal_config::Config;
 use shoal_keyspace::{EventClass, KeyEvent};
@@ -7,7 +7,7 @@ use super::{PubSub, Topic};
 use crate::data_plane::clients::Clients;
 use crate::data_plane::outbox::Outbox;
 
-/// What `notify-keyspace-events` asks for.
+/// The parsed value of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Notifications {
     /// `K`: channels named after keys, with the event as the message.
@@ -42,7 +42,7 @@ impl Notifications {
         }
     }
 
-    /// The classes that a client can hear of.
+    /// Returns the event classes to publish, which are none unless `K` or `E` is set.
     pub(crate) const fn classes(self) -> EventClass {
         if self.by_key || self.by_event {
             self.classes
@@ -53,7 +53,7 @@ impl Notifications {
 }
 
 impl Notifications {
-    /// Publishes what happened to a key. Only here: other nodes have their own keys.
+    /// Publishes a key event to the subscribers on this node. As in Redis, it is not broadcast.
     pub(crate) fn publish(
         self,
         event: &KeyEvent,

@@ -1,18 +1,18 @@
-//! Error replies by their codes, for `INFO errorstats`.
+//! Counts of error replies by error code, for `INFO errorstats`.
 
 use std::collections::BTreeMap;
 
-/// How many different error codes are counted; the reference server's bound, so that scripts that invent codes cannot grow it.
+/// The maximum number of distinct error codes, as in Redis. Scripts can produce arbitrary codes.
 const KINDS_MAX: usize = 128;
 /// Maximum length of an error code in bytes, as in Redis.
 const CODE_MAX: usize = 30;
 
-/// Everything counted since the start or `CONFIG RESETSTAT`.
+/// Error counts since startup or `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]
 pub(crate) struct ErrorCounts {
     all: u64,
     by_code: BTreeMap<String, u64>,
-    /// The next reply is that of a script which has counted its error.
+    /// Whether the next reply is a script's error that has already been counted.
     counted: bool,
 }
 
@@ -50,12 +50,12 @@ impl ErrorCounts {
         }
     }
 
-    /// Whether the next reply is that of a script which has counted its error.
+    /// Sets whether the next reply is a script's error that has already been counted.
     pub(crate) const fn set_counted(&mut self, counted: bool) {
         self.counted = counted;
     }
 
-    /// How many there were.
+    /// Returns the total number of errors.
     pub(crate) const fn all(&self) -> u64 {
         self.all
     }
@@ -66,7 +66,6 @@ impl ErrorCounts {
             .map(|(code, count)| (code.as_str(), *count))
     }
 
-    /// `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
         self.all = 0;
         self.by_code.clear();
@@ -78,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invented_error_codes_are_bounded() {
+    fn distinct_error_codes_are_capped() {
         let mut errors = ErrorCounts::default();
         for n in 0..1000 {
             errors.count(format!("CODE{n} text").as_bytes());

@@ -1,43 +1,43 @@
-//! What clients are told because keys were evicted.
+//! Memory accounting for the notifications that key eviction causes.
 //!
-//! Eviction makes room, and the news of it takes some: clients with copies of the keys hear of them, and subscribers of
-//! keyspace events. Would that count for `maxmemory`, it would be a reason to evict more, until nothing is left. So the memory
-//! of such messages is known apart: while they are unread, and as long as a buffer that grew for them is kept.
+//! Evicting a key sends tracking invalidations and keyspace notifications. If their memory counted
+//! toward `maxmemory`, it would cause more evictions until no key was left. It is therefore tracked
+//! separately, while the messages are unread and while a buffer that grew for them stays pooled.
 
 use std::collections::BTreeMap;
 
 use crate::data_plane::clients::ClientId;
 
-/// See the module. All numbers are bytes.
+/// The memory used by notifications about evicted keys, in bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Echo {
+pub(crate) struct EvictionOutput {
     unread: BTreeMap<ClientId, u64>,
     unread_sum: u64,
-    /// Of spare buffers.
+    /// The part that is in pooled buffers.
     kept: u64,
-    /// Which part of what clients get now is an echo: so many of so many bytes.
+    /// The fraction of new output that eviction causes, as numerator and denominator.
     share: Option<(u64, u64)>,
 }
 
-impl Echo {
-    /// The memory that is no reason to evict anything.
+impl EvictionOutput {
+    /// Returns the number of bytes to exclude from `maxmemory`.
     pub(crate) const fn memory(&self) -> u64 {
         self.unread_sum + self.kept
     }
 
-    /// What clients get from now on is an echo as a whole, or so many of so many bytes of it; with `None` it is none. Returns
-    /// what was said before.
-    pub(crate) const fn sound(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
+    /// Sets the fraction of subsequent output that eviction causes, as numerator and denominator.
+    /// Returns the previous value.
+    pub(crate) const fn set_share(&mut self, share: Option<(u64, u64)>) -> Option<(u64, u64)> {
         core::mem::replace(&mut self.share, share)
     }
 
-    /// Whether what happens now happens because of an eviction.
-    pub(crate) const fn sounds(&self) -> bool {
+    /// Returns whether the current output is caused by eviction.
+    pub(crate) const fn is_active(&self) -> bool {
         self.share.is_some()
     }
 
-    /// A client holds so much more than before; `output` is how large its buffer is now. Returns how much of the memory of
-    /// an echo it has given back.
+    /// Records that a client's memory grew by `grown` bytes, and that its output now uses `output`
+    /// bytes. Returns the bytes of notifications that the client has released.
     #[inline]
     pub(crate) fn follow(&mut self, client: ClientId, grown: u64, output: u64) -> u64 {
         if self.share.is_none() && self.unread.is_empty() {
@@ -56,7 +56,8 @@ impl Echo {
         before.saturating_sub(unread)
     }
 
-    /// Buffers of so many bytes are kept for later replies, `more` of them because of an echo that was read.
+    /// Adds `more` bytes of released notifications to the pooled part, up to the pool size
+    /// `buffers`.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }
@@ -69,21 +70,21 @@ mod tests {
     const CLIENT: ClientId = ClientId::from_u64(7);
 
     #[test]
-    fn an_echo_lasts_until_it_is_read_and_its_buffer_is_gone() {
-        let mut echo = Echo::default();
-        assert_eq!(echo.follow(CLIENT, 1000, 1000), 0);
-        assert_eq!(echo.memory(), 0, "an ordinary reply");
-        echo.sound(Some((1, 4)));
-        echo.follow(CLIENT, 1000, 2000);
-        assert_eq!(echo.memory(), 250);
-        echo.sound(None);
-        echo.follow(CLIENT, 1000, 3000);
-        assert_eq!(echo.memory(), 250);
-        assert_eq!(echo.follow(CLIENT, 0, 0), 250);
-        assert_eq!(echo.memory(), 0);
-        echo.keep(250, 10_000);
-        assert_eq!(echo.memory(), 250);
-        echo.keep(0, 100);
-        assert_eq!(echo.memory(), 100, "other buffers are gone");
+    fn eviction_output_is_counted_until_read_and_buffer_freed() {
+        let mut eviction_output = EvictionOutput::default();
+        assert_eq!(eviction_output.follow(CLIENT, 1000, 1000), 0);
+        assert_eq!(eviction_output.memory(), 0, "an ordinary reply");
+        eviction_output.set_share(Some((1, 4)));
+        eviction_output.follow(CLIENT, 1000, 2000);
+        assert_eq!(eviction_output.memory(), 250);
+        eviction_output.set_share(None);
+        eviction_output.follow(CLIENT, 1000, 3000);
+        assert_eq!(eviction_output.memory(), 250);
+        assert_eq!(eviction_output.follow(CLIENT, 0, 0), 250);
+        assert_eq!(eviction_output.memory(), 0);
+        eviction_output.keep(250, 10_000);
+        assert_eq!(eviction_output.memory(), 250);
+        eviction_output.keep(0, 100);
+        assert_eq!(eviction_output.memory(), 100, "other buffers are gone");
     }
 }

@@ -1,6 +1,6 @@
-//! Pushes that arrive for a client while its own command is executed: messages of channels, and news of keys that it has read.
+//! Deferred pushes: Pub/Sub messages and invalidations for a client whose command is running.
 //!
-//! They wait for the end of the reply: they would break it apart, or be thrown away with a reply that the client does not want.
+//! A push written immediately could split the reply, or be discarded with a suppressed reply.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use shoal_resp::{ReplyWriter, Version};
 use crate::data_plane::clients::ClientId;
 use crate::data_plane::clients::session::{Flags, Session};
 
-/// See the module.
+/// The pushes that wait for the end of their client's current reply.
 #[derive(Debug, Default)]
 pub(crate) struct PendingPushes {
-    /// The client whose command is being executed, and what it speaks: commands of its script may be answered otherwise.
+    /// The executing client and its protocol version, which a script may change temporarily.
     executing: Option<(ClientId, Version)>,
     waiting: BTreeMap<ClientId, Vec<u8>>,
 }
 
 impl PendingPushes {
-    /// A command of this client is executed from now on; of none, if it is gone.
+    /// Sets the executing client. `session` is `None` if the client has disconnected.
     pub(crate) fn begin_command(&mut self, session: Option<&Session>) {
         self.executing = session.map(|session| (session.id, session.version));
     }
@@ -27,7 +27,7 @@ impl PendingPushes {
         self.executing = None;
     }
 
-    /// In which version a push to this client is to be kept, if it has to wait.
+    /// Returns the protocol version in which to encode a push, if the push must be deferred.
     pub(crate) fn must_wait(&self, session: &Session) -> Option<Version> {
         match self.executing {
             Some((client, version)) if client == session.id => Some(version),
@@ -38,7 +38,7 @@ impl PendingPushes {
         }
     }
 
-    /// Keeps a push. Returns its length.
+    /// Defers a push and returns its length in bytes.
     pub(crate) fn add(
         &mut self,
         client: ClientId,
@@ -51,7 +51,7 @@ impl PendingPushes {
         waiting.len() - start
     }
 
-    /// What waits for a client, which gets it now or never.
+    /// Removes and returns a client's deferred pushes.
     pub(crate) fn take(&mut self, client: ClientId) -> Option<Vec<u8>> {
         self.waiting.remove(&client)
     }
@@ -60,7 +60,7 @@ impl PendingPushes {
         self.waiting.is_empty()
     }
 
-    /// How much waits for a client.
+    /// Returns the size of a client's deferred pushes in bytes.
     pub(crate) fn len(&self, client: ClientId) -> usize {
         self.waiting.get(&client).map_or(0, Vec::len)
     }

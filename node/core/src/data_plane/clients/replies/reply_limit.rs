@@ -11,7 +11,7 @@ use shoal_keyspace::Keyspace;
 use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::{ClientId, Clients, Outbox, Settings};
 
-/// The error that a script receives in place of an oversized reply.
+/// The error that a script receives instead of an oversized reply.
 pub(crate) const REPLY_TOO_LARGE: &str = "ERR The reply is too large for this client: request less \
      data, or raise client-output-buffer-limit or maxmemory-clients";
 
@@ -73,7 +73,7 @@ impl Clients {
         let Some(session) = session.filter(|it| it.output.len() > limits.of_buffer(it)) else {
             return;
         };
-        if session.flags.is_mute() {
+        if session.flags.suppresses_reply() {
             session.output.truncate(start);
             session.output.shrink_to_fit();
             return;

@@ -1,21 +1,22 @@
-//! Output that a session holds by reference: messages that many subscribers get, and large replies on their way to another thread.
+//! Reference-counted output: Pub/Sub messages, and large replies passed to an I/O thread.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// A piece as long as this is worth a write of its own; shorter ones are joined with what follows.
-pub(crate) const LARGE_PIECE: usize = 16 * 1024;
+/// The minimum size in bytes of a chunk that gets its own write. Shorter chunks are coalesced.
+pub(crate) const LARGE_CHUNK: usize = 16 * 1024;
 
-/// Pieces that are written before the session's own buffer. So they can be added only while that is empty.
+/// Chunks that are written before the session's own buffer, so they may be added only while that
+/// buffer is empty.
 #[derive(Debug, Default)]
 pub(crate) struct SharedOutput {
-    pieces: VecDeque<Bytes>,
+    chunks: VecDeque<Bytes>,
     len: usize,
 }
 
 impl SharedOutput {
-    /// The bytes of all pieces.
+    /// Returns the total size of the chunks in bytes.
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
@@ -25,28 +26,28 @@ impl SharedOutput {
     }
 
     pub(crate) fn front(&self) -> Option<&Bytes> {
-        self.pieces.front()
+        self.chunks.front()
     }
 
-    pub(crate) fn push(&mut self, piece: Bytes) {
-        self.len += piece.len();
-        self.pieces.push_back(piece);
+    pub(crate) fn push(&mut self, chunk: Bytes) {
+        self.len += chunk.len();
+        self.chunks.push_back(chunk);
     }
 
-    /// Takes the last piece back, unless it is large.
+    /// Removes and returns the last chunk, unless it is large.
     pub(crate) fn pop_short(&mut self) -> Option<Bytes> {
-        let piece = self.pieces.pop_back_if(|piece| piece.len() < LARGE_PIECE)?;
-        self.len -= piece.len();
-        Some(piece)
+        let chunk = self.chunks.pop_back_if(|chunk| chunk.len() < LARGE_CHUNK)?;
+        self.len -= chunk.len();
+        Some(chunk)
     }
 
-    /// So many bytes of the first piece were written.
+    /// Consumes `len` written bytes of the first chunk.
     pub(crate) fn advance(&mut self, len: usize) {
-        self.pieces.pop_front_if(|piece| {
-            let len = len.min(piece.len());
-            bytes::Buf::advance(piece, len);
+        self.chunks.pop_front_if(|chunk| {
+            let len = len.min(chunk.len());
+            bytes::Buf::advance(chunk, len);
             self.len -= len;
-            piece.is_empty()
+            chunk.is_empty()
         });
     }
 }

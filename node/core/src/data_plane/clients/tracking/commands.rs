@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING` and its relatives.
+//! `CLIENT TRACKING`, `CACHING`, `GETREDIR` and `TRACKINGINFO`.
 
 use shoal_keyspace::Keyspace;
 
@@ -42,7 +42,7 @@ pub(crate) fn tracking(cx: TrackingContext<'_>, call: &Call<'_>) -> Outcome {
     } else if let Some(session) = session
         && let Some(old) = session.tracking.take()
     {
-        session.flags.remove(Flags::TRACKING | Flags::REMEMBERED);
+        session.flags.remove(Flags::TRACKING | Flags::TRACKS_READS);
         cx.tracking.forget(call.client, &old, cx.keyspace);
     }
     Ok(Reply::Ok)
@@ -79,7 +79,7 @@ fn parse(clients: &Clients, call: &Call<'_>) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Whether the options go together, and with what the client has asked for before.
+/// Checks that the options are compatible with each other and with the client's current mode.
 fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), String> {
     if !options.broadcast && !options.prefixes.is_empty() {
         return Err("ERR PREFIX option requires BCAST mode to be enabled".into());
@@ -112,7 +112,7 @@ fn check(options: &Options, old: Option<&ClientTracking>) -> Result<(), String> 
     check_prefixes(&options.prefixes, old)
 }
 
-/// No key may begin with two prefixes of one client: it would be told twice.
+/// Rejects overlapping prefixes, which would invalidate a key twice for one client.
 fn check_prefixes(prefixes: &[Vec<u8>], old: Option<&ClientTracking>) -> Result<(), String> {
     let refuse = |prefix: &[u8], other: &[u8], whose: &str| {
         let (prefix, other) = (

@@ -1,8 +1,8 @@
-//! Client-side caching: telling clients which of the keys they have read are no longer what they were.
+//! Client-side caching: sends invalidation messages for changed keys.
 //!
-//! A client that tracks is remembered with every key it reads; the first change of that key makes one message, and the
-//! key is forgotten. In the broadcasting mode nothing is remembered: the client names prefixes, and hears of every
-//! changed key that begins with one of them.
+//! In the default mode, each key that a client reads is recorded. The first change to the key sends
+//! one invalidation and removes the record. In broadcast mode, no keys are recorded, and the client
+//! is notified of every changed key that matches one of its prefixes.
 
 mod commands;
 mod prefixes;
@@ -21,38 +21,38 @@ use prefixes::Prefixes;
 
 pub(crate) use commands::{caching, getredir, tracking, trackinginfo};
 
-/// Where clients listen that do not speak RESP3.
+/// The Pub/Sub channel on which RESP2 clients receive invalidations.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
 
-/// What a client that tracks wants.
+/// The tracking settings of one client.
 #[derive(Debug)]
 pub(crate) struct ClientTracking {
     mode: Mode,
-    /// The client that gets the messages in its place: its number and its session.
+    /// The `REDIRECT` target, as its `CLIENT ID` and session ID.
     redirect: Option<(u64, ClientId)>,
-    /// `NOLOOP`: it does not want to hear of what it changed itself.
+    /// `NOLOOP`: suppress invalidations for the client's own writes.
     no_loop: bool,
-    /// `CLIENT CACHING` came: the next command is treated otherwise than the rest.
+    /// Whether `CLIENT CACHING` overrides the mode for the next command.
     caching: bool,
-    /// The session that gets the messages is gone.
+    /// Whether the redirect target has disconnected.
     broken: bool,
 }
 
-/// Which keys it wants to hear of.
+/// The set of keys that a client tracks.
 #[derive(Debug)]
 enum Mode {
-    /// Those that it reads.
+    /// All keys that the client reads.
     Read,
-    /// Those that a command reads that follows `CLIENT CACHING YES`.
+    /// Keys read by the command after `CLIENT CACHING YES`.
     OptIn,
-    /// Those that it reads, unless `CLIENT CACHING NO` stands before it.
+    /// All keys that the client reads, except in the command after `CLIENT CACHING NO`.
     OptOut,
-    /// All that begin with one of these.
+    /// All keys that match one of the prefixes.
     Broadcast(Prefixes),
 }
 
 impl ClientTracking {
-    /// Whether the keys that the command at hand reads are to be remembered.
+    /// Returns whether the keys that the current command reads must be recorded.
     const fn remembers(&self) -> bool {
         match self.mode {
             Mode::Read => true,
@@ -70,7 +70,7 @@ impl ClientTracking {
         self.broken
     }
 
-    /// The number of the client that gets the messages. Zero: itself.
+    /// Returns the `CLIENT ID` of the redirect target, or zero if there is none.
     pub(crate) fn redirect_number(&self) -> i64 {
         self.redirect
             .map_or(0, |(number, _)| i64::try_from(number).unwrap_or(i64::MAX))
@@ -85,56 +85,56 @@ impl ClientTracking {
     }
 }
 
-/// The clients that track, and those that listen to prefixes. Which client has read which keys is remembered by the keyspace.
+/// The tracking clients and broadcast prefixes. The keyspace stores the table of tracked keys.
 #[derive(Debug, Default)]
 pub(crate) struct Tracking {
-    /// Clients that track, in whatever mode.
+    /// Clients with tracking enabled, in any mode.
     clients: BTreeSet<ClientId>,
-    /// The clients with which keys were remembered, whether they still track or not.
+    /// Clients that may be in the table of tracked keys, even if they have disabled tracking.
     readers: BTreeSet<ClientId>,
-    /// Some of them ended since the last walk through the remembered keys began.
-    left: bool,
-    /// Such a walk is under way.
-    walking: bool,
+    /// Whether a reader has disconnected since the last cleanup step.
+    reader_disconnected: bool,
+    /// Whether a cleanup scan of the tracked keys is in progress.
+    scanning: bool,
     prefixes: BTreeMap<Vec<u8>, Prefix>,
-    /// Those under which something changed in this turn.
-    disturbed: BTreeSet<Vec<u8>>,
+    /// The prefixes that have pending invalidations.
+    dirty_prefixes: BTreeSet<Vec<u8>>,
 }
 
-/// A prefix that clients listen to.
+/// The state of one broadcast prefix.
 #[derive(Debug, Default)]
 struct Prefix {
     clients: BTreeSet<ClientId>,
-    /// The keys that changed in this turn.
+    /// The keys that have changed since the last broadcast.
     changed: BTreeMap<Vec<u8>, Change>,
 }
 
-/// What became of a key last.
+/// The most recent change to a key.
 #[derive(Clone, Copy, Debug)]
 struct Change {
-    /// The client that did it.
+    /// The client that changed the key.
     author: Option<ClientId>,
-    /// It was evicted.
+    /// Whether the change was an eviction.
     evicted: bool,
 }
 
 impl Tracking {
-    /// How many clients track.
+    /// Returns the number of clients with tracking enabled.
     pub(crate) fn clients(&self) -> usize {
         self.clients.len()
     }
 
-    /// How many prefixes are listened to.
+    /// Returns the number of broadcast prefixes.
     pub(crate) fn prefixes(&self) -> usize {
         self.prefixes.len()
     }
 
     /// Returns `true` if [`Self::send_broadcasts`] has invalidations to send.
     pub(crate) fn has_broadcasts(&self) -> bool {
-        !self.disturbed.is_empty()
+        !self.dirty_prefixes.is_empty()
     }
 
-    /// A client tracks from now on, or otherwise than before. `prefixes` are new ones.
+    /// Enables tracking for a client or changes its settings. `prefixes` lists only the new ones.
     fn start(
         &mut self,
         session: &mut Session,
@@ -145,7 +145,7 @@ impl Tracking {
         let client = session.id;
         let remembered = matches!(wanted.mode, Mode::Read);
         session.flags.insert(Flags::TRACKING);
-        session.flags.set(Flags::REMEMBERED, remembered);
+        session.flags.set(Flags::TRACKS_READS, remembered);
         if !wanted.broadcasts() {
             self.readers.insert(client);
         }
@@ -158,7 +158,7 @@ impl Tracking {
         }
     }
 
-    /// A client does not track any more. Keys that it has read are forgotten when they change.
+    /// Disables tracking for a client. Its tracked keys are removed lazily when they change.
     pub(crate) fn forget(
         &mut self,
         client: ClientId,
@@ -182,22 +182,22 @@ impl Tracking {
         }
     }
 
-    /// The connection of a client ended.
+    /// Schedules the cleanup of a disconnected client's tracked keys.
     pub(crate) fn forget_reader(&mut self, client: ClientId) {
-        self.left |= self.readers.remove(&client);
+        self.reader_disconnected |= self.readers.remove(&client);
     }
 
-    /// Forgets some of what was remembered for connections that ended.
+    /// Runs one step of the scan that removes the tracked keys of disconnected clients.
     pub(crate) fn forget_gone_readers(&mut self, keyspace: &mut Keyspace) {
-        /// So many places of the table are looked at in less than a millisecond.
-        const PLACES_PER_TURN: usize = 50_000;
-        if core::mem::take(&mut self.left) || self.walking {
-            let is_there = |reader| self.readers.contains(&ClientId::from_u64(reader));
-            self.walking = keyspace.forget_gone_readers(PLACES_PER_TURN, is_there);
+        /// The number of table entries to scan per cron tick, which takes less than a millisecond.
+        const ENTRIES_PER_TICK: usize = 50_000;
+        if core::mem::take(&mut self.reader_disconnected) || self.scanning {
+            let is_connected = |reader| self.readers.contains(&ClientId::from_u64(reader));
+            self.scanning = keyspace.forget_gone_readers(ENTRIES_PER_TICK, is_connected);
         }
     }
 
-    /// A key changed. `author`: the client whose command did it.
+    /// Invalidates a changed key. `author` is the client that changed it.
     pub(crate) fn invalidate(
         &mut self,
         name: &KeyName,
@@ -206,20 +206,20 @@ impl Tracking {
         keyspace: &mut Keyspace,
         outbox: &mut Outbox,
     ) {
-        let evicted = clients.echo.sounds();
+        let evicted = clients.eviction_output.is_active();
         for (prefix, state) in &mut self.prefixes {
             if name.key.starts_with(prefix) {
                 if state.changed.is_empty() {
-                    self.disturbed.insert(prefix.clone());
+                    self.dirty_prefixes.insert(prefix.clone());
                 }
                 let change = Change { author, evicted };
                 state.changed.insert(name.key.clone(), change);
             }
         }
-        tell_readers(name, author, clients, keyspace, outbox);
+        invalidate_readers(name, author, clients, keyspace, outbox);
     }
 
-    /// Whole databases went: nothing that any client remembers is as it was.
+    /// Invalidates all keys for all tracking clients, after a database flush.
     pub(crate) fn invalidate_everything(
         &self,
         clients: &mut Clients,
@@ -232,9 +232,9 @@ impl Tracking {
         }
     }
 
-    /// At the end of a turn: what changed under each prefix, in one message per listener.
+    /// Sends the pending broadcast invalidations, in one message per prefix and client.
     pub(crate) fn send_broadcasts(&mut self, clients: &mut Clients, outbox: &mut Outbox) {
-        for prefix in core::mem::take(&mut self.disturbed) {
+        for prefix in core::mem::take(&mut self.dirty_prefixes) {
             let Some(state) = self.prefixes.get_mut(&prefix) else {
                 continue;
             };
@@ -253,9 +253,11 @@ impl Tracking {
                     }
                 }
                 if !keys.is_empty() {
-                    clients.echo.sound((evicted > 0).then_some((evicted, all)));
-                    send_invalid(listener, &keys, clients, outbox);
-                    clients.echo.sound(None);
+                    clients
+                        .eviction_output
+                        .set_share((evicted > 0).then_some((evicted, all)));
+                    send_invalidation(listener, &keys, clients, outbox);
+                    clients.eviction_output.set_share(None);
                 }
             }
         }
@@ -263,7 +265,7 @@ impl Tracking {
 }
 
 impl Session {
-    /// `CLIENT CACHING` holds for one command, or for a transaction.
+    /// Clears `CLIENT CACHING`, which applies to one command or one transaction.
     #[inline]
     pub(crate) fn forget_caching(&mut self) {
         if let Some(tracking) = &mut self.tracking
@@ -276,7 +278,7 @@ impl Session {
         }
     }
 
-    /// Whether the keys that this command has read are to be remembered with this client.
+    /// Returns whether the keys that this command reads must be tracked for this client.
     pub(crate) fn remembers_keys_of(&self, spec: &CommandSpec) -> bool {
         self.flags.contains(Flags::TRACKING)
             && spec.flags.contains(CommandFlags::READONLY)
@@ -285,7 +287,7 @@ impl Session {
     }
 }
 
-/// Remembers a client with the keys that a command has read.
+/// Adds the keys that a command has read to the tracking table.
 pub(crate) fn remember_keys(
     client: ClientId,
     db: usize,
@@ -298,7 +300,7 @@ pub(crate) fn remember_keys(
     }
 }
 
-/// More keys than `max` are not remembered: readers of some are told as if these had changed.
+/// Invalidates tracked keys until at most `max` remain. Zero means no limit.
 pub(crate) fn limit_remembered_keys(
     max: usize,
     clients: &mut Clients,
@@ -309,12 +311,12 @@ pub(crate) fn limit_remembered_keys(
         && keyspace.copy_counts().keys > max
         && let Some(name) = keyspace.next_copied()
     {
-        tell_readers(&name, None, clients, keyspace, outbox);
+        invalidate_readers(&name, None, clients, keyspace, outbox);
     }
 }
 
-/// Tells the clients that have read a key that it is not what it was.
-fn tell_readers(
+/// Sends an invalidation to the clients that have read a key, and stops tracking the key.
+fn invalidate_readers(
     name: &KeyName,
     author: Option<ClientId>,
     clients: &mut Clients,
@@ -322,7 +324,7 @@ fn tell_readers(
     outbox: &mut Outbox,
 ) {
     let readers = keyspace.forget_copies(name.db, &name.key);
-    // Some may be gone, or have stopped tracking.
+    // A reader may have disconnected or disabled tracking.
     for reader in readers.iter().map(ClientId::from_u64) {
         let session = clients.get(reader);
         let Some(tracking) = session.and_then(|session| session.tracking.as_ref()) else {
@@ -330,12 +332,12 @@ fn tell_readers(
         };
         let is_author = author == Some(reader);
         if !(tracking.broadcasts() || tracking.no_loop && is_author) {
-            send_invalid(reader, &[&name.key], clients, outbox);
+            send_invalidation(reader, &[&name.key], clients, outbox);
         }
     }
 }
 
-fn send_invalid(client: ClientId, keys: &[&[u8]], clients: &mut Clients, outbox: &mut Outbox) {
+fn send_invalidation(client: ClientId, keys: &[&[u8]], clients: &mut Clients, outbox: &mut Outbox) {
     send(client, clients, outbox, |reply| {
         reply.array(keys.len());
         for key in keys {
@@ -344,7 +346,7 @@ fn send_invalid(client: ClientId, keys: &[&[u8]], clients: &mut Clients, outbox:
     });
 }
 
-/// Sends a message to a client, or to the one that listens in its place.
+/// Sends an invalidation message to a client or to its redirect target.
 fn send(
     client: ClientId,
     clients: &mut Clients,
@@ -361,12 +363,12 @@ fn send(
         return note_broken_redirect(client, clients, outbox);
     };
     let subscribed = session.flags.contains(Flags::SUBSCRIBED);
-    let is_new = session.version == Version::Resp3;
-    if !is_new && (redirect.is_none() || !subscribed) {
+    let is_resp3 = session.version == Version::Resp3;
+    if !is_resp3 && (redirect.is_none() || !subscribed) {
         return;
     }
     clients.push(target, outbox, |message| {
-        if is_new {
+        if is_resp3 {
             message.push(2);
             message.bulk(b"invalidate");
         } else {
@@ -378,18 +380,18 @@ fn send(
     });
 }
 
-/// The client that was to get the messages is gone.
+/// Records that a client's redirect target has disconnected, and notifies a RESP3 client.
 fn note_broken_redirect(client: ClientId, clients: &mut Clients, outbox: &mut Outbox) {
     let Some(session) = clients.get_mut(client) else {
         return;
     };
-    let is_new = session.version == Version::Resp3;
+    let is_resp3 = session.version == Version::Resp3;
     let Some(tracking) = &mut session.tracking else {
         return;
     };
     tracking.broken = true;
     let number = tracking.redirect_number();
-    if is_new {
+    if is_resp3 {
         clients.push(client, outbox, |message| {
             message.push(2);
             message.bulk(b"tracking-redir-broken");

@@ -1,9 +1,9 @@
-//! The prefixes of one client that tracks in the broadcasting mode.
+//! The prefixes of one client that tracks keys in broadcast mode.
 
 use core::ops::Bound::{Included, Unbounded};
 use std::collections::BTreeSet;
 
-/// None of them begins with another one, except that the empty one may join the others.
+/// A set in which no prefix starts with another, except that it may contain the empty prefix.
 #[derive(Debug, Default)]
 pub(super) struct Prefixes {
     names: BTreeSet<Vec<u8>>,
@@ -13,14 +13,14 @@ pub(super) struct Prefixes {
 impl Prefixes {
     pub(super) fn insert(&mut self, prefix: &[u8]) {
         if self.names.insert(prefix.to_vec()) {
-            // The table of all prefixes has it, too.
+            // Count the copy in the global prefix table too.
             self.bytes += 2 * (size_of::<Vec<u8>>() + prefix.len());
         }
     }
 
-    /// One that begins like this one, or that this one begins like.
+    /// Returns a stored prefix that overlaps `prefix`, if any.
     pub(super) fn overlapping(&self, prefix: &[u8]) -> Option<&[u8]> {
-        // In their order, whatever lies between two that overlap overlaps as well: the neighbours tell.
+        // In sorted order, only the neighbors and the first (possibly empty) prefix need checking.
         let mut before = self.names.range::<[u8], _>((Unbounded, Included(prefix)));
         let mut after = self.names.range::<[u8], _>((Included(prefix), Unbounded));
         let candidates = [self.names.first(), before.next_back(), after.next()];
@@ -34,13 +34,13 @@ impl Prefixes {
         self.names.iter().map(Vec::as_slice)
     }
 
-    /// The memory that they take, in bytes.
+    /// Returns the memory usage in bytes.
     pub(super) const fn memory(&self) -> usize {
         self.bytes
     }
 }
 
-/// Whether there are keys that begin with both.
+/// Returns whether a key can match both prefixes.
 pub(super) fn overlap(a: &[u8], b: &[u8]) -> bool {
     a.starts_with(b) || b.starts_with(a)
 }
@@ -50,7 +50,7 @@ mod tests {
     use super::Prefixes;
 
     #[test]
-    fn neighbours_tell_which_prefix_overlaps() {
+    fn overlapping_finds_shorter_longer_and_empty_prefixes() {
         let mut prefixes = Prefixes::default();
         for name in ["b:", "b;1", "user:1:", "user:2:"] {
             prefixes.insert(name.as_bytes());

@@ -10,7 +10,7 @@ use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{ClientId, Clients, DataPlane, Flags, Outbox, Settings};
 
 context! {
-    /// Answers a command in place of its handler, and updates the client's transaction.
+    /// Queues, rejects or redirects a command, and updates the client's transaction accordingly.
     pub(crate) struct Admission from DataPlane {
         mut { clients: Clients, timing: Timing, outbox: Outbox }
         ref { settings: Settings }
@@ -44,7 +44,7 @@ impl Admission<'_> {
         }
         let request = OwnedRequest::new(spec, request.args);
         let queued = transaction.add(Queued { db, request }, flags);
-        // What is queued is input that was not executed yet.
+        // Queued commands count toward the query buffer limit.
         if queued > self.settings.query_buffer_max {
             self.clients.close_for_query_limit(client, self.outbox);
             return Some(Flow::Stop);

@@ -1,8 +1,8 @@
-//! `EXEC`: what was queued, one after the other.
+//! `EXEC`: executes the queued commands in order.
 //!
-//! Everything happens in one go, and its effects enter the stream as one unit. The exception are commands that the
-//! control plane answers (`CLUSTER RESET` and its like) and those that wait for the shell: the transaction waits with
-//! them, and goes on when they are answered.
+//! A transaction runs atomically and is propagated as one unit. The exception is a command that
+//! waits for the control plane (such as `CLUSTER RESET`) or the driver, which suspends the
+//! transaction until the result arrives.
 
 use shoal_acl::Context;
 use shoal_keyspace::command::Handler;
@@ -53,14 +53,14 @@ pub(crate) fn exec(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 }
 
 impl DataPlane {
-    /// Executes what is left of a transaction. A command that waits keeps the rest waiting.
+    /// Executes the remaining commands of a transaction, and suspends it if one of them blocks.
     fn execute_queued(&mut self, client: ClientId, mut transaction: Box<Transaction>) -> Flow {
         let offset = self.primary.offset();
         self.stream.begin_unit();
         while let Some(queued) = transaction.queue.pop_front() {
             let request = &queued.request;
             if self.migrations.holds_back(request.spec, request.args()) {
-                // An earlier command waited, and meanwhile a key began to move.
+                // A key started migrating while an earlier command was blocked.
                 transaction.queue.push_front(queued);
                 self.clients.block(client, Blocked::Paused);
                 self.pause.hold(client);
@@ -74,7 +74,7 @@ impl DataPlane {
                 session.transaction = Some(transaction);
                 let in_script = session.blocked == Some(Blocked::Script);
                 session.flags.insert(Flags::EXECUTING);
-                // Nothing gets between the slices of a script: its effects stay with those before them.
+                // Nothing else runs while a script is suspended, so its writes join the same unit.
                 if !in_script {
                     self.end_unit_of(client, offset);
                 }
@@ -90,7 +90,8 @@ impl DataPlane {
         }
     }
 
-    /// The effects enter the stream, which stood at `offset` before.
+    /// Propagates the buffered writes as one unit. If the replication offset has advanced past
+    /// `offset`, records it for the client's `WAIT`.
     pub(crate) fn end_unit_of(&mut self, client: ClientId, offset: ReplOffset) {
         Propagator::of(self).end_unit();
         if self.primary.offset() > offset {
@@ -111,8 +112,8 @@ impl DataPlane {
             self.clients.error(client, denied.reply_in_transaction());
             return self.clients.count_error_at(client, start);
         }
-        // A SELECT was denied because the ACL rules changed after it was queued, so EXEC looked for
-        // the keys of this command in another database.
+        // A SELECT was denied because the ACL rules changed after it was queued, so EXEC routed
+        // this command by the keys of another database.
         if db != queued.db
             && let Some(text) = Router::of(self).reroute(client, request, asking)
         {
@@ -120,7 +121,7 @@ impl DataPlane {
             return self.clients.count_error_at(client, start);
         }
         self.stats.commands += 1;
-        self.scripts.forget_at_hand();
+        self.scripts.clear_current_sha();
         BacklogLimiter::of(self).enforce_hard_limit();
         self.show_command(Actor::Client(client), false, spec, args);
         match spec.handler {
@@ -141,7 +142,7 @@ impl DataPlane {
             .limit_output_in_transaction(client, start, &mut self.outbox);
     }
 
-    /// Goes on with a transaction whose command was answered.
+    /// Resumes a suspended transaction after its blocked command has completed.
     pub(crate) fn resume_transaction(&mut self, client: ClientId) {
         let Some(session) = self.clients.get_mut(client) else {
             return;

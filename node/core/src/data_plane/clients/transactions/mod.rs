@@ -1,9 +1,8 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH`, `UNWATCH`.
 //!
-//! Between `MULTI` and `EXEC` every command passes all checks and is then kept instead of executed ([`Transaction`]); `EXEC`
-//! executes what was kept without any other client in between ([`exec`]). Watched keys ([`watch`]) are told of by the keyspace,
-//! which knows exactly what a command laid hands on, wherever that happens: expiry, eviction, a flush, an exchange of
-//! databases, another dataset.
+//! After `MULTI`, each command passes all checks and is then queued ([`Transaction`]). `EXEC` runs
+//! the queue without interleaving other clients ([`exec`]). The keyspace reports every change to a
+//! watched key ([`watch`]), including expiry, eviction, flushes, `SWAPDB` and a reload.
 
 mod admission;
 mod exec;
@@ -25,7 +24,7 @@ pub(crate) use exec::exec;
 use watch::WatchedKey;
 pub(crate) use watch::{WatchedKeys, unwatch, watch};
 
-/// Flags that `EXEC` has as soon as one queued command has them.
+/// Flags that `EXEC` inherits if any queued command has them.
 const OF_ANY: CommandFlags = CommandFlags::WRITE
     .union(CommandFlags::READONLY)
     .union(CommandFlags::MAY_REPLICATE)
@@ -34,7 +33,7 @@ const OF_ANY: CommandFlags = CommandFlags::WRITE
 /// Flags that `EXEC` has only if all queued commands have them.
 const OF_ALL: CommandFlags = CommandFlags::STALE.union(CommandFlags::LOADING);
 
-/// What a session has begun, or watches before it begins.
+/// A client's queued commands and watched keys.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     queue: VecDeque<Queued>,
@@ -42,18 +41,18 @@ pub(crate) struct Transaction {
     selected: Option<usize>,
     /// Whether the client sent `ASKING` before `MULTI`.
     asking: bool,
-    /// The memory of the queue.
+    /// The memory usage of the queue in bytes.
     queued_bytes: usize,
-    /// The flags of all queued commands together.
+    /// The union of the flags of the queued commands.
     any: CommandFlags,
-    /// Flags that a queued command lacks.
+    /// The flags that at least one queued command lacks.
     missing: CommandFlags,
-    /// A command could not be queued: `EXEC` will fail.
+    /// Whether a command could not be queued, which makes `EXEC` fail.
     failed: bool,
-    /// A watched key was touched: `EXEC` will do nothing.
+    /// Whether a watched key was modified, which makes `EXEC` return null.
     touched: bool,
     watched: Vec<WatchedKey>,
-    /// The memory of the watched keys.
+    /// The memory usage of the watched keys in bytes.
     watched_bytes: usize,
 }
 
@@ -78,7 +77,7 @@ impl Transaction {
     /// Queues a command and returns the memory of the queue, in bytes. `flags` differ from those in
     /// the command table if a script declares its own.
     fn add(&mut self, queued: Queued, flags: CommandFlags) -> usize {
-        // What will not be executed is not worth keeping.
+        // Do not store commands of a transaction that will be aborted.
         if !self.failed && !self.touched {
             self.queued_bytes += queued.request.memory() + size_of_val(&queued.db);
             self.any |= flags;
@@ -88,27 +87,27 @@ impl Transaction {
         self.queued_bytes
     }
 
-    /// A command could not be queued: `EXEC` is to fail.
+    /// Makes `EXEC` fail because a command could not be queued.
     pub(crate) const fn fail(&mut self) {
         self.failed = true;
     }
 
-    /// How many commands wait for `EXEC`.
+    /// Returns the number of queued commands.
     pub(crate) fn len(&self) -> usize {
         self.queue.len()
     }
 
-    /// How many keys are watched.
+    /// Returns the number of watched keys.
     pub(crate) const fn watched(&self) -> usize {
         self.watched.len()
     }
 
-    /// Whether a watched key was touched.
+    /// Returns whether a watched key was modified.
     pub(crate) const fn is_touched(&self) -> bool {
         self.touched
     }
 
-    /// The memory it holds.
+    /// Returns the memory usage in bytes.
     pub(crate) const fn memory(&self) -> usize {
         size_of::<Self>() + self.queued_bytes + self.watched_bytes
     }
@@ -128,17 +127,16 @@ impl Transaction {
         self.commands().flat_map(OwnedRequest::keys)
     }
 
-    /// The flags of an `EXEC` of this transaction.
+    /// Returns the effective flags of `EXEC`, given its flags in the command table.
     pub(crate) fn flags(&self, exec: CommandFlags) -> CommandFlags {
         (exec | (self.any & OF_ANY)) - (self.missing & OF_ALL)
     }
 
-    /// Whether a key that was there when it was watched is past its time now, deleted or not.
+    /// Returns whether a key has expired since it was watched, even if it is not deleted yet.
     fn watches_expired_key(&self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         self.watched.iter().any(|it| it.is_gone(keyspace, now))
     }
 
-    /// Whether this command is `EXEC`.
     pub(crate) fn is_exec(spec: &CommandSpec) -> bool {
         attributes(spec).contains(Attributes::RUNS_TRANSACTION)
     }

@@ -1,7 +1,7 @@
 //! `WATCH`: optimistic locking.
 //!
-//! A key that is missing (or past its time, which is the same to a client) when it is watched may be removed, replaced
-//! by another key past its time, and so on: as long as it is missing, nothing has happened to it.
+//! A key that is missing or expired when it is watched counts as unmodified for as long as it stays
+//! missing or expired, even if it is deleted or replaced by another expired key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use crate::data_plane::{ClientId, DataPlane};
 #[derive(Debug)]
 pub(super) struct WatchedKey {
     name: KeyName,
-    /// There was no such key when it was watched.
+    /// Whether the key was missing or expired when it was watched.
     missing: bool,
 }
 
@@ -27,20 +27,20 @@ impl WatchedKey {
         size_of::<Self>() + self.name.key.capacity()
     }
 
-    /// Whether it was there when it was watched, and is not now.
+    /// Returns whether the key existed when it was watched and no longer does.
     pub(super) fn is_gone(&self, keyspace: &Keyspace, now: UnixMillis) -> bool {
         !self.missing && !keyspace.contains(self.name.db, &self.name.key, now)
     }
 }
 
-/// Which clients watch which key.
+/// The clients that watch each key.
 #[derive(Debug, Default)]
 pub(crate) struct WatchedKeys {
     clients: BTreeMap<KeyName, BTreeSet<ClientId>>,
 }
 
 impl WatchedKeys {
-    /// A client watches a key of its database from now on.
+    /// Watches a key in the client's selected database.
     fn watch(
         &mut self,
         session: &mut Session,
@@ -69,7 +69,7 @@ impl WatchedKeys {
         transaction.watched.push(watched);
     }
 
-    /// Ends all watches of a client.
+    /// Unwatches all keys of a client.
     pub(crate) fn forget(
         &mut self,
         client: ClientId,
@@ -88,7 +88,7 @@ impl WatchedKeys {
         }
     }
 
-    /// A command laid hands on a key: transactions that depend on it will do nothing.
+    /// Aborts the transactions that watch a modified key.
     pub(crate) fn touch(
         &mut self,
         name: &KeyName,
@@ -110,7 +110,7 @@ impl WatchedKeys {
                 |watched: &WatchedKey| watched.name == *name && watched.missing && missing;
             if !transaction.watched.iter().any(unchanged) {
                 transaction.touched = true;
-                // It cannot become worse.
+                // The transaction is already aborted, so its keys need no more watching.
                 self.forget(client, transaction, keyspace);
             }
         }
@@ -151,7 +151,7 @@ pub(crate) fn unwatch(cx: WatchContext<'_>, call: &Call<'_>) -> Flow {
         transaction.touched = false;
         cx.watched_keys
             .forget(call.client, transaction, cx.keyspace);
-        // In a transaction UNWATCH is executed by EXEC, which has forgotten everything before.
+        // Inside a transaction, EXEC has already unwatched all keys and owns the state.
         if !session.flags.contains(Flags::MULTI) {
             session.transaction = None;
         }

@@ -1,8 +1,9 @@
-//! Scripts of our primary, or of a log: servers before version 7 repeat scripts as they are, not what they change.
+//! Replay of scripts from the primary or the AOF. Before version 7, Redis could propagate a script
+//! verbatim instead of its effects.
 //!
-//! Nothing is checked and nothing repeated, as with every other command that is applied. While a log is loaded a script
-//! that takes long stands still between its slices, so that clients are told of the loading; in the stream of a primary,
-//! where others would see what it has half done, it runs in one go.
+//! As with other replayed commands, nothing is checked or propagated. During AOF loading, a long
+//! script yields between time slices so that clients receive `LOADING`. A script from the primary
+//! never yields, because clients would see its partial effects.
 
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes};
 use shoal_resp::{Args, ReplyWriter};
@@ -19,8 +20,8 @@ use crate::data_plane::{ClientId, DataPlane, commands};
 pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpec, args: Args<'_>) {
     plane.clients.sink.clear();
     plane.scripts.applied_in = db;
-    // A client's EVAL that was refused or queued has left its SHA1 behind.
-    plane.scripts.forget_at_hand();
+    // A client's rejected or queued EVAL may have left its SHA1 cached.
+    plane.scripts.clear_current_sha();
     let call = Call {
         now: plane.outbox.now,
         client: ClientId::NOBODY,
@@ -30,7 +31,7 @@ pub(crate) fn replay(plane: &mut DataPlane, db: usize, spec: &'static CommandSpe
     commands::run(plane, &call);
 }
 
-/// A script that stood still has come to its end, and no client waits for its answer.
+/// Logs the error, if any, of a replayed script that finished after being suspended.
 pub(super) fn applied_script_ended(outbox: &mut Outbox, reply: &[u8]) {
     if let Some(error) = reply.strip_prefix(b"-") {
         let error = error.trim_ascii_end().escape_ascii();
@@ -40,7 +41,8 @@ pub(super) fn applied_script_ended(outbox: &mut Outbox, reply: &[u8]) {
 }
 
 impl Host<'_> {
-    /// What such a script asks of the node. There is no session: the database that it selects is its own.
+    /// Executes a non-keyspace command for a replayed script. There is no session, so `SELECT`
+    /// changes only the script's state.
     pub(super) fn apply_on_node(
         &mut self,
         spec: &'static CommandSpec,
@@ -60,8 +62,8 @@ impl Host<'_> {
                 None => reply.error("ERR DB index is out of range"),
             }
         } else if attributes.contains(Attributes::PUBLISHES) {
-            let told = self.plane.apply(self.state.db, call.args).is_ok();
-            ReplyWriter::new(reply, call.version).integer(i64::from(told));
+            let published = self.plane.apply(self.state.db, call.args).is_ok();
+            ReplyWriter::new(reply, call.version).integer(i64::from(published));
         } else {
             self.plane.run_on_node(ClientId::NOBODY, spec, call.args);
             reply.extend_from_slice(&self.plane.clients.sink);

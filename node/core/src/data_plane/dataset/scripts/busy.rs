@@ -1,8 +1,8 @@
-//! Scripts that take long.
+//! Long-running scripts.
 //!
-//! A script runs in slices. Between two of them the loop of the plane turns, so that time passes and a client may end
-//! the script; but nothing is executed meanwhile that could see what a script has half done. Commands wait, and when
-//! the script has run for longer than `busy-reply-threshold` they are refused with `BUSY`.
+//! A script runs in time slices. The event loop runs between slices, so timers fire and a client
+//! can kill the script, but no command may observe its partial effects. Commands wait, and fail
+//! with `BUSY` once the script has run for longer than `busy-reply-threshold`.
 
 use core::time::Duration;
 
@@ -22,10 +22,10 @@ use crate::data_plane::outbox::Outbox;
 use crate::data_plane::persistence::snapshots::Scheduler;
 use crate::data_plane::settings::Settings;
 
-/// How long others have their turn between two slices, which take several times as long.
+/// The delay between two time slices. A slice takes several times as long.
 const BETWEEN_SLICES: Duration = Duration::from_millis(1);
-/// Flags of a session that a script may change for itself.
-const KEPT: Flags = Flags::READONLY.union(Flags::ASKING);
+/// Session flags that a script may change, and that are restored when it ends.
+const RESTORED_FLAGS: Flags = Flags::READONLY.union(Flags::ASKING);
 /// The reply of a script that was paused on another thread.
 const MOVED_THREADS: &[u8] =
     b"-ERR Script aborted because the server moved to another thread while it was running\r\n";
@@ -36,11 +36,11 @@ pub(crate) struct Suspended {
     pub(super) state: State,
     pub(super) kept_flags: Flags,
     pub(super) kept_db: usize,
-    /// Its effects are a unit of their own, not part of a transaction.
+    /// Whether the script is propagated as its own unit, rather than as part of a transaction.
     pub(super) opens_unit: bool,
-    /// Where the stream stood before it.
+    /// The replication offset before the script started.
     pub(super) offset: ReplOffset,
-    /// Time stands still in it.
+    /// The start time, which all commands of the script use as the current time.
     pub(super) now: Now,
 }
 
@@ -73,7 +73,7 @@ impl DataPlane {
         }
     }
 
-    /// The next slice of the script that stands still, if there is one.
+    /// Runs the next slice of the suspended script, if one is due.
     pub(crate) fn advance_script(&mut self) {
         let now = self.outbox.now.instant;
         if self.scripts.due().is_none_or(|due| due > now) {
@@ -120,7 +120,7 @@ impl DataPlane {
         let client = script.state.client;
         self.end_script(execution, script, finished.outcome.error_counted);
         self.stats.commands += 1;
-        if client.is_nobody() {
+        if client.is_replay() {
             applied_script_ended(&mut self.outbox, &finished.reply);
         } else {
             let start = self.clients.get(client).map_or(0, |it| it.output.len());
@@ -129,7 +129,7 @@ impl DataPlane {
             self.clients
                 .enforce_reply_limit(client, start, &self.settings, &mut self.outbox);
             self.clients.unblock(client, self.outbox.now.instant);
-            // Before the next script, which could otherwise postpone them indefinitely.
+            // Start a pending shutdown or snapshot now, or further scripts could starve it.
             if !self.cron_paused
                 && let Some(request) = self.shutdown.take_wanted()
             {
@@ -141,7 +141,7 @@ impl DataPlane {
         self.serve_ready();
     }
 
-    /// A script has come to its end.
+    /// Propagates the writes of a finished script, and restores its caller's session.
     fn end_script(&mut self, execution: Option<Execution>, script: Suspended, error_counted: bool) {
         let client = script.state.client;
         let is_eval = self
@@ -153,8 +153,7 @@ impl DataPlane {
             self.end_unit_of(client, script.offset);
         }
         if let Some(session) = self.clients.get_mut(client) {
-            // What the script changed about it is as before.
-            session.flags = (session.flags - KEPT) | (script.kept_flags & KEPT);
+            session.flags = (session.flags - RESTORED_FLAGS) | (script.kept_flags & RESTORED_FLAGS);
             session.db = script.kept_db;
         }
         self.slot_stats
@@ -168,17 +167,17 @@ impl DataPlane {
     }
 }
 
-/// What becomes of a command while a script stands still.
+/// The handling of a command that arrives while a script is suspended.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Busy {
-    /// It waits.
+    /// Postpone the command.
     Hold,
-    /// It is told this.
+    /// Reject the command with this error.
     Refuse(&'static str),
 }
 
 impl Scripting {
-    /// When the next slice is due.
+    /// Returns the time of the next slice.
     pub(crate) fn due(&self) -> Option<Instant> {
         self.suspended.as_ref()?;
         let running = self.running.as_ref();
@@ -186,7 +185,7 @@ impl Scripting {
     }
 
     /// Updates the running time of the script. Returns `true` when it first exceeds
-    /// `busy-reply-threshold`; held commands must then be released to get their `BUSY` error.
+    /// `busy-reply-threshold`; postponed commands must then be retried to get their `BUSY` error.
     fn note_time(&mut self, settings: &Settings, outbox: &mut Outbox) -> bool {
         let now = outbox.now.instant;
         let Some(running) = &mut self.running else {
@@ -212,11 +211,11 @@ impl Scripting {
         true
     }
 
-    /// What becomes of a command now; `None` if it may be executed. `loading`: a dataset is being loaded.
+    /// Returns how a running script affects a command, or `None` if the command may proceed.
     pub(crate) fn is_busy_for(&self, spec: &CommandSpec, loading: bool) -> Option<Busy> {
         let running = self.running.as_ref()?;
         if loading && !spec.flags.contains(CommandFlags::LOADING) {
-            // What is said of that comes first.
+            // The `LOADING` error takes precedence.
             return None;
         }
         if !running.is_slow {
@@ -226,14 +225,14 @@ impl Scripting {
         (!allowed).then(|| Busy::Refuse(running.busy_text()))
     }
 
-    /// Ends the script that runs. `is_eval`: the client means a script, not a function.
+    /// Kills the running script. `is_eval` is set for `SCRIPT KILL` and clear for `FUNCTION KILL`.
     ///
     /// # Errors
-    /// Why it goes on.
+    /// Returns the error reply if no matching script is running or it cannot be killed.
     pub(super) fn kill(&mut self, is_eval: bool) -> Result<(), &'static str> {
         match &mut self.running {
             None => Err("NOTBUSY No scripts in execution right now."),
-            Some(running) if running.obeyed => Err(
+            Some(running) if running.from_replication => Err(
                 "UNKILLABLE The busy script was sent by a master instance in the context of replication and cannot be \
                  killed.",
             ),
@@ -251,7 +250,7 @@ impl Scripting {
 }
 
 impl Running {
-    /// What others are told.
+    /// Returns the `BUSY` error for other clients.
     pub(crate) const fn busy_text(&self) -> &'static str {
         if self.is_eval {
             BUSY_SCRIPT

@@ -12,7 +12,7 @@ use super::{Running, Sha, sha_of};
 use crate::data_plane::DataPlane;
 use crate::data_plane::clients::acl::Permissions;
 use crate::data_plane::clients::session::Flags;
-use crate::data_plane::dataset::evict::Room;
+use crate::data_plane::dataset::evict::EvictResult;
 use crate::data_plane::execution::call::{Call, Flow, parse_i64};
 use crate::data_plane::execution::refusals::Refusals;
 
@@ -21,16 +21,16 @@ const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 /// `EVAL script numkeys [key ...] [arg ...]`, or `EVAL_RO`.
 pub(crate) fn eval(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let text = call.arg(1).unwrap_or_default();
-    let known = plane.scripts.at_hand.take();
+    let known = plane.scripts.current_sha.take();
     let keys = match split_keys(call, "ERR value is not an integer or out of range") {
         Ok(keys) => keys,
         Err(text) => return plane.clients.error(call.client, text),
     };
     let sha = known.unwrap_or_else(|| sha1_hex(text));
     let scripts = &mut plane.scripts.scripts;
-    let loaded = if call.client.is_nobody() {
-        // Before version 7, Redis replicates and logs EVALSHA for any script that it has sent once.
-        // Evicting the script would lose the writes of those calls.
+    let loaded = if call.client.is_replay() {
+        // Before version 7, Redis propagates EVALSHA for any script that it has sent once. Evicting
+        // the script would lose the writes of those calls.
         scripts.load(sha, text)
     } else {
         let evicted = scripts.load_evictable(sha, text);
@@ -71,7 +71,7 @@ pub(crate) fn fcall(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     execute(plane, call, Code::Function(&name, flags), keys)
 }
 
-/// How many of the arguments from the third on are keys.
+/// Parses and validates the `numkeys` argument.
 fn split_keys(call: &Call<'_>, not_a_number: &'static str) -> Result<usize, &'static str> {
     let count = call.arg(2).and_then(parse_i64).ok_or(not_a_number)?;
     let given = call.args.len().saturating_sub(3);
@@ -100,8 +100,8 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
     };
     let read_only = call.spec.flags.contains(CommandFlags::READONLY);
     let mut out_of_memory = false;
-    if !call.client.is_nobody() {
-        out_of_memory = plane.evictor.is_over() && plane.make_room() == Room::None;
+    if !call.client.is_replay() {
+        out_of_memory = plane.evictor.is_over() && plane.evict_keys() == EvictResult::Failed;
         let caller = plane.clients.flags_of(call.client);
         if let Some(text) = Refusals::of(plane).of_script(caller, flags, read_only, out_of_memory) {
             return plane.clients.error(call.client, &text);
@@ -111,13 +111,14 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
         Some(session) => (session.version, session.flags, session.db),
         None => (Version::Resp2, Flags::empty(), plane.scripts.applied_in),
     };
-    let words: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
-    let (keys, argv) = words.split_at_checked(keys).unwrap_or((&words, &[]));
+    let args: SmallVec<[&[u8]; 8]> = call.args.iter().skip(3).collect();
+    let (keys, argv) = args.split_at_checked(keys).unwrap_or((&args, &[]));
     let mut rights = Rights {
         read_only,
-        flags: match plane.settings.cross_slot_keys {
-            true => flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS,
-            false => flags,
+        flags: if plane.settings.cross_slot_keys {
+            flags | ScriptFlags::ALLOW_CROSS_SLOT_KEYS
+        } else {
+            flags
         },
         out_of_memory,
         asking: plane.scripts.asking,
@@ -147,7 +148,7 @@ fn execute(plane: &mut DataPlane, call: &Call<'_>, code: Code<'_>, keys: usize) 
             state: State::new(call.client, rights, kept_db),
             kept_flags,
             kept_db,
-            opens_unit: !call.client.is_nobody() && !plane.stream.is_open(),
+            opens_unit: !call.client.is_replay() && !plane.stream.is_open(),
             offset: plane.primary.offset(),
             now: call.now,
         },

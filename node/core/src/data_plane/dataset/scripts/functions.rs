@@ -1,4 +1,4 @@
-//! `FUNCTION` and its subcommands, and libraries that come from elsewhere: from a primary, a log or a snapshot.
+//! `FUNCTION` and its subcommands, and loading of libraries from a primary, the AOF or a snapshot.
 
 use bytes::Bytes;
 use shoal_keyspace::command::{Attributes, attributes};
@@ -16,7 +16,7 @@ use crate::data_plane::replication::Propagator;
 use crate::data_plane::replication::note_offset;
 use crate::data_plane::{DataPlane, REDIS_VERSION};
 
-/// A library that takes longer to load is refused. The reference server gives it half a second.
+/// The time limit for loading a library, in interpreter ticks. Redis allows 500 ms.
 const TICKS_MAX: u32 = 500;
 /// RDB version of a propagated `FUNCTION RESTORE` payload: the newest one that Redis 7.0 accepts.
 const PROPAGATED_RDB_VERSION: u16 = 10;
@@ -31,22 +31,22 @@ pub(crate) fn change(
     call: &Call<'_>,
     apply: fn(&mut Libraries, Args<'_>, &mut LibraryView<'_>) -> Changed,
 ) -> Flow {
-    let replayed = call.client.is_nobody();
+    let replayed = call.client.is_replay();
     let mut view = LibraryView::new(&mut plane.outbox, replayed);
     let changed = apply(&mut plane.scripts.functions.libraries, call.args, &mut view);
     if changed.is_ok() && !replayed {
         plane.dirty += 1;
-        let mut words: Vec<&[u8]> = call.args.iter().collect();
+        let mut args: Vec<&[u8]> = call.args.iter().collect();
         let portable;
         if attributes(call.spec).contains(Attributes::RESTORES_FUNCTIONS)
-            && let Some(payload) = words.get_mut(2)
+            && let Some(payload) = args.get_mut(2)
             && let Ok(body) = shoal_rdb::dump::open(payload)
         {
             // Libraries are encoded alike in all RDB versions; only the footer differs.
             portable = shoal_rdb::dump::seal(body.to_vec(), PROPAGATED_RDB_VERSION);
             *payload = &portable;
         }
-        Propagator::of(plane).command(0, &words);
+        Propagator::of(plane).command(0, &args);
         if !plane.stream.is_open() {
             note_offset(&mut plane.clients, call.client, &plane.primary, &plane.aof);
         }
@@ -245,7 +245,7 @@ pub(crate) fn stats(cx: ScriptsContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// The libraries of functions.
+/// The function libraries.
 #[derive(Debug)]
 pub(crate) struct Functions {
     pub(super) libraries: Libraries,
@@ -260,16 +260,16 @@ impl Default for Functions {
 }
 
 impl Functions {
-    /// The sources of all libraries, for snapshots.
+    /// Returns the source code of all libraries, for snapshots.
     pub(crate) fn sources(&self) -> impl Iterator<Item = &[u8]> {
         let libraries = self.libraries.iter();
         libraries.map(|library| library.source.as_slice())
     }
 
-    /// Loads a library of a snapshot.
+    /// Loads a library from a snapshot.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns the error message if the library fails to load.
     pub(crate) fn load(
         &mut self,
         source: &[u8],
@@ -281,10 +281,10 @@ impl Functions {
         loaded.map(|_| ()).map_err(|error| printable(&error.0))
     }
 
-    /// Whether these libraries could take the place of ours.
+    /// Checks that these libraries can be loaded, without changing the current ones.
     ///
     /// # Errors
-    /// What is wrong with one of them.
+    /// Returns the error message of the first library that fails to load.
     pub(crate) fn try_all(&mut self, sources: &[Bytes], outbox: &mut Outbox) -> Result<(), String> {
         let mut beside = self.libraries.beside();
         for source in sources {
@@ -294,25 +294,25 @@ impl Functions {
         Ok(())
     }
 
-    /// Forgets all libraries, because another dataset comes.
+    /// Removes all libraries before the dataset is replaced.
     pub(crate) fn forget(&mut self) {
         self.libraries.flush();
     }
 }
 
-/// What a library sees of the server while it is loaded. It only registers its functions, which takes no time.
+/// The script host for loading a library, which may only register functions and log.
 pub(crate) struct LibraryView<'a> {
     outbox: &'a mut Outbox,
-    /// It may take as long as it likes.
-    obeyed: bool,
+    /// Whether the load is exempt from [`TICKS_MAX`].
+    no_time_limit: bool,
     ticks: u32,
 }
 
 impl<'a> LibraryView<'a> {
-    const fn new(outbox: &'a mut Outbox, obeyed: bool) -> Self {
+    const fn new(outbox: &'a mut Outbox, no_time_limit: bool) -> Self {
         Self {
             outbox,
-            obeyed,
+            no_time_limit,
             ticks: 0,
         }
     }
@@ -336,9 +336,10 @@ impl ScriptHost for LibraryView<'_> {
 
     fn tick(&mut self) -> Tick {
         self.ticks += 1;
-        match !self.obeyed && self.ticks > TICKS_MAX {
-            true => Tick::Kill("FUNCTION LOAD timeout"),
-            false => Tick::Continue,
+        if !self.no_time_limit && self.ticks > TICKS_MAX {
+            Tick::Kill("FUNCTION LOAD timeout")
+        } else {
+            Tick::Continue
         }
     }
 }

@@ -1,8 +1,8 @@
-//! The server that a running script sees.
+//! The script host, which executes the commands that a script calls.
 //!
-//! A command of a script passes the checks in the order of the reference server, which is not the order of those for
-//! clients. Commands on keys answer straight into the script's own memory; those about the node use the session of
-//! the script's caller, and what they wrote there is taken back.
+//! The checks are in the order that Redis uses for scripts, which differs from that for clients.
+//! Keyspace commands write their replies directly to the script's buffer. Other commands run in the
+//! caller's session, and their replies are then moved to that buffer.
 
 use core::time::Duration;
 use std::borrow::Cow;
@@ -31,20 +31,20 @@ use crate::data_plane::persistence::snapshots::BacklogLimiter;
 use crate::data_plane::replication::stream::Told;
 use crate::data_plane::{ClientId, DataPlane, Notifier};
 
-/// After so many looks at a script (100,000 instructions each) everything else gets its turn.
+/// The length of a time slice in interpreter ticks, of 100,000 Lua instructions each.
 const TICKS_PER_SLICE: u32 = 10;
 
-/// What a script may do.
+/// The restrictions under which a script runs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rights {
-    /// Its caller said that it changes nothing.
+    /// Whether the script was called with a read-only command, such as `EVAL_RO`.
     pub(crate) read_only: bool,
     pub(crate) flags: ScriptFlags,
-    /// The memory was used up when it began.
+    /// Whether memory was exhausted when the script started.
     pub(crate) out_of_memory: bool,
-    /// Its caller said `ASKING`.
+    /// Whether `ASKING` preceded the script.
     pub(crate) asking: bool,
-    /// Where its keys are, if it has to stay in one slot.
+    /// The slot of the script's keys, if it is restricted to one.
     pub(crate) slot: Option<Slot>,
 }
 
@@ -54,7 +54,7 @@ impl Rights {
         self.read_only || declared && self.flags.contains(ScriptFlags::NO_WRITES)
     }
 
-    /// The slot of all keys that it used, if it had to stay in one.
+    /// Returns the slot of the script's keys, if it is restricted to one.
     pub(super) fn only_slot(&self) -> Option<Slot> {
         self.slot.filter(|_| !self.may_cross_slots())
     }
@@ -65,16 +65,16 @@ impl Rights {
     }
 }
 
-/// What the plane knows of a script on its way.
+/// The execution state of a running script.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct State {
     pub(crate) client: ClientId,
     pub(crate) rights: Rights,
     /// The database that the script has selected.
     pub(crate) db: usize,
-    /// It has called a command that may write: from here on it cannot be stopped half-way.
+    /// Whether the script has called a write command, after which it must not be interrupted.
     wrote: bool,
-    /// How often it was asked whether it goes on.
+    /// The number of interpreter ticks so far.
     ticks: u32,
 }
 
@@ -90,7 +90,7 @@ impl State {
     }
 }
 
-/// The plane on behalf of a script.
+/// The [`ScriptHost`] that gives a running script access to the data plane.
 pub(crate) struct Host<'a> {
     pub(super) plane: &'a mut DataPlane,
     pub(super) state: &'a mut State,
@@ -101,7 +101,7 @@ impl<'a> Host<'a> {
         Self { plane, state }
     }
 
-    /// Everything that may forbid a command, and the slot of its keys.
+    /// Checks whether the script may call a command. Returns the slot of its keys, or the error.
     fn check(
         &mut self,
         spec: &'static CommandSpec,
@@ -114,12 +114,12 @@ impl<'a> Host<'a> {
         let denied =
             spec.flags.contains(CommandFlags::NOSCRIPT) && !self.plane.scripts.deny_nothing;
         let unsupported = attributes.contains(Attributes::DENY_SCRIPT)
-            || self.state.client.is_nobody()
+            || self.state.client.is_replay()
                 && attributes.contains(Attributes::DENY_REPLAYED_SCRIPT);
         if denied || unsupported || waits && as_7_0 {
             return Err("This Redis command is not allowed from script".into());
         }
-        if self.state.client.is_nobody() {
+        if self.state.client.is_replay() {
             return Ok(None);
         }
         let (client, lua) = (self.state.client, Context::Lua);
@@ -133,7 +133,7 @@ impl<'a> Host<'a> {
             return Err("Can not execute the command on a stale replica".into());
         }
         self.check_write(spec)?;
-        // The keys that the script declared were waited for; this one it did not declare.
+        // The script waited for its declared keys before starting, so this key is undeclared.
         if self.plane.migrations.holds_back(spec, args) {
             return Err("-TRYAGAIN A key is on its way to another server".into());
         }
@@ -162,15 +162,15 @@ impl<'a> Host<'a> {
             return Ok(());
         }
         let (plane, refusals) = (&self.plane, Refusals::of(self.plane));
-        let obeyed = plane
+        let is_replication_link = plane
             .clients
             .flags_of(self.state.client)
             .contains(Flags::REPLICA);
-        if refusals.is_read_only() && !obeyed {
+        if refusals.is_read_only() && !is_replication_link {
             return Err("-READONLY You can't write against a read only replica.".into());
         }
         if plane.slow_path.contains(SlowPath::DISK)
-            && !obeyed
+            && !is_replication_link
             && let Some(text) = refusals.disk_error()
         {
             return Err(Cow::Owned(format!("-{text}")));
@@ -181,8 +181,8 @@ impl<'a> Host<'a> {
         Ok(())
     }
 
-    /// In a cluster a script may only touch keys that this node serves, and only those of one slot unless it said
-    /// otherwise.
+    /// Checks that this node serves the command's keys and, unless the script allows cross-slot
+    /// access, that they are in the script's slot. Returns the slot.
     fn route(&mut self, spec: &CommandSpec, args: Args<'_>) -> Result<Option<Slot>, &'static str> {
         if !self.plane.settings.cluster_enabled || spec.key_specs.is_empty() {
             return Ok(None);
@@ -228,7 +228,7 @@ impl<'a> Host<'a> {
     ) {
         let plane = &mut *self.plane;
         let as_7_0 = plane.keyspace.options().encodings_of_7_0;
-        if self.state.client.is_nobody() {
+        if self.state.client.is_replay() {
             let writer = ReplyWriter::new(reply, call.version).with_seventeen_digits(as_7_0);
             return plane.apply_on_keyspace(
                 self.state.db,
@@ -302,7 +302,7 @@ impl<'a> Host<'a> {
         call: &HostCall<'_>,
         reply: &mut Vec<u8>,
     ) {
-        if self.state.client.is_nobody() {
+        if self.state.client.is_replay() {
             return self.apply_on_node(spec, call, reply);
         }
         let Some(session) = self.plane.clients.get_mut(self.state.client) else {
@@ -322,7 +322,8 @@ impl<'a> Host<'a> {
         self.wait_as_script(blocked, call.version);
     }
 
-    /// A command that waits for an answer from outside lets the script stand still. Its caller waits for the script, as before.
+    /// Suspends the script if its command has blocked on the control plane or the driver, and
+    /// restores the caller's previous blocked state.
     fn wait_as_script(&mut self, before: Option<Blocked>, version: Version) {
         let client = self.state.client;
         let session = self.plane.clients.get(client);
@@ -416,11 +417,12 @@ impl ScriptHost for Host<'_> {
             self.plane.outbox.log(LogLevel::Notice, text);
             return Tick::Kill("Script killed by user with SCRIPT KILL...");
         }
-        let patient = self.plane.settings.busy_reply_threshold.is_zero()
-            || self.state.client.is_nobody() && !self.plane.is_loading();
-        match !patient && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
-            true => Tick::Pause,
-            false => Tick::Continue,
+        let never_yields = self.plane.settings.busy_reply_threshold.is_zero()
+            || self.state.client.is_replay() && !self.plane.is_loading();
+        if !never_yields && self.state.ticks.is_multiple_of(TICKS_PER_SLICE) {
+            Tick::Pause
+        } else {
+            Tick::Continue
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Scripts and functions: what clients say about them ([`eval`], [`manage`], [`functions`]), and the server that
-//! they see while they run ([`host`]), also if that takes long ([`busy`]).
+//! Lua scripts and functions: their commands ([`eval`], [`manage`], [`functions`]), the host that
+//! executes their calls ([`host`]), and time slicing ([`busy`]).
 //!
-//! A script runs from its beginning to its end while no other command does. Its effects enter the stream as one unit,
-//! as those of a transaction; the script itself never does.
+//! A script runs atomically. Like a transaction, its effects are propagated as one unit; the script
+//! itself is never propagated.
 
 mod applied;
 mod busy;
@@ -28,14 +28,14 @@ pub(crate) use applied::replay;
 pub(crate) use busy::Busy;
 pub(crate) use functions::Functions;
 
-/// What others are told while a script runs for too long, and who asks a function to end when a script runs.
+/// The error for other clients while a script is slow, and for `FUNCTION KILL` during a script.
 pub(crate) const BUSY_SCRIPT: &str = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN \
      NOSAVE.";
-/// As [`BUSY_SCRIPT`], for a function.
+/// Like [`BUSY_SCRIPT`], for a function.
 pub(crate) const BUSY_FUNCTION: &str = "BUSY Redis is busy running a script. You can only call FUNCTION KILL or \
      SHUTDOWN NOSAVE.";
 
-/// A script's name: its SHA1 in hexadecimal digits.
+/// The SHA1 of a script, in lowercase hexadecimal.
 pub(crate) type Sha = [u8; 40];
 
 /// The script cache, the function libraries and the running script. I/O threads never run scripts,
@@ -44,17 +44,17 @@ pub(crate) type Sha = [u8; 40];
 pub(crate) struct Scripting {
     scripts: Scripts,
     pub(crate) functions: Functions,
-    /// The script of the request at hand, if it was asked for already: hashing its text once is enough.
-    at_hand: Option<Sha>,
+    /// The SHA1 of the current request's script, cached to avoid hashing it twice.
+    current_sha: Option<Sha>,
     running: Option<Running>,
     suspended: Option<(ParkedExecution, busy::Suspended)>,
-    /// The answer for which it stands still, and how that is to be encoded.
+    /// The ticket that the suspended script is blocked on, and the protocol version for the reply.
     awaited: Option<(Ticket, Version)>,
-    /// The database in which a script that is applied begins.
+    /// The initial database of a replayed script.
     applied_in: usize,
-    /// The request at hand followed `ASKING`.
+    /// Whether `ASKING` preceded the current request.
     asking: bool,
-    /// `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
+    /// Set by `DEBUG SET-DISABLE-DENY-SCRIPTS 1`.
     deny_nothing: bool,
 }
 
@@ -70,7 +70,7 @@ impl Default for Scripting {
         Self {
             scripts: Scripts::new(REDIS_VERSION),
             functions: Functions::default(),
-            at_hand: None,
+            current_sha: None,
             running: None,
             suspended: None,
             awaited: None,
@@ -81,32 +81,33 @@ impl Default for Scripting {
     }
 }
 
-/// The script that runs.
+/// The status of the running script.
 #[derive(Debug)]
 pub(crate) struct Running {
-    /// Its SHA1, or the function's name. Known once the script stands still: before that no client sees it.
+    /// The SHA1 or function name. Set at the first suspension; no client can read it earlier.
     pub(crate) name: Vec<u8>,
     pub(crate) is_eval: bool,
-    /// The request of its caller, known as the name is.
+    /// The arguments of the calling command. Set at the first suspension.
     pub(crate) command: Vec<Vec<u8>>,
     pub(crate) started: Instant,
-    /// The latest time that the script was asked whether it goes on.
+    /// The time at which the script's running time was last checked.
     pub(crate) seen: Instant,
-    /// It runs for longer than others should wait.
+    /// Whether the script has exceeded `busy-reply-threshold`.
     pub(crate) is_slow: bool,
-    /// A client wants it to end.
+    /// Whether a client has requested that the script be killed.
     pub(crate) killed: bool,
-    /// It has called a command that may write.
+    /// Whether the script has called a write command.
     pub(crate) wrote: bool,
-    /// Its caller is to be obeyed: our primary.
-    pub(crate) obeyed: bool,
-    /// Its caller's user: the script keeps these rights if the caller leaves. Known as the name is; none for our primary.
+    /// Whether the script came from the AOF or a replication link, which makes it unkillable.
+    pub(crate) from_replication: bool,
+    /// The caller's ACL user, kept in case the caller disconnects. Set at the first suspension, and
+    /// `None` for a replayed script.
     user: Option<Arc<User>>,
 }
 
-/// Numbers for `INFO`.
+/// Scripting statistics for `INFO`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct ScriptStats {
     pub(crate) scripts: usize,
     pub(crate) scripts_memory: usize,
     pub(crate) eval_memory: usize,
@@ -117,7 +118,6 @@ pub(crate) struct Facts {
 }
 
 impl Running {
-    /// A script that is about to run.
     fn new(call: &Call<'_>, caller: Flags) -> Self {
         Self {
             name: Vec::new(),
@@ -128,77 +128,76 @@ impl Running {
             is_slow: false,
             killed: false,
             wrote: false,
-            obeyed: call.client.is_nobody() || caller.contains(Flags::REPLICA),
+            from_replication: call.client.is_replay() || caller.contains(Flags::REPLICA),
             user: None,
         }
     }
 
-    /// Notes what others may ask for.
+    /// Records the details that are needed once the script is suspended.
     fn describe(&mut self, call: &Call<'_>, name: &[u8], user: Option<Arc<User>>) {
         self.user = user;
         self.name = name.to_vec();
         self.command = call.args.iter().map(<[u8]>::to_vec).collect();
     }
 
-    /// How long it has been running, in milliseconds.
+    /// Returns the running time in milliseconds.
     pub(crate) fn elapsed_millis(&self) -> i64 {
         i64::try_from(self.seen.since(self.started).as_millis()).unwrap_or(i64::MAX)
     }
 }
 
 impl Scripting {
-    /// How far the clock has moved on for the script that runs, in microseconds. It stands still, so that all its
-    /// commands agree, but not for one that already keeps others waiting: it may be waiting for the clock.
+    /// Returns the microseconds to add to the running script's clock. The clock is normally frozen
+    /// so that all commands agree, but it advances for a slow script, which may be polling it.
     pub(crate) fn waited_micros(&self) -> u64 {
         let slow = self.running.as_ref().filter(|running| running.is_slow);
         let waited = slow.map(|running| running.seen.since(running.started).as_micros());
         waited.map_or(0, |micros| u64::try_from(micros).unwrap_or(u64::MAX))
     }
 
-    /// The user that the running script began with.
+    /// Returns the ACL user that started the running script.
     pub(crate) fn user(&self) -> Option<&Arc<User>> {
         self.running.as_ref()?.user.as_ref()
     }
 
-    /// Whether a script is running.
     pub(crate) const fn is_running(&self) -> bool {
         self.running.is_some()
     }
 
-    /// Whether a script stands still in the middle.
+    /// Returns whether a script has yielded and not finished yet.
     pub(crate) const fn is_suspended(&self) -> bool {
         self.suspended.is_some()
     }
 
-    /// How the answer is to be encoded that comes with this ticket, if it is for the script.
+    /// Returns the protocol version for the reply if the script is blocked on `ticket`.
     pub(crate) fn awaits(&self, ticket: Ticket) -> Option<Version> {
         let (awaited, version) = self.awaited?;
         (awaited == ticket).then_some(version)
     }
 
-    /// What a command is told that cannot be executed meanwhile.
+    /// Returns the `BUSY` error if a script is suspended.
     pub(crate) fn busy_text(&self) -> Option<&'static str> {
         self.suspended.as_ref()?;
         self.running.as_ref().map(Running::busy_text)
     }
 
-    /// The next request is another one.
-    pub(crate) const fn forget_at_hand(&mut self) {
-        self.at_hand = None;
+    /// Clears the cached SHA1 before the next request.
+    pub(crate) const fn clear_current_sha(&mut self) {
+        self.current_sha = None;
     }
 
-    /// The next command follows `ASKING`, or does not.
+    /// Sets whether `ASKING` precedes the next command.
     pub(crate) const fn set_asking(&mut self, asking: bool) {
         self.asking = asking;
     }
 
-    /// `DEBUG SET-DISABLE-DENY-SCRIPTS`.
+    /// Applies `DEBUG SET-DISABLE-DENY-SCRIPTS`.
     pub(crate) const fn deny_nothing(&mut self, on: bool) {
         self.deny_nothing = on;
     }
 
-    /// What a script says it does, in place of what the table says of the command that runs it. `None` if it says
-    /// nothing.
+    /// Returns the command flags implied by the flags that a script declares, or `None` if the
+    /// command runs no script that declares flags.
     pub(crate) fn declared_flags(
         &mut self,
         spec: &CommandSpec,
@@ -207,7 +206,7 @@ impl Scripting {
         let (attributes, word) = (attributes(spec), args.get(1)?);
         let declared = if attributes.contains(Attributes::RUNS_SCRIPT) {
             let sha = sha1_hex(word);
-            self.at_hand = Some(sha);
+            self.current_sha = Some(sha);
             self.scripts.flags_of_text(&sha, word)?
         } else if attributes.contains(Attributes::RUNS_CACHED_SCRIPT) {
             self.scripts.flags(&sha_of(word)?)?
@@ -220,9 +219,9 @@ impl Scripting {
         (!undeclared).then(|| with_declared(spec.flags, declared))
     }
 
-    /// Numbers for `INFO`.
-    pub(crate) fn facts(&self) -> Facts {
-        Facts {
+    /// Returns the statistics for `INFO`.
+    pub(crate) fn facts(&self) -> ScriptStats {
+        ScriptStats {
             scripts: self.scripts.len(),
             scripts_memory: self.scripts.cache_memory(),
             eval_memory: self.scripts.lua_memory(),
@@ -234,7 +233,7 @@ impl Scripting {
     }
 }
 
-/// The flags of a command that runs a script which says what it does.
+/// Overrides a command's flags with those that its script declares.
 fn with_declared(flags: CommandFlags, declared: ScriptFlags) -> CommandFlags {
     const REPLACED: CommandFlags = CommandFlags::STALE
         .union(CommandFlags::DENYOOM)
@@ -254,7 +253,7 @@ fn with_declared(flags: CommandFlags, declared: ScriptFlags) -> CommandFlags {
     flags
 }
 
-/// A SHA1 as clients may write it.
+/// Converts a 40-byte SHA1 argument to lowercase. Returns `None` for any other length.
 fn sha_of(text: &[u8]) -> Option<Sha> {
     let mut sha: Sha = text.try_into().ok()?;
     sha.make_ascii_lowercase();

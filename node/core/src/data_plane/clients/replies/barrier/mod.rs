@@ -16,7 +16,7 @@ use crate::data_plane::clients::session::{Flags, Session};
 use crate::data_plane::outbox::Outbox;
 use crate::data_plane::{ClientId, DataEvent};
 
-/// The number of marks per client. Further output extends the last mark.
+/// The maximum number of marks per client. Further output extends the last mark.
 const MARKS_MAX: usize = 8;
 
 /// A point in the history of writes.
@@ -30,7 +30,7 @@ impl Position {
     }
 }
 
-/// The state of the condition for which output waits.
+/// The durability progress that the barrier compares marks with.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Progress {
     /// The position that output produced now has to wait for.
@@ -57,7 +57,7 @@ pub(crate) struct Barrier {
 
 impl Barrier {
     /// Returns `true` if output has to pass the barrier. Marks are offsets into a session's own
-    /// buffer, so no output may be moved to shared pieces then.
+    /// buffer, so output must not move to shared chunks meanwhile.
     #[inline]
     pub(crate) const fn is_active(&self) -> bool {
         self.active
@@ -164,7 +164,7 @@ impl Clients {
         }
     }
 
-    /// Makes the plane report its progress when it next reconciles the clients.
+    /// Makes the data plane report its progress when it next reconciles the clients.
     #[inline]
     pub(crate) const fn recheck_barrier(&mut self) {
         self.changed |= self.barrier.active;
@@ -194,7 +194,7 @@ impl Clients {
         barrier.active = barrier.enabled || !barrier.holding.is_empty();
     }
 
-    /// Returns `true` if some of the client's output is still held afterward.
+    /// Releases a client's durable output. Returns `true` if some output is still withheld.
     fn release_output(&mut self, client: ClientId, outbox: &mut Outbox) -> bool {
         let session = self.sessions.get_mut(client);
         let Some(held) = session.and_then(|session| session.held.as_mut()) else {

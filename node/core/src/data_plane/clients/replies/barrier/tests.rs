@@ -8,7 +8,7 @@ use shoal_slots::Now;
 use super::*;
 use crate::data_plane::PeerInfo;
 
-/// One client behind an enabled barrier.
+/// One client with the reply barrier enabled.
 struct Fixture {
     clients: Clients,
     client: ClientId,
