@@ -42,8 +42,7 @@ pub struct PeerInfo {
 }
 
 impl PeerInfo {
-    /// Returns whether the peer is on this machine, for protected mode and
-    /// `enable-debug-command local`.
+    /// Returns whether the peer is local, for protected mode and `enable-debug-command local`.
     #[must_use]
     pub fn is_local(&self) -> bool {
         self.unix
@@ -155,8 +154,7 @@ pub enum DataEvent {
     Output(ClientId),
     /// Write the client's remaining `output`, close the connection, and call `handle_closed`.
     Close(ClientId),
-    /// Disable `TCP_NODELAY` for this client, which is a replica, as `repl-disable-tcp-nodelay`
-    /// requires.
+    /// Disable `TCP_NODELAY` for this replica's connection (`repl-disable-tcp-nodelay`).
     MergeWrites(ClientId),
     /// Connect to the primary. Any previous link has already been closed.
     ConnectPrimary {
@@ -379,6 +377,6 @@ pub struct ProcessFacts {
     pub cpu_sys_main_thread: Duration,
     /// CPU time in user space, of the thread that executes commands.
     pub cpu_user_main_thread: Duration,
-    /// The address of each listener, as `INFO server` shows it: `name=tcp,bind=127.0.0.1,port=6379`.
+    /// Each listener in the format of `INFO server`: `name=tcp,bind=127.0.0.1,port=6379`.
     pub listeners: Vec<String>,
 }

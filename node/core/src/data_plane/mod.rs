@@ -438,7 +438,7 @@ impl DataPlane {
 
     /// Executes input inline on an I/O thread, which is faster than waking the data thread for it.
     ///
-    /// Only fast-path commands on keys are executed. Any other command is deferred together with all
+    /// Only fast-path commands on keys run. Any other command is deferred together with all
     /// input after it, including that of other clients. The caller may send the replies only if
     /// [`Self::may_reply_inline`] returns `true`; otherwise it calls [`Self::announce_output`].
     ///
@@ -639,8 +639,7 @@ impl DataPlane {
         self.next_timer()
     }
 
-    /// Returns whether output written since the last call may have made [`Self::poll_timeout`]
-    /// earlier.
+    /// Returns whether writes since the last call may have made [`Self::poll_timeout`] earlier.
     pub const fn has_become_due(&mut self) -> bool {
         core::mem::replace(&mut self.has_become_due, false)
     }
@@ -695,8 +694,7 @@ impl DataPlane {
         self.shutdown.is_wanted()
     }
 
-    /// Returns the path of a partially written snapshot, which a driver should remove if it exits
-    /// immediately.
+    /// Returns the path of a partial snapshot, which a driver should remove on an immediate exit.
     #[must_use]
     pub fn unfinished_snapshot(&self) -> Option<&str> {
         self.snapshots.unfinished_file()

@@ -109,12 +109,10 @@ impl Outbox {
         self.now.unix_micros = self.now.unix_micros.saturating_add(micros);
     }
 
-    /// Queues an event for the driver.
     pub(crate) fn push(&mut self, event: DataEvent) {
         self.events.push_back(event);
     }
 
-    /// Queues a line for the server log.
     pub(crate) fn log(&mut self, level: LogLevel, text: impl Into<String>) {
         let text = text.into();
         self.push(DataEvent::Log { level, text });
@@ -172,8 +170,7 @@ impl Outbox {
         key
     }
 
-    /// Allocates a ticket that matches a blocked client with a result from the driver, the control
-    /// plane or the disk.
+    /// Allocates a ticket, which matches an asynchronous result with the client blocked on it.
     pub(crate) const fn draw_ticket(&mut self) -> Ticket {
         let ticket = Ticket(self.next_ticket);
         self.next_ticket += 1;

@@ -2,7 +2,7 @@
 //!
 //! Commands run on two paths. The data thread performs every [`Step`] before its call returns. An
 //! I/O thread that executes commands inline performs none: it records the pending steps as
-//! [`PendingWork`], and the data thread performs them later. Both paths use the one list of steps in
+//! [`PendingWork`], and the data thread performs them later. Both paths use the list of steps in
 //! this file, so a new step must state how to detect it and what it has to precede.
 
 use shoal_slots::Now;
@@ -146,7 +146,7 @@ impl DataPlane {
         }
     }
 
-    /// Runs `work` as one call of the data thread into the plane, and then all pending work.
+    /// Runs `work` as one call into the data plane on the data thread, and then all pending work.
     pub(crate) fn turn(&mut self, now: Now, work: impl FnOnce(&mut Self)) {
         if self.deferred == PendingWork::Execute {
             self.catch_up(now);

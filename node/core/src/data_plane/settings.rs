@@ -166,7 +166,6 @@ impl Saving {
     }
 }
 
-/// Builds the configuration of the keyspace.
 pub(crate) fn keyspace_config(config: &Config) -> KeyspaceConfig {
     let databases = u16::try_from(config.databases()).unwrap_or(u16::MAX);
     let mut settings = KeyspaceConfig::standalone(databases);

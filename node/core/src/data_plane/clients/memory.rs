@@ -110,7 +110,6 @@ impl ClientMemory {
         to.held.saturating_sub(from.held)
     }
 
-    /// Removes a disconnected client from the totals.
     pub(super) fn forget(&mut self, session: &Session) {
         self.change(&mut { session.counted }, Counted::default());
         self.closing -= usize::from(session.is_closing());
@@ -122,7 +121,6 @@ impl ClientMemory {
         (open * Session::FIXED_MEMORY) as u64 + self.all.total()
     }
 
-    /// Advances the windows of the recent maximums.
     pub(crate) fn advance(&mut self, now: Instant) {
         self.inputs.advance(now);
         self.outputs.advance(now);

@@ -120,7 +120,6 @@ impl Clients {
         self.enable_barrier(settings.syncs_always);
     }
 
-    /// Creates the session of a new connection.
     pub(crate) fn connect(&mut self, peer: PeerInfo, user: &Arc<User>, now: Now) -> ClientId {
         let number = self.draw_number();
         self.sessions.insert(|id| {
@@ -193,7 +192,6 @@ impl Clients {
         }
     }
 
-    /// Returns the database that a client has selected.
     pub(crate) fn db_of(&self, client: ClientId) -> usize {
         self.get(client).map_or(0, |session| session.db)
     }
@@ -315,7 +313,6 @@ impl Clients {
         Flow::Next
     }
 
-    /// Replies with `OK`.
     pub(crate) fn ok(&mut self, client: ClientId) -> Flow {
         self.reply(client).ok();
         Flow::Next
@@ -755,8 +752,7 @@ impl Clients {
         }
     }
 
-    /// Checks a share of the clients for the idle timeout and the output buffer limits. Called on
-    /// each cron tick.
+    /// Checks one cron tick's share of the clients for the idle timeout and output buffer limits.
     pub(crate) fn check_timeouts_and_limits(
         &mut self,
         ticks_per_second: usize,
@@ -789,7 +785,6 @@ impl Clients {
         self.closes = Closes::default();
     }
 
-    /// Closes a client once its output is written.
     pub(crate) fn close_after_reply(&mut self, client: ClientId) {
         if self.begin_closing(client) {
             self.submit_output(client);

@@ -53,7 +53,6 @@ impl Monitors {
         self.clients.remove(&client);
     }
 
-    /// Sends a command to all monitors.
     #[cold]
     fn show(
         &self,

@@ -50,7 +50,6 @@ impl Notifier<'_> {
         }
     }
 
-    /// Publishes keyspace notifications.
     #[cold]
     pub(crate) fn publish_events(self, events: &[KeyEvent]) {
         let notifications = self.settings.notifications;

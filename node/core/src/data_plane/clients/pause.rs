@@ -57,7 +57,6 @@ impl Pause {
         self.failover = Some(until);
     }
 
-    /// Ends the pause for a manual failover.
     pub(crate) const fn end_by_failover(&mut self) {
         self.failover = None;
     }
@@ -77,7 +76,6 @@ impl Pause {
         self.shutdown = true;
     }
 
-    /// Ends the pause after an aborted shutdown.
     pub(crate) const fn end_by_shutdown(&mut self) {
         self.shutdown = false;
     }

@@ -72,8 +72,7 @@ impl Pending {
         }
     }
 
-    /// Returns the number of bytes missing from the current argument, according to its length
-    /// prefix.
+    /// Returns the number of bytes still missing from the current argument.
     pub(crate) fn missing(&self) -> usize {
         let in_buffer = self.parser.bytes_wanted(self.rest().len()).unwrap_or(0);
         in_buffer + self.arriving.as_ref().map_or(0, |it| it.missing)
@@ -132,8 +131,7 @@ impl Pending {
         self.buffer.truncate(self.start + last.end + 2);
         self.buffer.extend_from_slice(b"$0\r\n");
         let mut parser = RequestParser::new(*self.parser.limits());
-        // Parsing stops in the placeholder. If changed limits cause an error, the next call hits it
-        // too.
+        // Parsing stops in the placeholder. Any error from changed limits recurs in the next call.
         let _ = parser.parse(self.rest());
         self.parser = parser;
     }
@@ -159,7 +157,6 @@ impl Pending {
         self.buffer.capacity() - self.buffer_memory() + detached
     }
 
-    /// Consumes `n` bytes.
     pub(crate) fn advance(&mut self, n: usize) {
         self.start = (self.start + n).min(self.buffer.len());
         if self.start > self.buffer.len() / 2 {

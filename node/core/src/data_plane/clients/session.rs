@@ -254,8 +254,7 @@ impl Session {
         self.flags.contains(Flags::CLOSING)
     }
 
-    /// Returns the idle time for `timeout`, which is zero for clients that are expected to be
-    /// silent.
+    /// Returns the idle time for `timeout`, or zero if the client is expected to be silent.
     pub(crate) fn idle_for(&self, now: Instant) -> Duration {
         let quiet = Flags::REPLICA | Flags::CLOSING | Flags::SUBSCRIBED | Flags::MONITOR;
         if self.flags.intersects(quiet) || self.blocked.is_some() {
@@ -265,7 +264,6 @@ impl Session {
         }
     }
 
-    /// Switches the session to `user`.
     pub(crate) fn become_user(&mut self, user: &Arc<User>) {
         self.flags.set(Flags::LIMITED, !user.is_unrestricted());
         self.user = Arc::clone(user);
@@ -302,7 +300,6 @@ impl Session {
             .map_or(0, |transaction| transaction.memory())
     }
 
-    /// Returns the number of subscriptions of one kind.
     pub(crate) fn subscribed_to(&self, topic: Topic) -> usize {
         self.subscriptions
             .as_ref()

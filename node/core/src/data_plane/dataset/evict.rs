@@ -56,7 +56,6 @@ impl Evictor {
         self.at
     }
 
-    /// Cancels the next eviction step.
     pub(crate) const fn cancel_step(&mut self) {
         self.at = None;
     }

@@ -75,7 +75,6 @@ impl Expiry {
         self.fast_cycle_at
     }
 
-    /// Cancels the next fast cycle.
     pub(crate) const fn cancel_fast_cycle(&mut self) {
         self.fast_cycle_at = None;
     }
@@ -144,8 +143,7 @@ impl Expiry {
         (self.checked, self.expired) = (0, 0);
     }
 
-    /// Adds `time` to the expiry CPU time if the timer call expired anything. Returns whether it
-    /// did.
+    /// Returns whether the timer call expired anything, and if so counts `time` as expiry time.
     pub(crate) fn took(&mut self, time: Duration) -> bool {
         let busy = core::mem::take(&mut self.busy);
         if busy {
@@ -169,7 +167,6 @@ impl Expiry {
         self.spent
     }
 
-    /// Resets the statistics for `CONFIG RESETSTAT`.
     pub(crate) const fn reset(&mut self) {
         self.stale = 0.0;
         self.capped = 0;

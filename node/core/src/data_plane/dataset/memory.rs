@@ -76,7 +76,6 @@ impl MemoryTracker {
         self.note_peak(books);
     }
 
-    /// Returns the last allocator sample.
     pub(crate) const fn facts(&self) -> MemoryFacts {
         self.facts
     }
@@ -97,7 +96,6 @@ impl MemoryTracker {
         self.peak = self.peak.max(self.used(books));
     }
 
-    /// Returns the peak memory usage in bytes.
     pub(crate) const fn peak(&self) -> u64 {
         self.peak
     }

@@ -46,7 +46,6 @@ impl<'a> Call<'a> {
         String::from_utf8_lossy(self.arg(index).unwrap_or_default())
     }
 
-    /// Parses argument `index` as an integer.
     pub(crate) fn arg_i64(&self, index: usize) -> Option<i64> {
         self.arg(index).and_then(parse_i64)
     }
@@ -57,7 +56,6 @@ impl<'a> Call<'a> {
         self.arg(index).map(parse).transpose()
     }
 
-    /// Parses argument `index` as a hash slot.
     pub(crate) fn arg_slot(&self, index: usize) -> Option<Slot> {
         Slot::new(u16::try_from(self.arg_i64(index)?).ok()?)
     }

@@ -30,7 +30,6 @@ use crate::data_plane::{ClientId, DataPlane, Notifier};
 const TOUCHES_KEYS: CommandFlags = MAY_WRITE.union(CommandFlags::READONLY);
 
 impl DataPlane {
-    /// Executes a request on the slow path.
     pub(super) fn execute_slow(&mut self, client: ClientId, request: Request<'_>) -> Flow {
         if self.clients.flags_of(client).contains(Flags::OWN)
             && let Some(flow) = self.execute_own_query(client, request.args)

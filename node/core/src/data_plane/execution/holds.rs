@@ -67,8 +67,7 @@ impl Holds<'_> {
         }
     }
 
-    /// Returns whether `RESTORE` or `DUMP` must wait until a large payload has been processed, its
-    /// own or that of another client.
+    /// Returns whether `RESTORE` or `DUMP` must wait for its own or another client's large payload.
     pub(super) fn awaits_payload(
         &mut self,
         client: ClientId,

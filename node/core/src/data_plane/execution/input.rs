@@ -33,7 +33,6 @@ impl Step {
         }
     }
 
-    /// Adds `before` to the number of bytes consumed.
     const fn after(self, before: usize) -> Self {
         match self {
             Self::Continue(taken) => Self::Continue(before + taken),
@@ -145,8 +144,7 @@ impl DataPlane {
         }
     }
 
-    /// Like [`Self::run`], for input with large arguments that the keyspace can store without a
-    /// copy.
+    /// Like [`Self::run`], for large arguments that the keyspace can store without a copy.
     fn run_large(
         &mut self,
         client: ClientId,

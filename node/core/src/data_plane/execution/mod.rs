@@ -131,7 +131,6 @@ pub(crate) struct KnownKeys {
 }
 
 impl DataPlane {
-    /// Executes one request of a client.
     #[inline]
     pub(crate) fn execute_request(
         &mut self,

@@ -47,7 +47,6 @@ impl OwnedRequest {
         }
     }
 
-    /// Returns the memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         size_of::<Self>() + self.bytes.len() + size_of_val::<[ArgRange]>(&self.args)
     }

@@ -26,8 +26,7 @@ pub(crate) struct Batch {
 const SINGLE_LEN_MAX: usize = 256;
 
 impl Batch {
-    /// Returns the requests with their resolved commands. `input` must be the same as for
-    /// [`Batch::find`].
+    /// Returns the requests and their commands. `input` must be the same as for [`Batch::find`].
     #[inline]
     pub(crate) fn iter<'a>(
         &'a self,
@@ -41,7 +40,6 @@ impl Batch {
         self.requests.len()
     }
 
-    /// Keeps only the first `len` requests.
     pub(crate) fn shorten(&mut self, len: u64) {
         let len = usize::try_from(len).unwrap_or(usize::MAX);
         self.requests.truncate(len);
@@ -124,8 +122,7 @@ fn key_ahead(
     match resolved {
         Some(resolved) => resolved.ahead(db, args, keyspace),
         None => {
-            // The key follows the script and `numkeys`. With no keys, this only wastes one
-            // prefetch.
+            // The key follows the script and `numkeys`. Without keys, one prefetch is wasted.
             let key = args.get(3)?;
             let spec = lookup(args.first()?).filter(|spec| spec.group == Group::Scripting)?;
             Some(keyspace.foresee(db, keyspace.know(key), spec, args))

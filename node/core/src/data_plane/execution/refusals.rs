@@ -1,5 +1,4 @@
-//! Errors that depend on the state of the node: loading, a failing disk, too few replicas, and the
-//! role of a replica.
+//! Errors caused by the node's state: loading, a failing disk, too few replicas, or its role.
 
 use std::borrow::Cow;
 

@@ -82,7 +82,6 @@ impl<'a> Router<'a> {
         }
     }
 
-    /// Routes a command on keys of database `db`.
     pub(crate) fn route_in<'k>(
         self,
         db: usize,
@@ -223,7 +222,6 @@ impl<'a> Router<'a> {
     }
 }
 
-/// Describes a command of this client for the router.
 pub(crate) fn route_request_of(
     session: &Session,
     spec: &CommandSpec,
@@ -249,7 +247,6 @@ pub(crate) const fn is_shard_pubsub(spec: &CommandSpec) -> bool {
     spec.flags.contains(CommandFlags::PUBSUB) && !spec.key_specs.is_empty()
 }
 
-/// Classifies a command for routing.
 pub(crate) const fn kind_of(spec: &CommandSpec, flags: CommandFlags) -> CommandKind {
     if is_shard_pubsub(spec) {
         CommandKind::ShardPubSub

@@ -57,7 +57,6 @@ impl SlowPath {
 }
 
 impl DataPlane {
-    /// Recomputes all slow path conditions.
     pub(crate) fn update_slow_path(&mut self) {
         let upstream = self.upstream.as_ref();
         let (replica, paused) = (upstream.is_some(), self.pause.is_active());

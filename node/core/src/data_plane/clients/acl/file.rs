@@ -67,13 +67,11 @@ impl AclFile {
         }
     }
 
-    /// Starts `ACL LOAD`.
     pub(crate) fn load(&self, outbox: &mut Outbox) {
         let path = self.path.clone();
         self.submit(DiskOperation::Length { path }, AclStep::Length, outbox);
     }
 
-    /// Starts `ACL SAVE`.
     pub(crate) fn save(&self, outbox: &mut Outbox) {
         let file = outbox.name_file();
         let create = DiskOperation::CreateToReplace {

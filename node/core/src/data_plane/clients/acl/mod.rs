@@ -222,7 +222,6 @@ impl Access {
         Err("WRONGPASS invalid username-password pair or user is disabled.")
     }
 
-    /// Counts a denial and adds it to the ACL log.
     fn note_denied(&mut self, entry: Entry) {
         match entry.reason {
             Reason::Auth => self.denials.auth += 1,
@@ -255,8 +254,7 @@ fn users_removed(
     };
     let to_close: Vec<ClientId> = clients.iter().filter(is_removed).map(|it| it.id).collect();
     for id in &to_close {
-        // The rest of a running transaction still executes, so it must not gain the permissions of
-        // the `default` user.
+        // The rest of a running transaction still executes, so strip all permissions.
         if let Some(session) = clients.get_mut(*id) {
             let without_rights = User::new(session.user.name(), Policy::default());
             session.become_user(&Arc::new(without_rights));

@@ -48,7 +48,6 @@ fn selector(reply: &mut ReplyWriter<'_>, selector: &Selector, policy: Policy, da
     }
 }
 
-/// Writes one entry of `ACL LOG`.
 pub(super) fn log_entry(reply: &mut ReplyWriter<'_>, entry: &Entry, now: UnixMillis, as_7_0: bool) {
     reply.map(if as_7_0 { 7 } else { 10 });
     reply.field("count").count(entry.count);

@@ -56,7 +56,6 @@ impl Waiter {
         }
     }
 
-    /// Returns the memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.request.memory() + self.key_bytes
     }
@@ -214,8 +213,7 @@ impl BlockedClients {
                 if as_7_0 && waiter.even_if_deleted && !holds {
                     return Some(Wake::StreamGone(client));
                 }
-                // Redis 7.0 wakes the client even for an expired key, which the command then
-                // deletes.
+                // Redis 7.0 wakes the client even for an expired key, which the retry deletes.
                 if waiter.even_if_deleted || (as_7_0 || exists) && holds {
                     return Some(Wake::Retry(client));
                 }

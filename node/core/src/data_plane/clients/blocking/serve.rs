@@ -14,8 +14,7 @@ use crate::data_plane::{ClientId, DataPlane, Inline, Notifier};
 const STREAM_GONE: &str = "UNBLOCKED the stream key no longer exists";
 
 impl DataPlane {
-    /// Runs `execute` as a command of `client`, deferring pushes to the client until after the
-    /// reply.
+    /// Runs `execute` as a command of `client`, deferring its pushes until after the reply.
     pub(crate) fn execute_for<T>(
         &mut self,
         client: ClientId,
@@ -27,7 +26,6 @@ impl DataPlane {
         result
     }
 
-    /// Serves the clients that are blocked on ready keys.
     #[inline]
     pub(crate) fn serve_ready(&mut self) {
         if self.keyspace.is_attended() && !self.scripts.is_suspended() {

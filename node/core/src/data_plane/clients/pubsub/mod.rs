@@ -274,7 +274,6 @@ impl Subscriptions {
         self.channels.is_empty() && self.patterns.is_empty() && self.shard.is_empty()
     }
 
-    /// Returns the memory usage in bytes.
     pub(crate) const fn memory(&self) -> usize {
         self.bytes
     }

@@ -40,7 +40,6 @@ impl ErrorCounts {
         }
     }
 
-    /// Counts a reply, if it is an error.
     pub(crate) fn count_reply(&mut self, reply: &[u8]) {
         if core::mem::take(&mut self.counted) {
             return;
@@ -55,7 +54,6 @@ impl ErrorCounts {
         self.counted = counted;
     }
 
-    /// Returns the total number of errors.
     pub(crate) const fn all(&self) -> u64 {
         self.all
     }

@@ -56,8 +56,7 @@ impl EvictionOutput {
         before.saturating_sub(unread)
     }
 
-    /// Adds `more` bytes of released notifications to the pooled part, up to the pool size
-    /// `buffers`.
+    /// Adds `more` bytes of read notifications to the pooled part, capped at the pool size.
     pub(crate) fn keep(&mut self, more: u64, buffers: u64) {
         self.kept = (self.kept + more).min(buffers);
     }

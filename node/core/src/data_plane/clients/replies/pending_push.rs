@@ -51,7 +51,6 @@ impl PendingPushes {
         waiting.len() - start
     }
 
-    /// Removes and returns a client's deferred pushes.
     pub(crate) fn take(&mut self, client: ClientId) -> Option<Vec<u8>> {
         self.waiting.remove(&client)
     }

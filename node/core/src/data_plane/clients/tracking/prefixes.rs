@@ -34,7 +34,6 @@ impl Prefixes {
         self.names.iter().map(Vec::as_slice)
     }
 
-    /// Returns the memory usage in bytes.
     pub(super) const fn memory(&self) -> usize {
         self.bytes
     }

@@ -53,8 +53,7 @@ impl Admission<'_> {
         Some(Flow::Next)
     }
 
-    /// Rejects a command. This makes an open transaction fail, or discards it if the command is
-    /// `EXEC`.
+    /// Rejects a command. An open transaction fails, or is discarded if the command is `EXEC`.
     pub(crate) fn reject(self, client: ClientId, spec: &'static CommandSpec, text: &str) -> Flow {
         self.timing.count_rejected(spec);
         if Transaction::is_exec(spec) {

@@ -92,7 +92,6 @@ impl Transaction {
         self.failed = true;
     }
 
-    /// Returns the number of queued commands.
     pub(crate) fn len(&self) -> usize {
         self.queue.len()
     }
@@ -102,17 +101,14 @@ impl Transaction {
         self.watched.len()
     }
 
-    /// Returns whether a watched key was modified.
     pub(crate) const fn is_touched(&self) -> bool {
         self.touched
     }
 
-    /// Returns the memory usage in bytes.
     pub(crate) const fn memory(&self) -> usize {
         size_of::<Self>() + self.queued_bytes + self.watched_bytes
     }
 
-    /// Returns the queued commands.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &OwnedRequest> + Clone {
         self.queue.iter().map(|queued| &queued.request)
     }

@@ -40,7 +40,6 @@ pub(crate) struct WatchedKeys {
 }
 
 impl WatchedKeys {
-    /// Watches a key in the client's selected database.
     fn watch(
         &mut self,
         session: &mut Session,

@@ -140,7 +140,6 @@ impl Running {
         self.command = call.args.iter().map(<[u8]>::to_vec).collect();
     }
 
-    /// Returns the running time in milliseconds.
     pub(crate) fn elapsed_millis(&self) -> i64 {
         i64::try_from(self.seen.since(self.started).as_millis()).unwrap_or(i64::MAX)
     }
@@ -186,7 +185,6 @@ impl Scripting {
         self.current_sha = None;
     }
 
-    /// Sets whether `ASKING` precedes the next command.
     pub(crate) const fn set_asking(&mut self, asking: bool) {
         self.asking = asking;
     }
@@ -219,7 +217,6 @@ impl Scripting {
         (!undeclared).then(|| with_declared(spec.flags, declared))
     }
 
-    /// Returns the statistics for `INFO`.
     pub(crate) fn facts(&self) -> ScriptStats {
         ScriptStats {
             scripts: self.scripts.len(),

@@ -1,6 +1,6 @@
 //! The reply barrier: withholds a client's output until the writes that it may reveal are durable.
 //!
-//! The barrier only compares [`Position`]s, which the plane reports as [`Progress`]. New output is
+//! The barrier only compares [`Position`]s, which are reported as [`Progress`]. New output is
 //! *marked* with the position required at that time, and released when that position is reached.
 //!
 //! [`Clients::output`] is the only way for output to leave a session. While the barrier is active
@@ -150,7 +150,6 @@ impl Clients {
         }
     }
 
-    /// Submits the client's new output to the barrier.
     #[inline]
     pub(crate) fn submit_output(&mut self, client: ClientId) {
         if self.barrier.active
