@@ -1,7 +1,7 @@
 //! Clients with memory: they write through the simulated network as programs do, and remember what they were told.
 
 mod connection;
-mod ledger;
+mod history;
 mod record;
 mod write;
 mod writer;
@@ -14,7 +14,7 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Instant;
 
-pub(crate) use ledger::{Group, Ledger};
+pub(crate) use history::{Group, Ledger};
 pub(crate) use write::{Kind, slot_of};
 pub(crate) use writer::Reach;
 

@@ -11,7 +11,7 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_slots::Instant;
 
 mod fault;
-mod forgetful;
+mod strip_multi;
 
 use crate::world::Sabotage;
 pub use fault::DiskFault;
@@ -180,7 +180,9 @@ impl Disk {
 
     fn carry_out(&mut self, request: DiskRequest, took: Duration) -> DiskAnswer {
         let operation = match self.sabotage {
-            Sabotage::LogWithoutTransactions => forgetful::without_transactions(request.operation),
+            Sabotage::LogWithoutTransactions => {
+                strip_multi::without_transactions(request.operation)
+            }
             _ => request.operation,
         };
         let result = match &mut self.fault {

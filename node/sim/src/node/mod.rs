@@ -2,8 +2,8 @@
 
 mod arrivals;
 pub(crate) mod config;
+mod driver;
 mod local;
-mod shell;
 
 use core::time::Duration;
 
@@ -17,8 +17,8 @@ use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 use crate::world::Sabotage;
+use driver::Shell;
 use local::LocalClients;
-use shell::Shell;
 
 /// Every node's client port.
 pub(crate) const CLIENT_PORT: u16 = 7000;

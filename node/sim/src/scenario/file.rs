@@ -7,7 +7,7 @@ use core::time::Duration;
 use shoal_config::{Config, read_text};
 
 use super::time::{self, Time};
-use super::{Scenario, words};
+use super::{Scenario, syntax};
 use crate::node::config::config;
 use crate::world::Options;
 
@@ -97,7 +97,7 @@ impl Reader {
                 self.set(name, value)?;
             }
             _ => {
-                let step = words::parse(words, self.scenario.options.nodes)?;
+                let step = syntax::parse(words, self.scenario.options.nodes)?;
                 self.scenario.steps.push(step);
             }
         }
@@ -116,7 +116,7 @@ impl Reader {
             ("nodes", [nodes]) => options.nodes = number(nodes, 1, NODES_MAX)?,
             ("primaries", [shards]) => self.primaries = Some(number(shards, 1, u16::MAX)?),
             ("node-timeout", [time]) => options.node_timeout = at_least(time, 100)?,
-            ("loss", [share]) => options.faults.loss_percent = words::percent(share)?,
+            ("loss", [share]) => options.faults.loss_percent = syntax::percent(share)?,
             ("delay", [time]) => options.faults.delay_max = time::parse(time)?,
             ("sync-takes", [time]) => options.disk_delay = time::parse(time)?,
             ("quiet", [time]) => scenario.quiet = time::parse(time)?,

@@ -2,20 +2,20 @@
 //! a seed can draw it, and when it goes wrong it can be made smaller.
 
 mod act;
-mod bad_day;
 mod compat;
+mod confirmed_writes;
 mod draw;
+mod feed;
 mod file;
 mod moment;
 mod nodes;
-mod portrait;
-mod promises;
+mod random;
 mod report;
 mod shrink;
+mod syntax;
 mod time;
 mod trouble;
 mod watch;
-mod words;
 
 use core::time::Duration;
 
@@ -33,7 +33,7 @@ pub use trouble::Trouble;
 
 use crate::days::{Outcome, replicas_become_equal};
 use crate::world::{Options, Sabotage, Stuck, World};
-use portrait::Portrait;
+use feed::Portrait;
 use watch::Watch;
 
 /// How long a cluster may take to find itself, at the start and after the last step.
@@ -179,7 +179,7 @@ impl Scenario {
         watch.forget_outage();
         if self.clients > 0 {
             watch.expect_promises(world)?;
-            world.add_clients(promises::clients(self.clients));
+            world.add_clients(confirmed_writes::clients(self.clients));
         }
         for step in &self.steps {
             step.take(world, watch, begin)?;

@@ -10,8 +10,8 @@ use shoal_observer::{Health, Snapshot, Status};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
-use super::portrait::{Look, Portrait};
-use super::promises::Promises;
+use super::confirmed_writes::Promises;
+use super::feed::{Look, Portrait};
 use super::{Act, Happening, Moment};
 use crate::world::{Stuck, World};
 

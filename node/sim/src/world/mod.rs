@@ -1,11 +1,11 @@
 //! The world: nodes, network, clients, time. One step at a time, always the earliest.
 
-mod ahead;
 mod cluster;
 mod connection;
-mod look;
 mod machine;
 mod options;
+mod prefetch;
+mod query;
 mod schedule;
 mod session;
 mod stuck;
@@ -395,17 +395,17 @@ impl World {
                 continue;
             }
             let more = core::iter::from_fn(|| self.network.poll(self.now));
-            arrivals.extend([first].into_iter().chain(more).take(ahead::AHEAD));
-            ahead::arrivals(&self.nodes, &mut arrivals);
+            arrivals.extend([first].into_iter().chain(more).take(prefetch::AHEAD));
+            prefetch::arrivals(&self.nodes, &mut arrivals);
             arrivals.drain(..).try_for_each(|it| self.deliver(it))?;
         }
         Ok(())
     }
 
     fn wake_all(&mut self) -> Result<(), Stuck> {
-        for hosts in self.schedule.due(self.now).chunks(ahead::AHEAD) {
+        for hosts in self.schedule.due(self.now).chunks(prefetch::AHEAD) {
             if self.is_large() {
-                ahead::wakes(&self.nodes, hosts, self.now);
+                prefetch::wakes(&self.nodes, hosts, self.now);
             }
             for host in hosts {
                 // What woke the others may have put it off.

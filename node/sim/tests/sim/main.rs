@@ -10,19 +10,19 @@
 mod seeds;
 mod support;
 
-mod bad_days;
+mod built_in;
 mod cluster_databases;
 mod confirmed;
 mod control_plane;
 mod disks;
 mod failover;
 mod large_values;
-mod named;
 mod operator;
+mod random_faults;
+mod regressions;
 mod shutdown_failover;
 mod slot_migration;
 mod slot_stats;
-mod tales;
 mod topology;
 mod traffic;
 mod world;

@@ -3,8 +3,8 @@
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
+use super::injector::Trouble;
 use super::slots::owns;
-use super::trouble::Trouble;
 use super::{WRITERS, primaries};
 use crate::clients::{Kind, slot_of};
 use crate::days::number_in;

@@ -6,9 +6,9 @@
 //! operator did not ask it), and when the slot was on its way to such a primary.
 
 mod check;
+mod injector;
 mod members;
 mod slots;
-mod trouble;
 
 use core::time::Duration;
 
@@ -21,7 +21,7 @@ use shoal_slots::Slot;
 use super::{Outcome, pick};
 use crate::clients::{Manners, slot_of};
 use crate::world::{Options, Sabotage, Session, Stuck, World};
-use trouble::Trouble;
+use injector::Trouble;
 
 /// How many clients write. The slots of their keys are those that move.
 const WRITERS: usize = 6;
