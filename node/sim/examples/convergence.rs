@@ -1,9 +1,11 @@
-//! How long a cluster needs after primaries have died, by its size and by the loss of packets: until every slot is served again,
-//! and until all nodes agree.
+//! Measures recovery from primary crashes by cluster size and packet loss: the time until every
+//! slot is served again, and the time until all nodes agree.
 //!
 //! ```sh
-//! cargo run --release -p shoal-sim --example convergence                   # the table of node/docs/measurements.md
-//! cargo run --release -p shoal-sim --example convergence -- 1000 240 10 0  # nodes, killed at once, seeds, loss in percent
+//! # The table in node/docs/measurements.md:
+//! cargo run --release -p shoal-sim --example convergence
+//! # Arguments: nodes, primaries to kill, seeds, packet loss in percent.
+//! cargo run --release -p shoal-sim --example convergence -- 1000 240 10 0
 //! ```
 #![forbid(unsafe_code)]
 #![allow(clippy::print_stdout, reason = "a program that prints")]
@@ -14,14 +16,13 @@ use std::error::Error;
 use shoal_sim::{Faults, HostId, Loss, Options, Stuck, World};
 use shoal_slots::{SLOT_COUNT, SlotSet};
 
-/// Nodes, and how many seeds are tried.
+/// Pairs of cluster size and number of seeds.
 const SIZES: [(u32, u64); 5] = [(6, 40), (10, 40), (30, 40), (100, 20), (300, 5)];
 const LOSSES: [u8; 3] = [0, 2, 5];
 
-/// Longer than anything should take.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What a cluster needed.
+/// Recovery times, measured from the crash.
 #[derive(Clone, Copy, Debug)]
 struct Times {
     served: Duration,
@@ -63,7 +64,7 @@ fn table() -> Result<(), Stuck> {
     Ok(())
 }
 
-/// The median and the worst, in seconds.
+/// Formats the median and the maximum, in seconds.
 fn summary(times: impl Iterator<Item = Duration>) -> String {
     let mut seconds: Vec<f64> = times.map(|time| time.as_secs_f64()).collect();
     seconds.sort_by(f64::total_cmp);
@@ -72,7 +73,7 @@ fn summary(times: impl Iterator<Item = Duration>) -> String {
     format!("{median:.1} ({worst:.1})")
 }
 
-/// Every primary has a replica, and the first so many primaries die.
+/// Crashes the first `killed` primaries of a cluster with one replica per primary.
 fn measure(seed: u64, nodes: u32, killed: u32, loss: u8) -> Result<Times, Stuck> {
     let options = Options {
         nodes,
@@ -85,19 +86,18 @@ fn measure(seed: u64, nodes: u32, killed: u32, loss: u8) -> Result<Times, Stuck>
     };
     let shards = u16::try_from(nodes / 2).unwrap_or(u16::MAX);
     let mut world = World::founded(seed, options, shards)?;
-    world.run_until(PATIENCE, World::is_well)?;
-    // Not always at the same time between two pings.
+    world.run_until(TIMEOUT, World::is_well)?;
+    // Vary the time of the crash relative to the ping interval.
     world.run_for(Duration::from_millis(5000 + seed * 137 % 1000))?;
     let begin = world.elapsed();
     (0..killed).for_each(|number| world.crash(HostId(number), Loss::Nothing));
-    world.run_until(PATIENCE, is_served)?;
+    world.run_until(TIMEOUT, is_served)?;
     let served = world.elapsed() - begin;
-    world.run_until(PATIENCE, World::is_healthy)?;
+    world.run_until(TIMEOUT, World::is_healthy)?;
     let agreed = world.elapsed() - begin;
     Ok(Times { served, agreed })
 }
 
-/// Whether every slot has a primary that runs.
 fn is_served(world: &World) -> bool {
     let mut served = SlotSet::new();
     let hosts = world.hosts().into_iter();

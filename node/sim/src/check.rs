@@ -1,4 +1,4 @@
-//! The invariants, and what has to be remembered to check them.
+//! Safety invariants that are checked at every step.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,27 +11,27 @@ use shoal_slots::{Epoch, NodeId, Slot};
 
 use crate::disk::Disk;
 
-/// A rule that was broken.
+/// A violated safety invariant.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Violation {
-    /// Two nodes hold themselves for the primary of a slot, in one epoch.
+    /// Two nodes claim to be the primary of the same slot in the same epoch.
     TwoPrimaries {
-        /// Which slot.
+        /// The contested slot.
         slot: Slot,
-        /// In which epoch.
+        /// The config epoch of both nodes.
         epoch: Epoch,
-        /// One of them.
+        /// The first claimant.
         one: HostId,
-        /// The other.
+        /// The second claimant.
         other: HostId,
     },
-    /// An epoch of a running node went back.
+    /// The current epoch or config epoch of a running node decreased.
     EpochShrank {
-        /// Whose.
+        /// The affected node.
         host: HostId,
-        /// From.
+        /// The epoch before the change.
         from: Epoch,
-        /// To.
+        /// The epoch after the change.
         to: Epoch,
     },
     /// A voter voted for two candidates in one epoch.
@@ -41,13 +41,13 @@ pub enum Violation {
         /// The epoch.
         epoch: Epoch,
     },
-    /// A vote was sent that a crash could make the voter forget.
+    /// A vote was sent before it was durable, so the voter could vote again after a crash.
     VoteNotOnDisk {
         /// The voter.
         host: HostId,
         /// The epoch of the vote.
         epoch: Epoch,
-        /// The last vote that is on its disk.
+        /// The `lastVoteEpoch` on the voter's disk.
         durable: Epoch,
     },
 }
@@ -81,7 +81,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What a node said about itself when it was last looked at.
+/// A node's role, slots and epochs at the last check.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Claim {
     id: NodeId,
@@ -92,41 +92,42 @@ struct Claim {
 }
 
 impl Claim {
-    /// Whether it says something else about who owns what.
+    /// Returns whether the claim differs in anything but the current epoch.
     fn differs(&self, before: &Self) -> bool {
         let owned = |claim: &Self| (claim.id, claim.primary, claim.slots, claim.config_epoch);
         owned(self) != owned(before)
     }
 }
 
-/// Remembers what the rules need.
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
-    /// By the number of the host.
+    /// Indexed by host number.
     claims: Vec<Option<Claim>>,
-    /// For whom each voter voted in an epoch.
+    /// The candidate that each voter voted for in each epoch.
     votes: BTreeMap<(NodeId, Epoch), HostId>,
-    /// An operator moves slots, and gives nodes new epochs by that without asking the others: the same one may be given on
-    /// both sides of a broken link. It is settled when they hear of each other.
+    /// Disables the check for two primaries. Operator commands can bump epochs without consensus,
+    /// so both sides of a partition may use the same epoch until they reconnect.
     pub(crate) operated: bool,
 }
 
 impl Checker {
-    /// The process ended: a new one may start from an older file.
+    /// Forgets the claim of an exited process, because its successor may load an older nodes.conf.
     pub(crate) fn forget(&mut self, host: HostId) {
         *self.claim_of(host) = None;
     }
 
     fn claim_of(&mut self, host: HostId) -> &mut Option<Claim> {
-        let place = host.0 as usize;
-        if self.claims.len() <= place {
-            self.claims.resize(place + 1, None);
+        let index = host.0 as usize;
+        if self.claims.len() <= index {
+            self.claims.resize(index + 1, None);
         }
-        &mut self.claims[place]
+        &mut self.claims[index]
     }
 
-    /// Looks at a node after something happened to it, and at the others if it claims something new; whether it does.
-    pub(crate) fn look<'a>(
+    /// Checks a node after an event, and compares its claim with those of `others` if it changed.
+    ///
+    /// Returns whether the node's ID, role, slots or config epoch changed.
+    pub(crate) fn check_node<'a>(
         &mut self,
         host: HostId,
         gossip: &Gossip,
@@ -151,7 +152,7 @@ impl Checker {
         if !self.operated && before.as_ref().is_none_or(|before| claim.differs(before)) {
             check_owners(host, gossip, others)?;
         }
-        // A hard reset makes another node, whose epochs begin anew.
+        // `CLUSTER RESET HARD` changes the node ID and resets the epochs.
         if let Some(before) = before.as_ref().filter(|before| before.id == claim.id) {
             let pairs = [
                 (before.current_epoch, claim.current_epoch),
@@ -164,8 +165,9 @@ impl Checker {
         Ok(before.is_none_or(|before| claim.differs(&before)))
     }
 
-    /// Looks at a vote that leaves a node. The same vote may be sent again. On a connection that is gone it has no candidate, and
-    /// has to be on disk all the same.
+    /// Checks an outgoing vote. Resending the same vote is allowed.
+    ///
+    /// `candidate` is `None` if the connection is closed. The vote must still be durable.
     pub(crate) fn vote(
         &mut self,
         host: HostId,
@@ -221,13 +223,13 @@ fn check_owners<'a>(
     Ok(())
 }
 
-/// What the last line of nodes.conf says. To read all of it for every vote would take longer than all elections.
+/// Reads `lastVoteEpoch` from the last line of nodes.conf. Parsing the whole file for every vote
+/// would take longer than the elections.
 fn last_vote(text: &NodesConfText) -> Option<Epoch> {
     let (_, epoch) = text.parts().next_back()?.rsplit_once(" lastVoteEpoch ")?;
     epoch.trim_end().parse().ok().map(Epoch)
 }
 
-/// The sender and the currentEpoch of a packet's header.
 fn voter_and_epoch(packet: &[u8]) -> Option<(NodeId, Epoch)> {
     let epoch = u64::from_be_bytes(packet.get(16..24)?.try_into().ok()?);
     Some((NodeId::parse(packet.get(40..80)?).ok()?, Epoch(epoch)))

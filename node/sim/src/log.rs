@@ -1,4 +1,4 @@
-//! What happened, in order: a fingerprint of everything, and the end of it in words.
+//! The event log and the traffic counters of a run.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -9,23 +9,22 @@ use shoal_slots::Instant;
 
 use crate::scenario::{Happening, Moment};
 
-/// How many lines are kept.
+/// The number of recent entries that are kept as text.
 const KEPT: usize = 400;
 
-/// The event log of a run.
+/// The event log of a run: a fingerprint of all events, and the most recent entries as text.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct EventLog {
     events: u64,
     fingerprint: u64,
     tail: VecDeque<Entry>,
-    /// What was added since it was last taken, if any caller takes it.
+    /// The events since the last [`Self::take_recorded`]. `None` unless recording is enabled.
     recorded: Option<Vec<Moment>>,
 }
 
-/// An event in words.
 #[derive(Clone, Debug, Eq, PartialEq)]
 struct Entry {
-    /// When, since the world began.
+    /// The time since the start of the simulation.
     at: Duration,
     host: HostId,
     text: String,
@@ -50,12 +49,12 @@ impl EventLog {
         if self.tail.len() == KEPT {
             self.tail.pop_front();
         }
-        self.tell(now, || Happening::Noted(host, entry.text.clone()));
+        self.emit(now, || Happening::Noted(host, entry.text.clone()));
         self.tail.push_back(entry);
     }
 
-    /// Something that is worth telling, and is a part of events that are counted anyway.
-    pub(crate) fn tell(&mut self, now: Instant, what: impl FnOnce() -> Happening) {
+    /// Records an event for observers, without changing the event count or the fingerprint.
+    pub(crate) fn emit(&mut self, now: Instant, what: impl FnOnce() -> Happening) {
         if let Some(recorded) = &mut self.recorded {
             recorded.push(Moment {
                 at: now - Instant::ORIGIN,
@@ -64,21 +63,19 @@ impl EventLog {
         }
     }
 
-    /// From now on everything that is told is kept until it is taken.
     pub(crate) fn record(&mut self) {
         self.recorded.get_or_insert_default();
     }
 
-    /// What was recorded since it was last taken.
     pub(crate) fn take_recorded(&mut self) -> Vec<Moment> {
         let recorded = self.recorded.as_mut();
         recorded.map(core::mem::take).unwrap_or_default()
     }
 
-    /// Counts an event without words: a packet, a chunk of a stream.
+    /// Adds an event without text, such as a packet, to the count and the fingerprint.
     pub(crate) fn digest(&mut self, bytes: &[u8]) {
         self.events += 1;
-        // Each step waits for the one before, so there are four lines of them side by side.
+        // Each mixing step depends on the previous one, so use four independent lanes for speed.
         let mut lanes = [bytes.len() as u64; 4];
         let (words, rest) = bytes.as_chunks::<8>();
         let (eights, words) = words.as_chunks::<8>();
@@ -93,13 +90,13 @@ impl EventLog {
         self.fingerprint = all.fold(self.fingerprint, mix);
     }
 
-    /// How many events there were.
+    /// Returns the number of events.
     #[must_use]
     pub const fn events(&self) -> u64 {
         self.events
     }
 
-    /// A number that two runs share only if all their events are the same.
+    /// Returns a hash of all events, for checking that two runs are identical.
     #[must_use]
     pub const fn fingerprint(&self) -> u64 {
         self.fingerprint
@@ -107,33 +104,33 @@ impl EventLog {
 }
 
 impl fmt::Display for EventLog {
-    /// The last events, one a line.
+    /// Writes the most recent entries, one per line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.tail.iter().try_for_each(|line| writeln!(f, "{line}"))
     }
 }
 
-/// Not cryptographic, but every bit and its place count: bits wander down as well as up.
+/// Mixes a word into a non-cryptographic hash. The shift lets high bits affect low bits.
 const fn mix(state: u64, word: u64) -> u64 {
     let mixed = (state ^ word).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     mixed ^ (mixed >> 32)
 }
 
-/// The same for two words with one multiplication. The constants keep common words from making a factor zero.
+/// Mixes two words with one multiplication. The constants keep common words from zeroing a factor.
 const fn mix_two(state: u64, one: u64, other: u64) -> u64 {
     let product =
         (state ^ one ^ 0x9E37_79B9_7F4A_7C15) as u128 * (other ^ 0xBF58_476D_1CE4_E5B9) as u128;
     product as u64 ^ (product >> 64) as u64
 }
 
-/// What went over the bus.
+/// Counters of cluster bus traffic.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Traffic {
-    /// How many packets.
+    /// The number of packets sent.
     pub packets: u64,
-    /// How many bytes in all of them.
+    /// The total size of those packets, in bytes.
     pub bytes: u64,
-    /// How many connections a node tried to make.
+    /// The number of connection attempts.
     pub dials: u64,
 }
 
@@ -143,7 +140,7 @@ impl Traffic {
         self.bytes += len as u64;
     }
 
-    /// What has come since then.
+    /// Returns the traffic since the counters had the values `before`.
     #[must_use]
     pub const fn since(self, before: Self) -> Self {
         Self {

@@ -1,22 +1,23 @@
-//! Packets of the bus while they are on their way in a large world.
+//! Compression of cluster bus packets in flight, for large simulations.
 //!
-//! Nine tenths of most packets are the sender's slots, a bit for each, and among hundreds of shards nearly all bits are zero. A
-//! hundred thousand packets are under way at a time: without the zeros before and behind the slots they take less memory, and less
-//! time to write and to read it.
+//! The sender's slot bitmap is 90% of most packets, and is almost all zeros with hundreds of
+//! shards. With 100,000 packets in flight, omitting the leading and trailing zeros saves memory and
+//! copying.
 
 use core::ops::Range;
 
 use bytes::Bytes;
 
-/// Where the slots stand in a full header.
+/// The position of the slot bitmap in a full header.
 const SLOTS: Range<usize> = 80..2128;
 
-/// No packet of the bus begins with it. Behind it stand the counts of the words that were left out, and then the rest.
+/// The first byte of a packed packet, which no real packet starts with. It is followed by the
+/// numbers of leading and trailing zero words omitted, and then by the remaining bytes.
 const MARK: u8 = 0;
 
 const WORD: usize = 64;
 
-/// The packet without its zeros.
+/// Omits the leading and trailing zero words of the slot bitmap.
 pub(crate) fn pack(packet: Bytes) -> Bytes {
     let Some(slots) = packet.get(SLOTS) else {
         return packet;
@@ -24,26 +25,26 @@ pub(crate) fn pack(packet: Bytes) -> Bytes {
     let words = slots.as_chunks::<WORD>().0.iter();
     let is_zero = |word: &&[u8; WORD]| word.iter().fold(0, |any, byte| any | byte) == 0;
     let before = words.clone().take_while(is_zero).count();
-    let behind = words.skip(before).rev().take_while(is_zero).count();
+    let after = words.skip(before).rev().take_while(is_zero).count();
     let parts = [
-        &[MARK, before as u8, behind as u8],
+        &[MARK, before as u8, after as u8],
         &packet[..SLOTS.start],
-        &slots[before * WORD..slots.len() - behind * WORD],
+        &slots[before * WORD..slots.len() - after * WORD],
         &packet[SLOTS.end..],
     ];
     parts.concat().into()
 }
 
-/// The packet as it was sent, if it is packed.
+/// Restores the original packet. Returns `None` if the input is not packed.
 pub(crate) fn unpack(packed: &[u8]) -> Option<Bytes> {
     const ZEROS: &[u8] = &[0; SLOTS.end - SLOTS.start];
-    let ([MARK, before, behind], rest) = packed.split_first_chunk()? else {
+    let ([MARK, before, after], rest) = packed.split_first_chunk()? else {
         return None;
     };
-    let [before, behind] = [before, behind].map(|words| usize::from(*words) * WORD);
+    let [before, after] = [before, after].map(|words| usize::from(*words) * WORD);
     let (head, rest) = rest.split_at(SLOTS.start);
-    let (slots, tail) = rest.split_at(ZEROS.len() - before - behind);
-    let parts = [head, &ZEROS[..before], slots, &ZEROS[..behind], tail];
+    let (slots, tail) = rest.split_at(ZEROS.len() - before - after);
+    let parts = [head, &ZEROS[..before], slots, &ZEROS[..after], tail];
     Some(parts.concat().into())
 }
 
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_packet_comes_out_as_it_went_in() {
+    fn pack_and_unpack_round_trip() {
         let last = SLOTS.end - 1;
         for set in [&[][..], &[80], &[last], &[143, 144], &[80, last], &[900]] {
             let mut packet = vec![b'R'; 2300];

@@ -1,4 +1,4 @@
-//! What a node's connections are: the bus, clients, the link to its primary.
+//! The mapping between network connections and their users within a node.
 
 use shoal_core::{ClientId, DataLinkId};
 use shoal_gossip::LinkId;
@@ -6,7 +6,7 @@ use shoal_simnet::ConnId;
 
 type HashMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::FixedState>;
 
-/// The other end of a connection, inside a node.
+/// The user of a connection within a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Wire {
     Bus(LinkId),
@@ -15,7 +15,7 @@ pub(crate) enum Wire {
     Data(DataLinkId),
 }
 
-/// Both directions of the mapping. It is never iterated, so its order does not matter.
+/// A bidirectional map of connections. It is never iterated, so hash order cannot affect a run.
 #[derive(Debug, Default)]
 pub(crate) struct Wires {
     wires: HashMap<ConnId, Wire>,
@@ -24,7 +24,7 @@ pub(crate) struct Wires {
     primary: Option<ConnId>,
     data: HashMap<DataLinkId, ConnId>,
     accepted: u64,
-    /// The link on which something has come last: that is where the answer goes.
+    /// The bus link that last received an event, cached because the reply usually goes there.
     recent: Option<(LinkId, ConnId)>,
 }
 
@@ -49,7 +49,7 @@ impl Wires {
         self.wires.get(&conn).copied()
     }
 
-    /// The same for a connection on which something comes.
+    /// Like [`Self::get`], and caches a bus link for the reply.
     pub(crate) fn receive(&mut self, conn: ConnId) -> Option<Wire> {
         let wire = self.get(conn)?;
         if let Wire::Bus(link) = wire {
@@ -95,7 +95,6 @@ impl Wires {
         self.data.get(&link).copied()
     }
 
-    /// A new name for a link that a peer opened.
     pub(crate) const fn inbound(&mut self) -> LinkId {
         self.accepted += 1;
         LinkId::inbound(self.accepted)

@@ -1,4 +1,4 @@
-//! A client's connection: commands go out together, replies are collected until all are there.
+//! A simulated client's connection, which pipelines commands and decodes replies.
 
 use bytes::{Bytes, BytesMut};
 use shoal_resp::{Decoder, Frame, Limits, write_command};
@@ -8,7 +8,6 @@ use shoal_slots::Instant;
 use super::write::Command;
 use crate::node::CLIENT_PORT;
 
-/// See the module.
 pub(crate) struct Connection {
     conn: ConnId,
     pub(crate) to: HostId,
@@ -64,7 +63,6 @@ impl Connection {
         self.input.extend_from_slice(bytes);
     }
 
-    /// The next whole reply.
     pub(crate) fn reply(&mut self) -> Option<Frame> {
         self.decoder.decode(&mut self.input).ok()?
     }

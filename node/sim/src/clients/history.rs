@@ -1,4 +1,4 @@
-//! Everything that clients were told: the histories that invariants are checked against.
+//! The history of acknowledged writes, against which the data of nodes is checked.
 
 use std::collections::BTreeMap;
 
@@ -7,28 +7,25 @@ use shoal_slots::{Instant, SlotSet};
 
 use super::record::{Allowed, Flush, Record};
 use super::write::{Kind, slot_of};
-use super::writer::{Deed, Report};
+use super::writer::{Operation, Report};
 
-/// The keys that one writer writes together.
+/// The keys that one write changes together, identified by writer number and kind of write.
 pub(crate) type Group = (usize, Kind);
 
-/// See the module.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub(crate) struct WriteHistory {
     records: BTreeMap<Group, Record>,
     flushes: Vec<Flush>,
-    /// What a node has for certain, for as long as it neither ends nor copies another one anew.
+    /// The highest write number of each group that a node is known to hold. Valid until the node
+    /// exits or starts a full resync.
     held: BTreeMap<HostId, BTreeMap<Group, u64>>,
-    /// When a client was last told that something is done.
     last_acknowledged: Instant,
-    /// How many writes were acknowledged.
     pub(crate) acknowledged: u64,
-    /// How many of them a replica had confirmed.
+    /// The number of acknowledged writes that a replica also confirmed.
     pub(crate) confirmed: u64,
 }
 
-impl Ledger {
-    /// The next write of a group.
+impl WriteHistory {
     pub(crate) fn next_number(&mut self, group: Group) -> u64 {
         self.records.entry(group).or_default().next()
     }
@@ -40,22 +37,24 @@ impl Ledger {
         });
     }
 
-    /// Something was answered. `lasting` says whether the slot was that node's to write to: what another node says that
-    /// does not know yet that he was replaced is not counted. `same` says of a node whether it is what it was when the
-    /// command was sent.
+    /// Records the reply to a write or flush.
+    ///
+    /// `is_owner` is whether the replying node serves the slot: writes that a stale primary
+    /// acknowledges need not survive. `is_unchanged` returns whether a node has neither restarted
+    /// nor begun a full resync since the command was sent.
     pub(crate) fn note(
         &mut self,
         now: Instant,
         report: &Report,
-        lasting: bool,
-        same: impl Fn(HostId) -> bool,
+        is_owner: bool,
+        is_unchanged: impl Fn(HostId) -> bool,
     ) {
         if report.done {
             self.last_acknowledged = now;
         }
-        let (kind, number) = match report.deed {
-            Deed::Write(kind, number) => (kind, number),
-            Deed::Flush => return self.note_flush(now, report),
+        let (kind, number) = match report.operation {
+            Operation::Write(kind, number) => (kind, number),
+            Operation::Flush => return self.note_flush(now, report),
         };
         if !report.done {
             return;
@@ -63,12 +62,12 @@ impl Ledger {
         let group = (report.writer, kind);
         self.acknowledged += 1;
         self.confirmed += u64::from(!report.confirmed_by.is_empty());
-        if lasting {
+        if is_owner {
             let record = self.records.entry(group).or_default();
             record.acknowledge(number, report.sent, now);
         }
         let holders = report.confirmed_by.iter().copied().chain([report.by]);
-        for host in holders.filter(|host| same(*host)) {
+        for host in holders.filter(|host| is_unchanged(*host)) {
             let held = self.held.entry(host).or_default();
             let least = held.entry(group).or_default();
             *least = number.max(*least);
@@ -90,24 +89,23 @@ impl Ledger {
         }
     }
 
-    /// The node ended, or follows another history.
+    /// Forgets the writes held by a node that has exited or begun a full resync.
     pub(crate) fn forget(&mut self, host: HostId) {
         self.held.remove(&host);
     }
 
-    /// What a node has for certain.
+    /// Returns the highest write number of each group that a node is known to hold.
     pub(crate) fn held_by(&self, host: HostId) -> impl Iterator<Item = (Group, u64)> {
         let groups = self.held.get(&host).into_iter().flatten();
         groups.map(|(group, number)| (*group, *number))
     }
 
-    /// All groups that were ever written.
     pub(crate) fn groups(&self) -> Vec<Group> {
         self.records.keys().copied().collect()
     }
 
-    /// What may be found of a group where all was written, if everything that was acknowledged up to a time is there.
-    /// Without a time, anything that was ever sent.
+    /// Returns the numbers that the primary may hold if all writes acknowledged by `until`
+    /// survived. Without `until`, any number that was sent is allowed.
     pub(crate) fn allowed(&self, group: Group, until: Option<Instant>) -> Allowed {
         let Some(record) = self.records.get(&group) else {
             return Allowed::default();
@@ -118,24 +116,25 @@ impl Ledger {
         }
     }
 
-    /// A replica took a primary's place, and may have had less than it.
-    pub(crate) fn excuse(&mut self, slots: &SlotSet) {
+    /// Permits the loss of all earlier writes to `slots`, after a failover to a replica that may
+    /// have lagged.
+    pub(crate) fn allow_loss(&mut self, slots: &SlotSet) {
         let records = self.records.iter_mut();
         let theirs = records.filter(|((writer, _), _)| slots.contains(slot_of(*writer)));
-        theirs.for_each(|(_, record)| record.excuse());
+        theirs.for_each(|(_, record)| record.allow_loss());
     }
 
-    /// Whether something of a group must be there, and whole.
+    /// Returns whether a complete write of the group must exist.
     pub(crate) fn is_certain(&self, group: Group) -> bool {
         self.records.get(&group).is_some_and(Record::is_certain)
     }
 
-    /// The only node that is written to started anew, and this is what it has.
-    pub(crate) fn begin_anew(&mut self, found: &[(Group, u64)]) {
+    /// Resets the history to the numbers `found` on the only primary after its restart.
+    pub(crate) fn reset_to(&mut self, found: &[(Group, u64)]) {
         self.flushes.clear();
         for (group, number) in found {
             let record = self.records.entry(*group).or_default();
-            record.begin_anew(*number);
+            record.reset_to(*number);
         }
     }
 }

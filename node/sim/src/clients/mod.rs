@@ -1,4 +1,4 @@
-//! Clients with memory: they write through the simulated network as programs do, and remember what they were told.
+//! Simulated clients that write over the network and record the replies.
 
 mod connection;
 mod history;
@@ -14,116 +14,119 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::{Arrival, HostId};
 use shoal_slots::Instant;
 
-pub(crate) use history::{Group, Ledger};
+pub(crate) use history::{Group, WriteHistory};
 pub(crate) use write::{Kind, slot_of};
-pub(crate) use writer::Reach;
+pub(crate) use writer::ClientContext;
 
-use writer::{Deed, Report, Writer};
+use writer::{Operation, Report, Writer};
 
-/// Hosts from here on are clients.
+/// The host number of the first client. Lower numbers are nodes.
 pub(crate) const FIRST_CLIENT: u32 = 1_000_000;
 
-/// How clients behave.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Manners {
+pub(crate) struct ClientOptions {
     pub(crate) writers: usize,
-    /// How long they pause at most.
+    /// The maximum pause between two writes of a client.
     pub(crate) think: Duration,
-    /// Whether they ask for the confirmation of a replica.
+    /// Whether each write is followed by `WAIT 1`.
     pub(crate) confirm: bool,
-    /// One write in so many is a `FLUSHALL`; never if zero.
+    /// On average, one in this many writes is a `FLUSHALL`. Zero disables flushes.
     pub(crate) flush_every: u32,
 }
 
-/// All clients of a world, and what they know.
 pub(crate) struct Clients {
     writers: Vec<Writer>,
-    manners: Manners,
+    client_options: ClientOptions,
     rng: Pcg64Mcg,
-    resting: bool,
-    pub(crate) ledger: Ledger,
+    is_paused: bool,
+    pub(crate) history: WriteHistory,
 }
 
 impl Clients {
     pub(crate) fn none() -> Self {
-        let manners = Manners {
+        let client_options = ClientOptions {
             writers: 0,
             think: Duration::ZERO,
             confirm: false,
             flush_every: 0,
         };
-        Self::new(0, manners)
+        Self::new(0, client_options)
     }
 
-    pub(crate) fn new(seed: u64, manners: Manners) -> Self {
+    pub(crate) fn new(seed: u64, client_options: ClientOptions) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
-        let writers = (FIRST_CLIENT..).zip(0..manners.writers);
+        let writers = (FIRST_CLIENT..).zip(0..client_options.writers);
         Self {
             writers: writers
                 .map(|(host, number)| {
-                    Writer::new(number, HostId(host), rng.next_u64(), manners.think)
+                    Writer::new(number, HostId(host), rng.next_u64(), client_options.think)
                 })
                 .collect(),
-            manners,
+            client_options,
             rng,
-            resting: false,
-            ledger: Ledger::default(),
+            is_paused: false,
+            history: WriteHistory::default(),
         }
     }
 
-    /// No client begins anything while they rest.
-    pub(crate) const fn rest(&mut self, resting: bool) {
-        self.resting = resting;
+    /// Pauses or resumes the clients. Paused clients still receive replies.
+    pub(crate) const fn set_paused(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
-        let running = (!self.resting).then_some(&self.writers);
+        let running = (!self.is_paused).then_some(&self.writers);
         running?.iter().map(Writer::next_timeout).min()
     }
 
-    pub(crate) fn handle_timeout(&mut self, reach: &mut Reach<'_>) {
-        if self.resting {
+    pub(crate) fn handle_timeout(&mut self, context: &mut ClientContext<'_>) {
+        if self.is_paused {
             return;
         }
         for (number, writer) in self.writers.iter_mut().enumerate() {
-            if writer.next_timeout() <= reach.now {
-                writer.handle_timeout(reach);
+            if writer.next_timeout() <= context.now {
+                writer.handle_timeout(context);
             }
-            if writer.wants_to_write(reach.now) {
-                let deed = match writer.asked() {
-                    Some(kind) => Deed::Write(kind, self.ledger.next_number((number, kind))),
-                    None => draw(&mut self.rng, self.manners, number, &mut self.ledger),
+            if writer.wants_to_write(context.now) {
+                let operation = match writer.asked() {
+                    Some(kind) => Operation::Write(kind, self.history.next_number((number, kind))),
+                    None => draw(
+                        &mut self.rng,
+                        self.client_options,
+                        number,
+                        &mut self.history,
+                    ),
                 };
-                if deed == Deed::Flush {
-                    self.ledger.flush_sent(reach.now);
+                if operation == Operation::Flush {
+                    self.history.flush_sent(context.now);
                 }
-                writer.begin(reach, deed, self.manners.confirm);
+                writer.begin(context, operation, self.client_options.confirm);
             }
         }
     }
 
-    /// The process at a host ended: no client listens for what it said last.
-    pub(crate) fn crashed(&mut self, reach: &mut Reach<'_>, host: HostId) {
+    /// Closes all connections to a crashed node, discarding replies in flight.
+    pub(crate) fn crashed(&mut self, context: &mut ClientContext<'_>, host: HostId) {
         for writer in &mut self.writers {
-            writer.lose(reach, host);
+            writer.lose(context, host);
         }
     }
 
-    /// Something happened to a client; what it was told.
+    /// Handles a network event for a client, and returns the result if a write completed.
     pub(crate) fn handle(
         &mut self,
-        reach: &mut Reach<'_>,
+        context: &mut ClientContext<'_>,
         host: HostId,
         arrival: Arrival<Bytes>,
     ) -> Option<Report> {
         let writer = self.writers.iter_mut().find(|it| it.host() == host)?;
         match arrival {
-            Arrival::Connected { conn, .. } => writer.connected(conn, reach.now),
+            Arrival::Connected { conn, .. } => writer.connected(conn, context.now),
             Arrival::Refused { conn, .. } | Arrival::Closed { conn, .. } => {
-                writer.closed(reach, conn);
+                writer.closed(context, conn);
             }
             Arrival::Delivered { conn, payload, .. } => {
-                return writer.delivered(reach, conn, &payload);
+                return writer.delivered(context, conn, &payload);
             }
             Arrival::Accepted { .. } => {}
         }
@@ -131,11 +134,16 @@ impl Clients {
     }
 }
 
-fn draw(rng: &mut Pcg64Mcg, manners: Manners, writer: usize, ledger: &mut Ledger) -> Deed {
+fn draw(
+    rng: &mut Pcg64Mcg,
+    client_options: ClientOptions,
+    writer: usize,
+    history: &mut WriteHistory,
+) -> Operation {
     let (flush, kind) = (rng.next_u32(), rng.next_u32());
-    if flush.checked_rem(manners.flush_every) == Some(0) {
-        return Deed::Flush;
+    if flush.checked_rem(client_options.flush_every) == Some(0) {
+        return Operation::Flush;
     }
     let kind = Kind::ALL[kind as usize % Kind::ALL.len()];
-    Deed::Write(kind, ledger.next_number((writer, kind)))
+    Operation::Write(kind, history.next_number((writer, kind)))
 }

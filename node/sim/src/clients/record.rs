@@ -1,12 +1,10 @@
-//! What a writer was told about one of its keys, and what may therefore be found there later.
+//! The write history of one key group, and the values that it allows.
 //!
-//! A writer counts: every write of a key carries a greater number than the one before. So a history is a number, and
-//! "nothing was lost" means that no smaller one is found. `FLUSHALL` is part of the history: what it removed must not
-//! come back.
+//! Each write stores a greater number than the previous one, so a lost write shows as a number that
+//! is too small. The history includes `FLUSHALL`, because flushed values must not reappear.
 
 use shoal_slots::Instant;
 
-/// An acknowledged write.
 #[derive(Clone, Copy, Debug)]
 struct Acknowledged {
     number: u64,
@@ -14,21 +12,21 @@ struct Acknowledged {
     at: Instant,
 }
 
-/// A `FLUSHALL`, which may not have been answered (yet).
+/// A `FLUSHALL` that was sent and not refused.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Flush {
     pub(crate) sent: Instant,
     pub(crate) answered: Option<Instant>,
 }
 
-/// What may be found.
+/// The write numbers that a key group may hold.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Allowed {
-    /// At least this number; zero allows that there is nothing.
+    /// The minimum. Zero allows the keys to be absent.
     pub(crate) least: u64,
-    /// Nothing up to this number: it was flushed.
+    /// The highest number that was flushed. It and all lower numbers must not reappear.
     pub(crate) flushed: u64,
-    /// At most this number: more was never sent.
+    /// The highest number that was sent.
     pub(crate) most: u64,
 }
 
@@ -41,17 +39,15 @@ impl Allowed {
     }
 }
 
-/// See the module.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Record {
     sent: u64,
-    /// What was found when the node last started: that is on its disk.
+    /// The number found after the node's last restart, which is therefore durable.
     base: u64,
     acknowledged: Vec<Acknowledged>,
 }
 
 impl Record {
-    /// The number of the next write.
     pub(crate) const fn next(&mut self) -> u64 {
         self.sent += 1;
         self.sent
@@ -61,23 +57,23 @@ impl Record {
         self.acknowledged.push(Acknowledged { number, sent, at });
     }
 
-    /// The node started anew, and this is what it has.
-    pub(crate) fn begin_anew(&mut self, found: u64) {
+    /// Resets the history to the number `found` after a restart.
+    pub(crate) fn reset_to(&mut self, found: u64) {
         self.base = found;
         self.acknowledged.clear();
     }
 
-    /// What was acknowledged up to now may be gone, or half of it.
-    pub(crate) fn excuse(&mut self) {
-        self.begin_anew(0);
+    /// Permits all writes acknowledged so far to be lost, entirely or in part.
+    pub(crate) fn allow_loss(&mut self) {
+        self.reset_to(0);
     }
 
-    /// Whether anything is certain.
+    /// Returns whether some write must have survived.
     pub(crate) const fn is_certain(&self) -> bool {
         !self.acknowledged.is_empty() || self.base > 0
     }
 
-    /// What may be found if everything that was acknowledged up to a time is there.
+    /// Returns the allowed numbers if all writes acknowledged by `until` survived.
     pub(crate) fn allowed(&self, until: Instant, flushes: &[Flush]) -> Allowed {
         let survives = |sent: Instant| {
             flushes
@@ -100,7 +96,7 @@ impl Record {
         }
     }
 
-    /// What may be found if nothing need be there.
+    /// Returns the allowed numbers if any write may be lost.
     pub(crate) fn anything(&self) -> Allowed {
         Allowed {
             most: self.sent,
@@ -108,7 +104,7 @@ impl Record {
         }
     }
 
-    /// The last number that was certainly written by then.
+    /// Returns the highest number known to be written by `time`.
     fn last_before(&self, time: Instant) -> u64 {
         let earlier = self.acknowledged.iter().filter(|write| write.at <= time);
         earlier
@@ -137,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_in_time_must_be_there() {
+    fn writes_acknowledged_before_deadline_are_required() {
         let record = three_writes();
         let allowed = record.allowed(at(2), &[]);
         assert_eq!(
@@ -147,13 +143,13 @@ mod tests {
     }
 
     #[test]
-    fn what_was_flushed_must_not_come_back() {
+    fn flushed_writes_must_not_reappear() {
         let mut record = three_writes();
         let flush = |answered| Flush {
             sent: at(2),
             answered,
         };
-        // It is not known whether it came before the third write.
+        // An unanswered flush may have run before or after the third write.
         let open = record.allowed(at(9), &[flush(None)]);
         assert!(open.contains(0) && open.contains(1) && open.contains(3));
         let flushed = record.allowed(at(9), &[flush(Some(at(3)))]);
@@ -165,9 +161,9 @@ mod tests {
     }
 
     #[test]
-    fn a_start_is_a_new_beginning() {
+    fn restart_makes_found_number_the_minimum() {
         let mut record = three_writes();
-        record.begin_anew(2);
+        record.reset_to(2);
         let allowed = record.allowed(at(0), &[]);
         assert!(!allowed.contains(1) && allowed.contains(2) && allowed.contains(3));
     }

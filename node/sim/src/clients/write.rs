@@ -1,19 +1,19 @@
-//! The kinds of writes, and how to tell what became of them.
+//! The commands that clients use to write numbers and read them back.
 //!
-//! Three of the four change several things at once: a check that finds one of them without the others has found half a
-//! write.
+//! Three of the four kinds change several values atomically, so that partial writes can be
+//! detected.
 
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-/// A kind of write; every writer has keys of its own for each.
+/// A kind of write. Each writer has separate keys for each kind.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Kind {
     /// `SET` of one key.
     Set,
-    /// `MSET` of two.
+    /// `MSET` of two keys.
     Mset,
-    /// `SET` of two in a transaction.
+    /// `SET` of two keys in a transaction.
     Multi,
     /// `LPUSH` of three elements.
     Push,
@@ -21,7 +21,6 @@ pub(crate) enum Kind {
 
 pub(crate) type Command = Vec<String>;
 
-/// Where all keys of a writer are.
 pub(crate) fn slot_of(writer: usize) -> Slot {
     Slot::of_key(format!("{{writer:{writer}}}").as_bytes())
 }
@@ -33,7 +32,6 @@ fn command(words: &[&str]) -> Command {
 impl Kind {
     pub(crate) const ALL: [Self; 4] = [Self::Set, Self::Mset, Self::Multi, Self::Push];
 
-    /// What to send for a number.
     pub(crate) fn write(self, writer: usize, number: u64) -> Vec<Command> {
         let ([one, other], n) = (self.keys(writer), number.to_string());
         match self {
@@ -49,7 +47,6 @@ impl Kind {
         }
     }
 
-    /// What to ask for to see the last number.
     pub(crate) fn read(self, writer: usize) -> Command {
         let [one, other] = self.keys(writer);
         match self {
@@ -59,7 +56,8 @@ impl Kind {
         }
     }
 
-    /// The last number that was written, zero for none; `Err` if there is half a write.
+    /// Parses the reply to [`Self::read`] and returns the last number written, or zero if there is
+    /// none. Fails if the reply shows a partial write.
     pub(crate) fn number_in(self, reply: &Frame) -> Result<u64, String> {
         let items = reply.as_items().ok_or_else(|| format!("{reply:?}"))?;
         let numbers: Vec<u64> = items.iter().map(number).collect();
@@ -99,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn half_a_write_is_noticed() {
+    fn partial_write_is_detected() {
         assert_eq!(Kind::Multi.number_in(&list(&["7", "7"])), Ok(7));
         assert!(Kind::Multi.number_in(&list(&["7", "6"])).is_err());
         assert_eq!(Kind::Push.number_in(&list(&[])), Ok(0));

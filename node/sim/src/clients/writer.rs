@@ -1,4 +1,4 @@
-//! One client: it writes, waits for the answer, thinks, and writes again, to the node that owns its keys.
+//! A client that alternates between one write and a random pause, and follows redirections.
 
 use core::time::Duration;
 
@@ -12,44 +12,40 @@ use shoal_slots::Instant;
 use super::connection::Connection;
 use super::write::{Command, Kind};
 
-/// How long an answer may take before the client gives the connection up.
+/// The time after which a client closes a connection that has not connected or replied.
 const REPLY_MAX: Duration = Duration::from_millis(1500);
-/// How long a client waits for a replica to confirm.
+/// The timeout argument of `WAIT`, in milliseconds.
 const CONFIRM_MAX: &str = "700";
 
-/// What a client does.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Deed {
-    /// A write of a kind, with this number.
+pub(crate) enum Operation {
+    /// A write with its kind and number.
     Write(Kind, u64),
     /// `FLUSHALL`.
     Flush,
 }
 
-/// What became of it.
 #[derive(Clone, Debug)]
 pub(crate) struct Report {
     pub(crate) writer: usize,
-    pub(crate) deed: Deed,
+    pub(crate) operation: Operation,
     pub(crate) sent: Instant,
-    /// Whether it was done; otherwise it was refused.
+    /// `false` if the node replied with an error.
     pub(crate) done: bool,
-    /// Who answered.
+    /// The node that replied.
     pub(crate) by: HostId,
-    /// Which replicas had it when `WAIT` returned.
     pub(crate) confirmed_by: Vec<HostId>,
 }
 
 #[derive(Debug)]
 struct Pending {
-    deed: Deed,
+    operation: Operation,
     sent: Instant,
     replies: Vec<Frame>,
     expected: usize,
     confirm: bool,
 }
 
-/// See the module.
 pub(crate) struct Writer {
     number: usize,
     host: HostId,
@@ -57,17 +53,16 @@ pub(crate) struct Writer {
     connection: Option<Connection>,
     pending: Option<Pending>,
     target: HostId,
-    /// What it was sent to `target` for by `ASK`: only a write of that kind may say `ASKING` there.
+    /// The kind of write that an `ASK` redirected to `target`. Only that kind may follow `ASKING`.
     asked: Option<Kind>,
     think: Duration,
     next: Instant,
 }
 
-/// What a writer may use of the world.
-pub(crate) struct Reach<'a> {
+pub(crate) struct ClientContext<'a> {
     pub(crate) network: &'a mut Network<Bytes>,
     pub(crate) now: Instant,
-    /// How many nodes there are, the first being host 0.
+    /// The number of nodes. Their host numbers start at 0.
     pub(crate) nodes: u32,
 }
 
@@ -90,12 +85,11 @@ impl Writer {
         self.host
     }
 
-    /// What it has to do next, if it was sent elsewhere for it.
+    /// Returns the kind of write to retry after an `ASK` redirection.
     pub(crate) const fn asked(&self) -> Option<Kind> {
         self.asked
     }
 
-    /// When it is to be woken.
     pub(crate) fn next_timeout(&self) -> Instant {
         let answer = self
             .pending
@@ -104,7 +98,7 @@ impl Writer {
         answer.unwrap_or(self.next)
     }
 
-    /// Whether it is about to write: a deed is to be given to it.
+    /// Returns whether the client is ready for [`Self::begin`].
     pub(crate) fn wants_to_write(&self, now: Instant) -> bool {
         let ready = self
             .connection
@@ -113,30 +107,35 @@ impl Writer {
         ready && self.pending.is_none() && self.next <= now
     }
 
-    /// Time has passed.
-    pub(crate) fn handle_timeout(&mut self, reach: &mut Reach<'_>) {
-        let late = |pending: &Pending| pending.sent + REPLY_MAX <= reach.now;
+    pub(crate) fn handle_timeout(&mut self, context: &mut ClientContext<'_>) {
+        let late = |pending: &Pending| pending.sent + REPLY_MAX <= context.now;
         if self.pending.as_ref().is_some_and(late) {
-            self.hang_up(reach);
+            self.disconnect(context);
         }
-        if self.next > reach.now || self.pending.is_some() {
+        if self.next > context.now || self.pending.is_some() {
             return;
         }
         match &self.connection {
             None => {
-                let dialled = Connection::dial(reach.network, reach.now, self.host, self.target);
+                let dialled =
+                    Connection::dial(context.network, context.now, self.host, self.target);
                 self.connection = Some(dialled);
-                self.next = reach.now + REPLY_MAX;
+                self.next = context.now + REPLY_MAX;
             }
-            Some(connection) if !connection.is_established() => self.hang_up(reach),
+            Some(connection) if !connection.is_established() => self.disconnect(context),
             Some(_) => {}
         }
     }
 
-    pub(crate) fn begin(&mut self, reach: &mut Reach<'_>, deed: Deed, confirm: bool) {
-        let mut commands = match deed {
-            Deed::Write(kind, number) => kind.write(self.number, number),
-            Deed::Flush => vec![vec!["FLUSHALL".to_owned()]],
+    pub(crate) fn begin(
+        &mut self,
+        context: &mut ClientContext<'_>,
+        operation: Operation,
+        confirm: bool,
+    ) {
+        let mut commands = match operation {
+            Operation::Write(kind, number) => kind.write(self.number, number),
+            Operation::Flush => vec![vec!["FLUSHALL".to_owned()]],
         };
         if self.asked.take().is_some() {
             commands.insert(0, vec!["ASKING".to_owned()]);
@@ -145,11 +144,11 @@ impl Writer {
             commands.extend(confirmation());
         }
         if let Some(connection) = &self.connection {
-            connection.send(reach.network, reach.now, self.host, &commands);
+            connection.send(context.network, context.now, self.host, &commands);
         }
         self.pending = Some(Pending {
-            deed,
-            sent: reach.now,
+            operation,
+            sent: context.now,
             replies: Vec::new(),
             expected: commands.len(),
             confirm,
@@ -163,23 +162,23 @@ impl Writer {
         }
     }
 
-    /// The other side closed, or refused.
-    pub(crate) fn closed(&mut self, reach: &mut Reach<'_>, conn: ConnId) {
+    /// Handles a connection that the node closed or refused.
+    pub(crate) fn closed(&mut self, context: &mut ClientContext<'_>, conn: ConnId) {
         if self.connection.as_ref().is_some_and(|it| it.is(conn)) {
-            self.hang_up(reach);
+            self.disconnect(context);
         }
     }
 
-    /// The process at the other end is gone, and what it said last is not waited for.
-    pub(crate) fn lose(&mut self, reach: &mut Reach<'_>, host: HostId) {
+    /// Closes the connection if it leads to the crashed `host`, discarding replies in flight.
+    pub(crate) fn lose(&mut self, context: &mut ClientContext<'_>, host: HostId) {
         if self.connection.as_ref().is_some_and(|it| it.to == host) {
-            self.hang_up(reach);
+            self.disconnect(context);
         }
     }
 
     pub(crate) fn delivered(
         &mut self,
-        reach: &mut Reach<'_>,
+        context: &mut ClientContext<'_>,
         conn: ConnId,
         bytes: &[u8],
     ) -> Option<Report> {
@@ -190,22 +189,22 @@ impl Writer {
         }
         self.pending
             .take_if(|pending| pending.replies.len() >= pending.expected)
-            .and_then(|pending| self.answered(reach, pending))
+            .and_then(|pending| self.answered(context, pending))
     }
 
-    fn answered(&mut self, reach: &mut Reach<'_>, pending: Pending) -> Option<Report> {
+    fn answered(&mut self, context: &mut ClientContext<'_>, pending: Pending) -> Option<Report> {
         let spread = u64::try_from(self.think.as_micros()).unwrap_or(1).max(1);
-        self.next = reach.now + Duration::from_micros(self.rng.next_u64() % spread);
+        self.next = context.now + Duration::from_micros(self.rng.next_u64() % spread);
         let by = self.connection.as_ref()?.to;
         let extra = if pending.confirm { 3 } else { 0 };
         let (replies, rest) = pending.replies.split_at_checked(pending.expected - extra)?;
         let error = replies.iter().find_map(refusal);
         if let Some(error) = &error {
-            self.refused(reach, pending.deed, error);
+            self.refused(context, pending.operation, error);
         }
         Some(Report {
             writer: self.number,
-            deed: pending.deed,
+            operation: pending.operation,
             sent: pending.sent,
             done: error.is_none(),
             by,
@@ -213,56 +212,60 @@ impl Writer {
         })
     }
 
-    /// Another node may know better.
-    fn refused(&mut self, reach: &mut Reach<'_>, deed: Deed, error: &str) {
+    /// Handles an error reply by following its redirection or backing off.
+    fn refused(&mut self, context: &mut ClientContext<'_>, operation: Operation, error: &str) {
         let redirect = |word: &str| {
             let rest = error.strip_prefix(word)?;
             HostId::from_ip(rest.split([' ', ':']).nth(1)?)
         };
-        // A transaction cannot be asked for elsewhere: its client waits until the slot has arrived.
-        let asked = match deed {
-            Deed::Write(kind, _) if kind != Kind::Multi => redirect("ASK ").map(|to| (to, kind)),
+        // Transactions do not follow `ASK`. The client retries until the slot has moved.
+        let asked = match operation {
+            Operation::Write(kind, _) if kind != Kind::Multi => {
+                redirect("ASK ").map(|to| (to, kind))
+            }
             _ => None,
         };
         if let Some(to) = redirect("MOVED ").or(asked.map(|(to, _)| to)) {
-            self.hang_up(reach);
+            self.disconnect(context);
             self.target = to;
             self.asked = asked.map(|(_, kind)| kind);
-            self.next = reach.now;
+            self.next = context.now;
         } else {
-            // Not everything that is refused gets better elsewhere, or at once.
-            self.next = reach.now + Duration::from_millis(20);
+            // The error may be temporary or specific to this node: back off, and sometimes switch
+            // nodes.
+            self.next = context.now + Duration::from_millis(20);
             if self.rng.next_u32().is_multiple_of(4) {
-                self.hang_up(reach);
+                self.disconnect(context);
             }
         }
     }
 
-    fn hang_up(&mut self, reach: &mut Reach<'_>) {
+    fn disconnect(&mut self, context: &mut ClientContext<'_>) {
         if let Some(connection) = self.connection.take() {
-            connection.close(reach.network, reach.now, self.host);
+            connection.close(context.network, context.now, self.host);
         }
         self.pending = None;
         self.asked = None;
-        self.target = HostId(self.rng.next_u32() % reach.nodes);
-        self.next = reach.now + Duration::from_millis(u64::from(5 + self.rng.next_u32() % 50));
+        self.target = HostId(self.rng.next_u32() % context.nodes);
+        self.next = context.now + Duration::from_millis(u64::from(5 + self.rng.next_u32() % 50));
     }
 }
 
-/// The error of a reply, or of what is in it.
+/// Returns the first error in a reply, including nested ones.
 fn refusal(frame: &Frame) -> Option<String> {
     let inner = || frame.as_items()?.iter().find_map(refusal);
     let text = |error: &[u8]| String::from_utf8_lossy(error).into_owned();
     frame.as_error().map(text).or_else(inner)
 }
 
-/// Where the stream stands after the write, whether a replica confirms that, and who had confirmed how much by then.
+/// Returns the commands that follow a write to find the replicas that have it: `ROLE` for the
+/// write's offset, `WAIT`, and `ROLE` for the offsets that the replicas have acknowledged.
 fn confirmation() -> [Command; 3] {
     [&["ROLE"][..], &["WAIT", "1", CONFIRM_MAX], &["ROLE"]]
         .map(|words| words.iter().map(ToString::to_string).collect())
 }
 
-/// The replicas that had confirmed the write when `WAIT` returned.
+/// Returns the replicas that had acknowledged the write when `WAIT` returned.
 fn confirmed_by(replies: &[Frame]) -> Vec<HostId> {
     let [before, waited, after] = replies else {
         return Vec::new();

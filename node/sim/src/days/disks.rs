@@ -1,7 +1,7 @@
-//! One shard whose machines fail: the primary comes back with what its disk kept, and that is compared with what the
-//! clients were told.
+//! Durability checks: the primary of a single shard crashes, restarts from its disk, and is
+//! compared with the writes that it acknowledged.
 //!
-//! There is no replica that could take the primary's place, so it is written to all the time, by itself or after a restart.
+//! A single shard has no automatic failover, so the same node receives all writes.
 
 use core::time::Duration;
 
@@ -10,32 +10,34 @@ use rand_pcg::Pcg64Mcg;
 use shoal_simnet::{Faults, HostId};
 use shoal_slots::Instant;
 
-use super::{Outcome, disk_fault, number_in, pick, settle};
-use crate::clients::{Group, Manners};
+use super::{Outcome, disk_fault, number_in, pick, repair_and_converge};
+use crate::clients::{ClientOptions, Group};
 use crate::disk::Loss;
 use crate::world::{Options, Sabotage, Stuck, World};
 
-/// With `everysec`, when the power goes: writes are held back when the oldest that is not synced is two seconds old; a
-/// tenth passes until the node looks, and another until the last answer has arrived.
+/// The maximum window of writes lost on power failure with `everysec`. Writes block once the oldest
+/// unsynced write is 2 s old. Add 100 ms until the node checks that, and 100 ms until the last
+/// reply arrives.
 const EVERYSEC_MAX: Duration = Duration::from_millis(2200);
-/// With `everysec`, when only the process ends: what came during a few syncs, each of which takes so many times as long as usual.
+/// The maximum window of writes lost on a process crash with `everysec`, in sync durations.
 const SYNCS: u32 = 6;
 /// Long enough for a reply to reach its client, so that a crash exposes a reply sent too early.
 const WAKE_DELAY: Duration = Duration::from_millis(3);
 /// Time after a disk's repair within which a failed AOF write has been retried.
 const RETRY_MAX: Duration = Duration::from_secs(1);
 
-/// When the log is on the disk.
+/// The `appendfsync` policy of a [`DiskDay`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Fsync {
-    /// Before the client is answered.
+    /// The AOF is synced before the reply is sent.
     Always,
-    /// Within a second.
+    /// The AOF is synced once per second.
     Everysec,
 }
 
 impl Fsync {
-    /// What a disk loses is to be seen: no replica makes up for it.
+    /// Returns lines of redis.conf. Recovery from a replica is disabled, since it would hide data
+    /// loss.
     const fn conf(self) -> &'static str {
         match self {
             Self::Always => "appendonly yes\nappendfsync always\ncluster-lost-data-patience 0\n",
@@ -46,33 +48,38 @@ impl Fsync {
     }
 }
 
-/// A day, as a value. [`DiskDay::from_seed`] draws one.
+/// A randomized fault-injection run that checks durability. See [`DiskDay::from_seed`].
 ///
-/// What fails: a primary (its disk keeps all, loses or tears what was not synced), its replicas, links, slow disks, disks that are full
-/// or broken for a while, with BGSAVE, BGREWRITEAOF, FLUSHALL and `appendonly` switched meanwhile.
+/// The run crashes the primary (keeping, losing or tearing unsynced writes) and its replicas, cuts
+/// links, and makes disks slow, full or broken. Meanwhile it runs `BGSAVE`, `BGREWRITEAOF` and
+/// `FLUSHALL`, and toggles `appendonly`.
 ///
-/// What holds: with `appendfsync always` everything acknowledged is there after the restart, with `everysec` all but 2.2 s before the last
-/// answer, and when only the process ended all but the time of a few syncs, or everything if the disk was idle; what was flushed does not come back; no MULTI, MSET or
-/// LPUSH is half there; in the end all replicas equal their primary.
+/// The run checks these guarantees:
+///
+/// - With `appendfsync always`, every acknowledged write survives a restart.
+/// - With `everysec`, at most the 2.2 s before the last reply are lost. A process crash loses at
+///   most the duration of a few syncs, and nothing if the disk was idle.
+/// - Flushed keys do not reappear.
+/// - No `MULTI`, `MSET` or `LPUSH` is applied in part.
+/// - At the end, every replica has the same data as its primary.
 #[derive(Clone, Debug)]
 pub struct DiskDay {
-    /// Where it comes from.
+    /// The random seed.
     pub seed: u64,
-    /// The world.
+    /// The configuration of the simulated cluster.
     pub options: Options,
-    /// What is promised of the log.
+    /// The `appendfsync` policy whose guarantees are checked.
     pub fsync: Fsync,
-    /// How often something fails, or is asked for.
+    /// The number of faults and operator commands to inject.
     pub incidents: u32,
 }
 
-/// What a sync may take in microseconds, on quick disks and slow ones.
 const SYNC_MICROS: [u64; 8] = [200, 800, 1000, 2000, 3000, 5000, 7000, 8000];
 
 const PRIMARY: HostId = HostId(0);
 
 impl DiskDay {
-    /// A primary, one or two replicas, and what may happen to them.
+    /// Generates a run with one primary and one or two replicas.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed ^ 0xD15C_DA11);
@@ -92,57 +99,57 @@ impl DiskDay {
         }
     }
 
-    /// The same day with a rule broken on purpose.
+    /// Returns the run with a deliberate bug, which the checks should detect.
     #[must_use]
     pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
         self.options.sabotage = sabotage;
         self
     }
 
-    /// The same day with another promise.
+    /// Sets the `appendfsync` policy. This overwrites [`Options::conf`].
     pub fn promise(&mut self, fsync: Fsync) {
         self.fsync = fsync;
         self.options.conf = fsync.conf().into();
     }
 
-    /// Lives through it.
+    /// Runs the simulation.
     #[must_use]
     pub fn run(&self) -> Outcome {
         let mut world = World::new(self.seed, self.options.clone());
-        let result = self.live(&mut world);
+        let result = self.simulate(&mut world);
         Outcome::of(&world, result)
     }
 
-    fn live(&self, world: &mut World) -> Result<(), Stuck> {
+    fn simulate(&self, world: &mut World) -> Result<(), Stuck> {
         world.form_cluster(1)?;
         world.sabotage_disks();
         world.set_wake_delay(WAKE_DELAY);
         fill(world)?;
-        world.add_clients(Manners {
+        world.add_clients(ClientOptions {
             writers: 4,
             think: Duration::from_millis(8),
             confirm: false,
             flush_every: 300,
         });
-        let mut day = Day {
+        let mut run = Run {
             fsync: self.fsync,
-            logs: true,
+            has_aof: true,
             disk_delay: self.options.disk_delay,
             slow_until: Instant::ORIGIN,
             retried_by: Instant::ORIGIN,
             rng: Pcg64Mcg::seed_from_u64(self.seed ^ 0x1C1D_E275),
         };
         for _ in 0..self.incidents {
-            day.incident(world)?;
-            day.pause(world)?;
+            run.incident(world)?;
+            run.pause(world)?;
         }
-        settle(world)?;
+        repair_and_converge(world)?;
         check(world, Some(world.now()))?;
         Ok(())
     }
 }
 
-/// Something for snapshots to carry. By commands, since what `DEBUG POPULATE` makes is not replicated.
+/// Adds keys for snapshots to contain. Uses `SET` because `DEBUG POPULATE` is not replicated.
 fn fill(world: &mut World) -> Result<(), Stuck> {
     for n in 0..100 {
         world.ask(
@@ -157,25 +164,25 @@ fn fill(world: &mut World) -> Result<(), Stuck> {
     Ok(())
 }
 
-struct Day {
+struct Run {
     fsync: Fsync,
-    /// Whether the primary's log is on, and whole.
-    logs: bool,
-    /// How long a sync usually takes.
+    /// Whether the primary's AOF is enabled and complete.
+    has_aof: bool,
+    /// The normal duration of a sync.
     disk_delay: Duration,
-    /// Until when the primary's disk does what it was asked for while it was slow.
+    /// When the primary's disk completes the operations queued while it was slow.
     slow_until: Instant,
     /// When the AOF writes that failed during the last disk fault have been retried.
     retried_by: Instant,
     rng: Pcg64Mcg,
 }
 
-impl Day {
+impl Run {
     fn below(&mut self, n: u32) -> u32 {
         self.rng.next_u32() % n
     }
 
-    /// Mostly short, so that things happen during each other.
+    /// Advances time, usually briefly so that incidents overlap.
     fn pause(&mut self, world: &mut World) -> Result<(), Stuck> {
         let most = [20, 200, 2500][self.below(3) as usize];
         let millis = u64::from(self.below(most));
@@ -186,11 +193,11 @@ impl Day {
         match self.below(15) {
             0..3 => self.crash_primary(world)?,
             3 | 4 => self.crash_replica(world)?,
-            5 => drop(world.tell(PRIMARY, &[&["BGSAVE"]])),
-            6 | 7 => drop(world.tell(PRIMARY, &[&["BGREWRITEAOF"]])),
-            8 => self.switch_log(world)?,
+            5 => drop(world.send_commands(PRIMARY, &[&["BGSAVE"]])),
+            6 | 7 => drop(world.send_commands(PRIMARY, &[&["BGREWRITEAOF"]])),
+            8 => self.toggle_aof(world)?,
             9 => self.cut_replica(world),
-            10 => self.weather(world),
+            10 => self.degrade_network(world),
             11 => self.slow_disks(world)?,
             12 | 13 => self.faulty_disk(world)?,
             _ => {
@@ -207,31 +214,31 @@ impl Day {
 
     fn crash_primary(&mut self, world: &mut World) -> Result<(), Stuck> {
         let loss = self.loss();
-        let until = self.promised(world, loss);
+        let until = self.durable_until(world, loss);
         world.crash(PRIMARY, loss);
-        // Who starts has the disk for itself.
+        // A restarted node gets a disk of normal speed.
         world.set_disk_delay(self.disk_delay);
         let down = u64::from(self.below(1500));
         world.run_for(Duration::from_millis(down))?;
-        // No client writes before it has been looked at what is there.
-        world.clients.rest(true);
+        // Pause the clients until the recovered data has been checked.
+        world.clients.set_paused(true);
         if world.has_faulty_disk(PRIMARY) {
-            // It starts, or gives up, and does no harm by it.
+            // The node may start or exit, but must not damage its files.
             world.restart(PRIMARY)?;
             self.pause(world)?;
             world.set_disk_fault(PRIMARY, None);
         }
         world.restart(PRIMARY)?;
-        // Without a log the last snapshot is all there is; it may be any, but it is whole.
-        let until = self.logs.then_some(until);
+        // Without an AOF, the last snapshot may be of any age, but must be consistent.
+        let until = self.has_aof.then_some(until);
         let found = check(world, until)?;
-        world.clients.ledger.begin_anew(&found);
-        world.clients.rest(false);
+        world.clients.history.reset_to(&found);
+        world.clients.set_paused(false);
         Ok(())
     }
 
-    /// If the primary ends now, everything that was acknowledged up to this time is there afterwards.
-    fn promised(&self, world: &World, loss: Loss) -> Instant {
+    /// Returns the time up to which acknowledged writes must survive if the primary crashes now.
+    fn durable_until(&self, world: &World, loss: Loss) -> Instant {
         let usual = world.disk_delay() * SYNCS;
         let quick = world.now() > self.slow_until + usual;
         let is_disk_idle = world.disk_busy_until(PRIMARY) <= world.now()
@@ -243,11 +250,11 @@ impl Day {
             (Fsync::Everysec, Loss::Nothing) if quick => usual.min(EVERYSEC_MAX),
             (Fsync::Everysec, _) => EVERYSEC_MAX,
         };
-        // While a sync takes longer than that, no client is answered any more.
-        before(world.clients.ledger.last_acknowledged(), lost)
+        // Measure from the last reply, because a slow sync blocks all further replies.
+        before(world.clients.history.last_acknowledged(), lost)
     }
 
-    /// The disks are busy with something else for a while.
+    /// Slows all disks for a while, and sometimes crashes the primary meanwhile.
     fn slow_disks(&mut self, world: &mut World) -> Result<(), Stuck> {
         world.set_disk_delay(Duration::from_millis(u64::from(500 + self.below(4500))));
         let millis = u64::from(self.below(8000));
@@ -260,7 +267,7 @@ impl Day {
         Ok(())
     }
 
-    /// A disk is full, or broken, until an operator sees to it.
+    /// Makes a random disk full or broken for a while.
     fn faulty_disk(&mut self, world: &mut World) -> Result<(), Stuck> {
         let victim = pick(&world.hosts(), &mut self.rng).unwrap_or(PRIMARY);
         world.set_disk_fault(victim, Some(disk_fault(&mut self.rng)));
@@ -269,7 +276,7 @@ impl Day {
             1 => &["BGREWRITEAOF"],
             _ => &["PING"],
         };
-        world.tell(victim, &[words]);
+        world.send_commands(victim, &[words]);
         self.pause(world)?;
         self.pause(world)?;
         if victim == PRIMARY && (!world.is_running(PRIMARY) || self.below(3) == 0) {
@@ -278,8 +285,8 @@ impl Day {
         world.set_disk_fault(victim, None);
         self.retried_by = world.now() + RETRY_MAX;
         world.restart(victim)?;
-        // After a snapshot that failed no client writes before one succeeds.
-        world.tell(victim, &[&["BGSAVE", "SCHEDULE"]]);
+        // After a failed snapshot, writes are refused until a snapshot succeeds.
+        world.send_commands(victim, &[&["BGSAVE", "SCHEDULE"]]);
         Ok(())
     }
 
@@ -303,7 +310,7 @@ impl Day {
         }
     }
 
-    fn weather(&mut self, world: &mut World) {
+    fn degrade_network(&mut self, world: &mut World) {
         *world.network_mut().faults_mut() = Faults {
             delay_max: Duration::from_millis(u64::from(1 + self.below(60))),
             loss_percent: u8::try_from(self.below(15)).unwrap_or(0),
@@ -311,21 +318,21 @@ impl Day {
         };
     }
 
-    /// An operator switches the log off or on, and writes that into redis.conf when it is done.
-    fn switch_log(&mut self, world: &mut World) -> Result<(), Stuck> {
-        if self.logs {
-            self.logs = false;
-            world.tell(PRIMARY, &[&["CONFIG", "SET", "appendonly", "no"]]);
+    /// Toggles the primary's AOF, and updates redis.conf once the change is complete.
+    fn toggle_aof(&mut self, world: &mut World) -> Result<(), Stuck> {
+        if self.has_aof {
+            self.has_aof = false;
+            world.send_commands(PRIMARY, &[&["CONFIG", "SET", "appendonly", "no"]]);
             world.append_conf(PRIMARY, "appendonly no\n");
             return Ok(());
         }
-        world.tell(PRIMARY, &[&["CONFIG", "SET", "appendonly", "yes"]]);
-        // Behind what slow disks have yet to do.
+        world.send_commands(PRIMARY, &[&["CONFIG", "SET", "appendonly", "yes"]]);
+        // The initial rewrite may be queued behind operations on a slow disk.
         for _ in 0..1000 {
             world.run_for(Duration::from_millis(50))?;
-            if has_log(world)? {
+            if is_aof_ready(world)? {
                 world.append_conf(PRIMARY, "appendonly yes\n");
-                self.logs = true;
+                self.has_aof = true;
                 return Ok(());
             }
         }
@@ -337,7 +344,7 @@ const fn before(time: Instant, by: Duration) -> Instant {
     Instant::from_micros(time.as_micros().saturating_sub(by.as_micros() as u64))
 }
 
-fn has_log(world: &mut World) -> Result<bool, Stuck> {
+fn is_aof_ready(world: &mut World) -> Result<bool, Stuck> {
     let reply = world.ask(PRIMARY, &["INFO", "persistence"])?;
     let text = String::from_utf8_lossy(reply.as_bytes().unwrap_or_default());
     let fields = [
@@ -349,9 +356,10 @@ fn has_log(world: &mut World) -> Result<bool, Stuck> {
     Ok(fields.iter().all(|line| text.contains(line)))
 }
 
-/// Compares what is there with what the clients were told up to a time; without a time anything whole will do.
+/// Checks that the primary has all writes acknowledged by `until`, and returns the numbers found.
+/// Without `until`, any complete write is accepted.
 fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>, Stuck> {
-    let groups = world.clients.ledger.groups();
+    let groups = world.clients.history.groups();
     let mut found = Vec::new();
     for group in groups {
         let (writer, kind) = group;
@@ -359,7 +367,7 @@ fn check(world: &mut World, until: Option<Instant>) -> Result<Vec<(Group, u64)>,
         let read: Vec<&str> = read.iter().map(String::as_str).collect();
         let reply = world.ask(PRIMARY, &read)?;
         let number = number_in(PRIMARY, group, &reply)?;
-        let allowed = world.clients.ledger.allowed(group, until);
+        let allowed = world.clients.history.allowed(group, until);
         if !allowed.contains(number) {
             let text = format!("{PRIMARY} has {number} for {group:?}, not {allowed:?}");
             return Err(Stuck::Wrong(text));

@@ -1,4 +1,4 @@
-//! Bad days, drawn from a seed: something fails for a while, then everything is repaired, and all has to be well again.
+//! Randomized fault-injection runs. Each injects faults, repairs them, and checks for recovery.
 
 mod disks;
 mod operator;
@@ -17,30 +17,30 @@ use crate::disk::DiskFault;
 use crate::log::EventLog;
 use crate::world::{Stuck, World};
 
-/// How long after the last repair everything must be well again.
+/// The time that the cluster has to recover after the last repair.
 const RECOVERY: Duration = Duration::from_secs(180);
 
-/// How a day went.
+/// The result and statistics of a simulation run.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Whether all held, and the cluster found itself again.
+    /// `Ok` if all checks passed and the cluster recovered.
     pub result: Result<(), Stuck>,
-    /// What happened.
+    /// The event log.
     pub log: EventLog,
-    /// How long it was, in virtual time.
+    /// The duration of the run, in virtual time.
     pub elapsed: Duration,
-    /// How many writes of clients were acknowledged.
+    /// The number of acknowledged client writes.
     pub acknowledged: u64,
-    /// How many of them a replica confirmed.
+    /// The number of acknowledged writes that a replica also confirmed.
     pub confirmed: u64,
-    /// How many replicas became primaries that had confirmed something.
+    /// The number of promoted replicas. A [`Scenario`](crate::Scenario) counts only those that had
+    /// confirmed a write.
     pub promoted: u64,
-    /// How many slots changed hands because an operator wanted it.
+    /// The number of slots that the operator migrated.
     pub moved: u64,
 }
 
 impl Default for Outcome {
-    /// Nothing happened.
     fn default() -> Self {
         Self {
             result: Ok(()),
@@ -60,32 +60,32 @@ impl Outcome {
             result,
             log: world.log().clone(),
             elapsed: world.elapsed(),
-            acknowledged: world.clients.ledger.acknowledged,
-            confirmed: world.clients.ledger.confirmed,
+            acknowledged: world.clients.history.acknowledged,
+            confirmed: world.clients.history.confirmed,
             promoted: 0,
             moved: 0,
         }
     }
 }
 
-/// Everything is repaired, and all replicas become equal to their primaries.
-fn settle(world: &mut World) -> Result<(), Stuck> {
+/// Repairs all faults, and checks that the cluster recovers and the replicas converge.
+fn repair_and_converge(world: &mut World) -> Result<(), Stuck> {
     *world.network_mut().faults_mut() = Faults::default();
     world.network_mut().heal();
     for host in world.hosts() {
         world.set_disk_fault(host, None);
-        // No node is to end any more.
-        world.tell(host, &[&["SHUTDOWN", "ABORT"]]);
+        // Cancel shutdowns that are still pending.
+        world.send_commands(host, &[&["SHUTDOWN", "ABORT"]]);
         world.restart(host)?;
     }
     world.run_until(RECOVERY, World::is_well)?;
-    replicas_become_equal(world)
+    check_replicas_converge(world)
 }
 
-/// The clients leave, and all replicas become equal to their primaries.
-pub(crate) fn replicas_become_equal(world: &mut World) -> Result<(), Stuck> {
-    world.clients.rest(true);
-    // What is on its way arrives.
+/// Pauses the clients, and checks that every replica converges to its primary's data.
+pub(crate) fn check_replicas_converge(world: &mut World) -> Result<(), Stuck> {
+    world.clients.set_paused(true);
+    // Let commands in flight complete.
     world.run_for(Duration::from_secs(2))?;
     world.run_until(RECOVERY, |world| {
         world.is_well() && world.replicas_have_everything()
@@ -100,7 +100,7 @@ pub(crate) fn replicas_become_equal(world: &mut World) -> Result<(), Stuck> {
     Ok(())
 }
 
-/// The last number of a group at a node; `None` if it cannot be asked now.
+/// Reads the last write number of a group from a node. Returns `None` if the node cannot serve it.
 pub(crate) fn number_at(
     world: &mut World,
     host: HostId,
@@ -109,25 +109,24 @@ pub(crate) fn number_at(
     let (writer, kind) = group;
     let read = kind.read(writer);
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
-    let replies = world.tell(host, &[&["READONLY"], &read]);
+    let replies = world.send_commands(host, &[&["READONLY"], &read]);
     let Some(reply) = replies.get(1).filter(|reply| reply.as_error().is_none()) else {
         return Ok(None);
     };
     number_in(host, group, reply).map(Some)
 }
 
-/// The last number of a group in a reply; half a write is wrong.
+/// Parses the last write number of a group from a reply. Fails on a partial write.
 fn number_in(host: HostId, group: Group, reply: &Frame) -> Result<u64, Stuck> {
     let (_, kind) = group;
     kind.number_in(reply)
         .map_err(|half| Stuck::Wrong(format!("{host} has half a write of {group:?}: {half}")))
 }
 
-/// A disk that fails, in one of its ways.
 fn disk_fault(rng: &mut impl Rng) -> DiskFault {
     match rng.next_u32() % 3 {
         0 => DiskFault::Broken,
-        // Not always between two commands.
+        // Let the disk fill up in the middle of a command, too.
         _ => DiskFault::Full {
             room: rng.next_u32() as usize % 4000,
         },

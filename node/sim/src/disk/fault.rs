@@ -1,21 +1,20 @@
-//! Disks that refuse what they are asked for.
+//! Disk faults that make operations fail.
 
 use shoal_core::{DiskDone, DiskError, DiskErrorKind, DiskOperation, MemoryDisk};
 
-/// What is wrong with a disk, until it is repaired.
+/// A disk fault, which lasts until it is repaired.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum DiskFault {
-    /// There is room for so many bytes more. Of a write that is longer the beginning arrives.
+    /// The disk has limited space. A write that exceeds it stores a prefix and fails.
     Full {
-        /// In bytes.
+        /// The remaining space, in bytes.
         room: usize,
     },
-    /// What is there can be read; nothing can be changed.
+    /// Reads succeed, and all modifications fail with an I/O error.
     Broken,
 }
 
 impl DiskFault {
-    /// Does what can be done.
     pub(super) fn carry_out(
         &mut self,
         files: &mut MemoryDisk,
@@ -75,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_written_in_part() {
+    fn write_to_full_disk_stores_prefix_and_fails() {
         let mut files = MemoryDisk::default();
         let (file, path) = (FILE, "file".to_owned());
         let created = files.carry_out(DiskOperation::Create { file, path });

@@ -1,5 +1,4 @@
-//! A disk with nodes.conf, and with whatever files the data plane makes. What was written is not yet on it; what was
-//! synced is.
+//! A simulated disk that holds nodes.conf and the data plane's files. Only synced data is durable.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,15 +15,14 @@ mod strip_multi;
 use crate::world::Sabotage;
 pub use fault::DiskFault;
 
-/// What a crash takes with it.
+/// The data that a crash loses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Loss {
-    /// Nothing that was written: the process ended, and the machine goes on. What waited for another thread was not
-    /// written yet.
+    /// A process crash: all completed writes survive. Writes queued for another thread may be lost.
     Nothing,
-    /// Writes that were not synced are gone.
+    /// A power failure: all unsynced writes are lost.
     Unsynced,
-    /// Of what was not synced, the beginning may be there: files end in the middle of what was written last.
+    /// A power failure that keeps a random prefix of the unsynced data in each file.
     Torn,
 }
 
@@ -36,49 +34,46 @@ struct Write {
     fsync: bool,
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    /// On the platter.
+    /// The last synced nodes.conf.
     durable: Option<Arc<NodesConfText>>,
-    /// In the cache: what a reader sees now.
+    /// The nodes.conf in the page cache, which readers see.
     visible: Option<Arc<NodesConfText>>,
-    /// On their way, in order.
+    /// The pending writes of nodes.conf, in order.
     writes: VecDeque<Write>,
     /// All other files.
     files: MemoryDisk,
-    /// What the data plane asked for; each lane keeps its order.
-    requests: BTreeMap<Lane, VecDeque<Asked>>,
+    /// The pending operations of the data plane, in order within each lane.
+    requests: BTreeMap<Lane, VecDeque<PendingRequest>>,
     fault: Option<DiskFault>,
     sabotage: Sabotage,
     /// No queued operation completes while this is set.
     pub(crate) is_suspended: bool,
 }
 
-/// An operation that is under way.
 #[derive(Debug)]
-struct Asked {
+struct PendingRequest {
     done: Instant,
     takes: Duration,
     request: DiskRequest,
 }
 
-/// A sync takes so many times as long as anything else.
+/// The duration of a sync or rename, relative to any other operation.
 const SYNC_FACTOR: u32 = 10;
 
-/// Something that the disk has done.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) enum Done {
-    /// nodes.conf is replaced.
+    /// nodes.conf was replaced.
     Saved(Generation),
-    /// It stays as it was.
+    /// The save failed, and nodes.conf is unchanged.
     NotSaved(Generation),
-    /// An operation of the data plane is done, or failed.
+    /// An operation of the data plane succeeded or failed.
     Answer(DiskAnswer),
 }
 
 impl Disk {
-    /// Starts to replace the file.
+    /// Queues a replacement of nodes.conf that completes no earlier than `done`.
     pub(crate) fn write(
         &mut self,
         done: Instant,
@@ -95,38 +90,40 @@ impl Disk {
         });
     }
 
-    /// Starts an operation of the data plane; `delay` is what a sync takes.
-    pub(crate) fn ask(&mut self, now: Instant, delay: Duration, request: DiskRequest) {
+    /// Queues an operation of the data plane. `delay` is the duration of a sync.
+    pub(crate) fn submit(&mut self, now: Instant, delay: Duration, request: DiskRequest) {
         let takes = takes(&request, delay);
-        // A file is closed when all that was asked for before is done; everything else waits for its own lane only.
+        // A close waits for all lanes. Other operations wait only for their own lane.
         let closes = matches!(request.operation, DiskOperation::Close { .. });
         let before = self.requests.iter();
         let before = before.filter(|(lane, _)| closes || **lane == request.lane);
         let before = before.filter_map(|(_, waiting)| waiting.back());
-        let begins = before.map(|asked| asked.done).max().unwrap_or(now).max(now);
+        let begins = before
+            .map(|pending| pending.done)
+            .max()
+            .unwrap_or(now)
+            .max(now);
         let lane = self.requests.entry(request.lane).or_default();
-        lane.push_back(Asked {
+        lane.push_back(PendingRequest {
             done: begins + takes,
             takes,
             request,
         });
     }
 
-    /// When something is done next.
     pub(crate) fn next_done(&self) -> Option<Instant> {
         let write = self.writes.front().map(|write| write.done);
         let requests = self.requests.values().filter_map(VecDeque::front);
-        let next = requests.map(|asked| asked.done).chain(write).min();
+        let next = requests.map(|pending| pending.done).chain(write).min();
         next.filter(|_| !self.is_suspended)
     }
 
-    /// When all is done that was asked for.
+    /// Returns when the last queued operation of the data plane completes.
     pub(crate) fn busy_until(&self) -> Option<Instant> {
         let requests = self.requests.values().filter_map(VecDeque::back);
-        requests.map(|asked| asked.done).max()
+        requests.map(|pending| pending.done).max()
     }
 
-    /// Something that is done by now.
     pub(crate) fn poll(&mut self, now: Instant) -> Option<Done> {
         if self.is_suspended {
             return None;
@@ -134,27 +131,27 @@ impl Disk {
         if let Some(saved) = self.poll_write(now) {
             return Some(saved);
         }
-        let ready = |lane: &mut VecDeque<Asked>| lane.pop_front_if(|asked| asked.done <= now);
-        let asked = self.requests.values_mut().find_map(ready)?;
+        let ready =
+            |lane: &mut VecDeque<PendingRequest>| lane.pop_front_if(|pending| pending.done <= now);
+        let pending = self.requests.values_mut().find_map(ready)?;
         self.forget_idle_lanes();
-        Some(Done::Answer(self.carry_out(asked.request, asked.takes)))
+        Some(Done::Answer(self.carry_out(pending.request, pending.takes)))
     }
 
-    /// The data plane's files are there at once: a process that starts reads them before anything happens.
+    /// Completes one operation of the data plane early, so that startup takes no virtual time.
     pub(crate) fn answer_now(&mut self) -> Option<DiskAnswer> {
-        let asked = self.requests.values_mut().find_map(VecDeque::pop_front)?;
+        let pending = self.requests.values_mut().find_map(VecDeque::pop_front)?;
         self.forget_idle_lanes();
-        Some(self.carry_out(asked.request, asked.takes))
+        Some(self.carry_out(pending.request, pending.takes))
     }
 
-    /// Every turn of a node asks when its disk is done next, and an idle disk should say so without a search.
+    /// Keeps [`Self::next_done`] cheap for an idle disk, because it runs after every node event.
     fn forget_idle_lanes(&mut self) {
         if self.requests.values().all(VecDeque::is_empty) {
             self.requests.clear();
         }
     }
 
-    /// From now on the disk does something wrong.
     pub(crate) const fn sabotage(&mut self, sabotage: Sabotage) {
         self.sabotage = sabotage;
         if matches!(sabotage, Sabotage::LieAboutSyncs) {
@@ -162,17 +159,15 @@ impl Disk {
         }
     }
 
-    /// Something goes wrong from now on, or nothing any more.
     pub(crate) const fn set_fault(&mut self, fault: Option<DiskFault>) {
         self.fault = fault;
     }
 
-    /// Whether something goes wrong.
     pub(crate) const fn is_faulty(&self) -> bool {
         self.fault.is_some()
     }
 
-    /// Does something at once that usually waits for nothing; `delay` is what a sync takes.
+    /// Executes an operation without queuing it. `delay` is the duration of a sync.
     pub(crate) fn do_now(&mut self, delay: Duration, request: DiskRequest) -> DiskAnswer {
         let takes = takes(&request, delay);
         self.carry_out(request, takes)
@@ -208,12 +203,10 @@ impl Disk {
         Some(Done::Saved(write.generation))
     }
 
-    /// What is certain to be there after a crash.
     pub(crate) fn durable(&self) -> Option<&NodesConfText> {
         self.durable.as_deref()
     }
 
-    /// The process ends, or the machine loses power: what is on the disk afterwards.
     pub(crate) fn crash(&mut self, loss: Loss, rng: &mut impl Rng) {
         let mut below = |n: usize| usize::try_from(rng.next_u64()).unwrap_or(0) % n.max(1);
         if self.is_faulty() {
@@ -225,14 +218,14 @@ impl Disk {
             Loss::Torn => below(2) == 0,
         };
         self.crash_nodes_conf(nodes_conf_arrives);
-        // No process hears of the answers any more.
+        // A prefix of each lane may still execute. The results are discarded.
         for mut lane in core::mem::take(&mut self.requests).into_values() {
             let done = match loss {
                 Loss::Unsynced => 0,
                 Loss::Nothing | Loss::Torn => below(lane.len() + 1),
             };
-            for asked in lane.drain(..done) {
-                self.carry_out(asked.request, asked.takes);
+            for pending in lane.drain(..done) {
+                self.carry_out(pending.request, pending.takes);
             }
         }
         match loss {
@@ -242,7 +235,7 @@ impl Disk {
         }
     }
 
-    /// The file is replaced whole or not at all.
+    /// Keeps or drops the latest nodes.conf as a whole, because the file is replaced atomically.
     fn crash_nodes_conf(&mut self, arrives: bool) {
         let last = self.writes.drain(..).next_back().map(|write| write.text);
         let unsynced = last.or_else(|| self.visible.take());
@@ -252,19 +245,18 @@ impl Disk {
         self.visible.clone_from(&self.durable);
     }
 
-    /// The file is there from the beginning.
+    /// Installs a durable nodes.conf immediately.
     pub(crate) fn put(&mut self, nodes_conf: String) {
         self.durable = Some(Arc::new(nodes_conf.into()));
         self.visible.clone_from(&self.durable);
     }
 
-    /// What a starting process reads.
     pub(crate) fn read(&self) -> Option<String> {
         self.visible.as_deref().map(NodesConfText::concat)
     }
 }
 
-/// How long the disk is busy with something, if a sync takes that long.
+/// Returns the duration of an operation, given the duration of a sync.
 fn takes(request: &DiskRequest, delay: Duration) -> Duration {
     match request.operation {
         DiskOperation::Sync { .. } | DiskOperation::Rename { .. } => delay,
@@ -279,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crash_takes_what_was_not_synced() {
+    fn power_failure_loses_unsynced_nodes_conf() {
         let (mut disk, now) = (Disk::default(), Instant::ORIGIN);
         disk.write(now, Generation(1), String::from("synced").into(), true);
         disk.write(now, Generation(2), String::from("cached").into(), false);
@@ -291,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_crash_takes_nothing() {
+    fn process_crash_keeps_pending_nodes_conf() {
         let (mut disk, now) = (Disk::default(), Instant::ORIGIN);
         disk.write(now, Generation(1), String::from("on its way").into(), true);
         disk.crash(Loss::Nothing, &mut Pcg64Mcg::new(1));

@@ -1,11 +1,11 @@
-//! A log that forgets which commands belong together: what the checks must notice.
+//! A deliberate bug that drops `MULTI` and `EXEC` from the AOF, to test the atomicity checks.
 
 use bytes::{Bytes, BytesMut};
 use shoal_core::DiskOperation;
 
-const WORDS: [&[u8]; 2] = [b"*1\r\n$5\r\nMULTI\r\n", b"*1\r\n$4\r\nEXEC\r\n"];
+const MARKERS: [&[u8]; 2] = [b"*1\r\n$5\r\nMULTI\r\n", b"*1\r\n$4\r\nEXEC\r\n"];
 
-/// The same operation; of what is written, the words around transactions are missing.
+/// Removes `MULTI` and `EXEC` from a write. Other operations are unchanged.
 pub(super) fn without_transactions(operation: DiskOperation) -> DiskOperation {
     match operation {
         DiskOperation::Write { file, bytes } => DiskOperation::Write {
@@ -19,8 +19,8 @@ pub(super) fn without_transactions(operation: DiskOperation) -> DiskOperation {
 fn strip(bytes: &[u8]) -> Bytes {
     let (mut out, mut rest) = (BytesMut::with_capacity(bytes.len()), bytes);
     while let [first, others @ ..] = rest {
-        match WORDS.iter().find_map(|word| rest.strip_prefix(*word)) {
-            Some(behind) => rest = behind,
+        match MARKERS.iter().find_map(|word| rest.strip_prefix(*word)) {
+            Some(after) => rest = after,
             None => {
                 out.extend_from_slice(&[*first]);
                 rest = others;
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_words_around_a_transaction_are_gone() {
+    fn strip_removes_only_multi_and_exec() {
         let text = b"*1\r\n$5\r\nMULTI\r\n*2\r\n$4\r\nINCR\r\n$1\r\na\r\n*1\r\n$4\r\nEXEC\r\n";
         assert_eq!(strip(text), "*2\r\n$4\r\nINCR\r\n$1\r\na\r\n");
     }

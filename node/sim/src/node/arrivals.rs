@@ -1,11 +1,11 @@
-//! What the network brings to a machine.
+//! Delivery of network events to a node.
 
 use bytes::Bytes;
 use shoal_core::{ClientId, ClientInput, LinkInput, PeerInfo, PrimaryLinkInput};
 use shoal_gossip::LinkChange;
 use shoal_simnet::{Arrival, ConnId, HostId};
 
-use super::{BUS_PORT, Node, Surroundings};
+use super::{BUS_PORT, Node, NodeContext};
 use crate::packed::unpack;
 use crate::wires::Wire;
 
@@ -25,7 +25,7 @@ impl Node {
 
     pub(crate) fn accepted(
         &mut self,
-        world: &mut Surroundings<'_>,
+        world: &mut NodeContext<'_>,
         conn: ConnId,
         from: HostId,
         port: u16,
@@ -41,7 +41,7 @@ impl Node {
                 local_ip: self.ip.clone(),
             };
             process.control.handle_link(world.now, link, change);
-            return self.settle_control(world);
+            return self.flush_control(world);
         }
         let peer = PeerInfo {
             addr: format!("{from}:50000"),
@@ -52,10 +52,10 @@ impl Node {
             Ok(client) => process.wires.add(conn, Wire::Client(client)),
             Err(_) => world.network.close(world.now.instant, conn, self.host),
         }
-        self.settle(world);
+        self.flush(world);
     }
 
-    pub(crate) fn connected(&mut self, world: &mut Surroundings<'_>, conn: ConnId) {
+    pub(crate) fn connected(&mut self, world: &mut NodeContext<'_>, conn: ConnId) {
         let Some(process) = &mut self.process else {
             return;
         };
@@ -65,7 +65,7 @@ impl Node {
                     local_ip: self.ip.clone(),
                 };
                 process.control.handle_link(world.now, link, change);
-                return self.settle_control(world);
+                return self.flush_control(world);
             }
             Some(Wire::Primary) => process
                 .data
@@ -77,16 +77,16 @@ impl Node {
             }
             Some(Wire::Client(_)) | None => {}
         }
-        self.settle(world);
+        self.flush(world);
     }
 
-    pub(crate) fn delivered(&mut self, world: &mut Surroundings<'_>, conn: ConnId, payload: &[u8]) {
+    pub(crate) fn delivered(&mut self, world: &mut NodeContext<'_>, conn: ConnId, payload: &[u8]) {
         let Some(process) = &mut self.process else {
             return;
         };
         match process.wires.receive(conn) {
             Some(Wire::Bus(link)) => {
-                // A connection may have been accepted since the world has unpacked what comes next.
+                // Prefetching leaves a packet packed if its connection was not yet accepted.
                 let unpacked = unpack(payload);
                 let payload = unpacked.as_deref().unwrap_or(payload);
                 let fatal = process
@@ -100,7 +100,7 @@ impl Node {
                         .control
                         .handle_link(world.now, link, LinkChange::Closed);
                 }
-                return self.settle_control(world);
+                return self.flush_control(world);
             }
             Some(Wire::Primary) => {
                 if contains(payload, b"+FULLRESYNC ") {
@@ -127,42 +127,41 @@ impl Node {
             }
             Some(Wire::Client(client)) => {
                 process.data.handle_input(world.now, client, payload);
-                // What is to be done at once is done before any client is answered.
-                self.settle(world);
-                // Only output that others caused is announced.
-                if let Some(mut shell) = self.shell(world) {
-                    shell.write_output(client);
+                // Handle immediate events, such as disk writes, before the reply is sent.
+                self.flush(world);
+                // The data plane emits no output event for the client that sent the input.
+                if let Some(mut driver) = self.driver(world) {
+                    driver.write_output(client);
                 }
             }
             None => {}
         }
-        self.settle(world);
+        self.flush(world);
     }
 
     /// Executes client input as an I/O thread does, and leaves the rest to the data thread.
-    fn execute_inline(&mut self, world: &mut Surroundings<'_>, client: ClientId, payload: &[u8]) {
+    fn execute_inline(&mut self, world: &mut NodeContext<'_>, client: ClientId, payload: &[u8]) {
         let wake_at = world.now.instant + self.wake_delay;
-        let Some(mut shell) = self.shell(world) else {
+        let Some(mut driver) = self.driver(world) else {
             return;
         };
-        let (now, range) = (shell.world.now, 0..payload.len());
+        let (now, range) = (driver.world.now, 0..payload.len());
         let inputs = [ClientInput { client, range }];
-        let data = &mut shell.process.data;
+        let data = &mut driver.process.data;
         let mut is_deferred = data.handle_inputs_as_visitor(now, payload, &inputs);
         if data.may_reply_inline() {
-            shell.write_output(client);
+            driver.write_output(client);
         }
-        is_deferred |= shell.process.data.announce_output(client);
+        is_deferred |= driver.process.data.announce_output(client);
         if is_deferred {
-            shell.process.catch_up_at.get_or_insert(wake_at);
+            driver.process.catch_up_at.get_or_insert(wake_at);
         }
         if wake_at == now.instant {
-            self.settle(world);
+            self.flush(world);
         }
     }
 
-    /// The other side closed, or refused.
-    pub(crate) fn closed(&mut self, world: &mut Surroundings<'_>, conn: ConnId, refused: bool) {
+    pub(crate) fn closed(&mut self, world: &mut NodeContext<'_>, conn: ConnId, refused: bool) {
         let Some(process) = &mut self.process else {
             return;
         };
@@ -174,7 +173,7 @@ impl Node {
                     LinkChange::Closed
                 };
                 process.control.handle_link(world.now, link, change);
-                return self.settle_control(world);
+                return self.flush_control(world);
             }
             Some(Wire::Primary) => process
                 .data
@@ -185,10 +184,10 @@ impl Node {
             Some(Wire::Client(client)) => process.data.handle_closed(world.now, client),
             None => {}
         }
-        self.settle(world);
+        self.flush(world);
     }
 }
 
-fn contains(bytes: &[u8], words: &[u8]) -> bool {
-    bytes.windows(words.len()).any(|part| part == words)
+fn contains(bytes: &[u8], needle: &[u8]) -> bool {
+    bytes.windows(needle.len()).any(|part| part == needle)
 }

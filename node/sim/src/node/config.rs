@@ -1,4 +1,4 @@
-//! What stands in a node's redis.conf.
+//! The redis.conf of a simulated node.
 
 use core::time::Duration;
 
@@ -6,7 +6,6 @@ use shoal_config::{Config, Host};
 
 use super::CLIENT_PORT;
 
-/// A machine without further files.
 struct NoFiles;
 
 impl Host for NoFiles {
@@ -19,7 +18,7 @@ impl Host for NoFiles {
     }
 }
 
-/// As a redis.conf of a cluster node would have it, with these lines at its end.
+/// Parses the base configuration of a simulated node, followed by `lines`.
 pub(crate) fn config(node_timeout: Duration, lines: &str) -> Result<Config, String> {
     let text = format!(
         "port {CLIENT_PORT}\ncluster-enabled yes\ncluster-node-timeout {}\nprotected-mode no\n\

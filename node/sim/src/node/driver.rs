@@ -1,4 +1,4 @@
-//! What both planes want done, on a simulated machine.
+//! The simulated driver, which performs the I/O that both planes request.
 
 use core::time::Duration;
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use shoal_gossip::{LinkChange, LinkId, Transmit};
 use shoal_simnet::{ConnId, HostId, Transport};
 
-use super::{LocalClients, Process, Surroundings};
+use super::{LocalClients, NodeContext, Process};
 use crate::disk::Disk;
 use crate::packed::pack;
 use crate::scenario::Happening;
@@ -21,23 +21,23 @@ use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wire;
 use crate::world::Sabotage;
 
-/// The message type of a request for votes in a packet's header.
+/// The message type of a vote request, as encoded in the packet header.
 const AUTH_REQUEST: &[u8] = &[0, 5];
-/// That of a vote.
+/// The message type of a vote.
 const AUTH_ACK: &[u8] = &[0, 6];
 
-/// A process, and the machine that it runs on.
-pub(super) struct Shell<'a, 'w> {
+/// A running process and the resources of its machine.
+pub(super) struct Driver<'a, 'w> {
     pub(super) host: HostId,
     pub(super) process: &'a mut Process,
     pub(super) disk: &'a mut Disk,
     pub(super) local: &'a mut LocalClients,
     pub(super) trace: &'a mut Trace,
-    pub(super) world: &'a mut Surroundings<'w>,
+    pub(super) world: &'a mut NodeContext<'w>,
 }
 
-impl Shell<'_, '_> {
-    /// Does what the control plane wants done; whether there was anything.
+impl Driver<'_, '_> {
+    /// Handles the control plane's saves and events, and returns whether there were any.
     pub(super) fn serve_control(&mut self) -> bool {
         let mut busy = false;
         loop {
@@ -74,24 +74,24 @@ impl Shell<'_, '_> {
                 self.world.sent_votes.push((to, packet.clone()));
                 if let Some(to) = to {
                     let voted = || Happening::Voted([self.host, to]);
-                    self.world.log.tell(now, voted);
+                    self.world.log.emit(now, voted);
                 }
             }
-            // Every node gets the same request.
+            // The request is broadcast, so record it only once.
             Some(AUTH_REQUEST) if self.process.asked_votes != Some(now) => {
                 self.process.asked_votes = Some(now);
-                self.world.log.tell(now, || Happening::Stands(self.host));
+                self.world.log.emit(now, || Happening::Stands(self.host));
             }
             _ => {}
         }
         self.world.traffic.add(packet.len());
-        match self.world.packs {
-            true => self.send(conn, pack(packet)),
-            false => self.send(conn, packet),
+        if self.world.packs {
+            self.send(conn, pack(packet))
+        } else {
+            self.send(conn, packet)
         }
     }
 
-    /// Writes what there is for a client.
     pub(super) fn write_output(&mut self, client: ClientId) {
         // A local client has no network connection and collects its own output.
         let Some(conn) = self.process.wires.client(client) else {
@@ -120,7 +120,7 @@ impl Shell<'_, '_> {
         self.process.wires.add(conn, wire);
     }
 
-    fn hang_up(&mut self, conn: Option<ConnId>) {
+    fn disconnect(&mut self, conn: Option<ConnId>) {
         if let Some(conn) = conn {
             self.process.wires.remove(conn);
             let now = self.world.now.instant;
@@ -146,7 +146,7 @@ impl Shell<'_, '_> {
     }
 }
 
-impl DataEventHandler for Shell<'_, '_> {
+impl DataEventHandler for Driver<'_, '_> {
     fn output(&mut self, client: ClientId) {
         self.write_output(client);
     }
@@ -154,7 +154,7 @@ impl DataEventHandler for Shell<'_, '_> {
     fn close(&mut self, client: ClientId) {
         self.write_output(client);
         self.local.close(&mut self.process.data, |id| id == client);
-        self.hang_up(self.process.wires.client(client));
+        self.disconnect(self.process.wires.client(client));
         self.process.data.handle_closed(self.world.now, client);
     }
 
@@ -173,7 +173,7 @@ impl DataEventHandler for Shell<'_, '_> {
         if let Some(conn) = self.process.wires.primary() {
             self.world.log.digest(&bytes);
             let bytes = match self.world.sabotage {
-                Sabotage::ConfirmTooMuch => exaggerate(bytes),
+                Sabotage::ConfirmTooMuch => inflate_ack(bytes),
                 _ => bytes,
             };
             let now = self.world.now.instant;
@@ -182,7 +182,7 @@ impl DataEventHandler for Shell<'_, '_> {
     }
 
     fn close_primary_link(&mut self) {
-        self.hang_up(self.process.wires.primary());
+        self.disconnect(self.process.wires.primary());
     }
 
     fn connect_link(&mut self, link: DataLinkId, host: String, port: u16) {
@@ -204,7 +204,7 @@ impl DataEventHandler for Shell<'_, '_> {
     }
 
     fn close_link(&mut self, link: DataLinkId) {
-        self.hang_up(self.process.wires.data(link));
+        self.disconnect(self.process.wires.data(link));
     }
 
     fn disk(&mut self, request: DiskRequest) {
@@ -213,7 +213,7 @@ impl DataEventHandler for Shell<'_, '_> {
             let answer = self.disk.do_now(delay, request);
             self.process.data.disk_answered(now, answer);
         } else {
-            self.disk.ask(now.instant, delay, request);
+            self.disk.submit(now.instant, delay, request);
         }
     }
 
@@ -238,25 +238,25 @@ impl DataEventHandler for Shell<'_, '_> {
         self.write_log(level, &text);
     }
 
-    // A connection takes whatever comes, at once.
+    // Simulated connections have no backpressure.
     fn merge_writes(&mut self, _: ClientId) {}
     fn pause_primary_link(&mut self, _: bool) {}
 
-    // Clients are there from the start, and the system knows no roles.
+    // The ports are open from the start, and there is no service manager to notify.
     fn serve(&mut self) {}
     fn role_changed(&mut self, _: bool) {}
 
-    // There is no allocator, and memory is freed on the spot.
+    // There is no allocator to control, and memory is freed synchronously.
     fn free(&mut self, _: Graveyard) {}
     fn allocator(&mut self, _: Ticket, _: AllocatorRequest) {}
 
-    // No scenario says these commands.
+    // No scenario uses the commands that cause these events.
     fn rewrite_config(&mut self, _: Ticket) {}
     fn crash(&mut self, _: String) {}
     fn start_again(&mut self, _: Duration) {}
 }
 
-impl ControlEventHandler for Shell<'_, '_> {
+impl ControlEventHandler for Driver<'_, '_> {
     fn connect(&mut self, link: LinkId, ip: String, port: u16) {
         let reachable = ip.parse::<IpAddr>().ok().and_then(|_| HostId::from_ip(&ip));
         match reachable {
@@ -274,7 +274,7 @@ impl ControlEventHandler for Shell<'_, '_> {
     }
 
     fn close(&mut self, link: LinkId) {
-        self.hang_up(self.process.wires.link(link));
+        self.disconnect(self.process.wires.link(link));
     }
 
     fn save(&mut self, generation: Generation, text: String, fsync: bool) {
@@ -289,18 +289,18 @@ impl ControlEventHandler for Shell<'_, '_> {
         self.die(reason);
     }
 
-    // Machines have addresses only.
+    // Simulated hosts have no DNS names.
     fn look_up(&mut self, lookup: Lookup) {
         let (now, control) = (self.world.now, &mut self.process.control);
         control.looked_up(now, &lookup, Err("unknown host"));
     }
 }
 
-/// The words before the offset that a replica confirms.
+/// The start of `REPLCONF ACK`, up to the offset.
 const ACK: &[u8] = b"*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n";
 
-/// Confirms more than any node has.
-fn exaggerate(bytes: Bytes) -> Bytes {
+/// Replaces the offset in `REPLCONF ACK` with one beyond any real offset.
+fn inflate_ack(bytes: Bytes) -> Bytes {
     if bytes.starts_with(ACK) {
         [ACK, b"$12\r\n999999999999\r\n"].concat().into()
     } else {

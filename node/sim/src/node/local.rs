@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use shoal_core::{ClientId, DataPlane, PeerInfo};
 
-use super::{Node, Surroundings};
+use super::{Node, NodeContext};
 
 /// The local clients of one machine, by connection number. They outlive the process.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl LocalClients {
 
 impl Node {
     /// Opens a connection and returns its number.
-    pub(crate) fn connect(&mut self, world: &Surroundings<'_>) -> Option<u64> {
+    pub(crate) fn connect(&mut self, world: &NodeContext<'_>) -> Option<u64> {
         let data = &mut self.process.as_mut()?.data;
         let client = LocalClient {
             id: Some(data.connect(world.now, PeerInfo::default()).ok()?),
@@ -63,7 +63,7 @@ impl Node {
         client.is_some_and(|client| client.id.is_some())
     }
 
-    pub(crate) fn send(&mut self, world: &mut Surroundings<'_>, number: u64, bytes: &[u8]) {
+    pub(crate) fn send(&mut self, world: &mut NodeContext<'_>, number: u64, bytes: &[u8]) {
         if let Some(client) = self.local.clients.get_mut(&number)
             && client.id.is_some()
         {
@@ -73,7 +73,7 @@ impl Node {
     }
 
     /// Passes all pending input to the data plane, unless it is suspended.
-    pub(crate) fn read_local_input(&mut self, world: &mut Surroundings<'_>) {
+    pub(crate) fn read_local_input(&mut self, world: &mut NodeContext<'_>) {
         let Some(process) = self.process.as_mut().filter(|it| !it.is_data_suspended) else {
             return;
         };
@@ -83,7 +83,7 @@ impl Node {
                 process.data.handle_input(world.now, id, &input);
             }
         }
-        self.settle(world);
+        self.flush(world);
     }
 
     pub(crate) fn receive(&mut self, number: u64) -> Vec<u8> {
@@ -96,11 +96,11 @@ impl Node {
         core::mem::take(&mut client.output)
     }
 
-    pub(crate) fn disconnect(&mut self, world: &mut Surroundings<'_>, number: u64) {
+    pub(crate) fn disconnect(&mut self, world: &mut NodeContext<'_>, number: u64) {
         let id = self.local.clients.remove(&number).and_then(|it| it.id);
         if let (Some(id), Some(process)) = (id, &mut self.process) {
             process.data.handle_closed(world.now, id);
-            self.settle(world);
+            self.flush(world);
         }
     }
 }

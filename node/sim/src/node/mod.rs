@@ -1,4 +1,4 @@
-//! One simulated machine: both planes, their queues, their connections, their disk.
+//! A simulated machine, with its disk and the process that runs on it.
 
 mod arrivals;
 pub(crate) mod config;
@@ -17,58 +17,53 @@ use crate::log::{EventLog, Traffic};
 use crate::trace::{Trace, TraceEvent};
 use crate::wires::Wires;
 use crate::world::Sabotage;
-use driver::Shell;
+use driver::Driver;
 use local::LocalClients;
 
-/// Every node's client port.
 pub(crate) const CLIENT_PORT: u16 = 7000;
-/// Every node's bus port.
 pub(crate) const BUS_PORT: u16 = 17000;
 
-/// What the nodes of a world share.
-pub(crate) struct Surroundings<'a> {
+pub(crate) struct NodeContext<'a> {
     pub(crate) network: &'a mut Network<Bytes>,
     pub(crate) log: &'a mut EventLog,
     pub(crate) traffic: &'a mut Traffic,
-    /// Grows whenever a node sees its cluster in another way than before.
+    /// A counter that increases whenever a node's view of the cluster changes.
     pub(crate) views: &'a mut u64,
     pub(crate) now: Now,
     pub(crate) disk_delay: Duration,
     pub(crate) sabotage: Sabotage,
-    /// Packets of the bus are [packed](crate::packed).
+    /// Whether cluster bus packets are [packed](crate::packed).
     pub(crate) packs: bool,
-    /// Votes that left this node in this turn: for whom, and the packet as it was sent.
+    /// The votes sent during the current event, each with its candidate.
     pub(crate) sent_votes: &'a mut Vec<(Option<HostId>, Bytes)>,
 }
 
-/// A running process on a machine.
 pub(crate) struct Process {
-    /// Apart from the rest, which every packet needs.
+    /// Boxed to keep the fields that every packet needs close together in memory.
     pub(crate) data: Box<DataPlane>,
     pub(crate) control: ControlPlane,
     pub(crate) wires: Wires,
-    /// DEBUG SLEEP: the data plane does nothing until then.
+    /// The end of a `DEBUG SLEEP`. The data plane gets no timeouts until then.
     stalled_until: Instant,
     /// The data plane gets no input and no timeouts while this is set.
     is_data_suspended: bool,
     /// Network input for the suspended data plane.
     deferred: Vec<Arrival<Bytes>>,
-    /// When the data plane wants to be woken, as it was when it was last asked to do something.
+    /// The data plane's next timeout, cached after its last call.
     data_due: Option<Instant>,
     /// Client input is executed inline where possible, as with `io-threads`.
     has_io_threads: bool,
     /// When the data thread wakes up for the work that inline execution has deferred.
     catch_up_at: Option<Instant>,
-    /// Why the process ended itself.
+    /// The fatal error that the process exited with.
     pub(crate) died: Option<String>,
-    /// When it last asked for votes.
+    /// When the node last sent a vote request.
     pub(crate) asked_votes: Option<Instant>,
-    /// It has come to an orderly end.
+    /// Whether the process has shut down cleanly.
     pub(crate) ended: bool,
 }
 
 impl Process {
-    /// Whether the data plane wants to be woken by now.
     pub(crate) fn is_data_due(&self, now: Instant) -> bool {
         self.next_data_timeout().is_some_and(|at| at <= now)
     }
@@ -78,7 +73,7 @@ impl Process {
         Some(due.max(self.stalled_until))
     }
 
-    fn hear_disk(&mut self, now: Now, done: Done, trace: &mut Trace) {
+    fn handle_disk_done(&mut self, now: Now, done: Done, trace: &mut Trace) {
         match done {
             Done::Saved(generation) => {
                 trace.record(|| TraceEvent::Saved);
@@ -93,22 +88,20 @@ impl Process {
     }
 }
 
-/// A machine: the disk stays when the process ends.
+/// A simulated machine. Its disk outlives the process.
 pub(crate) struct Node {
     pub(crate) host: HostId,
-    /// Its address as text.
     ip: String,
     pub(crate) disk: Disk,
     pub(crate) process: Option<Process>,
-    /// The last lines of its redis.conf.
+    /// The lines appended to the base redis.conf.
     pub(crate) conf: String,
-    /// When it last began another history: it started, or was told to copy everything anew.
+    /// When the node last started or began a full resync.
     pub(crate) changed: Instant,
-    /// How far its clock is ahead of the others, in microseconds.
+    /// The offset of the wall clock, in microseconds.
     pub(crate) clock: i64,
     /// How long the data thread takes to wake up after inline execution.
     pub(crate) wake_delay: Duration,
-    /// How often the process was started.
     pub(crate) starts: u64,
     pub(crate) trace: Trace,
     local: LocalClients,
@@ -133,10 +126,9 @@ impl Node {
         }
     }
 
-    /// Starts the process, from whatever nodes.conf is on the disk.
     pub(crate) fn start(
         &mut self,
-        world: &mut Surroundings<'_>,
+        world: &mut NodeContext<'_>,
         node_timeout: Duration,
     ) -> Result<(), String> {
         self.starts += 1;
@@ -170,12 +162,12 @@ impl Node {
         world
             .log
             .add(world.now.instant, self.host, format_args!("starts"));
-        self.settle(world);
+        self.flush(world);
         while let Some(answer) = self.disk.answer_now() {
             if let Some(process) = &mut self.process {
                 process.data.disk_answered(world.now, answer);
             }
-            self.settle(world);
+            self.flush(world);
         }
         Ok(())
     }
@@ -199,18 +191,17 @@ impl Node {
     }
 
     /// Completes all pending disk operations at once.
-    pub(crate) fn flush_disk(&mut self, world: &mut Surroundings<'_>) {
+    pub(crate) fn flush_disk(&mut self, world: &mut NodeContext<'_>) {
         while let Some(done) = self.disk.next_done() {
             if let Some(done) = self.disk.poll(done)
                 && let Some(process) = &mut self.process
             {
-                process.hear_disk(world.now, done, &mut self.trace);
+                process.handle_disk_done(world.now, done, &mut self.trace);
             }
-            self.settle(world);
+            self.flush(world);
         }
     }
 
-    /// When this node wants to be woken.
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         let process = self.process.as_ref()?;
         [
@@ -224,8 +215,7 @@ impl Node {
         .min()
     }
 
-    /// Lets time pass.
-    pub(crate) fn handle_timeout(&mut self, world: &mut Surroundings<'_>) {
+    pub(crate) fn handle_timeout(&mut self, world: &mut NodeContext<'_>) {
         let now = world.now;
         let Some(process) = &mut self.process else {
             return;
@@ -233,7 +223,7 @@ impl Node {
         let mut disk_answered_data = false;
         while let Some(done) = self.disk.poll(now.instant) {
             disk_answered_data |= matches!(done, Done::Answer(_));
-            process.hear_disk(now, done, &mut self.trace);
+            process.handle_disk_done(now, done, &mut self.trace);
         }
         let control_due = process.control.poll_timeout();
         if control_due.is_some_and(|at| at <= now.instant) {
@@ -242,66 +232,66 @@ impl Node {
         if process.is_data_due(now.instant) {
             process.data.handle_timeout(now);
         } else if !disk_answered_data && process.catch_up_at.is_none() {
-            return self.settle_control(world);
+            return self.flush_control(world);
         }
-        self.settle(world);
+        self.flush(world);
     }
 
-    /// Drains every queue until nothing is left to do.
-    pub(crate) fn settle(&mut self, world: &mut Surroundings<'_>) {
+    /// Processes all queued output, and caches the data plane's next timeout.
+    pub(crate) fn flush(&mut self, world: &mut NodeContext<'_>) {
         self.drain(world);
         if let Some(process) = &mut self.process {
             process.data_due = process.data.poll_timeout();
         }
     }
 
-    /// The same when only the control plane had something to do: nearly always the data plane need not be bothered then.
-    fn settle_control(&mut self, world: &mut Surroundings<'_>) {
-        let Some(mut shell) = self.shell(world) else {
+    /// Like [`Self::flush`], but skips the data plane unless the control plane has messages for it.
+    fn flush_control(&mut self, world: &mut NodeContext<'_>) {
+        let Some(mut driver) = self.driver(world) else {
             return;
         };
-        shell.serve_control();
-        if shell.process.control.has_news_for_data() {
-            return self.settle(world);
+        driver.serve_control();
+        if driver.process.control.has_news_for_data() {
+            return self.flush(world);
         }
-        while let Some(transmit) = shell.process.control.poll_transmit() {
-            shell.transmit(transmit);
+        while let Some(transmit) = driver.process.control.poll_transmit() {
+            driver.transmit(transmit);
         }
     }
 
-    fn drain(&mut self, world: &mut Surroundings<'_>) {
-        let Some(mut shell) = self.shell(world) else {
+    fn drain(&mut self, world: &mut NodeContext<'_>) {
+        let Some(mut driver) = self.driver(world) else {
             return;
         };
-        if shell.process.catch_up_at.take().is_some() {
-            shell.process.data.catch_up(shell.world.now);
+        if driver.process.catch_up_at.take().is_some() {
+            driver.process.data.catch_up(driver.world.now);
         }
-        let is_data_running = !shell.process.is_data_suspended;
-        // Who has given up does nothing more.
-        while shell.process.died.is_none() {
+        let is_data_running = !driver.process.is_data_suspended;
+        // A process does nothing after a fatal error.
+        while driver.process.died.is_none() {
             let mut busy = false;
-            while let Some(message) = shell.process.data.poll_to_control() {
-                let now = shell.world.now;
-                shell.process.control.handle_data(now, message);
+            while let Some(message) = driver.process.data.poll_to_control() {
+                let now = driver.world.now;
+                driver.process.control.handle_data(now, message);
                 busy = true;
             }
-            busy |= shell.serve_control();
-            while is_data_running && let Some(message) = shell.process.control.poll_to_data() {
-                shell.trace.record(|| TraceEvent::ToData(message.clone()));
-                *shell.world.views += u64::from(matches!(message, ToData::View(_)));
-                let now = shell.world.now;
-                shell.process.data.handle_control(now, message);
+            busy |= driver.serve_control();
+            while is_data_running && let Some(message) = driver.process.control.poll_to_data() {
+                driver.trace.record(|| TraceEvent::ToData(message.clone()));
+                *driver.world.views += u64::from(matches!(message, ToData::View(_)));
+                let now = driver.world.now;
+                driver.process.data.handle_control(now, message);
                 busy = true;
             }
-            while let Some(transmit) = shell.process.control.poll_transmit() {
-                shell.transmit(transmit);
+            while let Some(transmit) = driver.process.control.poll_transmit() {
+                driver.transmit(transmit);
                 busy = true;
             }
             while is_data_running
-                && shell.process.died.is_none()
-                && let Some(event) = shell.process.data.poll_event()
+                && driver.process.died.is_none()
+                && let Some(event) = driver.process.data.poll_event()
             {
-                event.dispatch(&mut shell);
+                event.dispatch(&mut driver);
                 busy = true;
             }
             if !busy {
@@ -310,9 +300,9 @@ impl Node {
         }
     }
 
-    /// The machine, while a process runs on it.
-    fn shell<'a, 'w>(&'a mut self, world: &'a mut Surroundings<'w>) -> Option<Shell<'a, 'w>> {
-        Some(Shell {
+    /// Returns the event handler for both planes, or `None` if no process is running.
+    fn driver<'a, 'w>(&'a mut self, world: &'a mut NodeContext<'w>) -> Option<Driver<'a, 'w>> {
+        Some(Driver {
             host: self.host,
             process: self.process.as_mut()?,
             disk: &mut self.disk,

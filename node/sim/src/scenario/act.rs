@@ -1,4 +1,4 @@
-//! What can be done to a world, as values: days draw them, files spell them, and here they are carried out.
+//! The actions of a scenario, and their execution.
 
 use core::time::Duration;
 
@@ -9,45 +9,45 @@ use super::Nodes;
 use crate::disk::{DiskFault, Loss};
 use crate::world::{Stuck, World};
 
-/// Something that fails, is repaired, or is asked for. How a file says it stands with [`Scenario`](super::Scenario).
+/// A fault, a repair or an operator command. Its `Display` form is a line of a scenario file.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Act {
-    /// Processes end without a word.
+    /// Crashes the nodes.
     Kill(Nodes, Loss),
-    /// They start again, where none runs.
+    /// Starts those of the nodes that are not running.
     Start(Nodes),
-    /// Nothing passes between these and the others any more. Among themselves they talk.
+    /// Partitions the nodes from all others. They can still reach each other.
     Isolate(Nodes),
-    /// From the first nothing reaches the second any more.
+    /// Cuts the links from the first set of nodes to the second, in that direction only.
     Cut(Nodes, Nodes),
-    /// From the first to the second everything takes longer by this.
+    /// Adds latency to the links from the first set of nodes to the second.
     Slow(Nodes, Nodes, Duration),
-    /// No way is cut or slow any more.
+    /// Restores all cut and slowed links.
     Heal,
-    /// How bad the network is everywhere.
+    /// Sets the delay, loss and reordering of the whole network.
     Network(Faults),
-    /// How long a disk takes for a sync.
+    /// Sets the duration of a sync on all disks.
     Sync(Duration),
-    /// Disks fail, or are repaired.
+    /// Sets the fault of the nodes' disks. `None` repairs them.
     Disk(Nodes, Option<DiskFault>),
-    /// An operator sets the clock: forward or back. How time passes is the same as ever.
+    /// Steps the wall clock of the nodes. Monotonic time is unaffected.
     Clock(Nodes, Jump),
-    /// A command of an operator at each of these nodes. `@3` stands for the id of node 3.
+    /// Sends a command to each of the nodes. The argument `@3` is replaced by the ID of node 3.
     Tell(Nodes, Vec<String>),
 }
 
-/// How far a clock is set.
+/// A step of a wall clock.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Jump {
-    /// Into the future.
+    /// Sets the clock forward.
     Forward(Duration),
-    /// Into the past.
+    /// Sets the clock back.
     Back(Duration),
 }
 
 impl Act {
-    /// Does it. What nodes refuse, with the reason.
+    /// Executes the action, and returns the error replies of nodes that refused it.
     pub(crate) fn carry_out(&self, world: &mut World) -> Result<Vec<(HostId, String)>, Stuck> {
         match self {
             Self::Kill(nodes, loss) => {
@@ -65,12 +65,12 @@ impl Act {
                 world.network_mut().partition(&[&some, &others]);
             }
             Self::Cut(from, to) => {
-                for (from, to) in ways(world, from, to) {
+                for (from, to) in links(world, from, to) {
                     world.network_mut().cut(from, to);
                 }
             }
             Self::Slow(from, to, by) => {
-                for (from, to) in ways(world, from, to) {
+                for (from, to) in links(world, from, to) {
                     world.network_mut().slow_down(from, to, *by);
                 }
             }
@@ -87,33 +87,36 @@ impl Act {
                     world.set_clock(host, *jump);
                 }
             }
-            Self::Tell(nodes, words) => return Ok(tell(world, nodes, words)),
+            Self::Tell(nodes, words) => return Ok(send_command(world, nodes, words)),
         }
         Ok(Vec::new())
     }
 }
 
-/// From each of the first to each of the second.
-fn ways(world: &World, from: &Nodes, to: &Nodes) -> Vec<(HostId, HostId)> {
+/// Returns all directed links from a node in `from` to another node in `to`.
+fn links(world: &World, from: &Nodes, to: &Nodes) -> Vec<(HostId, HostId)> {
     let (from, to) = (from.in_world(world), to.in_world(world));
     let from = from.into_iter();
-    let ways = from.flat_map(|from| to.iter().map(move |to| (from, *to)));
-    ways.filter(|(from, to)| from != to).collect()
+    let links = from.flat_map(|from| to.iter().map(move |to| (from, *to)));
+    links.filter(|(from, to)| from != to).collect()
 }
 
-/// Words by which an operator gives epochs without asking any peer.
-const BY_FORCE: [&str; 4] = ["SETSLOT", "MIGRATESLOTS", "BUMPEPOCH", "TAKEOVER"];
+/// The subcommands and options that can bump an epoch without consensus.
+const EPOCH_BUMPING: [&str; 4] = ["SETSLOT", "MIGRATESLOTS", "BUMPEPOCH", "TAKEOVER"];
 
-fn tell(world: &mut World, nodes: &Nodes, words: &[String]) -> Vec<(HostId, String)> {
-    let is_forceful = |word: &String| BY_FORCE.iter().any(|it| it.eq_ignore_ascii_case(word));
+fn send_command(world: &mut World, nodes: &Nodes, words: &[String]) -> Vec<(HostId, String)> {
+    let is_forceful = |word: &String| EPOCH_BUMPING.iter().any(|it| it.eq_ignore_ascii_case(word));
     if words.iter().any(is_forceful) {
         world.expect_operator();
     }
-    let words: Vec<String> = words.iter().map(|word| named(world, word)).collect();
+    let words: Vec<String> = words
+        .iter()
+        .map(|word| expand_node_id(world, word))
+        .collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let mut refusals = Vec::new();
     for host in nodes.in_world(world) {
-        let replies = world.tell(host, &[&words]);
+        let replies = world.send_commands(host, &[&words]);
         if let Some(error) = replies.first().and_then(Frame::as_error) {
             refusals.push((host, String::from_utf8_lossy(error).into_owned()));
         }
@@ -121,8 +124,8 @@ fn tell(world: &mut World, nodes: &Nodes, words: &[String]) -> Vec<(HostId, Stri
     refusals
 }
 
-/// `@3` is the id of node 3, if that runs.
-fn named(world: &World, word: &str) -> String {
+/// Replaces an argument such as `@3` with that node's ID, if the node is running.
+fn expand_node_id(world: &World, word: &str) -> String {
     let number = word.strip_prefix('@').and_then(|it| it.parse::<u32>().ok());
     let host = number.and_then(|number| Some(HostId(number.checked_sub(1)?)));
     let id = host.and_then(|host| world.id_of(host));

@@ -1,23 +1,21 @@
-//! What a replica has confirmed is there when it becomes the primary, and afterwards.
+//! Checks that a replica keeps the writes that it confirmed, including after its promotion.
 //!
-//! What a node has for certain is remembered until it starts anew or copies another one anew, and is compared with what
-//! it has, again and again.
+//! Each node's data is compared periodically with the writes that it is known to hold. A restart or
+//! a full resync clears that set.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_simnet::HostId;
 
-use crate::clients::{Group, Manners};
+use crate::clients::{ClientOptions, Group};
 use crate::days::number_at;
 use crate::world::{Stuck, World};
 
-/// How often it is looked at what nodes have.
-const LOOK: Duration = Duration::from_millis(200);
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Clients that ask for the confirmation of a replica.
-pub(super) const fn clients(writers: usize) -> Manners {
-    Manners {
+pub(super) const fn clients(writers: usize) -> ClientOptions {
+    ClientOptions {
         writers,
         think: Duration::from_millis(40),
         confirm: true,
@@ -25,30 +23,28 @@ pub(super) const fn clients(writers: usize) -> Manners {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
-pub(super) struct Promises {
-    /// Who was one when it was last looked.
+pub(super) struct ConfirmedWrites {
+    /// The primaries at the last check.
     primaries: BTreeSet<HostId>,
-    /// How many replicas became primaries that had confirmed something.
+    /// The number of promoted replicas that had confirmed a write.
     pub(super) promoted: u64,
-    next_look: Duration,
+    next_check: Duration,
 }
 
-impl Promises {
-    /// Compares what nodes have with what they must have, if it is time for it.
-    pub(super) fn look(&mut self, world: &mut World) -> Result<(), Stuck> {
-        if world.elapsed() < self.next_look {
+impl ConfirmedWrites {
+    pub(super) fn poll(&mut self, world: &mut World) -> Result<(), Stuck> {
+        if world.elapsed() < self.next_check {
             return Ok(());
         }
-        self.next_look = world.elapsed() + LOOK;
+        self.next_check = world.elapsed() + CHECK_INTERVAL;
         self.check(world)
     }
 
-    /// The same at once.
+    /// Checks that every node still has the writes that it is known to hold.
     pub(super) fn check(&mut self, world: &mut World) -> Result<(), Stuck> {
         for host in world.hosts() {
-            let held: Vec<(Group, u64)> = world.clients.ledger.held_by(host).collect();
+            let held: Vec<(Group, u64)> = world.clients.history.held_by(host).collect();
             for (group, least) in &held {
                 let number = number_at(world, host, *group)?;
                 if let Some(number) = number.filter(|number| number < least) {

@@ -1,4 +1,4 @@
-//! Chance, in the words of scenarios.
+//! Random choices for generating scenarios.
 
 use core::time::Duration;
 
@@ -8,7 +8,6 @@ use shoal_simnet::{Faults, HostId};
 
 use super::Nodes;
 
-/// What looks like chance.
 pub(crate) struct Draw(Pcg64Mcg);
 
 impl Draw {
@@ -24,8 +23,8 @@ impl Draw {
         u8::try_from(self.below(below)).unwrap_or(0)
     }
 
-    /// How bad the network is at most.
-    pub(crate) fn weather(&mut self, delay_millis: u32, loss: u32) -> Faults {
+    /// Returns random network conditions within the given delay and loss percentage.
+    pub(crate) fn network_faults(&mut self, delay_millis: u32, loss: u32) -> Faults {
         Faults {
             delay_max: Duration::from_millis(u64::from(1 + self.below(delay_millis))),
             loss_percent: self.percent(loss),
@@ -37,13 +36,14 @@ impl Draw {
         HostId(self.below(nodes)).into()
     }
 
-    /// About half of them.
+    /// Selects each node with probability 1/2, and at least one.
     pub(crate) fn some(&mut self, nodes: u32) -> Nodes {
         let hosts = (0..nodes).map(HostId);
         let drawn: Nodes = hosts.filter(|_| self.below(2) == 0).collect();
-        match drawn.is_empty() {
-            true => self.one(nodes),
-            false => drawn,
+        if drawn.is_empty() {
+            self.one(nodes)
+        } else {
+            drawn
         }
     }
 }

@@ -1,6 +1,7 @@
-//! A simulated cluster as a stream of messages, for a program that shows it: the same that an observer tells of a real one.
+//! Describes a simulated cluster with the messages that an observer produces for a real one.
 //!
-//! The observer stands where clients do. Nodes are called by their addresses, which stay when an id changes.
+//! The observer is on the clients' side of the network. Nodes are named by address, because a
+//! node's ID can change.
 
 use core::cmp::Reverse;
 use core::time::Duration;
@@ -14,32 +15,30 @@ use shoal_slots::{Epoch, NodeId, SlotSet};
 use super::Moment;
 use crate::world::World;
 
-/// How often writes are counted.
-const COUNT: Duration = Duration::from_millis(250);
+/// The interval at which the write rate is sampled.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// What [`Portrait::look`] has to be told of a node.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) struct Look {
+pub(super) struct Probe {
     pub(super) host: HostId,
     pub(super) health: Health,
-    /// Whether it runs, and clients reach it.
+    /// Whether the node is running and reachable by clients.
     pub(super) answers: bool,
 }
 
-/// See the module.
-pub(super) struct Portrait<'a> {
+pub(super) struct Feed<'a> {
     show: &'a mut dyn FnMut(Message),
-    /// What each node said of itself while it ran.
+    /// The last state that each node reported while running.
     claims: BTreeMap<HostId, Claim>,
-    /// Who has which id: a dead process cannot be asked.
+    /// The host of each node ID, cached because a crashed node cannot be queried.
     names: BTreeMap<NodeId, HostId>,
     shown: BTreeMap<HostId, Node>,
     served: Option<usize>,
-    /// When acknowledged writes were last counted, and how many there were.
+    /// The time of the last sample, and the total of acknowledged writes then.
     counted: (Duration, u64),
 }
 
-/// What a node says of itself.
+/// A node's own view of its role and slots.
 struct Claim {
     epoch: Epoch,
     slots: SlotSet,
@@ -52,9 +51,10 @@ struct Claim {
 impl Claim {
     fn of(world: &World, host: HostId, gossip: &Gossip) -> Self {
         let me = gossip.myself();
-        let role = match me.is_primary() {
-            true => Role::Primary,
-            false => Role::Replica,
+        let role = if me.is_primary() {
+            Role::Primary
+        } else {
+            Role::Replica
         };
         let moving = gossip.migrating().map(|(slot, to)| (slot.get(), to));
         Self {
@@ -68,7 +68,7 @@ impl Claim {
     }
 }
 
-impl<'a> Portrait<'a> {
+impl<'a> Feed<'a> {
     pub(super) const fn new(show: &'a mut dyn FnMut(Message)) -> Self {
         Self {
             show,
@@ -80,7 +80,8 @@ impl<'a> Portrait<'a> {
         }
     }
 
-    /// Something happened. `by` are those who miss a suspected node; `outage` is for how long some slot was not served.
+    /// Emits an event. `by` holds the nodes that suspect the affected nodes, and `outage` is the
+    /// duration of the current outage.
     pub(super) fn event(&mut self, moment: &Moment, by: &BTreeSet<HostId>, outage: Duration) {
         let Moment { at, what } = moment;
         let mut event = Event::new(millis(*at), what.kind(), what.hosts(), what.text());
@@ -91,10 +92,10 @@ impl<'a> Portrait<'a> {
         (self.show)(Message::Event(event));
     }
 
-    /// Shows every node that is not as it was.
-    pub(super) fn look(&mut self, world: &World, looks: &[Look], served: usize) {
+    /// Emits the nodes and cluster totals that have changed.
+    pub(super) fn update(&mut self, world: &World, probes: &[Probe], served: usize) {
         let at = millis(world.elapsed());
-        for Look { host, .. } in looks {
+        for Probe { host, .. } in probes {
             if let Some(gossip) = world.gossip(*host) {
                 self.names.insert(gossip.my_id(), *host);
                 self.claims.insert(*host, Claim::of(world, *host, gossip));
@@ -102,10 +103,10 @@ impl<'a> Portrait<'a> {
         }
         let owned = self.owned();
         let mut nodes = Vec::new();
-        for look in looks {
-            let node = self.node(*look, owned.get(&look.host));
-            if self.shown.get(&look.host) != Some(&node) {
-                self.shown.insert(look.host, node.clone());
+        for probe in probes {
+            let node = self.node(*probe, owned.get(&probe.host));
+            if self.shown.get(&probe.host) != Some(&node) {
+                self.shown.insert(probe.host, node.clone());
                 nodes.push(node);
             }
         }
@@ -118,7 +119,7 @@ impl<'a> Portrait<'a> {
             self.served = Some(served);
             (self.show)(Message::Cluster(Cluster {
                 at,
-                name: format!("{} simulated nodes, seed {}", looks.len(), world.seed()),
+                name: format!("{} simulated nodes, seed {}", probes.len(), world.seed()),
                 simulated: true,
                 served,
                 writes,
@@ -126,11 +127,11 @@ impl<'a> Portrait<'a> {
         }
     }
 
-    /// How many writes a second were acknowledged since they were last counted, if it is time for it.
+    /// Returns the acknowledged writes per second since the last sample, if a sample is due.
     fn writes(&mut self, world: &World) -> Option<f64> {
-        let (now, acknowledged) = (world.elapsed(), world.clients.ledger.acknowledged);
+        let (now, acknowledged) = (world.elapsed(), world.clients.history.acknowledged);
         let (at, before) = self.counted;
-        if acknowledged == 0 || now < at + COUNT {
+        if acknowledged == 0 || now < at + SAMPLE_INTERVAL {
             return None;
         }
         self.counted = (now, acknowledged);
@@ -138,7 +139,7 @@ impl<'a> Portrait<'a> {
         (before > 0).then_some(rate.round())
     }
 
-    /// Who has which slots: of several who claim one, the one with the greatest epoch, even if it does not run.
+    /// Assigns each slot to the claimant with the greatest epoch, even if that node is down.
     fn owned(&self) -> BTreeMap<HostId, SlotSet> {
         let mut claims: Vec<(&HostId, &Claim)> = self.claims.iter().collect();
         claims.sort_by_key(|(_, claim)| Reverse(claim.epoch));
@@ -151,17 +152,17 @@ impl<'a> Portrait<'a> {
         owned
     }
 
-    fn node(&self, look: Look, slots: Option<&SlotSet>) -> Node {
-        let address = look.host.to_string();
-        let claim = self.claims.get(&look.host);
+    fn node(&self, probe: Probe, slots: Option<&SlotSet>) -> Node {
+        let address = probe.host.to_string();
+        let claim = self.claims.get(&probe.host);
         let name = |id: &NodeId| self.names.get(id).map(ToString::to_string);
         let ranges = slots.into_iter().flat_map(SlotSet::ranges);
         let moves = claim.into_iter().flat_map(|claim| &claim.moving);
         Node {
             role: claim.map_or(Role::Primary, |claim| claim.role),
             primary: claim.and_then(|claim| name(&claim.primary?)),
-            health: look.health,
-            answers: (look.health != Health::Well).then_some(look.answers),
+            health: probe.health,
+            answers: (probe.health != Health::Well).then_some(probe.answers),
             slots: ranges
                 .map(|range| (range.start().get(), range.end().get()))
                 .collect(),
@@ -175,7 +176,7 @@ impl<'a> Portrait<'a> {
                 .collect(),
             connected: claim
                 .filter(|claim| claim.role == Role::Replica)
-                .map(|claim| claim.connected && look.answers),
+                .map(|claim| claim.connected && probe.answers),
             ..Node::new(address.clone(), address)
         }
     }

@@ -1,4 +1,5 @@
-//! A scenario as a file: settings first, then steps, one a line. What is written is read again as the same scenario.
+//! The scenario file format: settings and then steps, one per line. Formatting and parsing
+//! round-trip.
 
 use core::fmt;
 use core::str::FromStr;
@@ -11,7 +12,6 @@ use super::{Scenario, syntax};
 use crate::node::config::config;
 use crate::world::Options;
 
-/// So many nodes are simulated at most.
 const NODES_MAX: u32 = 5000;
 /// The largest number of databases on all nodes together. Each one takes about 800 kB when empty.
 const DATABASES_MAX: u64 = NODES_MAX as u64;
@@ -33,12 +33,12 @@ pub(super) fn check_databases(options: &Options) -> Result<(), String> {
     Ok(())
 }
 
-/// Why a text is no scenario.
+/// An error from parsing a scenario file.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct FileError {
-    /// The line, from 1 on.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// What is wrong with it.
+    /// The error message.
     pub what: String,
 }
 
@@ -71,7 +71,6 @@ impl FromStr for Scenario {
     }
 }
 
-/// What has been read.
 #[derive(Default)]
 struct Reader {
     scenario: Scenario,
@@ -79,11 +78,10 @@ struct Reader {
 }
 
 impl Reader {
-    /// Reads a line.
     fn read(&mut self, words: &[&str]) -> Result<(), String> {
         match *words {
             [] => {}
-            // What is done then may stand beside the time.
+            // An action may follow the time on the same line.
             ["at", time, ref act @ ..] if !act.is_empty() => {
                 self.read(&["at", time])?;
                 self.read(act)?;
@@ -128,7 +126,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Without a word about it each primary has a replica.
+    /// Validates the scenario. By default, half of the nodes are primaries.
     fn end(mut self) -> Result<Scenario, String> {
         let nodes = self.scenario.options.nodes;
         let half = u16::try_from(nodes / 2).unwrap_or(u16::MAX).max(1);
@@ -223,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn scenario_round_trips_through_text() {
         let mut scenarios: Vec<Scenario> = (0..20).map(Scenario::from_seed).collect();
         scenarios.extend((0..20).map(Scenario::failovers));
         let named = Trouble::ALL.map(|trouble| Scenario::default().with(trouble));
@@ -237,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_in_the_manual_goes_well() {
+    fn example_in_manual_passes() {
         let page = include_str!("../../../docs/rehearse.md");
         let blocks = page.split("```");
         let example = blocks.filter_map(|block| block.strip_prefix("text\nnodes "));
@@ -248,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_may_say_when_and_why() {
+    fn lines_accept_time_prefix_and_comments() {
         let text = "nodes 4 # few\nprimaries 2\nconfig hz 1\n\n# Now:\nat 5s kill 1\n  start 1\n";
         let scenario: Scenario = text.parse().expect("it is a scenario");
         assert_eq!((scenario.options.nodes, scenario.shards), (4, 2));
@@ -258,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
+    fn parse_error_includes_line_number() {
         assert!(error("nodes 6\n\nkil 1\n").starts_with("line 3: unknown word \"kil\""));
         assert_eq!(
             error("nodes 3\nkill 4"),
@@ -297,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_means_the_same_however_it_was_saved() {
+    fn bom_and_line_endings_do_not_affect_parsing() {
         let text = "# ours\nnodes 4\nseed 7\n";
         let clean: Scenario = text.parse().expect("it is a scenario");
         assert_eq!((clean.options.nodes, clean.seed), (4, 7));

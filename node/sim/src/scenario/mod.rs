@@ -1,5 +1,5 @@
-//! What happens to a cluster, as a value: who is there, and what is done to them, one step after the other. A file can say it,
-//! a seed can draw it, and when it goes wrong it can be made smaller.
+//! Scenarios: a cluster configuration and a sequence of steps. A scenario can be parsed from a
+//! file, generated from a seed, and minimized when it fails.
 
 mod act;
 mod compat;
@@ -31,32 +31,33 @@ pub use report::Report;
 pub use shrink::Shrunk;
 pub use trouble::Trouble;
 
-use crate::days::{Outcome, replicas_become_equal};
+use crate::days::{Outcome, check_replicas_converge};
 use crate::world::{Options, Sabotage, Stuck, World};
-use feed::Portrait;
+use feed::Feed;
 use watch::Watch;
 
-/// How long a cluster may take to find itself, at the start and after the last step.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// The maximum wait for the cluster to become healthy or to serve all slots.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// A cluster and what happens to it: the same scenario gives the same run. Its text is that of a scenario file.
+/// A reproducible simulation run. `Display` and `FromStr` use the scenario file format.
 ///
-/// When the last step is done everything is repaired, and the cluster has to be well again.
+/// After the last step, all faults are repaired and the cluster must recover.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// Where everything that looks like chance comes from.
+    /// The random seed.
     pub seed: u64,
-    /// The world. Its first nodes are the primaries.
+    /// The configuration of the simulated cluster. The first nodes are the primaries.
     pub options: Options,
-    /// How many shards.
+    /// The number of shards.
     pub shards: u16,
-    /// Whether nodes that know no peer meet each other first. Otherwise each has a nodes.conf that names all.
+    /// Whether the cluster forms with `CLUSTER MEET`. Otherwise each node starts from a nodes.conf
+    /// that lists all nodes.
     pub meet: bool,
-    /// How many clients write, and ask a replica to confirm it.
+    /// The number of clients. Each follows its writes with `WAIT 1`.
     pub clients: usize,
-    /// How long the cluster is left alone first, to see what it costs when nothing happens.
+    /// The time before the first step, during which idle traffic is measured.
     pub quiet: Duration,
-    /// What happens then.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
@@ -64,20 +65,20 @@ pub struct Scenario {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Step {
-    /// Time passes.
+    /// Waits for the given time.
     Wait(Duration),
-    /// Time passes until so much of it has passed since the first step.
+    /// Waits until the given time after the start of the first step.
     At(Duration),
-    /// Time passes until every slot has a primary that serves it.
+    /// Waits until every slot is served by a primary.
     UntilServed,
-    /// Time passes until all nodes run and agree, and all replicas are connected.
+    /// Waits until all nodes are running and agree, and all replicas are connected.
     UntilWell,
-    /// Something is done.
+    /// Executes an action.
     Act(Act),
 }
 
 impl Default for Scenario {
-    /// Three primaries with a replica each, to whom nothing happens.
+    /// Returns a scenario with three primaries, one replica each, and no steps.
     fn default() -> Self {
         Self {
             seed: 1,
@@ -92,48 +93,51 @@ impl Default for Scenario {
 }
 
 impl Scenario {
-    /// The same with a rule broken on purpose.
+    /// Returns the scenario with a deliberate bug, which the checks should detect.
     #[must_use]
     pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
         self.options.sabotage = sabotage;
         self
     }
 
-    /// Lives through it, and tells every moment that counts.
-    pub fn run(&self, tell: &mut dyn FnMut(&Moment)) -> Report {
-        self.run_with_progress(tell, None, &mut |_| ())
+    /// Runs the scenario, and calls `on_event` for each notable event.
+    pub fn run(&self, on_event: &mut dyn FnMut(&Moment)) -> Report {
+        self.run_with_progress(on_event, None, &mut |_| ())
     }
 
-    /// The same, and shows the cluster as an observer would who stands where clients do. Every moment is among the messages, too.
+    /// Like [`Self::run`], and also passes to `show` the messages that an observer on the clients'
+    /// side of the network would produce. The messages include every event.
     pub fn run_and_show(
         &self,
-        tell: &mut dyn FnMut(&Moment),
+        on_event: &mut dyn FnMut(&Moment),
         show: &mut dyn FnMut(Message),
     ) -> Report {
-        self.run_with_progress(tell, Some(show), &mut |_| ())
+        self.run_with_progress(on_event, Some(show), &mut |_| ())
     }
 
-    /// Either of the two, for a run that takes long: `progress` hears how much virtual time has passed, every 50 ms of it.
+    /// Like [`Self::run_and_show`], with `show` optional. Calls `progress` with the elapsed virtual
+    /// time after every 50 ms of it.
     pub fn run_with_progress<'a>(
         &self,
-        tell: &'a mut (dyn FnMut(&Moment) + 'a),
+        on_event: &'a mut (dyn FnMut(&Moment) + 'a),
         show: Option<&'a mut (dyn FnMut(Message) + 'a)>,
         progress: &'a mut (dyn FnMut(Duration) + 'a),
     ) -> Report {
-        let portrait = show.map(Portrait::new);
+        let feed = show.map(Feed::new);
         let mut report = Report::default();
         if let Err(reason) = file::check_databases(&self.options) {
             report.outcome.result = Err(Stuck::CannotStart(reason));
             return report;
         }
-        let world = match self.meet {
-            true => Ok(World::new(self.seed, self.options.clone())),
-            false => World::founded(self.seed, self.options.clone(), self.shards),
+        let world = if self.meet {
+            Ok(World::new(self.seed, self.options.clone()))
+        } else {
+            World::founded(self.seed, self.options.clone(), self.shards)
         };
         match world {
             Err(stuck) => report.outcome.result = Err(stuck),
             Ok(mut world) => {
-                let result = self.live(&mut world, tell, portrait, progress, &mut report);
+                let result = self.simulate(&mut world, on_event, feed, progress, &mut report);
                 let promoted = report.outcome.promoted;
                 report.outcome = Outcome {
                     promoted,
@@ -144,32 +148,32 @@ impl Scenario {
         report
     }
 
-    fn live<'a>(
+    fn simulate<'a>(
         &self,
         world: &mut World,
-        tell: &'a mut (dyn FnMut(&Moment) + 'a),
-        portrait: Option<Portrait<'a>>,
+        on_event: &'a mut (dyn FnMut(&Moment) + 'a),
+        feed: Option<Feed<'a>>,
         progress: &'a mut (dyn FnMut(Duration) + 'a),
         report: &mut Report,
     ) -> Result<(), Stuck> {
         if self.meet {
             world.form_cluster(self.shards)?;
         }
-        let mut watch = Watch::new(world, tell, portrait, progress);
+        let mut watch = Watch::new(world, on_event, feed, progress);
         let result = self.take_steps(world, &mut watch, report);
         report.outage = watch.outage();
         result
     }
 
-    /// Waits until all is well, lets happen what shall, and sees that all is well again.
+    /// Waits for a healthy cluster, executes the steps, and checks that the cluster recovers.
     fn take_steps(
         &self,
         world: &mut World,
         watch: &mut Watch<'_>,
         report: &mut Report,
     ) -> Result<(), Stuck> {
-        watch.until(world, PATIENCE, World::is_well)?;
-        watch.say(world, Happening::Well);
+        watch.until(world, RECOVERY_TIMEOUT, World::is_well)?;
+        watch.emit(world, Happening::Well);
 
         let (begin, before) = (world.elapsed(), world.traffic());
         watch.follow(world, self.quiet)?;
@@ -178,30 +182,30 @@ impl Scenario {
         let (begin, before) = (world.elapsed(), world.traffic());
         watch.forget_outage();
         if self.clients > 0 {
-            watch.expect_promises(world)?;
+            watch.track_confirmed_writes(world)?;
             world.add_clients(confirmed_writes::clients(self.clients));
         }
         for step in &self.steps {
             step.take(world, watch, begin)?;
         }
         self.repair(world, watch)?;
-        watch.until(world, PATIENCE, World::is_well)?;
-        watch.say(world, Happening::Well);
+        watch.until(world, RECOVERY_TIMEOUT, World::is_well)?;
+        watch.emit(world, Happening::Well);
         report.busy = report::rate(world, begin, before);
         if self.clients > 0 {
-            replicas_become_equal(world)?;
-            report.outcome.promoted = watch.promises_are_kept(world)?;
+            check_replicas_converge(world)?;
+            report.outcome.promoted = watch.check_confirmed_writes(world)?;
         }
         Ok(())
     }
 
-    /// The same fault with fewer steps, fewer nodes and less time, found in about so many runs. `None` if nothing goes wrong.
+    /// Minimizes a failing scenario to fewer steps, fewer nodes and shorter waits, using at most
+    /// about `runs` runs. Returns `None` if the scenario passes.
     #[must_use]
     pub fn shrink(&self, runs: u32) -> Option<Shrunk> {
         Shrunk::of(self, runs)
     }
 
-    /// What the steps have left broken.
     fn repair(&self, world: &mut World, watch: &mut Watch<'_>) -> Result<(), Stuck> {
         *world.network_mut().faults_mut() = self.options.faults;
         world.network_mut().heal();
@@ -209,8 +213,8 @@ impl Scenario {
         let hosts = world.hosts().into_iter();
         let faulty: Nodes = hosts.filter(|host| world.has_faulty_disk(*host)).collect();
         for host in world.hosts() {
-            // No node is to end any more.
-            world.tell(host, &[&["SHUTDOWN", "ABORT"]]);
+            // Cancel shutdowns that are still pending.
+            world.send_commands(host, &[&["SHUTDOWN", "ABORT"]]);
         }
         let hosts = world.hosts().into_iter();
         let down: Nodes = hosts.filter(|host| !world.is_running(*host)).collect();
@@ -223,14 +227,13 @@ impl Scenario {
         Ok(())
     }
 
-    /// The first so many of its nodes.
     fn first(count: usize) -> Nodes {
         (0..).map(HostId).take(count).collect()
     }
 }
 
 impl Step {
-    /// `begin` is when the first step was taken.
+    /// Executes the step. `begin` is the start time of the first step.
     fn take(&self, world: &mut World, watch: &mut Watch<'_>, begin: Duration) -> Result<(), Stuck> {
         match self {
             Self::Wait(time) => watch.follow(world, *time),
@@ -238,8 +241,8 @@ impl Step {
                 let left = (begin + *time).saturating_sub(world.elapsed());
                 watch.follow(world, left)
             }
-            Self::UntilServed => watch.until_served(world, PATIENCE),
-            Self::UntilWell => watch.until(world, PATIENCE, World::is_well),
+            Self::UntilServed => watch.until_served(world, RECOVERY_TIMEOUT),
+            Self::UntilWell => watch.until(world, RECOVERY_TIMEOUT, World::is_well),
             Self::Act(act) => watch.act(world, act),
         }
     }

@@ -1,4 +1,4 @@
-//! What can happen in a scenario, in words.
+//! The events that a running scenario reports.
 
 use core::fmt;
 use core::time::Duration;
@@ -9,12 +9,12 @@ use shoal_slots::SLOT_COUNT;
 
 use super::Act;
 
-/// Something worth telling.
+/// An event with its time.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Moment {
-    /// When, since the world began.
+    /// The time since the start of the simulation.
     pub at: Duration,
-    /// What.
+    /// The event.
     pub what: Happening,
 }
 
@@ -22,27 +22,27 @@ pub struct Moment {
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Happening {
-    /// The scenario does something.
+    /// The scenario executed an action.
     Done(Act),
-    /// A node refuses what it is told, and says why.
+    /// A node replied to a command with this error.
     Refused(HostId, String),
-    /// A node writes into its log, or something happens to its machine.
+    /// A line of a node's log, or a note about its machine.
     Noted(HostId, String),
-    /// A node doubts these nodes (PFAIL).
+    /// Some node flagged these nodes PFAIL.
     Suspected(Vec<HostId>),
-    /// A majority holds these nodes for dead (FAIL), and the first node says so.
+    /// Some node flagged these nodes FAIL, after reports from a majority.
     Failed(Vec<HostId>),
-    /// These nodes are believed again.
+    /// These nodes are no longer flagged as failing.
     Recovered(Vec<HostId>),
-    /// A replica asks the primaries for their votes.
+    /// A replica started an election.
     Stands(HostId),
-    /// The first node votes for the second.
+    /// The first node voted for the second.
     Voted([HostId; 2]),
     /// These nodes became primaries with slots.
     Promoted(Vec<HostId>),
-    /// These nodes are the primaries of no slot any more: others are, or no node.
+    /// These primaries lost all their slots.
     Replaced(Vec<HostId>),
-    /// So many slots have a primary that serves them.
+    /// The number of served slots changed to this value.
     Served(usize),
     /// All nodes agree about every slot, and every replica is connected to its primary.
     Well,
@@ -86,7 +86,6 @@ impl Happening {
         }
     }
 
-    /// Returns the kind of the corresponding [`Event`].
     pub(super) const fn kind(&self) -> Kind {
         match self {
             Self::Done(_) => Kind::Done,
@@ -105,7 +104,7 @@ impl Happening {
         }
     }
 
-    /// One word for what it is.
+    /// Returns the name of the variant in lowercase.
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
@@ -124,7 +123,7 @@ impl Happening {
         }
     }
 
-    /// What there is to say beside that and whom it happens to.
+    /// Returns the action, message or slot count as text. Empty for other events.
     #[must_use]
     pub fn text(&self) -> String {
         match self {
@@ -135,7 +134,7 @@ impl Happening {
         }
     }
 
-    /// To whom it happens.
+    /// Returns the affected nodes.
     #[must_use]
     pub const fn hosts(&self) -> &[HostId] {
         match self {

@@ -1,4 +1,4 @@
-//! Which nodes: `1-3,5`, by their numbers, or `p2`, the primary of shard 2, whichever node that is by then.
+//! Node selectors, such as `1-3,5` for nodes by number and `p2` for the current primary of shard 2.
 
 use core::fmt;
 use std::collections::BTreeSet;
@@ -7,16 +7,16 @@ use shoal_simnet::HostId;
 
 use crate::world::World;
 
-/// Some nodes of a scenario. Node 1 has the address 10.0.0.1.
+/// A set of nodes in a scenario. Node 1 has the address 10.0.0.1.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Nodes {
     hosts: BTreeSet<HostId>,
-    /// Whose primaries are meant, too. The first is 1.
+    /// The shards whose current primaries are included, numbered from 1.
     shards: BTreeSet<u16>,
 }
 
 impl Nodes {
-    /// The node that is the primary of a shard when it is asked. The first shard is 1.
+    /// Selects the primary of a shard at the time the action runs. Shards are numbered from 1.
     #[must_use]
     pub fn primary_of(shard: u16) -> Self {
         Self {
@@ -25,7 +25,7 @@ impl Nodes {
         }
     }
 
-    /// Reads them. `count` is how many nodes there are.
+    /// Parses a selector for a cluster of `count` nodes.
     pub(super) fn parse(text: &str, count: u32) -> Result<Self, String> {
         let mut nodes = Self::default();
         for part in text.split(',') {
@@ -46,7 +46,6 @@ impl Nodes {
         Ok(nodes)
     }
 
-    /// Who they are now.
     pub(crate) fn in_world(&self, world: &World) -> BTreeSet<HostId> {
         let primaries = self
             .shards
@@ -55,27 +54,27 @@ impl Nodes {
         primaries.chain(self.hosts.iter().copied()).collect()
     }
 
-    /// Whether it is no node.
+    /// Returns `true` if no node or shard is selected.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.hosts.is_empty() && self.shards.is_empty()
     }
 
-    /// Whether this one is named.
+    /// Returns whether `host` is selected by its number.
     pub(super) fn names(&self, host: HostId) -> bool {
         self.hosts.contains(&host)
     }
 
-    /// One half of them and the other, if they are more than one.
+    /// Splits the set in two. Returns `None` if it has fewer than two entries.
     pub(super) fn halves(&self) -> Option<[Self; 2]> {
         let (mut one, mut other) = (Self::default(), Self::default());
         let middle = (self.hosts.len() + self.shards.len()) / 2;
-        for (place, host) in self.hosts.iter().enumerate() {
-            let half = if place < middle { &mut one } else { &mut other };
+        for (index, host) in self.hosts.iter().enumerate() {
+            let half = if index < middle { &mut one } else { &mut other };
             half.hosts.insert(*host);
         }
-        for (place, shard) in (self.hosts.len()..).zip(&self.shards) {
-            let half = if place < middle { &mut one } else { &mut other };
+        for (index, shard) in (self.hosts.len()..).zip(&self.shards) {
+            let half = if index < middle { &mut one } else { &mut other };
             half.shards.insert(*shard);
         }
         (middle > 0).then_some([one, other])
@@ -133,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn selector_round_trips_through_text() {
         for text in ["1", "1-3", "2,4-6,9", "1-10", "p1", "3,p1,p12"] {
             let nodes = Nodes::parse(text, 10).expect("they are there");
             assert_eq!(nodes.to_string(), text);
@@ -143,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_there_is_an_error() {
+    fn invalid_selector_is_rejected() {
         for text in [
             "0",
             "11",
@@ -162,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn halves_are_smaller_and_miss_nobody() {
+    fn halves_partition_the_set() {
         let nodes = Nodes::parse("1-3,p1,p2", 10).expect("they are there");
         let halves = nodes
             .halves()

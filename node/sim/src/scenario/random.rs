@@ -1,4 +1,4 @@
-//! Bad days, drawn from a seed: a cluster forms, and then the network, the machines and the disks fail for a while.
+//! Random scenarios, in which a cluster forms and then suffers network, node and disk faults.
 
 use core::time::Duration;
 
@@ -10,43 +10,45 @@ use crate::disk::{DiskFault, Loss};
 use crate::world::Options;
 
 impl Scenario {
-    /// Three to thirty nodes, up to a fifth of the packets lost, some incidents.
+    /// Generates a scenario with 3 to 30 nodes, up to 20% packet loss, crashes and partitions.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut draw = Draw::new(seed ^ 0x5C3A_A710);
-        // Small clusters are where majorities are tight, so they are drawn more often.
+        // Prefer small clusters, whose majorities are easily lost.
         let nodes = match draw.below(4) {
             0 => 3 + draw.below(28),
             _ => 3 + draw.below(8),
         };
         let shards = 3 + draw.below(nodes.div_ceil(2).saturating_sub(2).max(1));
-        let mut day = Self::day(seed, nodes, u16::try_from(shards).unwrap_or(3));
-        day.steps = day.draw_steps();
-        day
+        let mut base = Self::base(seed, nodes, u16::try_from(shards).unwrap_or(3));
+        base.steps = base.draw_steps();
+        base
     }
 
-    /// Three shards with one or two replicas each, with or without a log, and clients that ask replicas to confirm what they
-    /// write: that survives the failover to a replica that has confirmed it.
+    /// Generates a scenario that checks that confirmed writes survive failovers.
     ///
-    /// What fails: primaries and replicas, links both ways and one way, disks that are full or broken, with manual failovers
-    /// meanwhile. A write that `WAIT 1` confirmed is in the replica that confirmed it, until that starts anew or copies another one
-    /// anew; in the end all replicas equal their primary.
+    /// The cluster has three shards with one or two replicas each, with or without an AOF. The
+    /// scenario crashes primaries, cuts links in one or both directions, makes disks full or
+    /// broken, and starts manual failovers.
+    ///
+    /// A write confirmed by `WAIT 1` must remain on the confirming replica until that node restarts
+    /// or begins a full resync. At the end, every replica must have the same data as its primary.
     #[must_use]
     pub fn failovers(seed: u64) -> Self {
         let mut draw = Draw::new(seed ^ 0xFA11_0BE4);
-        let mut day = Self::day(seed, 6 + 3 * draw.below(2), 3);
-        day.options.conf = CONFS[draw.below(3) as usize].into();
-        day.clients = 4;
+        let mut base = Self::base(seed, 6 + 3 * draw.below(2), 3);
+        base.options.conf = CONFS[draw.below(3) as usize].into();
+        base.clients = 4;
         for _ in 0..6 + draw.below(8) {
-            let act = draw.failover_incident(day.options.nodes);
-            day.steps.push(Step::Act(act));
+            let act = draw.failover_incident(base.options.nodes);
+            base.steps.push(Step::Act(act));
             let pause = Duration::from_millis(200) * draw.below(16);
-            day.steps.push(Step::Wait(pause));
+            base.steps.push(Step::Wait(pause));
         }
-        day
+        base
     }
 
-    fn day(seed: u64, nodes: u32, shards: u16) -> Self {
+    fn base(seed: u64, nodes: u32, shards: u16) -> Self {
         Self {
             seed,
             options: Options {
@@ -61,12 +63,12 @@ impl Scenario {
         }
     }
 
-    /// How bad the network is, and then one incident after the other.
+    /// Generates random network conditions, followed by a series of incidents.
     pub(super) fn draw_steps(&self) -> Vec<Step> {
         let mut draw = Draw::new(self.seed ^ 0x1C1D_E275);
         let mut steps = vec![Step::Act(Act::Network(Faults {
             reorder_percent: draw.percent(20),
-            ..draw.weather(50, 20)
+            ..draw.network_faults(50, 20)
         }))];
         for _ in 0..4 + draw.below(8) {
             steps.push(Step::Act(draw.incident(self.options.nodes)));
@@ -83,8 +85,8 @@ const CONFS: [&str; 3] = [
     "appendonly yes\nappendfsync always\n",
 ];
 
-/// What an operator may want of a node, which may refuse.
-const WISHES: [&str; 8] = [
+/// The commands sent to random nodes, which may refuse them.
+const COMMANDS: [&str; 8] = [
     "BGSAVE",
     "BGREWRITEAOF",
     "CONFIG SET appendonly no",
@@ -96,7 +98,6 @@ const WISHES: [&str; 8] = [
 ];
 
 impl Draw {
-    /// Something fails, or is repaired.
     fn incident(&mut self, nodes: u32) -> Act {
         match self.below(8) {
             0..3 => {
@@ -110,12 +111,12 @@ impl Draw {
         }
     }
 
-    /// The same where there are data, disks and three shards.
+    /// Like [`Self::incident`], with disk faults and commands. Assumes three shards.
     fn failover_incident(&mut self, nodes: u32) -> Act {
         match self.below(14) {
             0..3 => {
                 let loss = [Loss::Nothing, Loss::Unsynced, Loss::Torn][self.below(3) as usize];
-                // Those who are written to.
+                // Crash primaries, because they receive the writes.
                 let shard = 1 + u16::from(self.percent(3));
                 Act::Kill(Nodes::primary_of(shard), loss)
             }
@@ -124,13 +125,13 @@ impl Draw {
             6 => Act::Isolate(self.some(nodes)),
             7 => Act::Cut(self.one(nodes), self.one(nodes)),
             8 => {
-                let wish = WISHES[self.below(8) as usize];
-                let words = wish.split(' ').map(str::to_owned);
+                let command = COMMANDS[self.below(8) as usize];
+                let words = command.split(' ').map(str::to_owned);
                 Act::Tell(self.one(nodes), words.collect())
             }
-            9 => Act::Network(self.weather(80, 15)),
+            9 => Act::Network(self.network_faults(80, 15)),
             10 => {
-                // Not always between two commands.
+                // Let the disk fill up in the middle of a command, too.
                 let room = self.below(4000) as usize;
                 let full = DiskFault::Full { room };
                 let fault = [DiskFault::Broken, full, full][self.below(3) as usize];

@@ -1,4 +1,4 @@
-//! How a scenario went.
+//! The result of a scenario.
 
 use core::time::Duration;
 
@@ -6,27 +6,28 @@ use crate::days::Outcome;
 use crate::log::Traffic;
 use crate::world::World;
 
-/// How a scenario went.
+/// The result and measurements of a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// Whether every rule held and the cluster found itself again, and what was kept of what clients were promised.
+    /// The result of the checks, and the statistics of client writes.
     pub outcome: Outcome,
-    /// For how long clients missed some slot since the first step, in all. `None` if they never did. While the network is
-    /// in parts, clients are where most nodes are.
+    /// The total time since the first step during which clients could not reach some slot, or
+    /// `None` if there was no outage. During a partition, clients are on the side with the most
+    /// nodes.
     pub outage: Option<Duration>,
-    /// What all nodes said in a second while nothing happened.
+    /// The bus traffic of all nodes per second, before the first step.
     pub idle: Traffic,
-    /// The same, from the first step on until all was well.
+    /// The bus traffic of all nodes per second, from the first step until recovery.
     pub busy: Traffic,
 }
 
-/// What was said in a second since then.
+/// Returns the traffic per second since `begin`, when the counters were `before`.
 pub(super) fn rate(world: &World, begin: Duration, before: Traffic) -> Traffic {
-    let (said, time) = (world.traffic().since(before), world.elapsed() - begin);
+    let (sent, time) = (world.traffic().since(before), world.elapsed() - begin);
     let rate = |count: u64| (count as f64 / time.as_secs_f64().max(1e-3)).round() as u64;
     Traffic {
-        packets: rate(said.packets),
-        bytes: rate(said.bytes),
-        dials: rate(said.dials),
+        packets: rate(sent.packets),
+        bytes: rate(sent.bytes),
+        dials: rate(sent.dials),
     }
 }

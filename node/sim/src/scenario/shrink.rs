@@ -1,4 +1,4 @@
-//! A scenario that goes wrong is made smaller, as long as the same goes wrong.
+//! Minimization of failing scenarios.
 
 use core::mem::discriminant;
 use core::time::Duration;
@@ -8,19 +8,18 @@ use shoal_simnet::HostId;
 use super::{Act, Scenario, Step};
 use crate::world::Stuck;
 
-/// What is left of a scenario.
+/// A minimized scenario, returned by [`Scenario::shrink`].
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The smallest that was found.
+    /// The smallest failing scenario found.
     pub scenario: Scenario,
-    /// What goes wrong in it.
+    /// The failure of that scenario.
     pub stuck: Stuck,
-    /// How many runs it took.
+    /// The number of runs used.
     pub runs: u32,
 }
 
 impl Shrunk {
-    /// See [`Scenario::shrink`].
     pub(super) fn of(scenario: &Scenario, runs: u32) -> Option<Self> {
         let stuck = scenario.run(&mut |_| {}).outcome.result.err()?;
         let mut search = Self {
@@ -32,7 +31,7 @@ impl Shrunk {
         Some(search)
     }
 
-    /// Takes a smaller scenario if the same goes wrong in it.
+    /// Adopts `smaller` if it fails in the same way, and returns whether it did.
     fn take(&mut self, smaller: Scenario, runs: u32) -> bool {
         if self.runs >= runs {
             return false;
@@ -47,33 +46,33 @@ impl Shrunk {
         }
     }
 
-    /// Leaves out many steps at once, then fewer, then single ones.
+    /// Tries to remove chunks of steps, halving the chunk size down to one.
     fn drop_steps(&mut self, runs: u32) -> bool {
         let before = self.scenario.steps.len();
-        let mut many = before.div_ceil(2);
-        while many > 0 {
-            let mut place = 0;
-            while place < self.scenario.steps.len() {
+        let mut chunk = before.div_ceil(2);
+        while chunk > 0 {
+            let mut index = 0;
+            while index < self.scenario.steps.len() {
                 let mut smaller = self.scenario.clone();
-                let end = (place + many).min(smaller.steps.len());
-                smaller.steps.drain(place..end);
+                let end = (index + chunk).min(smaller.steps.len());
+                smaller.steps.drain(index..end);
                 if !self.take(smaller, runs) {
-                    place += many;
+                    index += chunk;
                 }
             }
-            many /= 2;
+            chunk /= 2;
         }
         self.scenario.steps.len() < before
     }
 
-    /// Fewer nodes in a step, or less time.
+    /// Tries to halve the nodes or the wait of each step.
     fn simplify_steps(&mut self, runs: u32) -> bool {
         let mut simpler = false;
-        for place in 0..self.scenario.steps.len() {
-            while let Some(step) = self.scenario.steps.get(place)
+        for index in 0..self.scenario.steps.len() {
+            while let Some(step) = self.scenario.steps.get(index)
                 && step.simpler().into_iter().any(|step| {
                     let mut smaller = self.scenario.clone();
-                    smaller.steps.splice(place..=place, [step]);
+                    smaller.steps.splice(index..=index, [step]);
                     self.take(smaller, runs)
                 })
             {
@@ -83,7 +82,6 @@ impl Shrunk {
         simpler
     }
 
-    /// The last nodes may have nothing to do with it.
     fn drop_nodes(&mut self, runs: u32) -> bool {
         let mut fewer = false;
         loop {
@@ -100,7 +98,7 @@ impl Shrunk {
     }
 }
 
-/// Whether it is the same fault, at another time or place.
+/// Returns whether two failures are of the same kind, ignoring their details.
 fn is_same(one: &Stuck, other: &Stuck) -> bool {
     match (one, other) {
         (Stuck::Violated(one), Stuck::Violated(other)) => discriminant(one) == discriminant(other),
@@ -108,11 +106,11 @@ fn is_same(one: &Stuck, other: &Stuck) -> bool {
     }
 }
 
-/// Less is of no interest.
+/// Waits up to this length are not shortened.
 const SHORT: Duration = Duration::from_millis(100);
 
 impl Step {
-    /// What could stand in its place.
+    /// Returns the simpler steps to try in place of this one.
     fn simpler(&self) -> Vec<Self> {
         match self {
             Self::Wait(time) if *time > SHORT => {

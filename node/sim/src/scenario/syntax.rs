@@ -1,4 +1,4 @@
-//! The words of a step: how it is written, and how it is read.
+//! Parsing and formatting of scenario steps.
 
 use core::fmt;
 
@@ -8,7 +8,6 @@ use super::time::{self, Time};
 use super::{Act, Jump, Nodes, Step};
 use crate::disk::{DiskFault, Loss};
 
-/// What can be said, by its first word.
 const USAGE: [(&str, &str); 14] = [
     ("wait", "wait TIME"),
     ("at", "at TIME"),
@@ -29,7 +28,7 @@ const USAGE: [(&str, &str); 14] = [
     ("tell", "tell NODES COMMAND..."),
 ];
 
-/// Reads a step. `count` is how many nodes there are.
+/// Parses a step for a cluster of `count` nodes.
 pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
     let nodes = |text: &str| Nodes::parse(text, count);
     let act = match *words {
@@ -37,28 +36,28 @@ pub(super) fn parse(words: &[&str], count: u32) -> Result<Step, String> {
         ["at", time] => return Ok(Step::At(time::parse(time)?)),
         ["until", "served"] => return Ok(Step::UntilServed),
         ["until", "well"] => return Ok(Step::UntilWell),
-        ["kill", who] => Act::Kill(nodes(who)?, Loss::Nothing),
-        ["kill", who, "unsynced"] => Act::Kill(nodes(who)?, Loss::Unsynced),
-        ["kill", who, "torn"] => Act::Kill(nodes(who)?, Loss::Torn),
-        ["start", who] => Act::Start(nodes(who)?),
-        ["isolate", who] => Act::Isolate(nodes(who)?),
+        ["kill", selector] => Act::Kill(nodes(selector)?, Loss::Nothing),
+        ["kill", selector, "unsynced"] => Act::Kill(nodes(selector)?, Loss::Unsynced),
+        ["kill", selector, "torn"] => Act::Kill(nodes(selector)?, Loss::Torn),
+        ["start", selector] => Act::Start(nodes(selector)?),
+        ["isolate", selector] => Act::Isolate(nodes(selector)?),
         ["cut", from, to] => Act::Cut(nodes(from)?, nodes(to)?),
         ["slow", from, to, by] => Act::Slow(nodes(from)?, nodes(to)?, time::parse(by)?),
         ["heal"] => Act::Heal,
         ["network", ref settings @ ..] => Act::Network(network(settings)?),
         ["sync", time] => Act::Sync(time::parse(time)?),
-        ["disk", who, "repaired"] => Act::Disk(nodes(who)?, None),
-        ["disk", who, "broken"] => Act::Disk(nodes(who)?, Some(DiskFault::Broken)),
-        ["disk", who, "full", room] => {
+        ["disk", selector, "repaired"] => Act::Disk(nodes(selector)?, None),
+        ["disk", selector, "broken"] => Act::Disk(nodes(selector)?, Some(DiskFault::Broken)),
+        ["disk", selector, "full", room] => {
             let room = room
                 .parse()
                 .map_err(|_| format!("{room:?} is no number of bytes"))?;
-            Act::Disk(nodes(who)?, Some(DiskFault::Full { room }))
+            Act::Disk(nodes(selector)?, Some(DiskFault::Full { room }))
         }
-        ["clock", who, jump] => Act::Clock(nodes(who)?, self::jump(jump)?),
-        ["tell", who, ref command @ ..] if !command.is_empty() => {
+        ["clock", selector, jump] => Act::Clock(nodes(selector)?, self::jump(jump)?),
+        ["tell", selector, ref command @ ..] if !command.is_empty() => {
             let command = command.iter().map(|word| (*word).to_owned());
-            Act::Tell(nodes(who)?, command.collect())
+            Act::Tell(nodes(selector)?, command.collect())
         }
         _ => return Err(usage(words.first().copied().unwrap_or_default())),
     };
@@ -88,7 +87,7 @@ fn network(settings: &[&str]) -> Result<Faults, String> {
     Ok(faults)
 }
 
-/// A share of packets. Where all are lost, nothing is ever well.
+/// Parses a percentage of packets. Rejects 100, with which a cluster could never recover.
 pub(super) fn percent(text: &str) -> Result<u8, String> {
     let share = text.parse().ok().filter(|share| *share < 100);
     share.ok_or_else(|| format!("{text:?} is not between 0 and 99"))
@@ -117,22 +116,26 @@ impl fmt::Display for Step {
 impl fmt::Display for Act {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Kill(who, Loss::Nothing) => write!(f, "kill {who}"),
-            Self::Kill(who, Loss::Unsynced) => write!(f, "kill {who} unsynced"),
-            Self::Kill(who, Loss::Torn) => write!(f, "kill {who} torn"),
-            Self::Start(who) => write!(f, "start {who}"),
-            Self::Isolate(who) => write!(f, "isolate {who}"),
+            Self::Kill(selector, Loss::Nothing) => write!(f, "kill {selector}"),
+            Self::Kill(selector, Loss::Unsynced) => write!(f, "kill {selector} unsynced"),
+            Self::Kill(selector, Loss::Torn) => write!(f, "kill {selector} torn"),
+            Self::Start(selector) => write!(f, "start {selector}"),
+            Self::Isolate(selector) => write!(f, "isolate {selector}"),
             Self::Cut(from, to) => write!(f, "cut {from} {to}"),
             Self::Slow(from, to, by) => write!(f, "slow {from} {to} {}", Time(*by)),
             Self::Heal => f.write_str("heal"),
             Self::Network(faults) => write_network(f, faults),
             Self::Sync(time) => write!(f, "sync {}", Time(*time)),
-            Self::Disk(who, None) => write!(f, "disk {who} repaired"),
-            Self::Disk(who, Some(DiskFault::Broken)) => write!(f, "disk {who} broken"),
-            Self::Disk(who, Some(DiskFault::Full { room })) => write!(f, "disk {who} full {room}"),
-            Self::Clock(who, Jump::Forward(by)) => write!(f, "clock {who} +{}", Time(*by)),
-            Self::Clock(who, Jump::Back(by)) => write!(f, "clock {who} -{}", Time(*by)),
-            Self::Tell(who, words) => write!(f, "tell {who} {}", words.join(" ")),
+            Self::Disk(selector, None) => write!(f, "disk {selector} repaired"),
+            Self::Disk(selector, Some(DiskFault::Broken)) => write!(f, "disk {selector} broken"),
+            Self::Disk(selector, Some(DiskFault::Full { room })) => {
+                write!(f, "disk {selector} full {room}")
+            }
+            Self::Clock(selector, Jump::Forward(by)) => {
+                write!(f, "clock {selector} +{}", Time(*by))
+            }
+            Self::Clock(selector, Jump::Back(by)) => write!(f, "clock {selector} -{}", Time(*by)),
+            Self::Tell(selector, words) => write!(f, "tell {selector} {}", words.join(" ")),
         }
     }
 }
@@ -159,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn step_round_trips_through_text() {
         for text in [
             "wait 5s",
             "at 1500ms",
@@ -190,10 +193,10 @@ mod tests {
     }
 
     #[test]
-    fn every_word_says_how_it_is_used() {
+    fn invalid_arguments_report_usage() {
         for (word, usage) in USAGE {
             let wrong = parse(&[word, "1", "2", "3", "4", "5"], 6);
-            // A command may be anything, and time is not a node.
+            // `tell` accepts any arguments after the nodes.
             if word != "tell" {
                 assert!(wrong.is_err_and(|error| error.contains(usage)), "{word}");
             }

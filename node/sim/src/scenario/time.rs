@@ -1,4 +1,4 @@
-//! Times as words: `5s`, `1.5s`, `300ms`, `20us`.
+//! The text form of durations: `5s`, `1.5s`, `300ms`, `20us`.
 
 use core::fmt;
 use core::time::Duration;
@@ -11,22 +11,21 @@ const UNITS: [(&str, u64); 5] = [
     ("us", 1),
 ];
 
-/// No scenario is longer than ten years.
-const MOST: f64 = 3e14;
+/// The longest accepted duration, about ten years.
+const MAX_MICROS: f64 = 3e14;
 
-/// Reads a time.
 pub(super) fn parse(text: &str) -> Result<Duration, String> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
     let (number, unit) = text.split_at(end.unwrap_or(text.len()));
     let micros = UNITS.iter().find(|(name, _)| *name == unit);
     let time = micros.and_then(|(_, micros)| Some(number.parse::<f64>().ok()? * *micros as f64));
     match time {
-        Some(time) if time <= MOST => Ok(Duration::from_micros(time.round() as u64)),
+        Some(time) if time <= MAX_MICROS => Ok(Duration::from_micros(time.round() as u64)),
         _ => Err(format!("{text:?} is no time like 5s or 300ms")),
     }
 }
 
-/// A time as [`parse`] reads it.
+/// Formats a duration in the syntax of [`parse`].
 pub(super) struct Time(pub(super) Duration);
 
 impl fmt::Display for Time {
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn duration_round_trips_through_text() {
         for text in ["0s", "5s", "1500ms", "20us", "7200s"] {
             assert_eq!(
                 parse(text).map(|time| Time(time).to_string()),
@@ -56,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_an_error() {
+    fn invalid_duration_is_rejected() {
         for text in [
             "",
             "5",

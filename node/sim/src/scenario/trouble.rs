@@ -1,4 +1,4 @@
-//! Scenarios that have names.
+//! The built-in scenarios.
 
 use core::fmt;
 use core::str::FromStr;
@@ -10,35 +10,36 @@ use shoal_slots::SLOT_COUNT;
 use super::{Act, Jump, Nodes, Scenario, Step};
 use crate::disk::Loss;
 
-/// What goes wrong.
+/// A built-in scenario, applied with [`Scenario::with`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Trouble {
     /// One primary is killed.
     KillOne,
-    /// Half of the nodes are killed at once: as many primaries as leave a majority, and replicas of the others. Without
-    /// replicas it is fewer.
+    /// Half of the nodes are killed at once: the largest minority of the primaries, and replicas of
+    /// the others. Fewer are killed if there are too few replicas.
     KillHalf,
-    /// As many primaries as leave a majority are cut off for a while: each side goes on as it can.
+    /// The largest minority of the primaries is partitioned from the other nodes for a while.
     Partition,
-    /// One node after the other is away for less than the node timeout: no node should be failed.
+    /// Nodes are isolated in turn for less than the node timeout. None should be flagged FAIL.
     Flapping,
-    /// One node after the other is stopped and started again, replicas first.
+    /// Nodes are stopped and restarted in turn, replicas first.
     RollingRestart,
-    /// A primary is killed while every sync of a disk takes long: votes have to wait for it.
+    /// A primary is killed while disk syncs are slow, which delays votes.
     SlowDisk,
-    /// A primary hears the others late, and they hear it in time.
+    /// Traffic to one primary is delayed. Traffic from it is not.
     SlowLink,
-    /// Clocks are set an hour forward and back: no node should be failed, and who is killed is replaced as ever.
+    /// Two clocks jump by an hour, one forward and one back, and then a primary is killed. The
+    /// jumps should neither cause a failure nor affect the failover.
     ClockJump,
-    /// Slots move to another primary, which is killed when it has some of them.
+    /// Slots migrate to another primary, which is killed partway through.
     Reshard,
-    /// Whatever the seed draws.
+    /// Random faults generated from the seed.
     BadDay,
 }
 
 impl Trouble {
-    /// All of them, in the order of their telling.
+    /// All built-in scenarios, in display order.
     pub const ALL: [Self; 10] = [
         Self::KillOne,
         Self::KillHalf,
@@ -52,7 +53,7 @@ impl Trouble {
         Self::BadDay,
     ];
 
-    /// Its name at the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -71,11 +72,11 @@ impl Trouble {
 }
 
 impl Scenario {
-    /// The same cluster in this trouble.
+    /// Replaces the steps with those of a built-in scenario.
     #[must_use]
     pub fn with(mut self, trouble: Trouble) -> Self {
         let timeout = self.options.node_timeout;
-        // A majority has to stay.
+        // A majority of the primaries must survive.
         let minority = Self::first(usize::from(self.shards.saturating_sub(1) / 2));
         self.steps = match trouble {
             Trouble::KillOne => kill(Self::first(1)),
@@ -100,12 +101,12 @@ impl Scenario {
         (0..self.options.nodes).map(HostId)
     }
 
-    /// Half of the nodes: a minority of the primaries, and replicas of those that stay.
+    /// Selects half of the nodes: a minority of the primaries, and replicas of the other primaries.
     fn half(&self, minority: Nodes) -> Nodes {
         let shards = u32::from(self.shards.max(1));
         let is_lost = |primary: u32| minority.names(HostId(primary));
         let lost = (0..shards).filter(|primary| is_lost(*primary));
-        // Replicas belong to the primaries in turn.
+        // Replicas are assigned to primaries round-robin.
         let spare = (shards..self.options.nodes).filter(|host| !is_lost(host % shards));
         let half = usize::try_from(self.options.nodes / 2).unwrap_or(usize::MAX);
         let chosen = lost.clone().chain(spare).take(half.max(lost.count()));
@@ -166,7 +167,7 @@ impl Scenario {
         steps
     }
 
-    /// The first primary gives its slots to the second, in ten parts.
+    /// Migrates the first primary's slots to the second in ten parts, and kills the target midway.
     fn reshard(&self) -> Vec<Step> {
         let mine = u32::from(SLOT_COUNT) / u32::from(self.shards.max(1));
         let part = |part: u32| (mine * part / 10, mine * (part + 1) / 10);
@@ -183,7 +184,7 @@ impl Scenario {
             if number == 5 {
                 steps.extend(kill(HostId(1).into()));
                 steps.push(Step::UntilWell);
-                // Its replica has its place now.
+                // The target was failed over, so make it the primary again.
                 let command = ["CLUSTER", "FAILOVER"].map(str::to_owned).to_vec();
                 steps.push(Step::Act(Act::Tell(HostId(1).into(), command)));
                 steps.push(Step::Wait(Duration::from_secs(2)));
@@ -193,7 +194,7 @@ impl Scenario {
     }
 }
 
-/// They are replaced, the others get used to it, and they come back.
+/// Kills the nodes, waits for the failover and five more seconds, and restarts them.
 fn kill(nodes: Nodes) -> Vec<Step> {
     vec![
         Step::Act(Act::Kill(nodes.clone(), Loss::Nothing)),
@@ -203,7 +204,7 @@ fn kill(nodes: Nodes) -> Vec<Step> {
     ]
 }
 
-/// A primary is killed while something is so.
+/// Kills a primary between the actions `begin` and `end`.
 fn during(begin: Act, end: Act) -> Vec<Step> {
     let mut steps = vec![Step::Act(begin)];
     steps.extend(kill(Scenario::first(1)));

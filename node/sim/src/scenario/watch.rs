@@ -10,108 +10,106 @@ use shoal_observer::{Health, Snapshot, Status};
 use shoal_simnet::HostId;
 use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, SlotSet};
 
-use super::confirmed_writes::Promises;
-use super::feed::{Look, Portrait};
+use super::confirmed_writes::ConfirmedWrites;
+use super::feed::{Feed, Probe};
 use super::{Act, Happening, Moment};
 use crate::world::{Stuck, World};
 
-/// How often it looks.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// See the module.
 pub(super) struct Watch<'a> {
-    tell: &'a mut dyn FnMut(&Moment),
-    /// The picture, if any caller wants to see it.
-    portrait: Option<Portrait<'a>>,
-    /// Hears the time of each look.
+    on_event: &'a mut dyn FnMut(&Moment),
+    /// The observer messages, if the caller requested them.
+    feed: Option<Feed<'a>>,
+    /// Called with the elapsed time at each poll.
     progress: &'a mut dyn FnMut(Duration),
-    /// Who was seen under which name: a dead process cannot be asked.
+    /// The host of each node ID, cached because a crashed node cannot be queried.
     names: HashMap<NodeId, HostId, FixedState>,
     seen: Snapshot<HostId>,
-    /// The nodes that flag each node PFAIL or FAIL. Collected only for a portrait.
-    doubters: BTreeMap<HostId, BTreeSet<HostId>>,
-    /// What [`World::views`] was then.
+    /// The nodes that flag each node PFAIL or FAIL. Collected only if there is a `feed`.
+    reporters: BTreeMap<HostId, BTreeSet<HostId>>,
+    /// The value of [`World::views`] at the last poll.
     views: u64,
-    /// When it last looked.
-    looked: Duration,
-    /// The node beside which clients stand. `None`: they reach everything.
-    beside: Option<HostId>,
-    /// A way was cut or mended since it last looked.
-    moved: bool,
+    last_poll: Duration,
+    /// A node on the clients' side of a partition. `None` if no link is cut.
+    client_side: Option<HostId>,
+    /// Whether a link may have been cut or restored since the last poll.
+    links_changed: bool,
     outage: Option<Duration>,
-    /// The same since all slots were last served.
+    /// The duration of the outage since all slots were last served.
     current_outage: Duration,
-    promises: Option<Promises>,
+    confirmed_writes: Option<ConfirmedWrites>,
 }
 
 impl<'a> Watch<'a> {
-    /// What is so from the beginning is not told.
+    /// Starts to watch a world. The initial state produces no events.
     pub(super) fn new(
         world: &mut World,
-        tell: &'a mut dyn FnMut(&Moment),
-        portrait: Option<Portrait<'a>>,
+        on_event: &'a mut dyn FnMut(&Moment),
+        feed: Option<Feed<'a>>,
         progress: &'a mut dyn FnMut(Duration),
     ) -> Self {
         world.log_mut().record();
         let mut watch = Self {
-            tell,
-            portrait,
+            on_event,
+            feed,
             progress,
             names: HashMap::default(),
             seen: Snapshot::default(),
-            doubters: BTreeMap::new(),
+            reporters: BTreeMap::new(),
             views: world.views(),
-            looked: world.elapsed(),
-            beside: None,
-            moved: false,
+            last_poll: world.elapsed(),
+            client_side: None,
+            links_changed: false,
             outage: None,
             current_outage: Duration::ZERO,
-            promises: None,
+            confirmed_writes: None,
         };
         watch.seen = watch.snapshot(world);
         watch
     }
 
-    pub(super) fn say(&mut self, world: &World, what: Happening) {
+    pub(super) fn emit(&mut self, world: &World, what: Happening) {
         let at = world.elapsed();
         self.pass_on(&Moment { at, what });
     }
 
     fn pass_on(&mut self, moment: &Moment) {
-        (self.tell)(moment);
-        if let Some(portrait) = &mut self.portrait {
+        (self.on_event)(moment);
+        if let Some(feed) = &mut self.feed {
             let suspected = match &moment.what {
                 Happening::Suspected(hosts) => hosts.as_slice(),
                 _ => &[],
             };
-            let by = suspected.iter().filter_map(|host| self.doubters.get(host));
+            let by = suspected.iter().filter_map(|host| self.reporters.get(host));
             let by = by.flatten().copied().collect();
-            portrait.event(moment, &by, self.current_outage);
+            feed.event(moment, &by, self.current_outage);
         }
     }
 
-    /// Something is done to the world.
+    /// Executes an action, and reports it and any error replies.
     pub(super) fn act(&mut self, world: &mut World, act: &Act) -> Result<(), Stuck> {
-        self.say(world, Happening::Done(act.clone()));
+        self.emit(world, Happening::Done(act.clone()));
         for (host, why) in act.carry_out(world)? {
-            self.say(world, Happening::Refused(host, why));
+            self.emit(world, Happening::Refused(host, why));
         }
         Ok(())
     }
 
-    /// From now on it is compared what nodes have with what they have confirmed.
-    pub(super) fn expect_promises(&mut self, world: &mut World) -> Result<(), Stuck> {
-        self.promises.get_or_insert_default().check(world)
+    /// Starts to check periodically that nodes keep their confirmed writes.
+    pub(super) fn track_confirmed_writes(&mut self, world: &mut World) -> Result<(), Stuck> {
+        self.confirmed_writes.get_or_insert_default().check(world)
     }
 
-    /// Whether all was kept; how many replicas became primaries that had confirmed something.
-    pub(super) fn promises_are_kept(&mut self, world: &mut World) -> Result<u64, Stuck> {
-        let promises = self.promises.get_or_insert_default();
-        promises.check(world)?;
-        Ok(promises.promoted)
+    /// Checks the confirmed writes, and returns the number of promoted replicas that had confirmed
+    /// any.
+    pub(super) fn check_confirmed_writes(&mut self, world: &mut World) -> Result<u64, Stuck> {
+        let confirmed_writes = self.confirmed_writes.get_or_insert_default();
+        confirmed_writes.check(world)?;
+        Ok(confirmed_writes.promoted)
     }
 
-    /// How long clients were without some slot since it was last forgotten.
+    /// Returns the total time with unserved slots since [`Self::forget_outage`].
     pub(super) const fn outage(&self) -> Option<Duration> {
         self.outage
     }
@@ -120,7 +118,6 @@ impl<'a> Watch<'a> {
         self.outage = None;
     }
 
-    /// Lets a world run for a while.
     pub(super) fn follow(&mut self, world: &mut World, time: Duration) -> Result<(), Stuck> {
         match self.until(world, time, |_| false) {
             Err(Stuck::TimedOut) => Ok(()),
@@ -128,7 +125,6 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Lets a world run until something is true.
     pub(super) fn until(
         &mut self,
         world: &mut World,
@@ -138,7 +134,6 @@ impl<'a> Watch<'a> {
         self.run(world, limit, |_, world| done(world))
     }
 
-    /// Lets a world run until every slot is served, by whomever.
     pub(super) fn until_served(&mut self, world: &mut World, limit: Duration) -> Result<(), Stuck> {
         let all = usize::from(SLOT_COUNT);
         self.run(world, limit, |watch, _| watch.seen.served == all)
@@ -151,47 +146,47 @@ impl<'a> Watch<'a> {
         done: impl Fn(&Self, &World) -> bool,
     ) -> Result<(), Stuck> {
         let deadline = world.elapsed() + limit;
-        // Between two steps the network may have changed.
-        let beside = beside_most(world);
-        self.moved |= self.beside.is_some() || beside.is_some();
-        self.beside = beside;
+        // The previous step may have changed the network.
+        let client_side = best_connected(world);
+        self.links_changed |= self.client_side.is_some() || client_side.is_some();
+        self.client_side = client_side;
         loop {
-            self.tell_notes(world);
-            self.look(world);
+            self.emit_recorded(world);
+            self.poll(world);
             (self.progress)(world.elapsed());
             if done(self, world) {
                 return Ok(());
             }
             let left = deadline.saturating_sub(world.elapsed());
-            // The world counts in microseconds.
+            // Virtual time has a resolution of one microsecond.
             if left.as_micros() == 0 {
                 return Err(Stuck::TimedOut);
             }
-            let went = world.run_for(LOOK.min(left));
-            if went.is_err() {
-                self.tell_notes(world);
+            let result = world.run_for(POLL_INTERVAL.min(left));
+            if result.is_err() {
+                self.emit_recorded(world);
             }
-            went?;
-            if let Some(promises) = &mut self.promises {
-                promises.look(world)?;
+            result?;
+            if let Some(confirmed_writes) = &mut self.confirmed_writes {
+                confirmed_writes.poll(world)?;
             }
         }
     }
 
-    fn look(&mut self, world: &World) {
+    fn poll(&mut self, world: &World) {
         let all = usize::from(SLOT_COUNT);
-        let since = world.elapsed() - core::mem::replace(&mut self.looked, world.elapsed());
+        let since = world.elapsed() - core::mem::replace(&mut self.last_poll, world.elapsed());
         if self.seen.served < all {
             self.outage = Some(self.outage.unwrap_or_default() + since);
             self.current_outage += since;
         }
         let views = core::mem::replace(&mut self.views, world.views());
-        if core::mem::take(&mut self.moved) || views != self.views {
+        if core::mem::take(&mut self.links_changed) || views != self.views {
             let snapshot = self.snapshot(world);
             let before = core::mem::replace(&mut self.seen, snapshot);
             for (kind, hosts) in self.seen.changes_since(&before) {
                 if let Some(what) = Happening::from_change(kind, hosts, self.seen.served) {
-                    self.say(world, what);
+                    self.emit(world, what);
                 }
             }
         }
@@ -203,36 +198,39 @@ impl<'a> Watch<'a> {
         self.show(world);
     }
 
-    /// Shows what an observer beside the clients sees.
+    /// Updates the feed with the health of each node, as seen from the clients' side.
     fn show(&mut self, world: &World) {
-        let Some(portrait) = &mut self.portrait else {
+        let Some(feed) = &mut self.feed else {
             return;
         };
-        let reached = |host| self.beside.is_none_or(|it| world.network().joins(it, host));
+        let reached = |host| {
+            self.client_side
+                .is_none_or(|it| world.network().joins(it, host))
+        };
         let answers = |host: HostId| world.is_running(host) && reached(host);
         let health = |host: HostId| {
-            let doubters = self.doubters.get(&host);
-            // What a part of the network thinks that clients do not reach is not heard.
-            let doubted = doubters.is_some_and(|by| by.iter().any(|by| reached(*by)));
+            let reporters = self.reporters.get(&host);
+            // Ignore the suspicions of nodes that clients cannot reach.
+            let is_suspected = reporters.is_some_and(|by| by.iter().any(|by| reached(*by)));
             match () {
-                () if doubted && self.seen.status(&host).failed => Health::Failed,
-                () if doubted => Health::Suspected,
+                () if is_suspected && self.seen.status(&host).failed => Health::Failed,
+                () if is_suspected => Health::Suspected,
                 () if !answers(host) => Health::Silent,
                 () => Health::Well,
             }
         };
         let hosts = world.hosts().into_iter();
-        let looks = hosts.map(|host| Look {
+        let probes = hosts.map(|host| Probe {
             host,
             health: health(host),
             answers: answers(host),
         });
-        let looks: Vec<Look> = looks.collect();
-        portrait.look(world, &looks, self.seen.served);
+        let probes: Vec<Probe> = probes.collect();
+        feed.update(world, &probes, self.seen.served);
     }
 
-    /// What nodes have written and voted since.
-    fn tell_notes(&mut self, world: &mut World) {
+    /// Reports the log lines and votes recorded since the last call.
+    fn emit_recorded(&mut self, world: &mut World) {
         for moment in world.log_mut().take_recorded() {
             self.pass_on(&moment);
         }
@@ -242,7 +240,7 @@ impl<'a> Watch<'a> {
     /// epoch, and counts as served only if that node is in state `ok` and clients reach it.
     fn snapshot(&mut self, world: &World) -> Snapshot<HostId> {
         let mut snapshot = Snapshot::default();
-        self.doubters.clear();
+        self.reporters.clear();
         let hosts = world.hosts().into_iter();
         let mut statuses = vec![Status::default(); hosts.len()];
         let running = hosts.filter_map(|host| Some((host, world.gossip(host)?)));
@@ -251,19 +249,19 @@ impl<'a> Watch<'a> {
             .extend(running.iter().map(|(host, gossip)| (gossip.my_id(), *host)));
         running.sort_by_key(|(_, gossip)| Reverse(gossip.myself().config_epoch));
         let mut taken = SlotSet::new();
-        let mut opinions = BTreeSet::new();
+        let mut digests = BTreeSet::new();
         for (host, gossip) in running {
             let slots = gossip.slots_of(&gossip.my_id());
             if gossip.myself().is_primary() && !slots.is_subset(&taken) {
                 statuses[host.0 as usize].owns_slots = true;
-                let reached = |place| world.network().joins(place, host);
-                if gossip.state() == ClusterState::Ok && self.beside.is_none_or(reached) {
+                let reached = |client_side| world.network().joins(client_side, host);
+                if gossip.state() == ClusterState::Ok && self.client_side.is_none_or(reached) {
                     snapshot.served += slots.difference(&taken).len();
                 }
                 taken.union_with(&slots);
             }
-            // Most nodes doubt the same peers as another node, and only a portrait names the doubting nodes.
-            if !opinions.insert(gossip.unwell_digest()) && self.portrait.is_none() {
+            // Most nodes suspect the same peers, and only the feed needs each reporter.
+            if !digests.insert(gossip.unwell_digest()) && self.feed.is_none() {
                 continue;
             }
             let suspected = gossip.suspected_ids().map(|id| (id, false));
@@ -273,8 +271,8 @@ impl<'a> Watch<'a> {
                 };
                 statuses[peer.0 as usize].suspected |= !failed;
                 statuses[peer.0 as usize].failed |= failed;
-                if self.portrait.is_some() {
-                    self.doubters.entry(*peer).or_default().insert(host);
+                if self.feed.is_some() {
+                    self.reporters.entry(*peer).or_default().insert(host);
                 }
             }
         }
@@ -283,9 +281,9 @@ impl<'a> Watch<'a> {
     }
 }
 
-/// The node that reaches the most others. Where a network is in parts, that is where clients are taken to be: they have lost
-/// what a smaller part still serves.
-fn beside_most(world: &World) -> Option<HostId> {
+/// Returns the node that reaches the most others, or `None` if no link is cut. Clients are assumed
+/// to be on its side, so slots served only by a smaller partition count as unavailable.
+fn best_connected(world: &World) -> Option<HostId> {
     let (network, hosts) = (world.network(), world.hosts());
     let reached = |from: &HostId| {
         let joined = |to: &&HostId| network.joins(*from, **to);

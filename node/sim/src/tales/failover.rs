@@ -1,12 +1,13 @@
-//! Primaries fail. The first three machines are primaries, the others their replicas in turn.
+//! Regression scenarios for automatic failover. The first hosts are the primaries, and the others
+//! are their replicas, assigned round-robin.
 
 use core::time::Duration;
 
-use super::{Prevention, Tale, answer, copy, host, is_primary, seconds, wrong};
+use super::{Prevention, Tale, answer, host, is_primary, replicate, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, World};
 
-/// A replica that has just started and found no peer yet has nothing, and may not take the place of who has everything.
+/// A restarted replica that has not synced yet is empty, and must not replace its primary.
 pub(super) const EMPTY_REPLICA: Tale = Tale {
     issue: "valkey 4425",
     fault: "an empty replica wins, and the shard is wiped",
@@ -33,7 +34,7 @@ pub(super) const EMPTY_REPLICA: Tale = Tale {
     },
 };
 
-/// A primary without persistence is back before any peer has missed it. Its replica has what it lost.
+/// A primary without persistence restarts before its failure is detected. Its replica has the data.
 pub(super) const EMPTY_PRIMARY: Tale = Tale {
     issue: "valkey 579",
     fault: "a primary restarts empty, and its replicas copy that",
@@ -56,7 +57,8 @@ pub(super) const EMPTY_PRIMARY: Tale = Tale {
     },
 };
 
-/// A primary took a new epoch and died before its replica knew: each voter knows better than the candidate.
+/// A primary bumps its epoch and crashes before its replica learns of that, so every voter has a
+/// newer configuration than the candidate.
 pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
     issue: "valkey 2169",
     fault: "every vote is refused, for ever",
@@ -73,7 +75,7 @@ pub(super) const OUTDATED_CANDIDATE: Tale = Tale {
     },
 };
 
-/// Two replicas have every byte, and two primaries are left to vote.
+/// Two replicas have the same offset, and only two voters remain.
 pub(super) const EQUAL_REPLICAS: Tale = Tale {
     issue: "valkey 762",
     fault: "replicas with the same data take each other's votes",
@@ -92,7 +94,7 @@ pub(super) const EQUAL_REPLICAS: Tale = Tale {
     },
 };
 
-/// Nine of twenty primaries die at once. Each epoch has one vote of each voter.
+/// Nine of twenty primaries crash at once, and each voter has only one vote per epoch.
 pub(super) const SPLIT_VOTES: Tale = Tale {
     issue: "redis 9797",
     fault: "shards that fail together take each other's votes",
@@ -111,7 +113,7 @@ pub(super) const SPLIT_VOTES: Tale = Tale {
     },
 };
 
-/// Who asks for a short node timeout wants to be served again soon.
+/// A short node timeout must result in a short failover.
 pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
     issue: "redis 5955",
     fault: "no failover takes less than a second, whatever the node timeout is",
@@ -127,7 +129,7 @@ pub(super) const SLOW_BY_CONSTANTS: Tale = Tale {
     },
 };
 
-/// Two primaries die, and their replicas do not hear each other: both stand in the same epoch.
+/// Two primaries crash, and their replicas cannot reach each other, so both use the same epoch.
 pub(super) const SHARED_EPOCH: Tale = Tale {
     issue: "valkey 1640",
     fault: "two candidates stand in one epoch, and the one that loses waits for four node timeouts",
@@ -148,8 +150,9 @@ pub(super) const SHARED_EPOCH: Tale = Tale {
     },
 };
 
-/// Nine of twenty primaries die, so that all others have to agree. A replica is cut off while they do, and only for that time.
-pub(super) const MISSED_VERDICT: Tale = Tale {
+/// Nine of twenty primaries crash, so FAIL needs reports from all the others. One replica is
+/// isolated while FAIL is broadcast.
+pub(super) const MISSED_FAIL: Tale = Tale {
     issue: "valkey 2181",
     fault: "a replica never learns that its primary has failed",
     prevention: Prevention::Mutant("verdicts-are-repeated"),
@@ -172,7 +175,7 @@ pub(super) const MISSED_VERDICT: Tale = Tale {
     },
 };
 
-/// A primary comes back when its replica's replica has taken its place.
+/// A primary returns after two successive failovers in its shard.
 pub(super) const SECOND_PRIMARY: Tale = Tale {
     issue: "valkey 2261",
     fault: "a shard has two primaries, and one of them nothing",
@@ -185,10 +188,10 @@ pub(super) const SECOND_PRIMARY: Tale = Tale {
     play: |world| {
         world.form_cluster(3)?;
         let [first, second, third] = [host(0), host(3), host(6)];
-        copy(world, third, host(1))?;
+        replicate(world, third, host(1))?;
         world.crash(first, Loss::Nothing);
         world.run_until(seconds(20), |world| is_primary(world, second.0))?;
-        copy(world, third, second)?;
+        replicate(world, third, second)?;
         world.run_until(seconds(20), |world| world.is_in_sync(third))?;
         world.run_for(seconds(2))?;
         world.crash(second, Loss::Nothing);

@@ -1,4 +1,4 @@
-//! Who belongs to a cluster, and where every node is.
+//! Regression scenarios for membership and node addresses.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use super::{Prevention, Tale, answer, host, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, Stuck, World};
 
-/// A node is forgotten at one place only, and for longer than a minute.
+/// `CLUSTER FORGET` is sent to only one node, and must outlast the one-minute blacklist.
 pub(super) const FORGOTTEN_AND_BACK: Tale = Tale {
     issue: "redis 10861",
     fault: "a node that one node forgets is brought back by the others",
@@ -35,8 +35,8 @@ fn forgotten_by_all(world: &World, gone: &NodeId) -> Result<(), Stuck> {
     }
 }
 
-/// A node is forgotten while it runs. It still knows every node.
-pub(super) const UNINVITED: Tale = Tale {
+/// A running node is forgotten, and still knows all other nodes.
+pub(super) const FORGOTTEN_WHILE_RUNNING: Tale = Tale {
     issue: "valkey 2788",
     fault: "a node that was forgotten introduces itself again",
     prevention: Prevention::Mutant("operators-introduce"),
@@ -50,8 +50,8 @@ pub(super) const UNINVITED: Tale = Tale {
     },
 };
 
-/// A primary is gone for good when a new node comes, which hears of it from its replica only.
-pub(super) const SHARD_OF_THE_DEAD: Tale = Tale {
+/// A new node joins after a primary has crashed, and learns of that primary only from its replica.
+pub(super) const SHARD_OF_FAILED_PRIMARY: Tale = Tale {
     issue: "valkey 2090",
     fault: "a new node puts a replica and its dead primary into two shards, and never mends that",
     prevention: Prevention::Mutant("replicas-name-the-shard"),
@@ -78,7 +78,7 @@ pub(super) const SHARD_OF_THE_DEAD: Tale = Tale {
     },
 };
 
-/// A replica begins a new life, under the id that it had.
+/// A replica is reset with `CLUSTER RESET SOFT`, which keeps its ID, and rejoins.
 pub(super) const TWO_IN_A_SHARD: Tale = Tale {
     issue: "valkey 2989",
     fault: "a replica that was reset stays in its shard, which has two primaries then",
@@ -100,8 +100,8 @@ pub(super) const TWO_IN_A_SHARD: Tale = Tale {
     },
 };
 
-/// Nearly half of the primaries die, and no node replaces them.
-pub(super) const VAIN_DIALS: Tale = Tale {
+/// Nearly half of the primaries crash, and have no replicas.
+pub(super) const RECONNECT_STORM: Tale = Tale {
     issue: "valkey 2122",
     fault: "those who are left are busy with dialling those who are gone",
     prevention: Prevention::Mutant("dials-become-rare"),
@@ -125,7 +125,7 @@ pub(super) const VAIN_DIALS: Tale = Tale {
     },
 };
 
-/// The one that was asked to join ends before it has written down who asked.
+/// The receiver of a MEET crashes before it has saved the sender in nodes.conf.
 pub(super) const HALF_MET: Tale = Tale {
     issue: "valkey 1307",
     fault: "MEET says OK, and only one of the two knows the other",
@@ -153,7 +153,7 @@ fn has_met(world: &World, number: u32) -> bool {
     })
 }
 
-/// An operator names the wrong address.
+/// An operator sends `CLUSTER MEET` with the address of another cluster.
 pub(super) const TWO_CLUSTERS: Tale = Tale {
     issue: "redis 2472",
     fault: "two clusters become one, and half of the data is lost",
@@ -163,7 +163,7 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
         ..Options::default()
     },
     play: |world| {
-        // Each cluster has all slots, so there are two of everything.
+        // Both clusters own all slots, which the ownership invariant would report.
         world.expect_operator();
         for (number, name) in [(0, "one"), (1, "other")] {
             let all = ["CLUSTER", "ADDSLOTSRANGE", "0", "16383"];
@@ -178,14 +178,15 @@ pub(super) const TWO_CLUSTERS: Tale = Tale {
             let gossip = world.gossip(host(number));
             gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) == 16384)
         };
-        match alone(0) && alone(1) {
-            true => Ok(()),
-            false => Err(wrong("one has taken the other's slots")),
+        if alone(0) && alone(1) {
+            Ok(())
+        } else {
+            Err(wrong("one has taken the other's slots"))
         }
     },
 };
 
-/// Containers are started again, and each gets the address that the other had.
+/// Two containers restart, each with the other's address.
 pub(super) const OTHER_ADDRESSES: Tale = Tale {
     issue: "redis 4289",
     fault: "nodes that come back under other addresses are not found",
@@ -206,9 +207,10 @@ pub(super) const OTHER_ADDRESSES: Tale = Tale {
             let node = id.and_then(|id| world.gossip(host(*number))?.node(&id));
             node.is_some_and(|node| node.address.ip == ip)
         };
-        match (0..3).all(|number| knows(&number)) {
-            true => Ok(()),
-            false => Err(wrong(format!("a node looks for {ip} elsewhere"))),
+        if (0..3).all(|number| knows(&number)) {
+            Ok(())
+        } else {
+            Err(wrong(format!("a node looks for {ip} elsewhere")))
         }
     },
 };

@@ -1,5 +1,5 @@
-//! Faults that clusters of Redis and Valkey had, told as schedules. Each goes well, and goes wrong as it did there when the
-//! rule that prevents it is broken (`fuzz/mutants`).
+//! Regression scenarios for failures reported against Redis and Valkey clusters. Each passes, and
+//! reproduces the original failure when its safeguard is removed (see `fuzz/mutants`).
 
 mod failover;
 mod members;
@@ -15,40 +15,40 @@ use shoal_slots::Role;
 
 use crate::world::{Options, Stuck, World};
 
-/// What prevents a fault.
+/// The safeguard that prevents the failure of a [`Tale`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Prevention {
-    /// A rule that nodes follow. The mutant of this name (`fuzz/mutants`) breaks it, and then the tale goes wrong.
+    /// A rule in the code. The patch of this name in `fuzz/mutants` removes it, and the scenario
+    /// fails.
     Mutant(&'static str),
-    /// A rule that nodes follow.
+    /// A rule that could formerly be disabled at run time.
     #[deprecated = "rules cannot be switched off any more"]
     Rule(shoal_slots::Rule),
-    /// Two rules, of which one is enough.
+    /// Two such rules, either of which is sufficient.
     #[deprecated = "rules cannot be switched off any more"]
     Either(shoal_slots::Rule, shoal_slots::Rule),
-    /// A default. These lines of redis.conf bring back what others do.
+    /// A default setting. These lines of redis.conf restore the behavior of Redis or Valkey.
     Default(&'static str),
-    /// An option, whose default is that of the others. These lines of redis.conf change it.
+    /// An option with the same default as in Redis or Valkey. These lines of redis.conf enable it.
     Option(&'static str),
 }
 
-/// One of them.
+/// A regression scenario for a failure reported against Redis or Valkey.
 #[derive(Clone, Copy, Debug)]
 pub struct Tale {
-    /// The public issue that tells it: the project, and the number.
+    /// The project and number of the public issue, such as `valkey 4425`.
     pub issue: &'static str,
-    /// What goes wrong there.
+    /// A description of the reported failure.
     pub fault: &'static str,
-    /// Why it does not here.
+    /// The safeguard that prevents the failure in Shoal.
     pub prevention: Prevention,
-    /// What the world is made of.
     options: fn() -> Options,
     play: fn(&mut World) -> Result<(), Stuck>,
 }
 
 impl Tale {
-    /// All of them.
+    /// All regression scenarios.
     pub const ALL: [Self; 32] = [
         failover::EMPTY_REPLICA,
         failover::EMPTY_PRIMARY,
@@ -56,38 +56,38 @@ impl Tale {
         failover::EQUAL_REPLICAS,
         failover::SPLIT_VOTES,
         failover::SHARED_EPOCH,
-        failover::MISSED_VERDICT,
+        failover::MISSED_FAIL,
         failover::SECOND_PRIMARY,
         failover::SLOW_BY_CONSTANTS,
         slots::FAILOVER_IN_THE_MIDDLE,
-        slots::SLOT_OF_NOBODY,
+        slots::UNOWNED_SLOT,
         slots::TWO_OWNERS,
         slots::NEW_EPOCH_OF_THE_OLD_OWNER,
-        slots::MOVE_OF_THE_PAST,
+        slots::ABORTED_MIGRATION,
         members::FORGOTTEN_AND_BACK,
-        members::UNINVITED,
-        members::VAIN_DIALS,
-        members::SHARD_OF_THE_DEAD,
+        members::FORGOTTEN_WHILE_RUNNING,
+        members::RECONNECT_STORM,
+        members::SHARD_OF_FAILED_PRIMARY,
         members::HALF_MET,
         members::TWO_CLUSTERS,
         members::OTHER_ADDRESSES,
         members::TWO_IN_A_SHARD,
-        succession::PLANNED_END,
+        succession::PLANNED_SHUTDOWN,
         succession::DOUBLED_REQUEST,
         succession::DATA_OF_ANOTHER_SHARD,
         succession::DATA_OF_ANOTHER_SHARD_ON_DISK,
         succession::OLD_DATA,
-        succession::NEWS_FROM_BEFORE,
-        succession::BACK_TO_THE_DEAD,
+        succession::STALE_HEARTBEAT,
+        succession::STALE_HEARTBEAT_AMONG_REPLICAS,
         slots::LOST_ANSWER,
         slots::GIVEN_WITHOUT_IMPORT,
         slots::EMPTIED_PRIMARY,
     ];
 
-    /// Tells it.
+    /// Runs the scenario with its safeguard enabled.
     ///
     /// # Errors
-    /// [`Stuck`], if it goes wrong.
+    /// Returns [`Stuck`] if the scenario fails.
     pub fn play(&self, seed: u64) -> Result<(), Stuck> {
         let mut options = (self.options)();
         if let Prevention::Option(lines) = self.prevention {
@@ -96,11 +96,12 @@ impl Tale {
         (self.play)(&mut World::new(seed, options))
     }
 
-    /// Tells it without the default or option that prevents the fault. Where a rule prevents it, nothing is different: that takes
-    /// other code.
+    /// Runs the scenario without the setting that prevents the failure. For a
+    /// [`Prevention::Mutant`] this is the same as [`Self::play`], because removing the safeguard
+    /// requires a patch.
     ///
     /// # Errors
-    /// [`Stuck`]: as it was.
+    /// Returns [`Stuck`] if the original failure occurs.
     pub fn play_unprevented(&self, seed: u64) -> Result<(), Stuck> {
         let mut options = (self.options)();
         if let Prevention::Default(lines) = self.prevention {
@@ -109,10 +110,10 @@ impl Tale {
         (self.play)(&mut World::new(seed, options))
     }
 
-    /// The same as [`Self::play`].
+    /// Calls [`Self::play`], ignoring the rule.
     ///
     /// # Errors
-    /// [`Stuck`], if it goes wrong.
+    /// Returns [`Stuck`] if the scenario fails.
     #[deprecated = "rules cannot be switched off any more"]
     pub fn play_without(&self, _: shoal_slots::Rule, seed: u64) -> Result<(), Stuck> {
         self.play(seed)
@@ -127,19 +128,18 @@ fn host(number: u32) -> HostId {
     HostId(number)
 }
 
-/// Something is not as it should be.
 fn wrong(text: impl Into<String>) -> Stuck {
     Stuck::Wrong(text.into())
 }
 
-/// The text of what a node answers.
+/// Sends a command, and returns the text of its string or error reply.
 fn answer(world: &mut World, host: HostId, words: &[&str]) -> Result<String, Stuck> {
     let frame = world.ask(host, words)?;
     let text = frame.as_error().or(frame.as_bytes());
     Ok(String::from_utf8_lossy(text.unwrap_or_default()).into_owned())
 }
 
-/// A command that has to be answered with OK, however late.
+/// Sends a command and waits for the reply, which must be `OK`.
 fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
     match answer(world, host, words)?.as_str() {
         "OK" => Ok(()),
@@ -147,8 +147,8 @@ fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
     }
 }
 
-/// Makes a node a replica of another one, as soon as it knows that the other one is a primary.
-fn copy(world: &mut World, replica: HostId, primary: HostId) -> Result<(), Stuck> {
+/// Sends `CLUSTER REPLICATE` as soon as `replica` knows that `primary` is a primary.
+fn replicate(world: &mut World, replica: HostId, primary: HostId) -> Result<(), Stuck> {
     let id = world.id_of(primary).ok_or_else(|| wrong("it has a name"))?;
     world.run_until(seconds(5), |world| {
         let node = world.gossip(replica).and_then(|gossip| gossip.node(&id));

@@ -1,4 +1,4 @@
-//! Slots on the move, and slots that two nodes claim.
+//! Regression scenarios for slot migration and conflicting slot claims.
 
 use shoal_simnet::HostId;
 use shoal_slots::Slot;
@@ -7,7 +7,7 @@ use super::{Prevention, Tale, answer, host, is_primary, must, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, Stuck, World};
 
-/// Half of a slot's keys are gone to the other shard when its owner dies. Who takes over has to know where they are.
+/// The source crashes during a key-by-key migration. Its promoted replica must redirect with `ASK`.
 pub(super) const FAILOVER_IN_THE_MIDDLE: Tale = Tale {
     issue: "redis 6339",
     fault: "a failover during a reshard forgets what was moved",
@@ -32,8 +32,8 @@ pub(super) const FAILOVER_IN_THE_MIDDLE: Tale = Tale {
     },
 };
 
-/// The old owner was told first, and then the operator's connection broke.
-pub(super) const SLOT_OF_NOBODY: Tale = Tale {
+/// `SETSLOT NODE` reaches the source, but never the target.
+pub(super) const UNOWNED_SLOT: Tale = Tale {
     issue: "redis 7116",
     fault: "a slot is left without an owner, and both ends send clients to each other",
     prevention: Prevention::Mutant("given-up-slots-are-taken"),
@@ -51,7 +51,7 @@ pub(super) const SLOT_OF_NOBODY: Tale = Tale {
     },
 };
 
-/// Two nodes were given the same slots before they met, and neither epoch is greater.
+/// Two nodes with equal epochs are assigned the same slots before they meet.
 pub(super) const TWO_OWNERS: Tale = Tale {
     issue: "redis 3776",
     fault: "nodes disagree for ever about who has a slot",
@@ -76,7 +76,7 @@ pub(super) const TWO_OWNERS: Tale = Tale {
     },
 };
 
-/// The owner of a slot gives it away and takes a new epoch before one of the others hears who has it now.
+/// The old owner of a slot bumps its epoch before a third node has learned of the new owner.
 pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
     issue: "redis 12336",
     fault: "a node looks for a slot at its old owner for ever",
@@ -101,8 +101,8 @@ pub(super) const NEW_EPOCH_OF_THE_OLD_OWNER: Tale = Tale {
     },
 };
 
-/// A move is called off while a replica is away, which has lost its place in the stream when it is back.
-pub(super) const MOVE_OF_THE_PAST: Tale = Tale {
+/// A migration is aborted while a replica is down. The replica then needs a full resync.
+pub(super) const ABORTED_MIGRATION: Tale = Tale {
     issue: "valkey 998",
     fault: "a slot stays open on a replica, and no operator can close it",
     prevention: Prevention::Mutant("old-moves-are-forgotten"),
@@ -122,7 +122,7 @@ pub(super) const MOVE_OF_THE_PAST: Tale = Tale {
     },
 };
 
-/// The key has arrived, and the answer is lost: for its old node it is still there.
+/// The target stores a key, but `MIGRATE` times out, so the source keeps the key too.
 pub(super) const LOST_ANSWER: Tale = Tale {
     issue: "redis 1616",
     fault: "a slot cannot be closed after MIGRATE has timed out, since both ends have the key",
@@ -133,7 +133,7 @@ pub(super) const LOST_ANSWER: Tale = Tale {
         let owner = world.owner_of(KEY).unwrap_or(host(0));
         must(world, owner, &["SET", "{user}:1", "here"])?;
         let (source, target) = open_slot(world)?;
-        // From now on there is a connection between them.
+        // Establish the `MIGRATE` connection before the link is slowed.
         move_key(world, source, target, "{user}:1")?;
         world.network_mut().slow_down(target, source, seconds(2));
         let lost = move_key(world, source, target, "{user}")?;
@@ -149,7 +149,8 @@ pub(super) const LOST_ANSWER: Tale = Tale {
     },
 };
 
-/// An operator forgets about IMPORTING, so the new owner has no reason to take a new epoch.
+/// An operator assigns a slot without `IMPORTING`, so the new owner has no reason to bump its
+/// epoch.
 pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
     issue: "redis 2969",
     fault: "nodes have different maps after a reshard",
@@ -159,9 +160,9 @@ pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
         world.form_cluster(3)?;
         let (source, target) = (host(1), host(0));
         let id = world.id_of(target).ok_or_else(|| wrong("it has a name"))?;
-        for told in [source, target] {
+        for node in [source, target] {
             let words = ["CLUSTER", "SETSLOT", "9000", "NODE", &id.to_string()];
-            must(world, told, &words)?;
+            must(world, node, &words)?;
         }
         let slot = Slot::new(9000);
         world.run_until(seconds(20), |world| {
@@ -173,7 +174,7 @@ pub(super) const GIVEN_WITHOUT_IMPORT: Tale = Tale {
     },
 };
 
-/// All slots of a primary are moved away, and the operator has other plans with it.
+/// A primary migrates all its slots away, and must remain a primary.
 pub(super) const EMPTIED_PRIMARY: Tale = Tale {
     issue: "redis 3083",
     fault: "a primary becomes a replica because its last slot was moved",
@@ -191,9 +192,10 @@ pub(super) const EMPTIED_PRIMARY: Tale = Tale {
             gossip.is_some_and(|gossip| gossip.slot_count_of(&gossip.my_id()) == 0)
         })?;
         world.run_for(seconds(10))?;
-        match is_primary(world, source.0) {
-            true => Ok(()),
-            false => Err(wrong(format!("{source} copies another node"))),
+        if is_primary(world, source.0) {
+            Ok(())
+        } else {
+            Err(wrong(format!("{source} copies another node")))
         }
     },
 };
@@ -205,14 +207,14 @@ fn is_open(world: &World, host: HostId) -> bool {
 
 const KEY: &[u8] = b"{user}";
 
-/// The slot of the key is on its way to another shard, and the key is there already.
+/// Opens the slot of [`KEY`] and migrates the key. Returns the source and the target.
 fn begin_move(world: &mut World) -> Result<(HostId, HostId), Stuck> {
     let (source, target) = open_slot(world)?;
     move_key(world, source, target, "{user}")?;
     Ok((source, target))
 }
 
-/// The slot of the key is on its way to another shard, and the key is where it was.
+/// Creates [`KEY`] and opens its slot for migration. Returns the source and the target.
 fn open_slot(world: &mut World) -> Result<(HostId, HostId), Stuck> {
     let source = world
         .owner_of(KEY)

@@ -1,16 +1,15 @@
-//! Who takes over when an operator, or an ending primary, says so; and who copies whom afterwards.
+//! Regression scenarios for manual failover, candidate selection and stale role updates.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
 
 use shoal_simnet::{Faults, HostId};
 
-use super::{Prevention, Tale, answer, copy, host, is_primary, must, seconds, wrong};
+use super::{Prevention, Tale, answer, host, is_primary, must, replicate, seconds, wrong};
 use crate::disk::Loss;
 use crate::world::{Options, Stuck, World};
 
-/// A machine is going to be updated.
-pub(super) const PLANNED_END: Tale = Tale {
+pub(super) const PLANNED_SHUTDOWN: Tale = Tale {
     issue: "valkey 939",
     fault: "a primary that ends as planned is missed like one that crashed",
     prevention: Prevention::Mutant("heirs-do-not-wait"),
@@ -22,7 +21,7 @@ pub(super) const PLANNED_END: Tale = Tale {
     },
 };
 
-/// Two tools want the same failover, and insist. A packet takes so long as between two continents.
+/// `CLUSTER FAILOVER` is sent repeatedly, on a network with intercontinental latency.
 pub(super) const DOUBLED_REQUEST: Tale = Tale {
     issue: "valkey 3996",
     fault: "a failover that is asked for twice takes longer, or never happens",
@@ -48,7 +47,8 @@ pub(super) const DOUBLED_REQUEST: Tale = Tale {
     },
 };
 
-/// A replica has moved to another shard, whose primary dies before it has sent anything. Its old shard had more to say.
+/// A replica moves to another shard, whose primary crashes before the sync. The replica still has
+/// the higher offset of its old shard.
 pub(super) const DATA_OF_ANOTHER_SHARD: Tale = Tale {
     issue: "valkey 885",
     fault: "a replica wins by its offset in the stream of another shard, and the data is lost",
@@ -58,12 +58,12 @@ pub(super) const DATA_OF_ANOTHER_SHARD: Tale = Tale {
         ..Options::default()
     },
     play: |world| {
-        move_without_a_copy(world)?;
+        move_without_sync(world)?;
         its_own_replica_succeeds(world)
     },
 };
 
-/// The same, and the replica is restarted before. What is on its disk is still that of its old shard.
+/// Like [`DATA_OF_ANOTHER_SHARD`], but the replica first restarts from an RDB of its old shard.
 pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Tale = Tale {
     issue: "valkey 885",
     fault: "a replica that has moved is restarted, takes its old data for that of its shard, and the data is lost",
@@ -74,7 +74,7 @@ pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Tale = Tale {
         ..Options::default()
     },
     play: |world| {
-        move_without_a_copy(world)?;
+        move_without_sync(world)?;
         must(world, NEWCOMER, &["SAVE"])?;
         world.crash(NEWCOMER, Loss::Nothing);
         world.restart(NEWCOMER)?;
@@ -85,8 +85,9 @@ pub(super) const DATA_OF_ANOTHER_SHARD_ON_DISK: Tale = Tale {
 
 const NEWCOMER: HostId = HostId(6);
 
-/// A replica with much data of the first shard joins the second one, whose primary it cannot reach.
-fn move_without_a_copy(world: &mut World) -> Result<(), Stuck> {
+/// Moves a replica with a high offset from the first shard to the second, whose primary it cannot
+/// reach.
+fn move_without_sync(world: &mut World) -> Result<(), Stuck> {
     world.form_cluster(3)?;
     let primary = host(1);
     answer(world, primary, &["SET", "{1}", "kept"])?;
@@ -94,7 +95,7 @@ fn move_without_a_copy(world: &mut World) -> Result<(), Stuck> {
     answer(world, host(0), &["SET", "{3}", &long])?;
     world.run_for(seconds(2))?;
     world.network_mut().isolate(NEWCOMER, [primary]);
-    copy(world, NEWCOMER, primary)?;
+    replicate(world, NEWCOMER, primary)?;
     world.run_for(Duration::from_millis(500))
 }
 
@@ -107,7 +108,8 @@ fn its_own_replica_succeeds(world: &mut World) -> Result<(), Stuck> {
     }
 }
 
-/// A replica has not heard its primary for long when that dies, and the operator prefers old data to none.
+/// A primary crashes long after losing its replica, and the operator prefers stale data to an
+/// outage.
 pub(super) const OLD_DATA: Tale = Tale {
     issue: "redis 2875",
     fault: "no replica takes over, because the data of the replica is too old",
@@ -122,8 +124,8 @@ pub(super) const OLD_DATA: Tale = Tale {
     },
 };
 
-/// What a replica says about itself is under way when it becomes a primary, and arrives when every peer knows better.
-pub(super) const NEWS_FROM_BEFORE: Tale = Tale {
+/// Heartbeats that a replica sent before its promotion arrive after the peers have learned of it.
+pub(super) const STALE_HEARTBEAT: Tale = Tale {
     issue: "valkey 1015",
     fault: "a new primary is a replica again, for those who hear old news of it",
     prevention: Prevention::Mutant("old-news-are-old"),
@@ -134,19 +136,21 @@ pub(super) const NEWS_FROM_BEFORE: Tale = Tale {
     play: |world| {
         world.form_cluster(3)?;
         world.run_for(seconds(2))?;
-        let heir = host(3);
+        let promoted = host(3);
         let others: Vec<_> = world
             .hosts()
             .into_iter()
-            .filter(|host| *host != heir)
+            .filter(|host| *host != promoted)
             .collect();
-        speak_late(world, &[heir], &others, seconds(1))?;
-        must(world, heir, &["CLUSTER", "FAILOVER"])?;
+        delay_packets(world, &[promoted], &others, seconds(1))?;
+        must(world, promoted, &["CLUSTER", "FAILOVER"])?;
         let mut knowing = BTreeSet::new();
         stays(world, seconds(5), |world| {
             others.iter().all(|other| {
                 let knows = world.gossip(*other).is_some_and(|gossip| {
-                    let node = world.id_of(heir).and_then(|heir| gossip.node(&heir));
+                    let node = world
+                        .id_of(promoted)
+                        .and_then(|promoted| gossip.node(&promoted));
                     node.is_some_and(|node| node.is_primary())
                 });
                 if knows {
@@ -158,8 +162,8 @@ pub(super) const NEWS_FROM_BEFORE: Tale = Tale {
     },
 };
 
-/// The same, and it is the other replica of the shard that hears it, when the old primary is dead.
-pub(super) const BACK_TO_THE_DEAD: Tale = Tale {
+/// Like [`STALE_HEARTBEAT`], but the receivers are the other replicas of a crashed primary.
+pub(super) const STALE_HEARTBEAT_AMONG_REPLICAS: Tale = Tale {
     issue: "valkey 3468",
     fault: "a replica leaves the new primary, and follows the dead one again",
     prevention: Prevention::Mutant("stragglers-return"),
@@ -176,13 +180,13 @@ pub(super) const BACK_TO_THE_DEAD: Tale = Tale {
         let epoch = |world: &World, host| world.gossip(host).map(|gossip| gossip.current_epoch());
         let before = epoch(world, dead);
         world.crash(dead, Loss::Nothing);
-        // Until one of them asks for votes.
+        // Wait until a replica starts an election.
         world.run_until(seconds(5), |world| {
             replicas
                 .iter()
                 .any(|replica| epoch(world, *replica) > before)
         })?;
-        speak_late(world, &replicas, &replicas, Duration::from_millis(900))?;
+        delay_packets(world, &replicas, &replicas, Duration::from_millis(900))?;
         world.run_for(seconds(8))?;
         let lost = replicas
             .iter()
@@ -193,16 +197,17 @@ pub(super) const BACK_TO_THE_DEAD: Tale = Tale {
     },
 };
 
-/// Whatever these say to those in the next second takes so long. What they say later does not, on other connections.
-fn speak_late(
+/// Delays by `by` all packets from `senders` to `receivers` during the next second. Later packets
+/// on other connections can overtake them.
+fn delay_packets(
     world: &mut World,
-    speakers: &[HostId],
-    listeners: &[HostId],
+    senders: &[HostId],
+    receivers: &[HostId],
     by: Duration,
 ) -> Result<(), Stuck> {
-    for speaker in speakers {
-        for listener in listeners {
-            world.network_mut().slow_down(*speaker, *listener, by);
+    for sender in senders {
+        for receiver in receivers {
+            world.network_mut().slow_down(*sender, *receiver, by);
         }
     }
     world.run_for(seconds(1))?;
@@ -210,13 +215,13 @@ fn speak_late(
     Ok(())
 }
 
-/// Something has to be true, and remain so for a while.
+/// Checks that `condition` holds throughout `time`.
 fn stays(
     world: &mut World,
     time: Duration,
-    mut is_so: impl FnMut(&World) -> bool,
+    mut condition: impl FnMut(&World) -> bool,
 ) -> Result<(), Stuck> {
-    match world.run_until(time, |world| !is_so(world)) {
+    match world.run_until(time, |world| !condition(world)) {
         Err(Stuck::TimedOut) => Ok(()),
         Ok(()) => Err(wrong("it was so, and is not any more")),
         other => other,

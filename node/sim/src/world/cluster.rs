@@ -1,4 +1,4 @@
-//! How the nodes of a world become a cluster.
+//! Cluster formation.
 
 use core::time::Duration;
 
@@ -10,17 +10,17 @@ use shoal_slots::{Epoch, NodeId, SLOT_COUNT, ShardId, Slot, SlotSet};
 use super::{Options, Stuck, World};
 use crate::node::{BUS_PORT, CLIENT_PORT};
 
-/// How long a cluster may take to form. Virtual time is cheap.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// The maximum time for a cluster to form. Generous, because virtual time is cheap.
+const FORMATION_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl World {
-    /// A cluster that has been there before: every machine has a nodes.conf that names all of them. Meeting one after the other takes long
-    /// for a thousand nodes, and is another story.
+    /// Creates a cluster whose nodes start from a nodes.conf that lists all nodes. For large
+    /// clusters, this is much faster than [`Self::form_cluster`].
     ///
-    /// It has that many shards: the first machines are the primaries, the others their replicas in turn.
+    /// The first `shards` nodes are the primaries. The others are replicas, assigned round-robin.
     ///
     /// # Errors
-    /// [`Stuck::CannotStart`].
+    /// Returns [`Stuck::CannotStart`] if a node fails to start.
     pub fn founded(seed: u64, options: Options, shards: u16) -> Result<Self, Stuck> {
         let mut world = Self::stopped(seed, options);
         world.shards = shards.max(1);
@@ -47,11 +47,12 @@ impl World {
         Ok(world)
     }
 
-    /// Forms a cluster of that many shards; the other nodes become replicas, in turn. Done when every node knows
-    /// all others, holds the cluster for able to serve, and every replica has its data.
+    /// Forms a cluster of `shards` primaries with `CLUSTER MEET`, and assigns the other nodes as
+    /// replicas round-robin. Returns when all nodes know each other and [`Self::is_well`] holds.
     ///
     /// # Errors
-    /// [`Stuck`].
+    /// Returns [`Stuck`] if a command is refused, an invariant is violated or the cluster times
+    /// out.
     pub fn form_cluster(&mut self, shards: u16) -> Result<(), Stuck> {
         self.shards = shards;
         let hosts = self.hosts();
@@ -79,11 +80,11 @@ impl World {
             let primary = primary.map(|id| id.to_string()).unwrap_or_default();
             must(self, *replica, &["CLUSTER", "REPLICATE", &primary])?;
         }
-        self.run_until(PATIENCE, Self::is_well)
+        self.run_until(FORMATION_TIMEOUT, Self::is_well)
     }
 }
 
-/// All nodes meet each other, starting from the first.
+/// Makes every node meet the first one, and waits until all know each other.
 fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
     let Some((first, others)) = hosts.split_first() else {
         return Ok(());
@@ -97,8 +98,7 @@ fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
                 gossip.nodes().len() == hosts.len() && gossip.nodes().all(|node| !node.handshake)
             })
     };
-    // A packet of the handshake may get lost, and a handshake is given up after a while: ask again, as an
-    // operator would.
+    // Retry as an operator would, because a handshake times out if its packets are lost.
     for _ in 0..20 {
         for host in others {
             let missing = world
@@ -108,7 +108,7 @@ fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
                 must(world, *host, &["CLUSTER", "MEET", &ip, "7000"])?;
             }
         }
-        match world.run_until(PATIENCE / 20, all_known) {
+        match world.run_until(FORMATION_TIMEOUT / 20, all_known) {
             Err(Stuck::TimedOut) => {}
             other => return other,
         }
@@ -116,7 +116,7 @@ fn introduce(world: &mut World, hosts: &[HostId]) -> Result<(), Stuck> {
     Err(Stuck::TimedOut)
 }
 
-/// A command that has to be answered with OK.
+/// Sends a command whose reply must be `OK`.
 fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
     match world.command(host, words) {
         Some(reply) if reply == b"+OK\r\n" => Ok(()),
@@ -133,7 +133,7 @@ fn must(world: &mut World, host: HostId, words: &[&str]) -> Result<(), Stuck> {
     }
 }
 
-/// What every nodes.conf says.
+/// Generates the nodes.conf line of each node, without the `myself` flag.
 fn lines(world: &mut World, shards: u32) -> Vec<NodeLine> {
     let shard_ids: Vec<ShardId> = (0..shards)
         .map(|_| ShardId::random(&mut world.rng))
@@ -157,7 +157,7 @@ fn lines(world: &mut World, shards: u32) -> Vec<NodeLine> {
     lines
 }
 
-/// The slots of one of so many shards.
+/// Returns the slots of `shard` when all slots are divided evenly among `shards`.
 fn share(shard: u32, shards: u32) -> SlotSet {
     let bound = |shard: u32| shard * u32::from(SLOT_COUNT) / shards;
     let slots =

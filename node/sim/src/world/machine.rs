@@ -74,7 +74,7 @@ impl World {
     /// The same as [`Self::run_for`].
     pub fn resume_data_plane(&mut self, host: HostId) -> Result<(), Stuck> {
         let arrivals = self.with(host, |node, _| node.set_data_suspended(false));
-        self.turn(host, |node, world| node.read_local_input(world))?;
+        self.run_and_check(host, |node, world| node.read_local_input(world))?;
         let mut arrivals = arrivals.into_iter().flatten();
         arrivals.try_for_each(|arrival| self.deliver(arrival))
     }
@@ -90,7 +90,7 @@ impl World {
         self.with(host, |node, world| {
             let process = node.process.as_mut()?;
             let result = act(&mut process.control, &mut process.data, world.now);
-            node.settle(world);
+            node.flush(world);
             Some(result)
         })?
     }

@@ -1,4 +1,4 @@
-//! The world: nodes, network, clients, time. One step at a time, always the earliest.
+//! The event loop of the simulator, which always executes the earliest pending event.
 
 mod cluster;
 mod connection;
@@ -26,15 +26,14 @@ pub(crate) use session::Session;
 pub use stuck::Stuck;
 
 use crate::check::Checker;
-use crate::clients::{Clients, FIRST_CLIENT, Manners, Reach, slot_of};
+use crate::clients::{ClientContext, ClientOptions, Clients, FIRST_CLIENT, slot_of};
 use crate::disk::{Disk, Loss};
 use crate::log::{EventLog, Traffic};
-use crate::node::{Node, Surroundings};
+use crate::node::{Node, NodeContext};
 use crate::scenario::Jump;
 use schedule::Schedule;
 
-/// When the simulated world begins, in microseconds of Unix time.
-const BEGINNING: u64 = 1_700_000_000_000_000;
+const START_UNIX_MICROS: u64 = 1_700_000_000_000_000;
 
 /// A simulated cluster: nodes, network, disks and clients in virtual time.
 ///
@@ -47,7 +46,7 @@ pub struct World {
     now: Instant,
     rng: Pcg64Mcg,
     network: Network<Bytes>,
-    /// By the number of their host.
+    /// Indexed by host number.
     nodes: Vec<Node>,
     schedule: Schedule,
     pub(crate) clients: Clients,
@@ -55,29 +54,30 @@ pub struct World {
     log: EventLog,
     traffic: Traffic,
     views: u64,
-    /// Into how many shards the slots were divided at the beginning.
+    /// The initial number of shards.
     shards: u16,
-    /// Steps since time last moved.
+    /// The number of steps since time last advanced.
     steps_at_now: u32,
 }
 
-/// How long an answer may take, in steps of a millisecond.
-const PATIENCE: u32 = 2000;
-/// How often [`World::run_until`] looks: to see whether many nodes agree takes longer than most of what happens.
-const LOOK: Duration = Duration::from_millis(10);
-/// So many things may happen at one time; more means that a node spins.
-const STEPS_AT_ONE_TIME: u32 = 10_000;
-/// More nodes than these do not fit into a processor's cache. Their packets arrive on a grid of [`GRAIN`].
+const REPLY_TIMEOUT_MS: u32 = 2000;
+/// The interval at which [`World::run_until`] evaluates its condition, which can cost more than the
+/// events themselves.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The maximum number of steps at one instant. More indicate a busy loop in a node.
+const MAX_STEPS_PER_INSTANT: u32 = 10_000;
+/// Larger clusters exceed the CPU cache, so their arrival times are rounded to [`GRAIN`] for
+/// batching.
 const MANY_NODES: u32 = 100;
 const GRAIN: Duration = Duration::from_micros(200);
 
 impl World {
-    /// All nodes started, none of them knowing another.
+    /// Creates and starts the nodes. They do not know each other yet.
     #[must_use]
     pub fn new(seed: u64, options: Options) -> Self {
         let mut world = Self::stopped(seed, options);
         for host in world.hosts() {
-            // An empty disk is always good enough to start from.
+            // Starting from an empty disk fails only if the configuration is invalid.
             let _ = world.restart(host);
         }
         world
@@ -114,13 +114,13 @@ impl World {
         }
     }
 
-    /// The seed that makes this run again.
+    /// Returns the seed that reproduces this run.
     #[must_use]
     pub const fn seed(&self) -> u64 {
         self.seed
     }
 
-    /// What happened so far.
+    /// Returns the event log.
     #[must_use]
     pub const fn log(&self) -> &EventLog {
         &self.log
@@ -130,13 +130,14 @@ impl World {
         &mut self.log
     }
 
-    /// What the nodes have said to each other on the cluster bus so far.
+    /// Returns the total cluster bus traffic so far.
     #[must_use]
     pub const fn traffic(&self) -> Traffic {
         self.traffic
     }
 
-    /// Another number than before if any node has come, gone, or changed its mind about the cluster.
+    /// Returns a counter that increases when a node starts, exits or changes its view of the
+    /// cluster.
     pub(crate) const fn views(&self) -> u64 {
         self.views
     }
@@ -149,12 +150,10 @@ impl World {
         self.now
     }
 
-    /// How long disks take for a sync now.
     pub(crate) const fn disk_delay(&self) -> Duration {
         self.options.disk_delay
     }
 
-    /// Disks become slower or quicker.
     pub(crate) fn set_disk_delay(&mut self, delay: Duration) {
         if self.options.disk_delay == delay {
             return;
@@ -165,39 +164,37 @@ impl World {
         }
     }
 
-    /// The time that has passed.
+    /// Returns the virtual time since the start of the simulation.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.now - Instant::ORIGIN
     }
 
-    /// All machines.
+    /// Returns all hosts, including those whose node is down.
     #[must_use]
     pub fn hosts(&self) -> Vec<HostId> {
         self.nodes.iter().map(|node| node.host).collect()
     }
 
-    /// The network, to look at.
     pub(crate) const fn network(&self) -> &Network<Bytes> {
         &self.network
     }
 
-    /// The network, to make it worse.
+    /// Returns the network, for injecting faults.
     pub const fn network_mut(&mut self) -> &mut Network<Bytes> {
         &mut self.network
     }
 
-    /// Commands given at a machine, whose replies are wanted as far as they come at once.
-    pub(crate) fn tell(&mut self, host: HostId, commands: &[&[&str]]) -> Vec<Frame> {
+    /// Sends commands to a node, and returns the replies that arrive without advancing time.
+    pub(crate) fn send_commands(&mut self, host: HostId, commands: &[&[&str]]) -> Vec<Frame> {
         let Some(mut session) = Session::open(self, host, commands) else {
             return Vec::new();
         };
-        let replies = core::iter::from_fn(|| session.hear(self)).collect();
-        session.hang_up(self);
+        let replies = core::iter::from_fn(|| session.poll_reply(self)).collect();
+        session.disconnect(self);
         replies
     }
 
-    /// From now on disks do what [`Options::sabotage`] says.
     pub(crate) fn sabotage_disks(&mut self) {
         let sabotage = self.options.sabotage;
         self.nodes
@@ -212,20 +209,19 @@ impl World {
         }
     }
 
-    /// When the disk of a machine has done all that the data plane has asked for.
+    /// Returns when a node's disk completes all queued operations of the data plane.
     pub(crate) fn disk_busy_until(&self, host: HostId) -> Instant {
         let node = self.node(host);
         let busy = node.and_then(|node| node.disk.busy_until());
         busy.unwrap_or(self.now)
     }
 
-    /// Whether the disk of a machine fails.
     pub(crate) fn has_faulty_disk(&self, host: HostId) -> bool {
         let node = self.node(host);
         node.is_some_and(|node| node.disk.is_faulty())
     }
 
-    /// The process ends without a word.
+    /// Crashes a node, losing the data that `loss` specifies. Does nothing if the node is down.
     pub fn crash(&mut self, host: HostId, loss: Loss) {
         let Some(node) = self.nodes.get_mut(host.0 as usize) else {
             return;
@@ -236,17 +232,18 @@ impl World {
             self.schedule.set(host, None);
             self.network.crash(self.now, host);
             self.checker.forget(host);
-            let (clients, mut reach) = self.clients_and_reach();
-            clients.crashed(&mut reach, host);
-            clients.ledger.forget(host);
+            let (clients, mut context) = self.clients_and_context();
+            clients.crashed(&mut context, host);
+            clients.history.forget(host);
             self.note(host, format_args!("crashes, losing {loss:?}"));
         }
     }
 
-    /// The process starts, if none runs.
+    /// Starts a node, unless it is already running.
     ///
     /// # Errors
-    /// [`Stuck::CannotStart`] if what it wrote itself cannot be read back.
+    /// Returns [`Stuck::CannotStart`] if its redis.conf or nodes.conf is invalid, and
+    /// [`Stuck::Died`] if it exits with a fatal error although its disk works.
     pub fn restart(&mut self, host: HostId) -> Result<(), Stuck> {
         if self.is_running(host) {
             return Ok(());
@@ -254,13 +251,13 @@ impl World {
         let timeout = self.options.node_timeout;
         let started = self.with(host, |node, world| node.start(world, timeout));
         started.transpose().map_err(Stuck::CannotStart)?;
-        self.bury(host)
+        self.handle_fatal_error(host)
     }
 
-    /// A command given at a machine, and its reply: when the machine has loaded its data, and when the disk lets the
-    /// reply go.
+    /// Sends a command and advances time until the reply arrives. Retries while the node is
+    /// loading.
     pub(crate) fn ask(&mut self, host: HostId, words: &[&str]) -> Result<Frame, Stuck> {
-        for _ in 0..PATIENCE {
+        for _ in 0..REPLY_TIMEOUT_MS {
             let reply = self.ask_once(host, words)?;
             let loading = |error: &[u8]| error.starts_with(b"LOADING");
             if !reply.as_error().is_some_and(loading) {
@@ -275,9 +272,9 @@ impl World {
         let Some(mut session) = Session::open(self, host, &[words]) else {
             return Err(Stuck::Refused(format!("{host} does not run")));
         };
-        for _ in 0..PATIENCE {
-            if let Some(reply) = session.hear(self) {
-                session.hang_up(self);
+        for _ in 0..REPLY_TIMEOUT_MS {
+            if let Some(reply) = session.poll_reply(self) {
+                session.disconnect(self);
                 return Ok(reply);
             }
             self.run_for(Duration::from_millis(1))?;
@@ -285,12 +282,11 @@ impl World {
         Err(Stuck::Refused(format!("{host} does not answer {words:?}")))
     }
 
-    /// Writes down what happens at a machine.
     pub(crate) fn note(&mut self, host: HostId, text: fmt::Arguments<'_>) {
         self.log.add(self.now, host, text);
     }
 
-    /// Sets the clock of a machine.
+    /// Steps the wall clock of a node.
     pub(crate) fn set_clock(&mut self, host: HostId, jump: Jump) {
         let micros = |time: Duration| i64::try_from(time.as_micros()).unwrap_or(i64::MAX);
         if let Some(node) = self.node_mut(host) {
@@ -302,7 +298,7 @@ impl World {
         self.note(host, format_args!("its clock jumps: {jump:?}"));
     }
 
-    /// Two machines on which nothing runs come back with each other's address.
+    /// Swaps the addresses of two stopped nodes by exchanging their disks.
     pub(crate) fn swap_addresses(&mut self, one: HostId, other: HostId) {
         let (one, other) = (one.0 as usize, other.0 as usize);
         if let Ok([one, other]) = self.nodes.get_disjoint_mut([one, other]) {
@@ -310,33 +306,32 @@ impl World {
         }
     }
 
-    /// From now on an operator moves slots.
+    /// Disables the check for two primaries in one epoch, which operator commands can violate.
     pub(crate) const fn expect_operator(&mut self) {
         self.checker.operated = true;
     }
 
-    /// Clients come and begin to write.
-    pub(crate) fn add_clients(&mut self, manners: Manners) {
-        self.clients = Clients::new(self.rng.next_u64(), manners);
+    pub(crate) fn add_clients(&mut self, client_options: ClientOptions) {
+        self.clients = Clients::new(self.rng.next_u64(), client_options);
     }
 
-    /// Runs until something is true; it is looked at every ten milliseconds.
+    /// Runs until `done` returns `true`. The condition is checked every 10 ms of virtual time.
     ///
     /// # Errors
-    /// [`Stuck::TimedOut`] after that much virtual time, [`Stuck::Violated`] at once.
+    /// Returns [`Stuck::TimedOut`] after `limit`, and otherwise the errors of [`Self::run_for`].
     pub fn run_until(
         &mut self,
         limit: Duration,
         mut done: impl FnMut(&Self) -> bool,
     ) -> Result<(), Stuck> {
         let deadline = self.now + limit;
-        let mut look = self.now;
+        let mut next_poll = self.now;
         loop {
-            if self.now >= look {
+            if self.now >= next_poll {
                 if done(self) {
                     return Ok(());
                 }
-                look = self.now + LOOK;
+                next_poll = self.now + POLL_INTERVAL;
             }
             let Some(next) = self.next_event().filter(|at| *at <= deadline) else {
                 self.now = deadline;
@@ -347,10 +342,10 @@ impl World {
         }
     }
 
-    /// Runs for a while.
+    /// Advances virtual time by `time`.
     ///
     /// # Errors
-    /// [`Stuck::Violated`].
+    /// Returns [`Stuck::Violated`], [`Stuck::Died`] or [`Stuck::Spins`] as soon as a check fails.
     pub fn run_for(&mut self, time: Duration) -> Result<(), Stuck> {
         match self.run_until(time, |_| false) {
             Err(Stuck::TimedOut) => Ok(()),
@@ -366,20 +361,20 @@ impl World {
             .min()
     }
 
-    /// Lets everything happen that happens at this time.
+    /// Advances to `at`, and executes all events that are due.
     fn step(&mut self, at: Instant) -> Result<(), Stuck> {
         if at > self.now {
             self.now = at;
             self.steps_at_now = 0;
         }
         self.steps_at_now += 1;
-        if self.steps_at_now > STEPS_AT_ONE_TIME {
+        if self.steps_at_now > MAX_STEPS_PER_INSTANT {
             return Err(Stuck::Spins);
         }
         self.deliver_all()?;
         self.wake_all()?;
-        let (clients, mut reach) = self.clients_and_reach();
-        clients.handle_timeout(&mut reach);
+        let (clients, mut context) = self.clients_and_context();
+        clients.handle_timeout(&mut context);
         Ok(())
     }
 
@@ -395,7 +390,7 @@ impl World {
                 continue;
             }
             let more = core::iter::from_fn(|| self.network.poll(self.now));
-            arrivals.extend([first].into_iter().chain(more).take(prefetch::AHEAD));
+            arrivals.extend([first].into_iter().chain(more).take(prefetch::BATCH_SIZE));
             prefetch::arrivals(&self.nodes, &mut arrivals);
             arrivals.drain(..).try_for_each(|it| self.deliver(it))?;
         }
@@ -403,14 +398,14 @@ impl World {
     }
 
     fn wake_all(&mut self) -> Result<(), Stuck> {
-        for hosts in self.schedule.due(self.now).chunks(prefetch::AHEAD) {
+        for hosts in self.schedule.due(self.now).chunks(prefetch::BATCH_SIZE) {
             if self.is_large() {
                 prefetch::wakes(&self.nodes, hosts, self.now);
             }
             for host in hosts {
-                // What woke the others may have put it off.
+                // Handling an earlier node may have postponed this timeout.
                 if self.schedule.is_due(*host, self.now) {
-                    self.turn(*host, |node, world| node.handle_timeout(world))?;
+                    self.run_and_check(*host, |node, world| node.handle_timeout(world))?;
                 }
             }
         }
@@ -419,7 +414,7 @@ impl World {
 
     fn deliver(&mut self, arrival: Arrival<Bytes>) -> Result<(), Stuck> {
         if arrival.host().0 >= FIRST_CLIENT {
-            self.client_hears(arrival.host(), arrival);
+            self.deliver_to_client(arrival.host(), arrival);
             return Ok(());
         }
         let node = self.node_mut(arrival.host());
@@ -432,29 +427,29 @@ impl World {
                 conn,
                 from,
                 port,
-            } => self.turn(host, |node, world| node.accepted(world, conn, from, port)),
+            } => self.run_and_check(host, |node, world| node.accepted(world, conn, from, port)),
             Arrival::Connected { host, conn } => {
-                self.turn(host, |node, world| node.connected(world, conn))
+                self.run_and_check(host, |node, world| node.connected(world, conn))
             }
             Arrival::Refused { host, conn } => {
-                self.turn(host, |node, world| node.closed(world, conn, true))
+                self.run_and_check(host, |node, world| node.closed(world, conn, true))
             }
             Arrival::Closed { host, conn } => {
-                self.turn(host, |node, world| node.closed(world, conn, false))
+                self.run_and_check(host, |node, world| node.closed(world, conn, false))
             }
             Arrival::Delivered {
                 host,
                 conn,
                 payload,
-            } => self.turn(host, |node, world| node.delivered(world, conn, &payload)),
+            } => self.run_and_check(host, |node, world| node.delivered(world, conn, &payload)),
         }
     }
 
-    /// Lets a node do something, and then looks whether the rules still hold.
-    fn turn(
+    /// Calls `act` on a node, and then checks the invariants.
+    fn run_and_check(
         &mut self,
         host: HostId,
-        act: impl FnOnce(&mut Node, &mut Surroundings<'_>),
+        act: impl FnOnce(&mut Node, &mut NodeContext<'_>),
     ) -> Result<(), Stuck> {
         let mut votes = Vec::new();
         self.with_votes(host, &mut votes, act);
@@ -462,12 +457,12 @@ impl World {
             return Ok(());
         };
         if node.changed == self.now {
-            self.clients.ledger.forget(host);
+            self.clients.history.forget(host);
         }
         for (candidate, vote) in &votes {
             self.checker.vote(host, *candidate, vote, &node.disk)?;
         }
-        self.bury(host)?;
+        self.handle_fatal_error(host)?;
         let Some(node) = self.nodes.get(host.0 as usize) else {
             return Ok(());
         };
@@ -477,7 +472,7 @@ impl World {
                 Some((node.host, process.control.gossip()))
             });
             let gossip = process.control.gossip();
-            self.views += u64::from(self.checker.look(host, gossip, running)?);
+            self.views += u64::from(self.checker.check_node(host, gossip, running)?);
             if process.ended {
                 self.crash(host, Loss::Nothing);
             }
@@ -485,8 +480,8 @@ impl World {
         Ok(())
     }
 
-    /// A node may give up when its disk fails, and for no other reason.
-    fn bury(&mut self, host: HostId) -> Result<(), Stuck> {
+    /// Stops a node that reported a fatal error. This fails the run unless its disk is faulty.
+    fn handle_fatal_error(&mut self, host: HostId) -> Result<(), Stuck> {
         let node = self.node(host);
         let process = node.and_then(|node| node.process.as_ref());
         let Some(reason) = process.and_then(|process| process.died.as_ref()) else {
@@ -499,26 +494,28 @@ impl World {
         Ok(())
     }
 
-    fn client_hears(&mut self, client: HostId, arrival: Arrival<Bytes>) {
-        let (clients, mut reach) = self.clients_and_reach();
-        let Some(report) = clients.handle(&mut reach, client, arrival) else {
+    fn deliver_to_client(&mut self, client: HostId, arrival: Arrival<Bytes>) {
+        let (clients, mut context) = self.clients_and_context();
+        let Some(report) = clients.handle(&mut context, client, arrival) else {
             return;
         };
-        let lasting = self.is_served_by(slot_of(report.writer), report.by);
-        let same = |host: HostId| {
+        let is_owner = self.is_served_by(slot_of(report.writer), report.by);
+        let is_unchanged = |host: HostId| {
             let node = self.nodes.get(host.0 as usize);
             node.is_some_and(|node| node.process.is_some() && node.changed < report.sent)
         };
-        self.clients.ledger.note(self.now, &report, lasting, same);
+        self.clients
+            .history
+            .note(self.now, &report, is_owner, is_unchanged);
     }
 
-    fn clients_and_reach(&mut self) -> (&mut Clients, Reach<'_>) {
-        let reach = Reach {
+    fn clients_and_context(&mut self) -> (&mut Clients, ClientContext<'_>) {
+        let context = ClientContext {
             network: &mut self.network,
             now: self.now,
             nodes: self.options.nodes,
         };
-        (&mut self.clients, reach)
+        (&mut self.clients, context)
     }
 
     fn node(&self, host: HostId) -> Option<&Node> {
@@ -532,7 +529,7 @@ impl World {
     fn with<T>(
         &mut self,
         host: HostId,
-        act: impl FnOnce(&mut Node, &mut Surroundings<'_>) -> T,
+        act: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
         self.with_votes(host, &mut Vec::new(), act)
     }
@@ -541,11 +538,11 @@ impl World {
         &mut self,
         host: HostId,
         sent_votes: &mut Vec<(Option<HostId>, Bytes)>,
-        act: impl FnOnce(&mut Node, &mut Surroundings<'_>) -> T,
+        act: impl FnOnce(&mut Node, &mut NodeContext<'_>) -> T,
     ) -> Option<T> {
         let clock = self.nodes.get(host.0 as usize).map_or(0, |node| node.clock);
-        let unix_micros = (BEGINNING + self.now.as_micros()).saturating_add_signed(clock);
-        let mut surroundings = Surroundings {
+        let unix_micros = (START_UNIX_MICROS + self.now.as_micros()).saturating_add_signed(clock);
+        let mut context = NodeContext {
             packs: self.is_large(),
             network: &mut self.network,
             log: &mut self.log,
@@ -560,7 +557,7 @@ impl World {
             sent_votes,
         };
         let node = self.nodes.get_mut(host.0 as usize)?;
-        let result = act(node, &mut surroundings);
+        let result = act(node, &mut context);
         self.schedule.set(host, node.next_timeout());
         Some(result)
     }

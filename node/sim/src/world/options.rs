@@ -1,42 +1,42 @@
-//! What a world is made of.
+//! The configuration of a simulation.
 
 use core::time::Duration;
 
 use shoal_simnet::Faults;
 
-/// A rule that is broken on purpose, to see that the checks would notice.
+/// A deliberate bug, used to verify that the simulator's checks detect it.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Sabotage {
-    /// Everything is as it should be.
+    /// No bug is injected.
     #[default]
     None,
-    /// The shell says that nodes.conf is saved before it is.
+    /// The driver reports nodes.conf as saved before the write completes.
     ForgetToWaitForTheDisk,
-    /// Disks say that they have synced, and have not.
+    /// Disks report syncs that they did not perform.
     LieAboutSyncs,
-    /// The log does not say which commands belong to one transaction.
+    /// `MULTI` and `EXEC` are omitted from the AOF.
     LogWithoutTransactions,
-    /// Replicas confirm more than they have.
+    /// Replicas acknowledge offsets that they have not reached.
     ConfirmTooMuch,
 }
 
-/// What a world is made of.
+/// The configuration of a [`World`](crate::World).
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How many nodes.
+    /// The number of nodes.
     pub nodes: u32,
-    /// `cluster-node-timeout` of all of them.
+    /// The `cluster-node-timeout` of every node.
     pub node_timeout: Duration,
-    /// How bad the network is.
+    /// The delay, loss and reordering of the network.
     pub faults: Faults,
-    /// How long the disk takes for a sync.
+    /// The duration of a disk sync.
     pub disk_delay: Duration,
-    /// Further lines of every node's redis.conf.
+    /// Additional lines for every node's redis.conf.
     pub conf: String,
-    /// Whether a rule is broken on purpose, outside of the nodes.
+    /// The deliberate bug to inject into the simulated driver or disks.
     pub sabotage: Sabotage,
-    /// All rules hold in the nodes.
+    /// Ignored: safety rules can no longer be disabled.
     pub rules: shoal_slots::Rules,
 }
 

@@ -1,7 +1,7 @@
-//! The next few things that happen in a large world, and the memory that they need.
+//! Memory prefetching for the next events of a large simulation.
 //!
-//! A thousand nodes are gigabytes, and whichever has its turn is not in the processor's cache. Fetched side by side, its memory
-//! comes several times as fast.
+//! A thousand nodes take gigabytes, so the node that runs next is rarely in the CPU cache.
+//! Overlapping the cache misses of several events loads their memory several times faster.
 
 use bytes::Bytes;
 use shoal_gossip::{Gossip, LinkId, Prefetch};
@@ -13,13 +13,13 @@ use crate::node::{Node, Process};
 use crate::packed::unpack;
 use crate::wires::Wire;
 
-/// So many things are fetched together.
-pub(super) const AHEAD: usize = 16;
+/// The number of events that are prefetched together.
+pub(super) const BATCH_SIZE: usize = 16;
 
-/// So many bytes of a packet are asked for. Of a longer one the processor fetches the rest by itself.
+/// The number of bytes prefetched per packet. The hardware prefetcher loads the rest.
 const PACKED_HEADER: usize = 512;
 
-/// Fetches what these arrivals need, and unpacks those of the bus.
+/// Prefetches the state that these arrivals need, and unpacks bus packets.
 pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
     for arrival in &*arrivals {
         if let Arrival::Delivered { payload, .. } = arrival {
@@ -27,7 +27,7 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
         }
     }
     let mut fetches = own_parts(nodes, arrivals.iter().map(Arrival::host));
-    // In a loop of their own, several of these look-ups wait for memory at a time.
+    // A separate loop lets the cache misses of these lookups overlap.
     let links: Vec<_> = arrivals.iter().map(|it| link_of(nodes, it)).collect();
     for (arrival, link) in arrivals.iter_mut().zip(links) {
         let Some((gossip, link)) = link else { continue };
@@ -43,7 +43,7 @@ pub(super) fn arrivals(nodes: &[Node], arrivals: &mut [Arrival<Bytes>]) {
     finish(fetches);
 }
 
-/// Fetches what these machines need when they are woken.
+/// Prefetches the state that these nodes need to handle their timeouts.
 pub(super) fn wakes(nodes: &[Node], hosts: &[HostId], now: Instant) {
     finish(own_parts(nodes, hosts.iter().copied()));
     let processes = hosts.iter().filter_map(|host| process_at(nodes, *host));
@@ -53,7 +53,7 @@ pub(super) fn wakes(nodes: &[Node], hosts: &[HostId], now: Instant) {
 }
 
 fn own_parts(nodes: &[Node], hosts: impl Iterator<Item = HostId>) -> Vec<Prefetch<'_>> {
-    let mut fetches = Vec::with_capacity(2 * AHEAD);
+    let mut fetches = Vec::with_capacity(2 * BATCH_SIZE);
     let mut last = None;
     let others = hosts.filter(|host| last.replace(*host) != Some(*host));
     for node in others.filter_map(|host| nodes.get(host.0 as usize)) {
@@ -70,7 +70,6 @@ fn finish(mut fetches: Vec<Prefetch<'_>>) {
     }
 }
 
-/// The link of the bus that something happens to, if its node knows it.
 fn link_of<'a>(nodes: &'a [Node], arrival: &Arrival<Bytes>) -> Option<(&'a Gossip, LinkId)> {
     let process = process_at(nodes, arrival.host())?;
     match process.wires.get(arrival.conn())? {

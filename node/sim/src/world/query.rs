@@ -1,4 +1,4 @@
-//! What can be seen of a world from outside.
+//! Read-only queries of the simulated cluster.
 
 use shoal_core::{DataPlane, PrimaryLinkStatus};
 use shoal_simnet::HostId;
@@ -7,20 +7,20 @@ use shoal_slots::{ClusterState, NodeId, SLOT_COUNT, Slot};
 use super::World;
 
 impl World {
-    /// The membership of a running node.
+    /// Returns a node's view of the cluster, or `None` if the node is down.
     #[must_use]
     pub fn gossip(&self, host: HostId) -> Option<&shoal_gossip::Gossip> {
         let process = self.nodes.get(host.0 as usize)?.process.as_ref();
         Some(process?.control.gossip())
     }
 
-    /// Whether a process runs there.
+    /// Returns whether the node is running.
     #[must_use]
     pub fn is_running(&self, host: HostId) -> bool {
         self.gossip(host).is_some()
     }
 
-    /// Whether the process there is a primary, or a replica whose link to its primary is up.
+    /// Returns whether the node is running and is a primary, or a replica whose link is up.
     #[must_use]
     pub fn is_in_sync(&self, host: HostId) -> bool {
         self.data(host).is_some_and(|data| {
@@ -29,19 +29,19 @@ impl World {
         })
     }
 
-    /// The id of a running node.
+    /// Returns the node's ID, or `None` if the node is down.
     #[must_use]
     pub fn id_of(&self, host: HostId) -> Option<NodeId> {
         Some(self.gossip(host)?.my_id())
     }
 
-    /// The running node that owns a key's slot in its own eyes, with the greatest epoch.
+    /// Returns the running node that claims the key's slot with the greatest config epoch.
     #[must_use]
     pub fn owner_of(&self, key: &[u8]) -> Option<HostId> {
         self.owner_of_slot(Slot::of_key(key))
     }
 
-    /// The same by the number of the slot.
+    /// Returns the running node that claims `slot` with the greatest config epoch.
     pub(crate) fn owner_of_slot(&self, slot: Slot) -> Option<HostId> {
         let owners = self.hosts().into_iter().filter_map(|host| {
             let gossip = self.gossip(host)?;
@@ -51,19 +51,18 @@ impl World {
         owners.max().map(|(_, host)| host)
     }
 
-    /// The data of a running node.
     pub(crate) fn data(&self, host: HostId) -> Option<&DataPlane> {
         let process = self.nodes.get(host.0 as usize)?.process.as_ref();
         Some(&process?.data)
     }
 
-    /// A number that two nodes share only if their data are the same.
+    /// Returns a digest of the node's dataset, or `None` if the node is down.
     #[must_use]
     pub fn digest_of(&self, host: HostId) -> Option<[u8; 20]> {
         Some(self.data(host)?.keyspace().digest())
     }
 
-    /// Whether every replica has every byte that its primary produced.
+    /// Returns whether every replica has the same replication offset as its primary.
     #[must_use]
     pub fn replicas_have_everything(&self) -> bool {
         self.replicas().all(|(replica, primary)| {
@@ -72,7 +71,7 @@ impl World {
         })
     }
 
-    /// Every running replica with its primary, as the replica sees it.
+    /// Returns each running replica with the running primary that it follows.
     pub(crate) fn replicas(&self) -> impl Iterator<Item = (HostId, HostId)> {
         let hosts = self.hosts();
         hosts.into_iter().filter_map(|host| {
@@ -82,14 +81,15 @@ impl World {
         })
     }
 
-    /// The running node that has the first slot of a shard as it was at the beginning. The first shard is 1.
+    /// Returns the current owner of the first slot that `shard` initially had. Shards are numbered
+    /// from 1.
     pub(crate) fn primary_of(&self, shard: u16) -> Option<HostId> {
         let (shard, shards) = (u32::from(shard.checked_sub(1)?), u32::from(self.shards));
         let first = shard * u32::from(SLOT_COUNT) / shards.max(1);
         self.owner_of_slot(Slot::new(first.try_into().ok()?)?)
     }
 
-    /// The owner of a slot, by the newest that any running node knows.
+    /// Returns the owner of `slot` with the greatest config epoch in the view of any running node.
     pub(crate) fn newest_owner(&self, slot: Slot) -> Option<NodeId> {
         let views = self.hosts().into_iter().filter_map(|host| {
             let gossip = self.gossip(host)?;
@@ -99,7 +99,7 @@ impl World {
         views.max().map(|(_, owner)| owner)
     }
 
-    /// Whether what this node says about keys of a slot counts: it has the slot, or is about to get it.
+    /// Returns whether `host` is the newest owner of `slot`, or imports the slot from that owner.
     pub(crate) fn is_served_by(&self, slot: Slot, host: HostId) -> bool {
         let (Some(gossip), Some(owner)) = (self.gossip(host), self.newest_owner(slot)) else {
             return false;
@@ -107,7 +107,7 @@ impl World {
         gossip.my_id() == owner || gossip.importing().any(|it| it == (slot, owner))
     }
 
-    /// Whether all running nodes hold the cluster for able to serve and agree about every slot.
+    /// Returns whether all running nodes are in state `ok` and agree on the owner of every slot.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         let hosts = self.hosts();
@@ -121,7 +121,8 @@ impl World {
         agrees(first) && nodes.all(agrees)
     }
 
-    /// Whether, beside that, every node runs, and every replica is connected to its primary.
+    /// Returns whether [`Self::is_healthy`] holds, all nodes are running and all replicas are
+    /// connected.
     #[must_use]
     pub fn is_well(&self) -> bool {
         let in_sync = |host: HostId| self.is_in_sync(host);

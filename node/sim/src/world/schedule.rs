@@ -1,26 +1,25 @@
-//! Which machine wants to be woken when: the next one is found without asking all of them.
+//! A timer queue that finds the next node to wake without polling every node.
 
 use std::collections::BTreeSet;
 
 use shoal_simnet::HostId;
 use shoal_slots::Instant;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     wakes: BTreeSet<(Instant, HostId)>,
-    /// By the number of the host.
+    /// Indexed by host number.
     of_host: Vec<Option<Instant>>,
 }
 
 impl Schedule {
-    /// The machine wants to be woken then, and not at the time it said before.
+    /// Replaces the timeout of a host.
     pub(super) fn set(&mut self, host: HostId, at: Option<Instant>) {
-        let place = host.0 as usize;
-        if self.of_host.len() <= place {
-            self.of_host.resize(place + 1, None);
+        let index = host.0 as usize;
+        if self.of_host.len() <= index {
+            self.of_host.resize(index + 1, None);
         }
-        let before = core::mem::replace(&mut self.of_host[place], at);
+        let before = core::mem::replace(&mut self.of_host[index], at);
         if before == at {
             return;
         }
@@ -32,18 +31,16 @@ impl Schedule {
         }
     }
 
-    /// When a node has to be woken next.
     pub(super) fn next(&self) -> Option<Instant> {
         self.wakes.first().map(|(at, _)| *at)
     }
 
-    /// Whether this machine has to be woken by now.
     pub(super) fn is_due(&self, host: HostId, now: Instant) -> bool {
         let at = self.of_host.get(host.0 as usize).copied().flatten();
         at.is_some_and(|at| at <= now)
     }
 
-    /// All nodes that have to be woken by now; the one that waits longest comes first.
+    /// Returns the hosts whose timeouts have expired, earliest first.
     pub(super) fn due(&self, now: Instant) -> Vec<HostId> {
         let due = self.wakes.iter().take_while(|(at, _)| *at <= now);
         due.map(|(_, host)| *host).collect()
@@ -55,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_word_of_a_machine_counts() {
+    fn set_replaces_previous_timeout() {
         let at = |seconds: u64| Instant::from_micros(seconds * 1_000_000);
         let (one, other) = (HostId(1), HostId(2));
         let mut schedule = Schedule::default();

@@ -1,4 +1,4 @@
-//! Commands of an operator whose answers are picked up while the world goes on, and things fail.
+//! Operator commands whose replies are polled while the simulation continues.
 
 use bytes::BytesMut;
 use shoal_resp::{Decoder, Frame, Limits};
@@ -7,18 +7,18 @@ use shoal_simnet::HostId;
 use super::connection::encode;
 use super::{Connection, World};
 
-/// Commands that were given at a machine, and what has been answered.
+/// A connection with pipelined commands that await their replies.
 pub(crate) struct Session {
     host: HostId,
     connection: Connection,
-    /// Which start of the process it belongs to: another process knows nothing of it.
+    /// The node's start count when the session was opened, used to detect a restart.
     start: u64,
     input: BytesMut,
     decoder: Decoder,
 }
 
 impl Session {
-    /// Gives commands at a machine; `None` if no process runs there.
+    /// Connects and sends the commands. Returns `None` if the node is down.
     pub(crate) fn open(world: &mut World, host: HostId, commands: &[&[&str]]) -> Option<Self> {
         let connection = world.connect(host)?;
         let pipeline = commands.iter().flat_map(|words| encode(words));
@@ -32,21 +32,19 @@ impl Session {
         })
     }
 
-    /// The next answer, if it has come.
-    pub(crate) fn hear(&mut self, world: &mut World) -> Option<Frame> {
+    pub(crate) fn poll_reply(&mut self, world: &mut World) -> Option<Frame> {
         if self.is_alive(world) {
             self.input.extend(world.receive(self.connection));
         }
         self.decoder.decode(&mut self.input).ok()?
     }
 
-    /// Whether an answer can still come.
+    /// Returns whether the process that received the commands is still running.
     pub(crate) fn is_alive(&self, world: &World) -> bool {
         world.is_running(self.host) && starts_of(world, self.host) == Some(self.start)
     }
 
-    /// No answer is waited for any more.
-    pub(crate) fn hang_up(self, world: &mut World) {
+    pub(crate) fn disconnect(self, world: &mut World) {
         world.disconnect(self.connection);
     }
 }

@@ -1,26 +1,26 @@
-//! Why a run did not get where it should.
+//! The error type of the simulator.
 
 use core::fmt;
 
 use crate::check::Violation;
 
-/// Why a run did not get where it should.
+/// The reason that a simulation failed.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum Stuck {
-    /// An invariant was broken.
+    /// An invariant was violated.
     Violated(Violation),
-    /// The time ran out first.
+    /// The awaited condition did not hold within the time limit.
     TimedOut,
-    /// A command was refused: the words, and what was answered.
+    /// A command failed or got no reply. Contains a description.
     Refused(String),
-    /// A node could not start from what it had written itself.
+    /// A node could not start, for example because its nodes.conf is invalid.
     CannotStart(String),
-    /// Something was found in a node that no history allows.
+    /// A node's data or state failed a check. Contains a description.
     Wrong(String),
-    /// A node gave up.
+    /// A node with a working disk exited with a fatal error.
     Died(String),
-    /// Something asks to be woken again and again without time passing.
+    /// A timer fired endlessly without time advancing.
     Spins,
 }
 

@@ -1,4 +1,4 @@
-//! Scenarios with names: every trouble is survived, and the same scenario is the same run.
+//! The built-in scenarios.
 
 use core::time::Duration;
 
@@ -19,29 +19,28 @@ fn run(seed: u64, nodes: u32, trouble: Trouble) -> (Report, Vec<Moment>) {
         .with(trouble)
         .run(&mut |moment| moments.push(moment.clone()));
     if let Err(stuck) = &report.outcome.result {
-        let told: Vec<String> = moments.iter().map(ToString::to_string).collect();
-        panic!("{trouble} with seed {seed}: {stuck}\n{}", told.join("\n"));
+        let lines: Vec<String> = moments.iter().map(ToString::to_string).collect();
+        panic!("{trouble} with seed {seed}: {stuck}\n{}", lines.join("\n"));
     }
     (report, moments)
 }
 
-/// Whether somebody was held for dead.
-fn somebody_failed(moments: &[Moment]) -> bool {
+fn any_node_failed(moments: &[Moment]) -> bool {
     let failed = |moment: &Moment| matches!(moment.what, Happening::Failed(_));
     moments.iter().any(failed)
 }
 
 #[test]
-fn every_trouble_is_survived() {
+fn all_built_in_scenarios_pass() {
     for trouble in Trouble::ALL {
         let (report, _) = run(1, 10, trouble);
         assert!(report.idle.packets > 0, "{trouble}: nodes talk");
     }
 }
 
-/// Beyond a hundred nodes a world takes arrivals in batches and packs packets, and the nodes take turns to dial the dead.
+/// Above 100 nodes, the simulator batches and packs packets, and nodes take turns to reconnect.
 #[test]
-fn a_large_cluster_survives_the_loss_of_half_of_its_nodes() {
+fn large_cluster_survives_loss_of_half_its_nodes() {
     let mut cluster = Scenario::default();
     (cluster.options.nodes, cluster.shards, cluster.quiet) = (102, 51, Duration::ZERO);
     let report = cluster.with(Trouble::KillHalf).run(&mut |_| ());
@@ -56,30 +55,30 @@ fn a_large_cluster_survives_the_loss_of_half_of_its_nodes() {
 }
 
 #[test]
-fn who_is_away_for_less_than_the_node_timeout_is_not_failed() {
+fn isolation_shorter_than_node_timeout_causes_no_failure() {
     let (report, moments) = run(2, 8, Trouble::Flapping);
-    // Clients miss the slots of each of the four primaries for as long as it is away.
+    // Each of the four primaries is unreachable for 600 ms.
     assert_eq!(report.outage, Some(Duration::from_millis(4 * 600)));
-    assert!(!somebody_failed(&moments));
+    assert!(!any_node_failed(&moments));
 }
 
 #[test]
-fn who_is_heard_late_is_not_failed() {
+fn slow_link_causes_no_failure() {
     let (report, moments) = run(2, 8, Trouble::SlowLink);
     assert_eq!(report.outage, None);
-    assert!(!somebody_failed(&moments));
+    assert!(!any_node_failed(&moments));
 }
 
 #[test]
-fn clocks_that_jump_fail_nobody() {
+fn clock_jump_causes_no_failure() {
     let (_, moments) = run(5, 8, Trouble::ClockJump);
     let killed = |moment: &Moment| moment.to_string().contains("> kill");
     let killed = moments.iter().position(killed).expect("one is killed");
     let (before, after) = moments.split_at(killed);
-    assert!(!somebody_failed(before) && somebody_failed(after));
+    assert!(!any_node_failed(before) && any_node_failed(after));
 }
 
-/// How many slots were served, each time that it changed.
+/// Returns the successive numbers of served slots.
 fn served(moments: &[Moment]) -> Vec<usize> {
     let served = |moment: &Moment| match moment.what {
         Happening::Served(slots) => Some(slots),
@@ -89,8 +88,8 @@ fn served(moments: &[Moment]) -> Vec<usize> {
 }
 
 #[test]
-fn clients_miss_the_slots_of_a_primary_that_is_cut_off() {
-    // It goes on for a node timeout of two seconds, and is no use to clients on the side of the others.
+fn partitioned_primary_counts_as_outage() {
+    // The isolated primary keeps serving for the 2 s node timeout, but clients cannot reach it.
     let (report, moments) = run(1, 6, Trouble::Partition);
     let outage = report
         .outage
@@ -101,16 +100,16 @@ fn clients_miss_the_slots_of_a_primary_that_is_cut_off() {
 }
 
 #[test]
-fn half_of_six_nodes_are_three() {
+fn kill_half_of_six_nodes_kills_three() {
     let (_, moments) = run(1, 6, Trouble::KillHalf);
-    let told = moments.iter().map(|moment| moment.what.to_string());
-    let killed: Vec<String> = told.filter(|text| text.starts_with("> kill")).collect();
+    let lines = moments.iter().map(|moment| moment.what.to_string());
+    let killed: Vec<String> = lines.filter(|text| text.starts_with("> kill")).collect();
     assert_eq!(killed, ["> kill 1,5-6"]);
 }
 
 #[test]
-fn half_of_the_primaries_are_replaced_soon() {
-    // The node timeout is two seconds; then come majorities, and one election after the other.
+fn kill_half_of_forty_nodes_recovers_within_12_seconds() {
+    // Allow for the 2 s node timeout, the failure reports and successive elections.
     let (report, moments) = run(3, 40, Trouble::KillHalf);
     let outage = report.outage.expect("slots were without a primary");
     assert!(outage < Duration::from_secs(12), "{outage:?}");
@@ -119,22 +118,22 @@ fn half_of_the_primaries_are_replaced_soon() {
 }
 
 #[test]
-fn slots_that_move_while_their_target_dies_are_served_again() {
+fn reshard_recovers_from_target_crash() {
     let (_, moments) = run(6, 6, Trouble::Reshard);
     let refused = |moment: &&Moment| matches!(moment.what, Happening::Refused(..));
     assert_eq!(moments.iter().find(refused), None);
 }
 
 #[test]
-fn the_same_scenario_is_the_same_run() {
+fn built_in_scenario_is_deterministic() {
     let fingerprint = |seed| run(seed, 6, Trouble::KillOne).0.outcome.log.fingerprint();
     assert_eq!(fingerprint(4), fingerprint(4));
     assert_ne!(fingerprint(4), fingerprint(5));
 }
 
 #[test]
-fn an_outage_that_does_not_end_is_told() {
-    // One of two primaries is no majority, so that nobody may take over.
+fn permanent_outage_is_reported() {
+    // One of two primaries is not a majority, so no replica can be elected.
     let scenario: Scenario = "nodes 4\nprimaries 2\nquiet 1s\nkill 2\nuntil served\n"
         .parse()
         .expect("it is a scenario");

@@ -1,4 +1,5 @@
-//! A cluster whose nodes have several databases, as in Valkey 9: a slot is one thing in all of them, wherever it goes.
+//! Clusters with several databases, as in Valkey 9. A slot spans all databases and moves as a
+//! whole.
 
 use core::time::Duration;
 
@@ -6,13 +7,13 @@ use shoal_sim::{HostId, World};
 
 use crate::support::*;
 
-/// `{a}` is slot 15495, of node C and its replica E; node A and its replica D are to have it.
+/// `{a}` is in slot 15495, which migrates from C (replica E) to A (replica D).
 const SOURCE: HostId = C;
 const TARGET: HostId = A;
 const SLOT: u16 = 15495;
 const DATABASES: usize = 4;
 
-/// A cluster with one key in the first database of the slot, two in the second, and so on.
+/// Returns a cluster in which database `n` has `n + 1` keys in the slot.
 fn filled() -> World {
     let mut world = cluster_with(&[TARGET, SOURCE], "cluster-databases 4\n");
     let client = world.client(SOURCE);
@@ -26,7 +27,7 @@ fn filled() -> World {
     world
 }
 
-/// How many keys of the slot a node has in each database.
+/// Returns a node's number of keys in the slot, per database.
 fn counts(world: &mut World, n: HostId) -> [usize; DATABASES] {
     let client = world.client(n);
     core::array::from_fn(|db| {
@@ -36,7 +37,7 @@ fn counts(world: &mut World, n: HostId) -> [usize; DATABASES] {
     })
 }
 
-/// What `{a}:0` is in each database.
+/// Returns the value of `{a}:0` in each database.
 fn values(world: &mut World, n: HostId) -> [String; DATABASES] {
     let client = world.client(n);
     core::array::from_fn(|db| {
@@ -45,11 +46,11 @@ fn values(world: &mut World, n: HostId) -> [String; DATABASES] {
     })
 }
 
-fn made() -> [String; DATABASES] {
+fn initial_values() -> [String; DATABASES] {
     core::array::from_fn(|db| format!("$1\r\n{db}\r\n"))
 }
 
-fn give() -> String {
+fn migrate_slots() -> String {
     format!(
         "CLUSTER MIGRATESLOTS SLOTSRANGE {SLOT} {SLOT} NODE {}",
         id(TARGET)
@@ -57,14 +58,18 @@ fn give() -> String {
 }
 
 #[test]
-fn a_slot_goes_over_with_all_its_databases_while_they_are_written_to() {
+fn atomic_migration_under_writes_moves_all_databases() {
     let mut world = filled();
     let writer = world.client(SOURCE);
     world.ask(writer, "SET {a}:moved x");
     let asker = world.client(SOURCE);
-    assert_eq!(world.ask(asker, &give()), "", "the target is asked");
+    assert_eq!(
+        world.ask(asker, &migrate_slots()),
+        "",
+        "the target is asked"
+    );
     let mut written = [0; DATABASES];
-    let mut place = 0;
+    let mut current_db = 0;
     for n in 0..2000 {
         let db = n % DATABASES;
         world.ask(writer, &format!("SELECT {db}"));
@@ -73,13 +78,13 @@ fn a_slot_goes_over_with_all_its_databases_while_they_are_written_to() {
             break;
         }
         written[db] += 1;
-        if db == place {
+        if db == current_db {
             let next = (db + 1) % DATABASES;
             let command = format!("MOVE {{a}}:moved {next}");
             if world.ask(writer, &command) != ":1\r\n" {
                 break;
             }
-            place = next;
+            current_db = next;
         }
         world.advance(Duration::from_micros(50));
     }
@@ -87,7 +92,7 @@ fn a_slot_goes_over_with_all_its_databases_while_they_are_written_to() {
     assert_eq!(world.read(asker), OK);
     assert!(written.iter().all(|count| *count > 0), "{written:?}");
     let mut expected = [1, 2, 3, 4];
-    expected[place] += 1;
+    expected[current_db] += 1;
     assert_eq!(counts(&mut world, TARGET), expected);
     assert_eq!(counts(&mut world, D), expected, "the replica of the target");
     assert_eq!(counts(&mut world, SOURCE), [0; DATABASES]);
@@ -100,13 +105,13 @@ fn a_slot_goes_over_with_all_its_databases_while_they_are_written_to() {
 }
 
 #[test]
-fn a_target_with_fewer_databases_takes_nothing() {
+fn migration_to_target_with_fewer_databases_fails() {
     let mut world = filled();
     world.kill(TARGET);
     world.append_conf(TARGET, "cluster-databases 1\n");
     world.restart_empty(TARGET);
     world.advance_ms(5000);
-    world.cmd(SOURCE, &give());
+    world.cmd(SOURCE, &migrate_slots());
     world.advance_ms(15_000);
     let known = world.cmd(SOURCE, "CLUSTER GETSLOTMIGRATIONS");
     assert!(known.contains("The target answered: "), "{known}");
@@ -115,9 +120,9 @@ fn a_target_with_fewer_databases_takes_nothing() {
     assert_eq!(there, ":0\r\n");
 }
 
-/// As valkey-cli reshards: database after database. It asks for `cluster-databases` before.
+/// valkey-cli reads `cluster-databases`, and then migrates one database at a time.
 #[test]
-fn a_slot_is_given_away_when_no_database_has_keys_of_it() {
+fn setslot_node_requires_slot_empty_in_all_databases() {
     let mut world = filled();
     let (source, target) = (id(SOURCE), id(TARGET));
     let importing = format!("CLUSTER SETSLOT {SLOT} IMPORTING {source}");
@@ -126,7 +131,7 @@ fn a_slot_is_given_away_when_no_database_has_keys_of_it() {
     let (ours, theirs) = (world.client(SOURCE), world.client(TARGET));
     assert_eq!(world.call(theirs, &importing), OK);
     assert_eq!(world.call(ours, &migrating), OK);
-    // Of two databases, one may have gone over already.
+    // One of the two databases may already have been migrated.
     for command in ["MOVE {a}:0 2", "MOVE {a}:none 2", "COPY {a}:0 {a}:0 DB 2"] {
         let reply = world.ask(ours, command);
         assert!(reply.starts_with("-TRYAGAIN"), "{command}: {reply}");
@@ -134,7 +139,7 @@ fn a_slot_is_given_away_when_no_database_has_keys_of_it() {
         let reply = world.ask(theirs, command);
         assert!(reply.starts_with("-TRYAGAIN"), "{command}: {reply}");
     }
-    // A tool that knows of one database only would lose the others.
+    // A tool that is unaware of multiple databases would lose the keys in the others.
     let keys_here = format!("CLUSTER GETKEYSINSLOT {SLOT} 9");
     let reply = world.ask(ours, &keys_here);
     assert!(reply.contains("has keys in other databases"), "{reply}");
@@ -155,11 +160,11 @@ fn a_slot_is_given_away_when_no_database_has_keys_of_it() {
     for n in [TARGET, D] {
         assert_eq!(counts(&mut world, n), [1, 2, 3, 4], "node {n}");
     }
-    assert_eq!(values(&mut world, TARGET), made());
+    assert_eq!(values(&mut world, TARGET), initial_values());
 }
 
 #[test]
-fn the_keys_of_a_lost_slot_go_from_all_databases_of_the_shard() {
+fn lost_slot_is_deleted_from_all_databases() {
     let mut world = filled();
     assert_eq!(counts(&mut world, E), [1, 2, 3, 4]);
     let target = world.client(TARGET);
@@ -177,11 +182,11 @@ fn the_keys_of_a_lost_slot_go_from_all_databases_of_the_shard() {
 }
 
 #[test]
-fn a_replica_takes_over_with_all_databases() {
+fn promoted_replica_has_all_databases() {
     let mut world = filled();
     world.kill(SOURCE);
     world.advance_ms(10_000);
-    assert_eq!(values(&mut world, E), made());
+    assert_eq!(values(&mut world, E), initial_values());
     assert_eq!(counts(&mut world, E), [1, 2, 3, 4]);
     let client = world.client(E);
     world.ask(client, "SELECT 3");
@@ -189,7 +194,7 @@ fn a_replica_takes_over_with_all_databases() {
 }
 
 #[test]
-fn a_replica_with_fewer_databases_says_why_it_has_no_copy() {
+fn replica_with_fewer_databases_logs_sync_error() {
     let mut world = filled();
     world.kill(E);
     world.append_conf(E, "cluster-databases 1\n");
@@ -199,9 +204,9 @@ fn a_replica_with_fewer_databases_says_why_it_has_no_copy() {
     assert!(world.logged(E, reason), "{}", world.log());
 }
 
-/// What clients wait for, have read and are told of is in one database, and leaves with the slot.
+/// Blocked commands, notifications and tracking are per database, and end when the slot migrates.
 #[test]
-fn clients_are_told_of_their_own_database() {
+fn blocking_notifications_and_tracking_use_selected_database() {
     let mut world = filled();
     let [waiting, listening, reading, writing] = core::array::from_fn(|_| world.client(SOURCE));
     world.ask(waiting, "SELECT 2");
@@ -235,13 +240,13 @@ fn clients_are_told_of_their_own_database() {
     world.ask(reading, "SELECT 3");
     world.ask(reading, "GET {a}:3");
     assert_eq!(world.ask(waiting, "BLPOP {a}:list 0"), "");
-    world.cmd(SOURCE, &give());
+    world.cmd(SOURCE, &migrate_slots());
     world.advance_ms(3000);
     let moved = format!("-MOVED {SLOT} {TARGET}:7000\r\n");
     assert_eq!(world.read(waiting), moved);
-    let told = world.read(reading);
+    let pushed = world.read(reading);
     assert!(
-        told.contains("invalidate") && told.contains("{a}:3"),
-        "{told}"
+        pushed.contains("invalidate") && pushed.contains("{a}:3"),
+        "{pushed}"
     );
 }

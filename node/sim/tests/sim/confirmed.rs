@@ -1,15 +1,15 @@
-//! What a replica has confirmed survives the failover to it.
+//! Writes that a replica has confirmed survive a failover to that replica.
 
 use shoal_sim::{Sabotage, Scenario};
 
-use crate::seeds::{caught, survive};
+use crate::seeds::{first_detection, run_scenarios};
 
-/// How many days are tried without being asked for more.
-const DAYS: u64 = 60;
+/// The default number of seeds.
+const SEEDS: u64 = 60;
 
 #[test]
-fn even_days_keep_what_the_promoted_had_confirmed() {
-    let sum = survive(0, DAYS, Scenario::failovers);
+fn confirmed_writes_survive_failover_even_seeds() {
+    let sum = run_scenarios(0, SEEDS, Scenario::failovers);
     assert!(sum.confirmed > 20 * sum.days, "they wait: {sum:?}");
     assert!(
         sum.days == 1 || sum.promoted > 0,
@@ -18,13 +18,13 @@ fn even_days_keep_what_the_promoted_had_confirmed() {
 }
 
 #[test]
-fn odd_days_keep_what_the_promoted_had_confirmed() {
-    survive(1, DAYS, Scenario::failovers);
+fn confirmed_writes_survive_failover_odd_seeds() {
+    run_scenarios(1, SEEDS, Scenario::failovers);
 }
 
 #[test]
-fn a_replica_that_confirms_too_much_is_caught() {
-    let text = caught(50, |seed| {
+fn inflated_replica_ack_is_detected() {
+    let text = first_detection(50, |seed| {
         let day = Scenario::failovers(seed).sabotaged(Sabotage::ConfirmTooMuch);
         day.run(&mut |_| {}).outcome
     });
@@ -33,7 +33,7 @@ fn a_replica_that_confirms_too_much_is_caught() {
 }
 
 #[test]
-fn the_same_day_is_the_same_twice() {
+fn failover_scenario_is_deterministic() {
     let log = || Scenario::failovers(3).run(&mut |_| {}).outcome.log;
     assert_eq!(log(), log());
 }

@@ -1,4 +1,4 @@
-//! One primary fails: how long its slots are without one, over many seeds.
+//! The outcome and duration of failovers, over many seeds.
 
 use core::time::Duration;
 
@@ -15,7 +15,7 @@ fn reach(world: &mut World, limit_secs: u64, done: impl FnMut(&World) -> bool) {
 }
 
 #[test]
-fn a_replica_takes_over_and_the_old_primary_returns_as_a_replica() {
+fn crashed_primary_is_replaced_and_rejoins_as_replica() {
     for seed in 0..20 {
         let mut world = formed(seed, 6, 3, "");
         let victim = world.owner_of(b"user:1").expect("the slot has an owner");
@@ -44,7 +44,7 @@ fn a_replica_takes_over_and_the_old_primary_returns_as_a_replica() {
 }
 
 #[test]
-fn a_primary_that_ends_hands_over_first() {
+fn shutdown_failover_completes_within_one_second() {
     for seed in 0..20 {
         let mut world = formed(seed, 6, 3, "");
         let ending = world.owner_of(b"user:1").expect("the slot has an owner");
@@ -63,7 +63,7 @@ fn a_primary_that_ends_hands_over_first() {
 }
 
 #[test]
-fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
+fn primary_that_lost_data_serves_again_after_timeout() {
     let mut world = formed(1, 6, 3, "cluster-lost-data-patience 10\n");
     let primary = world.owner_of(b"user:1").expect("the slot has an owner");
     let copies = |host: &HostId| {
@@ -77,7 +77,7 @@ fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
     world.advance(Duration::from_secs(2));
     world.kill(primary);
     world.restart(primary).expect("nodes.conf is readable");
-    // It has said what it has, and is gone before it can take over.
+    // The replica has reported its offset, and crashes before it can take over.
     world.advance_ms(1100);
     world.kill(replica);
     let reply = world.command(primary, &set).expect("it runs");
@@ -89,9 +89,9 @@ fn a_primary_without_its_data_waits_in_vain_but_not_for_ever() {
     );
 }
 
-/// Writes wait meanwhile. A few messages go to and fro, and nothing waits for the next turn of a cron.
+/// Writes are paused during a manual failover, so no step may wait for a cron tick.
 #[test]
-fn an_operator_moves_a_role_in_no_time() {
+fn manual_failover_completes_within_30_ms() {
     for seed in 0..20 {
         let mut world = formed(seed, 6, 3, "");
         let primary = world.owner_of(b"user:1").expect("the slot has an owner");
@@ -111,9 +111,9 @@ fn an_operator_moves_a_role_in_no_time() {
     }
 }
 
-/// Nobody has any data then, so there is nobody to wait for.
+/// No replica has data either, so the primaries must not wait for one to take over.
 #[test]
-fn a_whole_cluster_without_persistence_restarts_soon() {
+fn cluster_without_persistence_recovers_quickly_from_full_restart() {
     for seed in 0..5 {
         let mut world = formed(seed, 6, 3, "");
         let hosts = world.hosts();
@@ -127,9 +127,9 @@ fn a_whole_cluster_without_persistence_restarts_soon() {
     }
 }
 
-/// What it has is on its disk: nobody has to take over.
+/// The primary recovers its data from the AOF, so no failover is needed.
 #[test]
-fn a_primary_that_finds_its_data_serves_again() {
+fn primary_restarted_from_aof_keeps_its_slots() {
     for seed in 0..5 {
         let mut world = formed(seed, 6, 3, "appendonly yes\nappendfsync always\n");
         let owner = world.owner_of(b"user:1").expect("the slot has an owner");
@@ -144,8 +144,8 @@ fn a_primary_that_finds_its_data_serves_again() {
     }
 }
 
-/// Nobody reaches anybody for a while, as when a switch restarts. Returns how many slots have other owners afterwards, of
-/// those that were looked at.
+/// Isolates every node for a while, as when a switch restarts. Returns how many of 50 sample keys
+/// have a new owner afterwards.
 fn moved_by_an_outage(seed: u64) -> usize {
     let mut world = formed(seed, 10, 5, "");
     let keys: Vec<String> = (0..50).map(|number| format!("user:{number}")).collect();
@@ -165,20 +165,19 @@ fn moved_by_an_outage(seed: u64) -> usize {
 }
 
 #[test]
-fn nobody_fails_because_the_network_did() {
+fn total_network_outage_causes_no_failover() {
     for seed in 0..20 {
         assert_eq!(moved_by_an_outage(seed), 0, "seed {seed}");
     }
 }
 
-/// Calls a command on `user:1` in one of the databases.
 fn in_database(world: &mut World, host: HostId, db: u32, command: &str) -> String {
     let script = format!("redis.call('SELECT', {db}) return redis.call({command})");
     let reply = world.command(host, &["EVAL", &script, "1", "user:1"]);
     String::from_utf8(reply.expect("it runs")).expect("text")
 }
 
-/// There and back: what was copied in full, and what came as a stream.
+/// Fails over and back, to cover data from both a full resync and the replication stream.
 #[test]
 fn all_databases_fail_over_together() {
     for seed in 0..4 {
@@ -190,7 +189,7 @@ fn all_databases_fail_over_together() {
                 let set = format!("'HSET', KEYS[1], 'round{round}', '{db}'");
                 assert_eq!(in_database(&mut world, owner, db, &set), ":1\r\n");
             }
-            // One database loses the key.
+            // Delete the key from one database only.
             assert_eq!(
                 in_database(&mut world, owner, 3, "'DEL', KEYS[1]"),
                 ":1\r\n"

@@ -1,16 +1,16 @@
-//! Large values between whole nodes: they go in pieces, arrive as they were, and are never seen before they are complete.
+//! Migration of large values, which are sent in chunks and must arrive intact.
 
 use shoal_sim::{HostId, World};
 
 use crate::support::*;
 
-/// `{la2}` is slot 0, of node A; node B is to have it.
+/// `{la2}` is in slot 0, which migrates from A to B.
 const SOURCE: HostId = A;
 const TARGET: HostId = B;
 const KEYS: [&str; 5] = ["hash", "list", "set", "zset", "string"];
 const OPTIONS: &str = "cluster-allow-replica-migration no\n";
 
-/// More than half a megabyte of each kind.
+/// Creates one value of more than 500 kB for each type.
 fn fill(world: &mut World) {
     let client = world.client(SOURCE);
     let long = "x".repeat(200);
@@ -51,7 +51,6 @@ fn digests(world: &mut World, n: HostId) -> Vec<String> {
     KEYS.iter().map(digest).collect()
 }
 
-/// Asks for a key that is not ours yet.
 fn asking(world: &mut World, n: HostId, command: &str) -> String {
     let client = world.client(n);
     world.ask(client, "ASKING");
@@ -59,7 +58,7 @@ fn asking(world: &mut World, n: HostId, command: &str) -> String {
 }
 
 #[test]
-fn migrate_sends_them_in_pieces() {
+fn migrate_sends_large_values_in_chunks() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);
@@ -71,7 +70,7 @@ fn migrate_sends_them_in_pieces() {
         let mut incomplete = 0;
         while reply.is_empty() {
             world.advance_ms(1);
-            // Should we end now, it ends, too.
+            // An incomplete key has a short TTL, so it expires if the source crashes.
             let ttl = asking(&mut world, TARGET, &format!("PTTL {{la2}}{key}"));
             incomplete += usize::from(ttl.len() == ":60000\r\n".len());
             reply = world.read(client);
@@ -89,7 +88,7 @@ fn migrate_sends_them_in_pieces() {
 }
 
 #[test]
-fn what_is_there_already_is_replaced_only_if_asked_for() {
+fn chunked_migrate_overwrites_only_with_replace() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);
@@ -110,9 +109,9 @@ fn what_is_there_already_is_replaced_only_if_asked_for() {
     assert_eq!(digests(&mut world, TARGET)[..2], before[..2]);
 }
 
-/// Servers before 7.0 know `PEXPIREAT` without options only, and some allow little but RESTORE.
+/// Servers before 7.0 have no `PEXPIREAT` options, and some permit little other than `RESTORE`.
 #[test]
-fn who_refuses_a_piece_gets_the_whole() {
+fn refused_chunk_falls_back_to_whole_value() {
     let mut world = cluster_with(&[], &format!("{OPTIONS}rename-command PEXPIREAT \"\"\n"));
     fill(&mut world);
     open_slot(&mut world);
@@ -129,9 +128,9 @@ fn who_refuses_a_piece_gets_the_whole() {
     assert!(ttl.len() > ":90000000\r".len(), "{ttl}");
 }
 
-/// Whatever is left of a key that expired in the middle must not pass for the whole.
+/// The remainder of a key that expired during the transfer must not be taken for the whole value.
 #[test]
-fn a_key_that_lost_its_limit_is_not_the_one_that_was_sent() {
+fn chunked_migrate_fails_if_partial_key_loses_its_ttl() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     open_slot(&mut world);
@@ -152,9 +151,9 @@ fn a_key_that_lost_its_limit_is_not_the_one_that_was_sent() {
     assert_eq!(digests(&mut world, SOURCE), before);
 }
 
-/// Nobody is held back, so what was sent may be outdated before it is complete.
+/// Writes continue during the transfer, so a value can change while it is being sent.
 #[test]
-fn an_atomic_migration_sends_what_changed_again() {
+fn atomic_migration_resends_values_changed_in_transit() {
     let mut world = cluster_with(&[], OPTIONS);
     fill(&mut world);
     let client = world.client(SOURCE);
@@ -165,7 +164,7 @@ fn an_atomic_migration_sends_what_changed_again() {
     }
     let mut written = 0;
     for n in 0..20_000 {
-        // Often enough to meet each of them on its way, and seldom enough for them to arrive.
+        // Write often enough to hit each transfer, but rarely enough for transfers to finish.
         if n % 20 == 0 {
             let key = ["hash", "zset"][n / 20 % 2];
             let value = if key == "hash" { "HSET" } else { "ZADD" };

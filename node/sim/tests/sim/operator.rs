@@ -1,19 +1,19 @@
-//! Slots move while clients write and things fail: nothing that was promised is lost, and everything has its place.
+//! Resharding under writes and faults loses no durable write and leaves no stray keys.
 
 use shoal_sim::OperatorDay;
 
-use crate::seeds::live;
+use crate::seeds::run_half;
 
-/// How many days are tried without being asked for more.
-const DAYS: u64 = 40;
+/// The default number of seeds.
+const SEEDS: u64 = 40;
 
 #[test]
-fn even_days_leave_everything_in_its_place() {
-    let sum = live(0, DAYS, |seed| OperatorDay::from_seed(seed).run());
+fn resharding_under_faults_preserves_keys_even_seeds() {
+    let sum = run_half(0, SEEDS, |seed| OperatorDay::from_seed(seed).run());
     assert!(sum.acknowledged > 100 * sum.days, "they write: {sum:?}");
 }
 
 #[test]
-fn odd_days_leave_everything_in_its_place() {
-    live(1, DAYS, |seed| OperatorDay::from_seed(seed).run());
+fn resharding_under_faults_preserves_keys_odd_seeds() {
+    run_half(1, SEEDS, |seed| OperatorDay::from_seed(seed).run());
 }

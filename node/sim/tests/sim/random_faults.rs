@@ -1,24 +1,24 @@
-//! Two hundred bad days: every invariant holds on every step, and every cluster finds itself again.
+//! Random scenarios: every invariant holds at every step, and every cluster recovers.
 
 use shoal_sim::{Sabotage, Scenario, Stuck, Violation};
 
-use crate::seeds::survive;
+use crate::seeds::run_scenarios;
 
-/// How many days are tried without being asked for more.
-const DAYS: u64 = 200;
+/// The default number of seeds.
+const SEEDS: u64 = 200;
 
 #[test]
-fn even_days_hold_every_invariant() {
-    survive(0, DAYS, Scenario::from_seed);
+fn random_faults_preserve_invariants_even_seeds() {
+    run_scenarios(0, SEEDS, Scenario::from_seed);
 }
 
 #[test]
-fn odd_days_hold_every_invariant() {
-    survive(1, DAYS, Scenario::from_seed);
+fn random_faults_preserve_invariants_odd_seeds() {
+    run_scenarios(1, SEEDS, Scenario::from_seed);
 }
 
 #[test]
-fn the_same_seed_gives_the_same_event_log() {
+fn same_seed_gives_same_event_log() {
     let log = |seed| Scenario::from_seed(seed).run(&mut |_| {}).outcome.log;
     for seed in 0..4 {
         assert!(log(seed).events() > 100, "something happened");
@@ -27,8 +27,8 @@ fn the_same_seed_gives_the_same_event_log() {
     assert_ne!(log(1).fingerprint(), log(2).fingerprint());
 }
 
-/// Days on which votes are sent before they are on disk.
-fn careless(seed: u64) -> Scenario {
+/// Returns a scenario in which votes are sent before they are durable.
+fn with_early_votes(seed: u64) -> Scenario {
     Scenario::from_seed(seed).sabotaged(Sabotage::ForgetToWaitForTheDisk)
 }
 
@@ -43,15 +43,15 @@ fn is_caught(scenario: &Scenario) -> bool {
 }
 
 #[test]
-fn what_goes_wrong_is_told_as_a_short_file() {
-    let days = (0..50).map(careless);
+fn failing_scenario_shrinks_to_short_reproducer() {
+    let days = (0..50).map(with_early_votes);
     let day = days
         .into_iter()
         .find(is_caught)
         .expect("the checker sleeps");
     let shrunk = day.shrink(200).expect("it goes wrong");
     let text = shrunk.scenario.to_string();
-    // Somebody has to die for an election.
+    // An election requires at least one crash.
     assert!(shrunk.scenario.steps.len() <= 3, "{text}");
     let again: Scenario = text.parse().expect("it is a scenario");
     assert!(

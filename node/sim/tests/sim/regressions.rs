@@ -1,12 +1,11 @@
-//! Faults of other clusters: each goes well here, and goes wrong when the rule that prevents it is broken.
+//! Regression scenarios from Redis and Valkey issues. Each passes, and fails without its safeguard.
 
 use shoal_sim::{Prevention, Tale};
 
-/// How often each is told, with other chances.
 const SEEDS: u64 = 5;
 const MUTANTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../fuzz/mutants");
 
-fn tell(issue: &str) {
+fn check(issue: &str) {
     let tale = Tale::ALL.iter().find(|tale| tale.issue == issue);
     let tale = tale.unwrap_or_else(|| panic!("nobody tells {issue}"));
     for seed in 0..SEEDS {
@@ -28,156 +27,156 @@ fn tell(issue: &str) {
 }
 
 #[test]
-fn an_empty_replica_does_not_win() {
-    tell("valkey 4425");
+fn empty_replica_is_not_elected() {
+    check("valkey 4425");
 }
 
 #[test]
-fn an_empty_primary_does_not_wipe_its_replica() {
-    tell("valkey 579");
+fn empty_primary_does_not_wipe_its_replica() {
+    check("valkey 579");
 }
 
 #[test]
-fn a_candidate_that_missed_an_epoch_is_elected() {
-    tell("valkey 2169");
+fn candidate_with_stale_epoch_is_elected() {
+    check("valkey 2169");
 }
 
 #[test]
-fn of_equal_replicas_one_is_elected_at_once() {
-    tell("valkey 762");
+fn replicas_with_equal_offsets_do_not_split_votes() {
+    check("valkey 762");
 }
 
 #[test]
 fn shards_that_fail_together_all_recover() {
-    tell("redis 9797");
+    check("redis 9797");
 }
 
 #[test]
-fn a_short_node_timeout_makes_a_short_failover() {
-    tell("redis 5955");
+fn short_node_timeout_gives_fast_failover() {
+    check("redis 5955");
 }
 
 #[test]
-fn a_failover_remembers_what_was_moved() {
-    tell("redis 6339");
+fn failover_preserves_migrating_state() {
+    check("redis 6339");
 }
 
 #[test]
-fn no_slot_is_left_to_nobody() {
-    tell("redis 7116");
+fn setslot_node_on_source_only_transfers_slot() {
+    check("redis 7116");
 }
 
 #[test]
-fn two_owners_of_a_slot_become_one() {
-    tell("redis 3776");
+fn slot_conflict_with_equal_epochs_is_resolved() {
+    check("redis 3776");
 }
 
 #[test]
-fn who_is_forgotten_stays_forgotten() {
-    tell("redis 10861");
+fn forget_propagates_to_all_nodes() {
+    check("redis 10861");
 }
 
 #[test]
-fn nobody_stays_half_met() {
-    tell("valkey 1307");
+fn meet_completes_after_receiver_crash() {
+    check("valkey 1307");
 }
 
 #[test]
-fn two_clusters_stay_two() {
-    tell("redis 2472");
+fn meet_does_not_merge_differently_named_clusters() {
+    check("redis 2472");
 }
 
 #[test]
-fn nodes_with_other_addresses_are_found() {
-    tell("redis 4289");
+fn nodes_with_swapped_addresses_rejoin() {
+    check("redis 4289");
 }
 
 #[test]
-fn who_loses_an_epoch_asks_again_soon() {
-    tell("valkey 1640");
+fn candidate_losing_shared_epoch_retries_quickly() {
+    check("valkey 1640");
 }
 
 #[test]
-fn a_replica_that_missed_the_verdict_hears_it() {
-    tell("valkey 2181");
+fn replica_that_missed_fail_message_is_promoted() {
+    check("valkey 2181");
 }
 
 #[test]
-fn a_shard_has_one_primary() {
-    tell("valkey 2261");
+fn old_primaries_follow_winner_after_two_failovers() {
+    check("valkey 2261");
 }
 
 #[test]
-fn who_was_forgotten_does_not_introduce_itself() {
-    tell("valkey 2788");
+fn forgotten_running_node_does_not_rejoin() {
+    check("valkey 2788");
 }
 
 #[test]
-fn the_old_owner_does_not_keep_a_slot_by_a_new_epoch() {
-    tell("redis 12336");
+fn epoch_bump_of_old_owner_does_not_reclaim_slot() {
+    check("redis 12336");
 }
 
 #[test]
-fn a_move_that_was_called_off_is_off_everywhere() {
-    tell("valkey 998");
+fn aborted_migration_is_cleared_on_restarted_replica() {
+    check("valkey 998");
 }
 
 #[test]
-fn a_dead_primary_is_of_its_replicas_shard() {
-    tell("valkey 2090");
+fn new_node_puts_failed_primary_in_shard_of_its_replica() {
+    check("valkey 2090");
 }
 
 #[test]
-fn who_is_gone_is_dialled_rarely() {
-    tell("valkey 2122");
+fn reconnects_to_failed_nodes_are_rate_limited() {
+    check("valkey 2122");
 }
 
 #[test]
-fn a_planned_end_is_not_missed() {
-    tell("valkey 939");
+fn planned_shutdown_fails_over_immediately() {
+    check("valkey 939");
 }
 
 #[test]
-fn who_asks_twice_does_not_wait_twice() {
-    tell("valkey 3996");
+fn repeated_failover_command_does_not_restart_failover() {
+    check("valkey 3996");
 }
 
 #[test]
-fn data_of_another_shard_does_not_win() {
-    tell("valkey 885");
+fn replica_with_data_of_another_shard_is_not_elected() {
+    check("valkey 885");
 }
 
 #[test]
-fn old_data_is_better_than_none_if_so_configured() {
-    tell("redis 2875");
+fn stale_replica_is_elected_with_validity_factor_zero() {
+    check("redis 2875");
 }
 
 #[test]
-fn old_news_of_a_new_primary_are_old() {
-    tell("valkey 1015");
+fn stale_heartbeat_does_not_demote_new_primary() {
+    check("valkey 1015");
 }
 
 #[test]
-fn nobody_goes_back_to_a_dead_primary() {
-    tell("valkey 3468");
+fn stale_heartbeat_does_not_reattach_replica_to_failed_primary() {
+    check("valkey 3468");
 }
 
 #[test]
-fn a_reset_replica_has_a_shard_of_its_own() {
-    tell("valkey 2989");
+fn reset_replica_gets_new_shard_id() {
+    check("valkey 2989");
 }
 
 #[test]
-fn a_key_may_arrive_twice() {
-    tell("redis 1616");
+fn migrate_retry_after_timeout_succeeds() {
+    check("redis 1616");
 }
 
 #[test]
-fn a_slot_can_be_given_without_an_import() {
-    tell("redis 2969");
+fn setslot_node_without_importing_converges() {
+    check("redis 2969");
 }
 
 #[test]
-fn an_emptied_primary_stays_one_if_so_configured() {
-    tell("redis 3083");
+fn primary_without_slots_keeps_role_if_replica_migration_is_off() {
+    check("redis 3083");
 }

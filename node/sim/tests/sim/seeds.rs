@@ -1,10 +1,10 @@
-//! Which seeds a test tries.
+//! Runs randomized tests over ranges of seeds.
 
 #![allow(clippy::print_stdout, reason = "a test prints its totals")]
 
 use shoal_sim::{Outcome, Scenario, Stuck};
 
-/// What a number of days came to.
+/// Totals over several runs.
 #[derive(Debug, Default)]
 pub struct Sum {
     pub days: u64,
@@ -18,7 +18,8 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// So many seeds; `SHOAL_SEEDS=<n>` or `SHOAL_SEEDS=<from>..<to>` tries others, `SHOAL_SEED=<n>` replays one.
+/// Returns `0..count`, unless `SHOAL_SEEDS=<n>`, `SHOAL_SEEDS=<from>..<to>` or `SHOAL_SEED=<n>` is
+/// set.
 fn seeds(count: u64) -> std::ops::Range<u64> {
     if let Some(seed) = number("SHOAL_SEED") {
         return seed..seed + 1;
@@ -29,18 +30,18 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
     seed(from)..seed(to)
 }
 
-/// Lives through one of two shares of the days (two tests run side by side), and fails with the first that goes wrong.
-pub fn live(share: u64, count: u64, day: impl Fn(u64) -> Outcome) -> Sum {
+/// Runs the even (`parity` 0) or odd (1) seeds, so that two tests can share the work in parallel.
+pub fn run_half(parity: u64, count: u64, run: impl Fn(u64) -> Outcome) -> Sum {
     let seeds = seeds(count);
     let all = seeds.end - seeds.start == 1;
-    live_through(seeds.filter(|seed| all || seed % 2 == share), day)
+    run_seeds(seeds.filter(|seed| all || seed % 2 == parity), run)
 }
 
-/// Lives through these days, and fails with the first that goes wrong.
-pub fn live_through(seeds: impl IntoIterator<Item = u64>, day: impl Fn(u64) -> Outcome) -> Sum {
+/// Runs the given seeds, and panics with a replay command on the first failure.
+pub fn run_seeds(seeds: impl IntoIterator<Item = u64>, run: impl Fn(u64) -> Outcome) -> Sum {
     let mut sum = Sum::default();
     for seed in seeds {
-        let outcome = day(seed);
+        let outcome = run(seed);
         if let Err(stuck) = &outcome.result {
             let name = std::thread::current().name().map(str::to_owned);
             let name = name.unwrap_or_default();
@@ -59,15 +60,19 @@ pub fn live_through(seeds: impl IntoIterator<Item = u64>, day: impl Fn(u64) -> O
     sum
 }
 
-/// How many runs may be spent to make a scenario smaller that went wrong.
-const RUNS: u32 = 200;
+/// The maximum number of runs for minimizing a failed scenario.
+const SHRINK_RUNS: u32 = 200;
 
-/// Lives through one of two shares of the scenarios; the first that goes wrong is told as a file, as small as it gets.
-pub fn survive(share: u64, count: u64, draw: fn(u64) -> Scenario) -> Sum {
-    live(share, count, |seed| {
+/// Like [`run_half`] for scenarios. A failed scenario is minimized and printed.
+pub fn run_scenarios(parity: u64, count: u64, draw: fn(u64) -> Scenario) -> Sum {
+    run_half(parity, count, |seed| {
         let scenario = draw(seed);
         let outcome = scenario.run(&mut |_| {}).outcome;
-        if let Some(shrunk) = outcome.result.is_err().then(|| scenario.shrink(RUNS)) {
+        if let Some(shrunk) = outcome
+            .result
+            .is_err()
+            .then(|| scenario.shrink(SHRINK_RUNS))
+        {
             let shrunk = shrunk.expect("it goes wrong again");
             println!(
                 "{}: shoal simulate --scenario FILE\n\n{}",
@@ -78,11 +83,11 @@ pub fn survive(share: u64, count: u64, draw: fn(u64) -> Scenario) -> Sum {
     })
 }
 
-/// Whether a rule that is broken is noticed within so many days: what was found that should not be there.
-pub fn caught(count: u64, day: impl Fn(u64) -> Outcome) -> Option<String> {
-    (0..count).find_map(|seed| match day(seed).result {
+/// Returns the message of the first failed data check within `count` seeds.
+pub fn first_detection(count: u64, run: impl Fn(u64) -> Outcome) -> Option<String> {
+    (0..count).find_map(|seed| match run(seed).result {
         Err(Stuck::Wrong(text)) => Some(text),
-        // A node may refuse to start from what such a disk has left, which proves nothing.
+        // A node may refuse to start from a sabotaged disk, which does not exercise the checks.
         _ => None,
     })
 }

@@ -1,11 +1,11 @@
-//! `SHUTDOWN FAILOVER`: a primary lets a replica take over before it ends.
+//! `SHUTDOWN FAILOVER`: a primary hands over to a replica before it exits.
 
 use core::time::Duration;
 
 use crate::support::*;
 
 #[test]
-fn a_replica_takes_over_before_the_end_and_has_every_write() {
+fn replica_is_promoted_with_all_writes_before_exit() {
     let mut world = cluster(&[A]);
     for n in 0..50 {
         world.cmd(A, &format!("SET {{la2}}{n} {n}"));
@@ -25,7 +25,7 @@ fn a_replica_takes_over_before_the_end_and_has_every_write() {
 }
 
 #[test]
-fn who_has_everything_first_is_chosen() {
+fn first_caught_up_replica_is_promoted() {
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.suspend_data_plane(D);
     world.cmd(A, "SET la2 1");
@@ -35,9 +35,9 @@ fn who_has_everything_first_is_chosen() {
     assert_eq!(world.cmd(E, "GET la2"), "$1\r\n1\r\n");
 }
 
-/// Both may ask at any moment: there is one new primary, and the node ends soon.
+/// In either order, exactly one replica is promoted and the old primary exits promptly.
 #[test]
-fn an_operator_who_wants_a_failover_at_the_same_time_is_no_hindrance() {
+fn concurrent_manual_failover_does_not_delay_shutdown() {
     for asked in [D, E] {
         for lead in -8..=8i64 {
             let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
@@ -68,7 +68,7 @@ fn an_operator_who_wants_a_failover_at_the_same_time_is_no_hindrance() {
 }
 
 #[test]
-fn what_is_taken_back_too_late_costs_the_role_but_no_write() {
+fn late_abort_demotes_primary_without_losing_writes() {
     let mut world = cluster(&[A]);
     let writer = world.client(A);
     world.cmd(A, "SHUTDOWN FAILOVER");
@@ -78,7 +78,7 @@ fn what_is_taken_back_too_late_costs_the_role_but_no_write() {
     assert_eq!(world.read(writer), "-MOVED 0 10.0.0.4:7000\r\n");
     world.advance_ms(20_000);
     assert!(world.is_running(A));
-    // Nobody can take over: it goes on as the primary that it was.
+    // Without a majority no replica is elected, so the node remains the primary.
     for n in [B, C] {
         world.kill(n);
     }
@@ -92,9 +92,9 @@ fn what_is_taken_back_too_late_costs_the_role_but_no_write() {
 }
 
 #[test]
-fn without_a_replica_it_ends_all_the_same() {
+fn node_without_replica_still_exits() {
     let mut world = cluster(&[A]);
-    // B has none, and D is one.
+    // B has no replica, and D is a replica.
     for n in [B, D] {
         world.cmd(n, "SHUTDOWN FAILOVER");
         world.wait_for(100, |world| !world.is_running(n));
@@ -104,7 +104,7 @@ fn without_a_replica_it_ends_all_the_same() {
 }
 
 #[test]
-fn without_a_majority_nobody_takes_over_and_it_ends_after_a_while() {
+fn primary_without_majority_exits_after_timeout() {
     let mut world = cluster(&[A]);
     world.kill(B);
     world.kill(C);

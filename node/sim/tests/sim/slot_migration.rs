@@ -1,5 +1,5 @@
-//! Atomic slot migration between whole nodes: nothing is lost, nobody is sent elsewhere before it is true, and whatever
-//! fails leaves the slots whole where they were.
+//! Atomic slot migration: no write is lost, no client is redirected early, and a failed migration
+//! leaves the slots intact on the source.
 
 mod interference;
 
@@ -7,7 +7,7 @@ use shoal_sim::{HostId, World};
 
 use crate::support::*;
 
-/// `{a}` is slot 15495, of node C; node A is to have it.
+/// `{a}` is in slot 15495, which migrates from C to A.
 const SOURCE: HostId = C;
 const TARGET: HostId = A;
 const SLOT: u16 = 15495;
@@ -46,7 +46,7 @@ fn owner_is(world: &mut World, owner: HostId) -> bool {
     })
 }
 
-/// The state of the only migration that a node knows.
+/// Returns the state of the only migration on a node.
 fn state(world: &mut World, n: HostId) -> String {
     let text = world.cmd(n, "CLUSTER GETSLOTMIGRATIONS");
     let words: Vec<&str> = text.split("\r\n").collect();
@@ -55,7 +55,7 @@ fn state(world: &mut World, n: HostId) -> String {
 }
 
 #[test]
-fn slots_go_over_as_one_while_they_are_written_to() {
+fn migration_under_writes_moves_slots_atomically() {
     let mut world = cluster(&[A, C]);
     fill(&mut world, 500);
     world.cmd(SOURCE, "SET {a}:gone x PX 100000000");
@@ -65,7 +65,7 @@ fn slots_go_over_as_one_while_they_are_written_to() {
     assert!(!open.contains("-<-"), "nobody needs to know: {open}");
     let client = world.client(SOURCE);
     let mut written = 0;
-    // Writers of all kinds, as long as the source takes them; nobody is answered with ASK or TRYAGAIN.
+    // Write until the source pauses or redirects. It must never reply `ASK` or `TRYAGAIN`.
     for n in 0..2000 {
         let reply = world.ask(client, &format!("APPEND {{a}}:{} +", n % 500));
         world.ask(client, "RENAME {a}:gone {a}:other");
@@ -87,7 +87,7 @@ fn slots_go_over_as_one_while_they_are_written_to() {
     assert_eq!(state(&mut world, SOURCE), "success");
     assert_eq!(state(&mut world, TARGET), "success");
     assert_eq!(count(&mut world, SOURCE), ":0\r\n");
-    // Each append that was acknowledged is there, once.
+    // Each acknowledged `APPEND` was applied exactly once.
     let values = (0..500).map(|n| world.cmd(TARGET, &format!("STRLEN {{a}}:{n}")));
     let total: usize = values
         .map(|reply| reply[1..].trim().parse::<usize>().unwrap())
@@ -98,7 +98,7 @@ fn slots_go_over_as_one_while_they_are_written_to() {
     assert!(ttl.len() > 5, "{ttl}");
     let nodes = world.cmd(TARGET, "CLUSTER NODES");
     assert!(!nodes.contains('['), "no slot stays open: {nodes}");
-    // The replica of the target has them, that of the source does not any more.
+    // The keys are on the target's replica, and no longer on the source's.
     world.advance_ms(1000);
     let there = count(&mut world, TARGET);
     assert_eq!(count(&mut world, D), there);
@@ -106,7 +106,7 @@ fn slots_go_over_as_one_while_they_are_written_to() {
 }
 
 #[test]
-fn a_target_that_dies_at_any_moment_leaves_the_slots_whole() {
+fn target_crash_before_commit_leaves_keys_on_source() {
     for moment in 0..=40 {
         let mut world = cluster(&[]);
         fill(&mut world, 50);
@@ -120,7 +120,7 @@ fn a_target_that_dies_at_any_moment_leaves_the_slots_whole() {
         world.advance_ms(20_000);
         let reply = world.cmd(SOURCE, "SET {a}:0 x");
         if taken {
-            // It had them on its disk: nobody else may take a write.
+            // The target's nodes.conf claims the slots, so the migration has committed.
             continue;
         }
         assert_eq!(count(&mut world, SOURCE), ":50\r\n", "moment {moment}");
@@ -130,7 +130,7 @@ fn a_target_that_dies_at_any_moment_leaves_the_slots_whole() {
 }
 
 #[test]
-fn a_source_that_dies_leaves_nothing_at_the_target() {
+fn source_crash_leaves_no_partial_import() {
     for moment in 0..=12 {
         let mut world = cluster(&[]);
         fill(&mut world, 50);
@@ -148,9 +148,9 @@ fn a_source_that_dies_leaves_nothing_at_the_target() {
 }
 
 #[test]
-fn a_target_that_does_not_answer_is_waited_for_without_spinning() {
+fn unresponsive_target_causes_no_busy_loop() {
     let mut world = cluster(&[]);
-    // Nothing that it says arrives, and the source is not told.
+    // Drop the target's traffic without closing its connections.
     world.isolate(TARGET);
     assert_eq!(migrate(&mut world), "", "it may still refuse");
     for _ in 0..100 {
@@ -163,9 +163,9 @@ fn a_target_that_does_not_answer_is_waited_for_without_spinning() {
     }
 }
 
-/// The keys that had come are no business of its primary's any more, and the replica was never told of them.
+/// The replica has received imported keys, and must not treat them as its own after promotion.
 #[test]
-fn who_takes_over_from_the_target_knows_what_is_not_its_own() {
+fn promoted_replica_of_target_shows_slot_as_importing() {
     let mut world = cluster(&[TARGET]);
     fill(&mut world, 5000);
     assert_eq!(begin(&mut world), OK);
@@ -184,7 +184,7 @@ fn who_takes_over_from_the_target_knows_what_is_not_its_own() {
 }
 
 #[test]
-fn a_cancelled_migration_changes_nothing() {
+fn canceled_migration_changes_nothing() {
     let mut world = cluster(&[]);
     fill(&mut world, 50);
     migrate(&mut world);
@@ -200,7 +200,7 @@ fn a_cancelled_migration_changes_nothing() {
 }
 
 #[test]
-fn a_flush_ends_it() {
+fn flushall_on_source_fails_migration() {
     let mut world = cluster_with(&[], "cluster-allow-replica-migration no\n");
     fill(&mut world, 50);
     migrate(&mut world);
@@ -212,7 +212,7 @@ fn a_flush_ends_it() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused() {
+fn invalid_migration_requests_are_refused() {
     let mut world = cluster(&[A]);
     let (target, source, replica) = (id(TARGET), id(SOURCE), id(D));
     for (words, error) in [

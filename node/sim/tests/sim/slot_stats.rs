@@ -6,7 +6,7 @@ use crate::support::*;
 
 const ON: &str = "cluster-slot-stats-enabled yes\n";
 
-/// What node `n` says of the slot of `la2`, which is 0.
+/// Returns the metrics of slot 0, the slot of `la2`, on node `n`.
 fn of_slot_0(world: &mut World, n: HostId) -> Vec<u64> {
     let reply = world.cmd(n, "CLUSTER SLOT-STATS SLOTSRANGE 0 0");
     let numbers = reply.lines().filter_map(|line| line.strip_prefix(':'));
@@ -16,7 +16,7 @@ fn of_slot_0(world: &mut World, n: HostId) -> Vec<u64> {
     numbers.collect()
 }
 
-/// The same without the time, which a test without a stopwatch does not have.
+/// Returns the key count, bytes in and bytes out. CPU time is not measured in a simulation.
 fn bytes(world: &mut World, n: HostId) -> [u64; 3] {
     let [keys, _, bytes_in, bytes_out] = of_slot_0(world, n)[..] else {
         panic!("four metrics");
@@ -39,7 +39,7 @@ fn without_the_option_only_keys_are_counted() {
 }
 
 #[test]
-fn requests_replies_and_the_stream_are_counted() {
+fn request_and_reply_bytes_are_counted() {
     let mut world = cluster_with(&[], ON);
     world.cmd(A, "SET la2 value");
     assert_eq!(bytes(&mut world, A), [1, 33, 5]);
@@ -52,7 +52,7 @@ fn requests_replies_and_the_stream_are_counted() {
 }
 
 #[test]
-fn a_transaction_counts_with_its_frame_and_a_blocked_command_when_it_is_served() {
+fn multi_exec_bytes_count_and_blocked_commands_count_when_served() {
     let mut world = cluster_with(&[], ON);
     let (client, other) = (world.client(A), world.client(A));
     for command in ["MULTI", "SET la2 value", "EXEC"] {
@@ -68,7 +68,7 @@ fn a_transaction_counts_with_its_frame_and_a_blocked_command_when_it_is_served()
 }
 
 #[test]
-fn replicas_count_what_they_apply_and_primaries_what_they_send_them() {
+fn replication_bytes_count_on_primary_and_replica() {
     let mut world = cluster_with(&[A], ON);
     world.cmd(A, "CONFIG RESETSTAT");
     world.cmd(A, "SET la2 value");
@@ -87,13 +87,13 @@ fn shard_channels_count_for_their_slots() {
     world.cmd(A, "CONFIG RESETSTAT");
     world.cmd(A, "spublish la2 hello");
     assert_eq!(bytes(&mut world, A), [0, 38, 4 + 38]);
-    // What concerns no slot is not counted.
+    // Commands without a slot are not counted.
     world.cmd(A, "publish la2 hello");
     assert_eq!(bytes(&mut world, A), [0, 38, 4 + 38]);
 }
 
 #[test]
-fn a_slot_that_was_away_begins_anew() {
+fn stats_reset_when_slot_is_removed_and_added() {
     let mut world = cluster_with(&[], &format!("{ON}cluster-require-full-coverage no\n"));
     world.cmd(A, "SET la2 value");
     world.cmd(A, "CLUSTER DELSLOTS 0");
@@ -103,7 +103,7 @@ fn a_slot_that_was_away_begins_anew() {
 }
 
 #[test]
-fn what_cannot_be_meant_is_refused() {
+fn invalid_arguments_are_refused() {
     let mut world = cluster_with(&[], ON);
     for (words, text) in [
         ("SLOTSRANGE 0 16384", "Invalid or out of range slot"),

@@ -1,8 +1,9 @@
-//! What nodes say to each other on the bus, as a committed table. Virtual time makes it the same on every machine, so a change of
-//! it is a change of behaviour: look at it, then bless it.
+//! Compares cluster bus traffic with the baseline in `traffic.txt`. Virtual time makes the results
+//! identical on every machine, so review any difference as a behavior change before updating the
+//! file.
 //!
-//! Large clusters take long, so only their beginning is compared unless somebody asks for more:
-//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test sim traffic::` compares the rows of up to 300 nodes.
+//! Large clusters are slow, so only the small ones run by default. To compare up to 300 nodes, run
+//! `SHOAL_NODES=300 cargo test --release -p shoal-sim --test sim traffic::`.
 
 use core::time::Duration;
 
@@ -10,26 +11,26 @@ use shoal_sim::{HostId, Loss, Options, Traffic, World};
 
 const GOLDEN: &str = include_str!("traffic.txt");
 
-/// How many nodes a cluster has at most that is compared without being asked for.
+/// The largest cluster that is compared by default.
 const NODES: u32 = 30;
 
-/// How long nodes get used to what has happened, and then how long they are listened to. A second of a thousand
-/// nodes takes long, so they get fewer.
+/// Returns the length of both the warm-up and the measurement. It is shorter for slow, large
+/// clusters.
 const fn period(nodes: u32) -> Duration {
     Duration::from_secs(if nodes < 1000 { 20 } else { 5 })
 }
 
 #[test]
-fn nodes_with_rosters_say_as_much_as_ever() {
+fn roster_bus_traffic_matches_baseline() {
     compare("rosters", "hz 1\n");
 }
 
 #[test]
-fn nodes_with_the_rule_of_redis_say_as_much_as_ever() {
+fn bus_traffic_without_rosters_matches_baseline() {
     compare("redis", "hz 1\ncluster-rosters no\n");
 }
 
-/// Measures the rows of a rule anew.
+/// Measures the rows of one heartbeat mode, and compares them with the baseline.
 fn compare(rule: &str, conf: &str) {
     let most = std::env::var("SHOAL_NODES").map_or(Ok(NODES), |text| text.parse());
     let most: u32 = most.expect("SHOAL_NODES is a number");
@@ -49,11 +50,11 @@ fn compare(rule: &str, conf: &str) {
     assert!(golden == measured, "measured:\n{}", measured.join("\n"));
 }
 
-/// What a node says in a second: while nothing happens, and while every tenth node is down.
+/// Formats packets and bytes per node per second, when idle and with every tenth node down.
 fn rates(nodes: u32, conf: &str) -> String {
     let options = Options {
         nodes,
-        // Founded nodes have no data because there is none.
+        // The nodes start with slots and without data, which must not count as data loss.
         conf: format!("{conf}cluster-lost-data-patience 0\n"),
         ..Options::default()
     };

@@ -1,25 +1,25 @@
-//! What has to be true in the end.
+//! The checks at the end of an operator run.
 
 use shoal_resp::Frame;
 use shoal_slots::Slot;
 
-use super::injector::Trouble;
+use super::injector::FaultInjector;
 use super::slots::owns;
 use super::{WRITERS, primaries};
 use crate::clients::{Kind, slot_of};
 use crate::days::number_in;
 use crate::world::{Stuck, World};
 
-/// How many keys there are in each slot that no client writes to.
-const KEEPSAKES: usize = 6;
+/// The number of static keys in each writer's slot. Clients never write to them.
+const STATIC_KEYS: usize = 6;
 
-fn keepsakes(writer: usize) -> impl Iterator<Item = String> {
-    (0..KEEPSAKES).map(move |number| format!("{{writer:{writer}}}:kept:{number}"))
+fn static_keys(writer: usize) -> impl Iterator<Item = String> {
+    (0..STATIC_KEYS).map(move |number| format!("{{writer:{writer}}}:kept:{number}"))
 }
 
-/// Keys that are there from the beginning, so that there is something to move.
-pub(super) fn add_keepsakes(world: &mut World) -> Result<(), Stuck> {
-    for key in (0..WRITERS).flat_map(keepsakes) {
+/// Creates the static keys, so that every migration has keys to move.
+pub(super) fn add_static_keys(world: &mut World) -> Result<(), Stuck> {
+    for key in (0..WRITERS).flat_map(static_keys) {
         if let Some(owner) = world.owner_of(key.as_bytes()) {
             world.ask(owner, &["SET", &key, &key])?;
         }
@@ -27,33 +27,33 @@ pub(super) fn add_keepsakes(world: &mut World) -> Result<(), Stuck> {
     Ok(())
 }
 
-/// Every key is where it belongs and nowhere else, and nothing that was promised is missing.
-pub(super) fn everything_has_its_place(world: &mut World, trouble: &Trouble) -> Result<(), Stuck> {
+/// Checks that primaries hold keys only of their own slots, and that no required write is lost.
+pub(super) fn check_keys(world: &mut World, injector: &FaultInjector) -> Result<(), Stuck> {
     for host in primaries(world) {
         let keys = |slot: &Slot| {
             let data = world.data(host);
             data.map_or(0, |data| data.keyspace().count_keys_in_slot(*slot))
         };
-        let strange = Slot::all().find(|slot| keys(slot) > 0 && !owns(world, host, *slot));
-        if let Some(slot) = strange {
+        let foreign = Slot::all().find(|slot| keys(slot) > 0 && !owns(world, host, *slot));
+        if let Some(slot) = foreign {
             let text = format!("{host} has keys of slot {slot}, which is not its own");
             return Err(Stuck::Wrong(text));
         }
     }
     for writer in 0..WRITERS {
-        if !trouble.emptied.contains(slot_of(writer)) {
-            keepsakes(writer).try_for_each(|key| check_keepsake(world, &key))?;
+        if !injector.emptied.contains(slot_of(writer)) {
+            static_keys(writer).try_for_each(|key| check_static_key(world, &key))?;
         }
     }
     world
         .clients
-        .ledger
+        .history
         .groups()
         .into_iter()
         .try_for_each(|group| check_group(world, group))
 }
 
-fn check_keepsake(world: &mut World, key: &str) -> Result<(), Stuck> {
+fn check_static_key(world: &mut World, key: &str) -> Result<(), Stuck> {
     let owner = owner(world, key)?;
     let found = world.ask(owner, &["GET", key])?;
     if found.as_bytes() == Some(key.as_bytes()) {
@@ -68,11 +68,11 @@ fn check_group(world: &mut World, group: (usize, Kind)) -> Result<(), Stuck> {
     let read: Vec<&str> = read.iter().map(String::as_str).collect();
     let owner = owner(world, read.get(1).copied().unwrap_or_default())?;
     let reply = world.ask(owner, &read)?;
-    if !world.clients.ledger.is_certain(group) && matches!(reply, Frame::Array(_)) {
+    if !world.clients.history.is_certain(group) && matches!(reply, Frame::Array(_)) {
         return Ok(());
     }
     let number = number_in(owner, group, &reply)?;
-    let allowed = world.clients.ledger.allowed(group, Some(world.now()));
+    let allowed = world.clients.history.allowed(group, Some(world.now()));
     if allowed.contains(number) {
         return Ok(());
     }

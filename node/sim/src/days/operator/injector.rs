@@ -1,4 +1,4 @@
-//! What fails while the operator works, and what may be lost by it.
+//! Fault injection during an operator run, and tracking of the data that the faults may lose.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -10,63 +10,59 @@ use crate::disk::Loss;
 use crate::scenario::{Act, Draw};
 use crate::world::{Stuck, World};
 
-/// How often it is looked at who is a primary.
-const LOOK: Duration = Duration::from_millis(50);
+/// The interval between checks for promoted replicas.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What was last seen of a node.
 #[derive(Clone, Debug, Default)]
 struct Seen {
-    /// Whom it copies.
     primary: Option<NodeId>,
     id: Option<NodeId>,
-    /// The slots that it has, gives or takes.
+    /// The slots that the node owns, migrates or imports.
     slots: SlotSet,
 }
 
-/// See the module.
-pub(super) struct Trouble {
+pub(super) struct FaultInjector {
     draw: Draw,
-    /// When something fails next, or is repaired; never on a quiet day.
+    /// The time of the next fault or repair. `None` while injection is off.
     next: Option<Instant>,
-    /// Something may have failed. Otherwise a replica that takes a primary's place was handed everything.
+    /// Whether injection has started. Until then, every failover is coordinated and loses nothing.
     began: bool,
-    look: Instant,
+    next_poll: Instant,
     seen: BTreeMap<HostId, Seen>,
-    /// Slots of which even old keys may be gone.
+    /// The slots that may have lost even their static keys.
     pub(super) emptied: SlotSet,
-    /// How many replicas took their primary's place.
     pub(super) promoted: u64,
 }
 
-impl Trouble {
+impl FaultInjector {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             draw: Draw::new(seed ^ 0x7080_B1E5),
             next: None,
             began: false,
-            look: Instant::ORIGIN,
+            next_poll: Instant::ORIGIN,
             seen: BTreeMap::new(),
             emptied: SlotSet::new(),
             promoted: 0,
         }
     }
 
-    /// From now on things fail.
     pub(super) const fn begin(&mut self, now: Instant) {
         self.next = Some(now);
         self.began = true;
     }
 
-    /// When to call [`Self::happen`] next.
     pub(super) fn next(&self, now: Instant) -> Instant {
-        self.next.unwrap_or(self.look).min(self.look).max(now)
+        self.next
+            .unwrap_or(self.next_poll)
+            .min(self.next_poll)
+            .max(now)
     }
 
-    /// What is due happens.
-    pub(super) fn happen(&mut self, world: &mut World) -> Result<(), Stuck> {
-        if self.look <= world.now() {
-            self.look_around(world);
-            self.look = world.now() + LOOK;
+    pub(super) fn handle_timeout(&mut self, world: &mut World) -> Result<(), Stuck> {
+        if self.next_poll <= world.now() {
+            self.detect_promotions(world);
+            self.next_poll = world.now() + POLL_INTERVAL;
         }
         if self.next.is_some_and(|next| next <= world.now()) {
             self.incident(world)?;
@@ -77,7 +73,7 @@ impl Trouble {
         Ok(())
     }
 
-    /// Nothing fails any more, and everything is repaired.
+    /// Stops injecting faults, and repairs everything.
     pub(super) fn end(&mut self, world: &mut World) -> Result<(), Stuck> {
         self.next = None;
         *world.network_mut().faults_mut() = Faults::default();
@@ -99,30 +95,30 @@ impl Trouble {
             3..6 => Act::Start(draw.some(nodes)),
             6 => Act::Isolate(draw.one(nodes)),
             7 => Act::Cut(draw.one(nodes), draw.one(nodes)),
-            8 => Act::Network(draw.weather(50, 10)),
+            8 => Act::Network(draw.network_faults(50, 10)),
             _ => Act::Heal,
         };
         act.carry_out(world).map(drop)
     }
 
-    /// Looks whether a replica took a primary's place without having been handed it: then what was acknowledged there
-    /// may be gone.
-    fn look_around(&mut self, world: &mut World) {
+    /// Detects promoted replicas, and permits the loss of acknowledged writes in the affected
+    /// slots.
+    fn detect_promotions(&mut self, world: &mut World) {
         for host in world.hosts() {
             let Some(gossip) = world.gossip(host) else {
                 continue;
             };
             let (me, id) = (gossip.myself(), gossip.my_id());
             let mut slots = gossip.slots_of(&id).clone();
-            let marks = gossip.migrating().chain(gossip.importing());
-            slots.extend(marks.map(|(slot, _)| slot));
+            let open = gossip.migrating().chain(gossip.importing());
+            slots.extend(open.map(|(slot, _)| slot));
             let now = Seen {
                 primary: me.primary,
                 id: Some(id),
                 slots,
             };
             let before = self.seen.insert(host, now.clone()).unwrap_or_default();
-            // A node that was reset is a primary, too, but of nothing.
+            // A reset replica also becomes a primary, but has no slots.
             let leads = me.is_primary() && gossip.slot_count_of(&id) > 0;
             let Some(primary) = before.primary.filter(|_| leads) else {
                 continue;
@@ -134,7 +130,7 @@ impl Trouble {
             let old = self.seen.values().find(|seen| seen.id == Some(primary));
             let mut lost = now.slots;
             lost.union_with(&old.map(|old| old.slots.clone()).unwrap_or_default());
-            world.clients.ledger.excuse(&lost);
+            world.clients.history.allow_loss(&lost);
             self.emptied.union_with(&lost);
         }
     }

@@ -1,9 +1,7 @@
-//! An operator's day: slots move between shards, nodes hand over, leave, join and change their addresses, while clients write
-//! and things fail, and in the end everything has its place.
+//! A run in which an operator reshards and changes membership while clients write and faults occur.
 //!
-//! What is promised: a write that the owner of its slot has acknowledged is there in the end, as long as no primary's
-//! data was lost. It is lost when a replica takes the place of a primary that could not hand over (it was away, or the
-//! operator did not ask it), and when the slot was on its way to such a primary.
+//! A write that the owner of its slot acknowledged must survive, with two exceptions: the owner was
+//! replaced without a coordinated failover, or the slot was migrating to such a primary.
 
 mod check;
 mod injector;
@@ -19,42 +17,46 @@ use shoal_simnet::HostId;
 use shoal_slots::Slot;
 
 use super::{Outcome, pick};
-use crate::clients::{Manners, slot_of};
+use crate::clients::{ClientOptions, slot_of};
 use crate::world::{Options, Sabotage, Session, Stuck, World};
-use injector::Trouble;
+use injector::FaultInjector;
 
-/// How many clients write. The slots of their keys are those that move.
+/// The number of clients. Only the slots of their keys are migrated.
 const WRITERS: usize = 6;
 
-/// How long a tool waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(20);
-/// How often it looks whether there is one.
-const LOOK: Duration = Duration::from_millis(1);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A day, as a value. [`OperatorDay::from_seed`] draws one.
+/// A randomized fault-injection run with operator activity. See [`OperatorDay::from_seed`].
 ///
-/// What fails: machines, links both ways and one way, packets, while an operator moves slots with SETSLOT and MIGRATE as `redis-cli
-/// --cluster` does it, leaves some of it half done, fixes it later, moves slots with `CLUSTER MIGRATESLOTS`, and lets replicas take over.
+/// The run crashes nodes, cuts links in one or both directions, and drops packets. Meanwhile an
+/// operator moves slots with `SETSLOT` and `MIGRATE` like `redis-cli --cluster`, abandons some
+/// migrations and fixes them later, runs `CLUSTER MIGRATESLOTS`, and starts manual failovers.
 ///
-/// What holds: what the owner of a slot acknowledged is there in the end, unless a replica took the place of a primary that could not
-/// hand over (which excuses the slots that either of them had, gave or took); every key is where its slot is, and nowhere else; no slot
-/// stays open; every slot is served; all replicas equal their primary.
+/// The run checks these guarantees at the end:
+///
+/// - Every write that the owner of its slot acknowledged exists. An uncoordinated failover exempts
+///   the slots that the old or new primary owned, was migrating or was importing.
+/// - Primaries hold keys only of their own slots.
+/// - Every slot is served, and none is open.
+/// - Every replica has the same data as its primary.
 #[derive(Clone, Debug)]
 pub struct OperatorDay {
-    /// Where it comes from.
+    /// The random seed.
     pub seed: u64,
-    /// The world.
+    /// The configuration of the simulated cluster.
     pub options: Options,
-    /// How many shards.
+    /// The number of shards.
     pub shards: u16,
-    /// How much the operator does.
+    /// The number of tasks that the operator performs.
     pub tasks: u32,
-    /// Whether things fail meanwhile.
+    /// Whether faults are injected.
     pub troubled: bool,
 }
 
 impl OperatorDay {
-    /// Three shards with one or two replicas each; two days of three are troubled.
+    /// Generates a run with three shards of one or two replicas each. Two runs in three have
+    /// faults.
     #[must_use]
     pub fn from_seed(seed: u64) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed ^ 0x0BE8_A708);
@@ -65,7 +67,7 @@ impl OperatorDay {
                 nodes: 6 + 3 * below(2),
                 node_timeout: Duration::from_millis(1000),
                 disk_delay: Duration::from_micros(500),
-                // What was acknowledged is there after a restart.
+                // Acknowledged writes must survive restarts.
                 conf: "appendonly yes\nappendfsync always\n".into(),
                 ..Options::default()
             },
@@ -75,65 +77,65 @@ impl OperatorDay {
         }
     }
 
-    /// The same day with a rule broken on purpose.
+    /// Returns the run with a deliberate bug, which the checks should detect.
     #[must_use]
     pub const fn sabotaged(mut self, sabotage: Sabotage) -> Self {
         self.options.sabotage = sabotage;
         self
     }
 
-    /// Lives through it.
+    /// Runs the simulation.
     #[must_use]
     pub fn run(&self) -> Outcome {
         let mut world = World::new(self.seed, self.options.clone());
         let mut operator = Operator {
             rng: Pcg64Mcg::seed_from_u64(self.seed ^ 0x1C1D_E275),
-            trouble: Trouble::new(self.seed),
+            injector: FaultInjector::new(self.seed),
             may_stop: true,
             moved: 0,
         };
-        let result = self.live(&mut world, &mut operator);
+        let result = self.simulate(&mut world, &mut operator);
         Outcome {
-            promoted: operator.trouble.promoted,
+            promoted: operator.injector.promoted,
             moved: operator.moved,
             ..Outcome::of(&world, result)
         }
     }
 
-    fn live(&self, world: &mut World, operator: &mut Operator) -> Result<(), Stuck> {
+    fn simulate(&self, world: &mut World, operator: &mut Operator) -> Result<(), Stuck> {
         world.form_cluster(self.shards)?;
         world.expect_operator();
-        world.add_clients(Manners {
+        world.add_clients(ClientOptions {
             writers: WRITERS,
             think: Duration::from_millis(40),
             confirm: false,
             flush_every: 0,
         });
-        check::add_keepsakes(world)?;
+        check::add_static_keys(world)?;
         if self.troubled {
-            operator.trouble.begin(world.now());
+            operator.injector.begin(world.now());
         }
         for _ in 0..self.tasks {
             operator.task(world)?;
             let pause = u64::from(operator.below(1000));
-            operator.pass(world, Duration::from_millis(pause))?;
+            operator.advance(world, Duration::from_millis(pause))?;
         }
-        operator.trouble.end(world)?;
-        // Who was away until now may still be replaced for it.
-        operator.pass(world, self.options.node_timeout * 3)?;
+        operator.injector.end(world)?;
+        // A primary that was unreachable until now may still be failed over.
+        operator.advance(world, self.options.node_timeout * 3)?;
         operator.repair(world)?;
-        super::settle(world)?;
-        check::everything_has_its_place(world, &operator.trouble)
+        super::repair_and_converge(world)?;
+        check::check_keys(world, &operator.injector)
     }
 }
 
-/// Who does it, command by command, while the day goes on.
+/// A simulated operator, who sends one command at a time while the simulation runs.
 struct Operator {
     rng: Pcg64Mcg,
-    trouble: Trouble,
-    /// Whether something may be left half done.
+    injector: FaultInjector,
+    /// Whether tasks may be abandoned halfway.
     may_stop: bool,
-    /// How many slots have changed hands.
+    /// The number of slots migrated.
     moved: u64,
 }
 
@@ -142,7 +144,6 @@ impl Operator {
         self.rng.next_u32() % n
     }
 
-    /// Does something.
     fn task(&mut self, world: &mut World) -> Result<(), Stuck> {
         match self.below(10) {
             0 => self.fix_open_slots(world).map(drop),
@@ -154,29 +155,30 @@ impl Operator {
         }
     }
 
-    /// Time passes, and things fail in it.
-    fn pass(&mut self, world: &mut World, time: Duration) -> Result<(), Stuck> {
+    /// Advances time, and injects the faults that become due.
+    fn advance(&mut self, world: &mut World, time: Duration) -> Result<(), Stuck> {
         let end = world.now() + time;
         while world.now() < end {
-            let next = self.trouble.next(world.now()).min(end);
+            let next = self.injector.next(world.now()).min(end);
             world.run_for(next - world.now())?;
-            self.trouble.happen(world)?;
+            self.injector.handle_timeout(world)?;
         }
         Ok(())
     }
 
-    /// The answer to a command; `None` if there is none: no process runs there, it ended, or it took too long.
-    fn say(
+    /// Sends a command and waits for its reply. Returns `None` if the node is down, exits or times
+    /// out.
+    fn call(
         &mut self,
         world: &mut World,
         host: HostId,
         words: &[&str],
     ) -> Result<Option<Frame>, Stuck> {
-        Ok(self.say_all(world, host, &[words])?.pop())
+        Ok(self.call_all(world, host, &[words])?.pop())
     }
 
-    /// The answers to commands on one connection, as far as they came.
-    fn say_all(
+    /// Sends commands on one connection, and returns the replies that arrive in time.
+    fn call_all(
         &mut self,
         world: &mut World,
         host: HostId,
@@ -189,10 +191,10 @@ impl Operator {
         let Some(mut session) = Session::open(world, host, commands) else {
             return Ok(answers);
         };
-        let until = world.now() + PATIENCE;
+        let until = world.now() + REPLY_TIMEOUT;
         while answers.len() < commands.len() && world.now() < until && session.is_alive(world) {
-            let Some(answer) = session.hear(world) else {
-                self.pass(world, LOOK)?;
+            let Some(answer) = session.poll_reply(world) else {
+                self.advance(world, POLL_INTERVAL)?;
                 continue;
             };
             if let Some(error) = answer.as_error() {
@@ -201,18 +203,18 @@ impl Operator {
             }
             answers.push(answer);
         }
-        session.hang_up(world);
+        session.disconnect(world);
         Ok(answers)
     }
 
-    /// Whether a command was carried out.
+    /// Sends a command and returns whether it succeeded.
     fn is_done(&mut self, world: &mut World, host: HostId, words: &[&str]) -> Result<bool, Stuck> {
-        let answer = self.say(world, host, words)?;
+        let answer = self.call(world, host, words)?;
         Ok(answer.is_some_and(|answer| answer.as_error().is_none()))
     }
 
-    /// Whether the operator has enough, or the terminal closes.
-    fn stops(&mut self) -> bool {
+    /// Decides at random whether to abandon the current task.
+    fn abandons(&mut self) -> bool {
         self.may_stop && self.below(60) == 0
     }
 
@@ -220,13 +222,11 @@ impl Operator {
         pick(hosts, &mut self.rng)
     }
 
-    /// A slot with keys that are written to.
     fn pick_slot(&mut self) -> Slot {
         slot_of(self.rng.next_u32() as usize % WRITERS)
     }
 }
 
-/// Those that say that they are primaries.
 fn primaries(world: &World) -> Vec<HostId> {
     let is_primary = |host: &HostId| {
         let gossip = world.gossip(*host);

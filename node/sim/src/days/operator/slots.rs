@@ -1,9 +1,9 @@
-//! Slots move, and are put in order.
+//! Operator tasks that migrate slots and fix open slots.
 //!
-//! They move with SETSLOT and MIGRATE, in the order in which `redis-cli --cluster reshard` does it, or as a whole with
-//! `CLUSTER MIGRATESLOTS`. Whatever goes wrong ends it where it is, and now and then the operator just stops. Slots that are open then
-//! are closed as `redis-cli --cluster fix` does it: what was begun is finished, and keys that were not to move go back to the
-//! owner.
+//! Slots move key by key in the order of `redis-cli --cluster reshard`, or atomically with
+//! `CLUSTER MIGRATESLOTS`. Any error aborts a task, and some tasks are abandoned at random. Open
+//! slots are then closed as by `redis-cli --cluster fix`: started migrations are completed, and
+//! stray keys return to the owner.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -16,31 +16,29 @@ use super::{Operator, primaries};
 use crate::days::RECOVERY;
 use crate::world::{Stuck, World};
 
-/// How many keys go with one MIGRATE, at most.
-const TOGETHER: u32 = 4;
+const MAX_KEYS_PER_MIGRATE: u32 = 4;
 
-/// How keys are moved.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-enum Way {
-    /// From the owner to the node that takes the slot.
-    Forth,
-    /// Back to the owner: what it has is newer.
+enum Direction {
+    /// From the owner to the importing node.
+    Forward,
+    /// Stray keys back to the owner, whose own copies are newer.
     Back,
 }
 
-/// What nodes say about a slot that is open.
+/// The state of an open slot across all primaries.
 #[derive(Debug, Default)]
 struct Open {
     owners: Vec<HostId>,
-    /// Whose slot it is, and who gets it.
+    /// The source and the target of each migration.
     migrating: Vec<(HostId, Option<HostId>)>,
-    /// Who takes it, or has keys of it.
+    /// The nodes that import the slot, or hold keys of it without owning it.
     importing: Vec<HostId>,
 }
 
 impl Operator {
     pub(super) fn reshard(&mut self, world: &mut World) -> Result<(), Stuck> {
-        // A tool moves nothing while something is half done.
+        // Like `redis-cli`, do not reshard while a slot is open.
         if !self.fix_open_slots(world)? {
             return Ok(());
         }
@@ -59,7 +57,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Whether the slot has arrived.
+    /// Migrates a slot key by key, and returns whether the migration completed.
     fn move_slot(
         &mut self,
         world: &mut World,
@@ -75,50 +73,50 @@ impl Operator {
         let steps = [(to, "IMPORTING", &source), (from, "MIGRATING", &target)];
         for (host, word, other) in steps {
             let words = [&setslot[..], &[word, other]].concat();
-            if self.stops() || !self.is_done(world, host, &words)? {
+            if self.abandons() || !self.is_done(world, host, &words)? {
                 return Ok(false);
             }
         }
-        if !self.move_keys(world, slot, from, to, Way::Forth)? {
+        if !self.move_keys(world, slot, from, to, Direction::Forward)? {
             return Ok(false);
         }
         let words = [&setslot[..], &["NODE", &target]].concat();
-        if self.stops() || !self.is_done(world, to, &words)? {
+        if self.abandons() || !self.is_done(world, to, &words)? {
             return Ok(false);
         }
         self.moved += 1;
-        if self.stops() {
+        if self.abandons() {
             return Ok(false);
         }
-        // The source may be a replica by now, and the others will hear of it anyway.
+        // Ignore errors: the source may be a replica by now, and gossip informs the other nodes.
         for host in [from].into_iter().chain(primaries(world)) {
             if host != to {
-                self.say(world, host, &words)?;
+                self.call(world, host, &words)?;
             }
         }
         Ok(true)
     }
 
-    /// Whether nothing is left.
+    /// Moves the keys of a slot, and returns whether none is left.
     fn move_keys(
         &mut self,
         world: &mut World,
         slot: Slot,
         from: HostId,
         to: HostId,
-        way: Way,
+        direction: Direction,
     ) -> Result<bool, Stuck> {
         let number = slot.to_string();
         loop {
-            let count = (1 + self.below(TOGETHER)).to_string();
+            let count = (1 + self.below(MAX_KEYS_PER_MIGRATE)).to_string();
             let words = ["CLUSTER", "GETKEYSINSLOT", &number, &count];
-            let Some(keys) = self.say(world, from, &words)?.as_ref().and_then(texts) else {
+            let Some(keys) = self.call(world, from, &words)?.as_ref().and_then(texts) else {
                 return Ok(false);
             };
             if keys.is_empty() {
                 return Ok(true);
             }
-            if self.stops() || !self.migrate(world, from, to, &keys, way)? {
+            if self.abandons() || !self.migrate(world, from, to, &keys, direction)? {
                 return Ok(false);
             }
         }
@@ -130,37 +128,38 @@ impl Operator {
         from: HostId,
         to: HostId,
         keys: &[String],
-        way: Way,
+        direction: Direction,
     ) -> Result<bool, Stuck> {
         let ip = to.to_string();
         let mut words = vec!["MIGRATE", &ip, "7000", "", "0", "5000"];
-        if way == Way::Forth {
+        if direction == Direction::Forward {
             words.push("REPLACE");
         }
         words.push("KEYS");
         let keys: Vec<&str> = keys.iter().map(String::as_str).collect();
         words.extend(&keys);
-        let Some(answer) = self.say(world, from, &words)? else {
+        let Some(answer) = self.call(world, from, &words)? else {
             return Ok(false);
         };
         let Some(error) = answer.as_error() else {
             return Ok(true);
         };
-        let busy = way == Way::Back && String::from_utf8_lossy(error).contains("BUSYKEY");
+        let busy =
+            direction == Direction::Back && String::from_utf8_lossy(error).contains("BUSYKEY");
         if !busy {
             return Ok(false);
         }
-        // One by one: those that are there already are outdated here.
+        // Delete the stale copies of keys that the destination already has.
         for key in keys {
-            let there = self.say_all(world, to, &[&["EXISTS", key]])?;
+            let there = self.call_all(world, to, &[&["EXISTS", key]])?;
             if there.first().and_then(Frame::as_integer) == Some(1) {
-                self.say_all(world, from, &[&["ASKING"], &["DEL", key]])?;
+                self.call_all(world, from, &[&["ASKING"], &["DEL", key]])?;
             }
         }
         Ok(true)
     }
 
-    /// One migration, which may be cancelled, or disturbed by whatever comes next.
+    /// Starts an atomic slot migration, which may be canceled or overlap with the next task.
     pub(super) fn migrate_slots(&mut self, world: &mut World) -> Result<(), Stuck> {
         let slot = self.pick_slot();
         let (owners, others): (Vec<_>, Vec<_>) = primaries(world)
@@ -175,18 +174,18 @@ impl Operator {
         let (slot_text, target) = (slot.to_string(), target.to_string());
         let range = ["SLOTSRANGE", &slot_text, &slot_text, "NODE", &target];
         let words = [&["CLUSTER", "MIGRATESLOTS"][..], &range].concat();
-        self.say(world, from, &words)?;
+        self.call(world, from, &words)?;
         let pause = [5, 50, 1500][self.below(3) as usize];
         let pause = u64::from(self.below(pause));
-        self.pass(world, Duration::from_millis(pause))?;
+        self.advance(world, Duration::from_millis(pause))?;
         if self.below(6) == 0 {
-            self.say(world, from, &["CLUSTER", "CANCELSLOTMIGRATIONS"])?;
+            self.call(world, from, &["CLUSTER", "CANCELSLOTMIGRATIONS"])?;
         }
         self.moved += u64::from(owns(world, to, slot));
         Ok(())
     }
 
-    /// After the last trouble: nothing stays open.
+    /// Waits for recovery after the last fault, and closes all open slots.
     pub(super) fn repair(&mut self, world: &mut World) -> Result<(), Stuck> {
         self.may_stop = false;
         let until = world.now() + RECOVERY;
@@ -194,23 +193,23 @@ impl Operator {
             if world.now() >= until {
                 return Err(Stuck::TimedOut);
             }
-            self.add_strangers(world)?;
-            self.pass(world, Duration::from_millis(50))?;
+            self.add_outsiders(world)?;
+            self.advance(world, Duration::from_millis(50))?;
         }
         for _ in 0..20 {
             if self.fix_open_slots(world)? {
                 return Ok(());
             }
-            self.pass(world, Duration::from_secs(1))?;
+            self.advance(world, Duration::from_secs(1))?;
         }
         let open = open_slots(world);
         Err(Stuck::Wrong(format!("slots cannot be closed: {open:?}")))
     }
 
-    /// Whether nothing is open any more.
+    /// Tries to close all open slots, and returns whether that succeeded.
     pub(super) fn fix_open_slots(&mut self, world: &mut World) -> Result<bool, Stuck> {
         for slot in open_slots(world) {
-            // With nodes away or of different opinions a tool refuses to do anything.
+            // `redis-cli` refuses to work while nodes are down or disagree.
             if !world.is_healthy() || !self.fix(world, slot)? {
                 return Ok(false);
             }
@@ -219,7 +218,7 @@ impl Operator {
     }
 
     fn fix(&mut self, world: &mut World, slot: Slot) -> Result<bool, Stuck> {
-        let open = look_at(world, slot);
+        let open = inspect_slot(world, slot);
         let [owner] = open.owners[..] else {
             return Ok(false);
         };
@@ -229,9 +228,9 @@ impl Operator {
             if Some(host) == target {
                 continue;
             }
-            // A node that gives a slot away takes no keys of it any more.
+            // A migrating node accepts no new keys in the slot, so use the target if there is one.
             let home = target.unwrap_or(owner);
-            if !self.move_keys(world, slot, host, home, Way::Back)? {
+            if !self.move_keys(world, slot, host, home, Direction::Back)? {
                 return Ok(false);
             }
             self.close(world, slot, host)?;
@@ -248,7 +247,6 @@ impl Operator {
     }
 }
 
-/// Whether a node holds itself for the owner of a slot.
 pub(super) fn owns(world: &World, host: HostId, slot: Slot) -> bool {
     let gossip = world.gossip(host);
     gossip.is_some_and(|gossip| gossip.slot_owner(slot) == Some(gossip.my_id()))
@@ -259,24 +257,24 @@ fn texts(frame: &Frame) -> Option<Vec<String>> {
     frame.as_items()?.iter().map(text).collect()
 }
 
-/// Slots with marks, or with keys at a node that does not own them.
+/// Returns the slots that are migrating or importing, or have keys on a node that is not the owner.
 fn open_slots(world: &World) -> BTreeSet<Slot> {
     let mut open = BTreeSet::new();
     for host in primaries(world) {
         let (Some(gossip), Some(data)) = (world.gossip(host), world.data(host)) else {
             continue;
         };
-        let marks = gossip.migrating().chain(gossip.importing());
-        open.extend(marks.map(|(slot, _)| slot));
-        let strange = |slot: &Slot| {
+        let states = gossip.migrating().chain(gossip.importing());
+        open.extend(states.map(|(slot, _)| slot));
+        let foreign = |slot: &Slot| {
             data.keyspace().count_keys_in_slot(*slot) > 0 && !owns(world, host, *slot)
         };
-        open.extend(Slot::all().filter(strange));
+        open.extend(Slot::all().filter(foreign));
     }
     open
 }
 
-fn look_at(world: &World, slot: Slot) -> Open {
+fn inspect_slot(world: &World, slot: Slot) -> Open {
     let mut open = Open::default();
     for host in primaries(world) {
         let (Some(gossip), Some(data)) = (world.gossip(host), world.data(host)) else {

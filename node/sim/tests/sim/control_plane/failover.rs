@@ -1,4 +1,4 @@
-//! Votes and changes of role among whole nodes.
+//! Elections and role changes.
 
 use core::time::Duration;
 
@@ -17,7 +17,7 @@ fn state(world: &mut World, n: HostId) -> String {
     line.unwrap_or_default().to_owned()
 }
 
-/// In which epochs a node has voted, from the packets it sent.
+/// Returns the epochs of the votes that a node has sent.
 fn votes(world: &World, n: HostId) -> Vec<Epoch> {
     let sent = world.packets(n).into_iter();
     sent.filter(|packet| matches!(packet.body, Body::AuthAck))
@@ -25,9 +25,9 @@ fn votes(world: &World, n: HostId) -> Vec<Epoch> {
         .collect()
 }
 
-/// Nobody knows what it has missed, and in the worst case it has nothing.
+/// The replica's lag is unknown, and it may have no data at all.
 #[test]
-fn a_replica_that_was_not_synchronised_since_its_start_does_not_stand() {
+fn replica_never_synced_since_start_is_not_promoted() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -39,9 +39,9 @@ fn a_replica_that_was_not_synchronised_since_its_start_does_not_stand() {
     assert!(world.logged(D, "this replica never finished a synchronisation"));
 }
 
-/// The data plane has not heard yet that the node has moved, and speaks of the primary that it had.
+/// The data plane has not yet learned of the new primary, and still reports on the old one.
 #[test]
-fn old_words_about_replication_do_not_make_the_data_of_another_shard_ours() {
+fn stale_replication_status_does_not_clear_foreign_data_flag() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -70,8 +70,8 @@ fn old_words_about_replication_do_not_make_the_data_of_another_shard_ours() {
 }
 
 #[test]
-fn of_two_replicas_one_takes_over_and_the_other_follows() {
-    // Primaries without a replica would draw the spare one to them.
+fn failover_promotes_one_replica_and_other_follows() {
+    // Prevent the spare replica from migrating to a primary without replicas.
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.cmd(A, "SET la2 1");
     world.advance_ms(1000);
@@ -94,15 +94,15 @@ fn of_two_replicas_one_takes_over_and_the_other_follows() {
         );
     }
     assert_eq!(world.cmd(winner, "GET la2"), "$1\r\n1\r\n");
-    // The old one comes back and finds itself a replica.
+    // The old primary rejoins as a replica.
     world.restart_empty(A);
     world.wait_for(5000, |world| !world.is_primary(A));
 }
 
 #[test]
-fn a_refused_vote_leaves_no_trace() {
+fn denied_vote_is_not_recorded() {
     let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
-    // The primary lives, so a candidate that asks without force is refused by all.
+    // The primary is alive, so all voters deny a request that is not forced.
     world.advance_ms(2000);
     let packet = auth_request(&world);
     for n in [B, C] {
@@ -119,18 +119,18 @@ fn a_refused_vote_leaves_no_trace() {
         assert!(world.logged(n, "Failover auth denied"), "{}", world.log());
         let gossip = world.view(n);
         assert_eq!(gossip.last_vote_epoch(), Epoch(0));
-        // The epoch was news, the vote was not given.
+        // The voter adopted the epoch, but did not vote.
         assert_eq!(gossip.current_epoch(), Epoch(9));
         let disk = world.nodes_conf(n).unwrap();
         assert!(disk.trim_end().ends_with("lastVoteEpoch 0"), "{disk}");
     }
     world.advance_ms(2000);
-    // Nor does it count as the pause between two votes: a lawful request is granted.
+    // The denial does not start the delay between votes, so a valid request is granted.
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER FORCE"), OK);
     world.wait_for(3000, |world| world.is_primary(D));
 }
 
-/// A request for votes in the name of node D.
+/// Forges a vote request from node D.
 fn auth_request(world: &World) -> Vec<u8> {
     let mut header = world.packets(D).pop().expect("D has sent a packet").header;
     header.current_epoch = Epoch(9);
@@ -142,7 +142,7 @@ fn auth_request(world: &World) -> Vec<u8> {
 }
 
 #[test]
-fn a_manual_failover_loses_no_write() {
+fn manual_failover_loses_no_writes() {
     let mut world = cluster(&[A]);
     for n in 0..50 {
         world.cmd(A, &format!("SET {{la2}}{n} {n}"));
@@ -155,13 +155,13 @@ fn a_manual_failover_loses_no_write() {
     assert_eq!(state(&mut world, A), "ok");
     assert_eq!(world.cmd(A, "GET la2"), "-MOVED 0 10.0.0.4:7000\r\n");
     assert!(world.cmd(A, "ROLE").contains("connected"));
-    // And back.
+    // Fail back to the original primary.
     assert_eq!(world.cmd(A, "CLUSTER FAILOVER"), OK);
     world.wait_for(5000, |world| world.is_primary(A) && !world.is_primary(D));
 }
 
 #[test]
-fn a_forced_failover_needs_no_primary_but_votes() {
+fn forced_failover_needs_votes_but_not_primary() {
     let mut world = cluster(&[A]);
     world.kill(A);
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER FORCE"), OK);
@@ -171,7 +171,7 @@ fn a_forced_failover_needs_no_primary_but_votes() {
 }
 
 #[test]
-fn a_takeover_asks_nobody() {
+fn takeover_requests_no_votes() {
     let mut world = cluster(&[A]);
     world.kill(A);
     world.kill(B);
@@ -183,10 +183,10 @@ fn a_takeover_asks_nobody() {
 }
 
 #[test]
-fn a_manual_failover_without_a_primary_is_refused_or_given_up() {
+fn primary_resumes_writes_after_manual_failover_times_out() {
     let mut world = cluster(&[A]);
     let client = world.client(A);
-    // The replica asks, and is gone: the primary goes on by itself.
+    // The replica crashes after its request, so the primary must resume writes by itself.
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
     world.suspend_disk(D);
     world.advance_ms(100);
@@ -199,7 +199,7 @@ fn a_manual_failover_without_a_primary_is_refused_or_given_up() {
 }
 
 #[test]
-fn a_plain_failover_of_a_failed_primary_is_refused() {
+fn unforced_failover_of_failed_primary_is_refused() {
     let mut world = cluster_with(&[A], "cluster-replica-no-failover yes\n");
     world.kill(A);
     world.advance_ms(6000);
@@ -211,7 +211,7 @@ fn a_plain_failover_of_a_failed_primary_is_refused() {
 }
 
 #[test]
-fn a_node_that_loads_its_data_is_silent_until_it_is_there() {
+fn starting_node_sends_no_packets_until_loaded() {
     let mut world = cluster(&[A]);
     world.with_planes(A, |control, _, now| {
         control.handle_data(now, ToControl::Starting)
@@ -228,7 +228,7 @@ fn a_node_that_loads_its_data_is_silent_until_it_is_there() {
 }
 
 #[test]
-fn a_node_whose_data_plane_hangs_is_failed_over_and_recovers() {
+fn primary_with_hung_data_plane_is_failed_over_and_rejoins() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(500);
@@ -251,9 +251,9 @@ fn a_node_whose_data_plane_hangs_is_failed_over_and_recovers() {
     }
 }
 
-/// It cannot hold writes back, so it cannot hand over: it is failed over, and sooner than without the wish.
+/// A hung primary cannot pause writes for a manual failover, so an automatic one replaces it early.
 #[test]
-fn a_primary_that_hangs_does_not_keep_the_operator_waiting() {
+fn manual_failover_of_hung_primary_completes_early() {
     let mut world = cluster(&[A]);
     world.suspend_data_plane(A);
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
@@ -262,7 +262,7 @@ fn a_primary_that_hangs_does_not_keep_the_operator_waiting() {
 }
 
 #[test]
-fn a_node_whose_data_plane_hangs_neither_votes_nor_stands() {
+fn node_with_hung_data_plane_neither_votes_nor_starts_election() {
     let mut world = cluster_with(&[A, A], "cluster-migration-barrier 2\n");
     world.suspend_data_plane(B);
     world.suspend_data_plane(D);
@@ -272,7 +272,7 @@ fn a_node_whose_data_plane_hangs_neither_votes_nor_stands() {
     assert!(!world.logged(D, "Starting a failover election"));
     assert_eq!(votes(&world, B), []);
     assert_eq!(world.view(B).last_vote_epoch(), Epoch(0));
-    // The last voter of three is no majority.
+    // One voter of three is not a majority.
     assert!(!world.is_primary(E));
     world.resume_data_plane(B).unwrap();
     world.resume_data_plane(D).unwrap();
@@ -280,7 +280,7 @@ fn a_node_whose_data_plane_hangs_neither_votes_nor_stands() {
 }
 
 #[test]
-fn a_data_plane_that_hangs_for_less_than_the_timeout_is_not_missed() {
+fn hang_shorter_than_node_timeout_causes_no_failure() {
     let mut world = cluster(&[A]);
     for _ in 0..5 {
         world.suspend_data_plane(A);
@@ -295,7 +295,7 @@ fn a_data_plane_that_hangs_for_less_than_the_timeout_is_not_missed() {
 }
 
 #[test]
-fn a_slow_cron_is_no_hanging_data_plane() {
+fn low_hz_is_not_mistaken_for_hung_data_plane() {
     let mut world = cluster(&[A]);
     assert_eq!(world.cmd(A, "CONFIG SET hz 1"), OK);
     for n in [A, B, C, D] {
@@ -312,7 +312,7 @@ fn a_slow_cron_is_no_hanging_data_plane() {
 }
 
 #[test]
-fn a_new_node_timeout_counts_at_once() {
+fn node_timeout_change_applies_immediately() {
     let mut slow = cluster(&[A]);
     let mut fast = cluster(&[A]);
     for n in [A, B, C, D] {
@@ -330,8 +330,8 @@ fn a_new_node_timeout_counts_at_once() {
 }
 
 #[test]
-fn a_spare_replica_moves_to_an_orphaned_primary_after_five_seconds() {
-    // D and E copy A, F copies B, G copies C.
+fn spare_replica_migrates_to_orphaned_primary_after_five_seconds() {
+    // D and E replicate A, F replicates B, and G replicates C.
     let mut world = cluster(&[A, A, B, C]);
     world.kill(F);
     let failed = |world: &World| world.logged(A, &format!("{} is failing now", id(F)));
@@ -342,14 +342,14 @@ fn a_spare_replica_moves_to_an_orphaned_primary_after_five_seconds() {
         took > Duration::from_millis(4500) && took < Duration::from_millis(7000),
         "{took:?}"
     );
-    // The one with the smaller id.
+    // The replica with the smaller ID migrates.
     assert!(world.logged(D, "Migrating to orphaned master"));
     world.advance_ms(5000);
     assert!(world.cmd(D, "ROLE").contains("connected"));
 }
 
 #[test]
-fn nobody_moves_if_migration_is_off() {
+fn replicas_stay_when_replica_migration_is_disabled() {
     let mut world = cluster_with(&[A, A, B, C], "cluster-allow-replica-migration no\n");
     world.kill(F);
     world.advance_ms(20_000);
@@ -359,16 +359,15 @@ fn nobody_moves_if_migration_is_off() {
 }
 
 #[test]
-fn a_candidate_that_missed_an_epoch_is_told_and_wins_in_its_second_try() {
-    // Its primary took a new epoch, the others learnt it, the replica did not (nor does the primary remember), and the
-    // primary died.
+fn candidate_with_stale_epoch_gets_update_and_wins_retry() {
+    // The primary bumped its epoch and crashed. Only the other primaries know the new epoch.
     let mut texts = nodes_confs(&[A]);
     for text in texts.iter_mut().take(3).skip(1).flatten() {
         *text = text.replace(" 0 0 1 connected", " 0 0 7 connected");
         *text = text.replace("currentEpoch 4", "currentEpoch 7");
     }
     let mut world = start(texts, "");
-    // The replica has its data.
+    // Let the replica sync.
     world.advance_ms(500);
     world.kill(A);
     let took = world.wait_for(40_000, |world| world.is_primary(D));

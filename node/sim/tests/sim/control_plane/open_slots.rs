@@ -1,5 +1,5 @@
-//! Slots on the move between whole nodes when a primary fails in the middle: its replicas were told before it acted, so
-//! whoever takes over goes on where it was.
+//! Failover during a key-by-key migration. `SETSLOT` is replicated before it takes effect, so a
+//! promoted replica can continue the migration.
 
 use shoal_sim::{HostId, World};
 
@@ -18,7 +18,7 @@ fn run(world: &mut World, n: HostId, command: &str) {
     assert_eq!(reply, OK, "{command} at node {n}");
 }
 
-/// The slot is open, and half of its keys are at the other end.
+/// Opens the slot, and migrates half of its keys.
 fn begin(world: &mut World) {
     let client = world.client(SOURCE);
     for n in 0..KEYS {
@@ -34,7 +34,7 @@ fn begin(world: &mut World) {
 fn move_keys(world: &mut World, from: HostId, to: HostId, keys: core::ops::Range<usize>) {
     let names: Vec<String> = keys.map(|n| format!("{{la2}}{n}")).collect();
     let names = names.join(" ");
-    // The word between the two blanks is empty.
+    // The key argument, between the two spaces, is empty.
     run(
         world,
         from,
@@ -42,7 +42,7 @@ fn move_keys(world: &mut World, from: HostId, to: HostId, keys: core::ops::Range
     );
 }
 
-/// The answer after all redirections.
+/// Sends a command, follows redirections, and returns the final reply.
 fn find(world: &mut World, mut n: HostId, command: &str) -> String {
     let mut asking = false;
     for _ in 0..5 {
@@ -62,47 +62,47 @@ fn find(world: &mut World, mut n: HostId, command: &str) -> String {
     "redirected for ever".into()
 }
 
-fn assert_all_is_there(world: &mut World, from: HostId) {
+fn assert_all_keys_reachable(world: &mut World, from: HostId) {
     for n in 0..KEYS {
         let reply = find(world, from, &format!("GET {{la2}}{n}"));
         assert_eq!(reply, format!("$1\r\n{n}\r\n"), "from node {from}");
     }
 }
 
-fn marks(world: &mut World, n: HostId) -> String {
+fn open_slots(world: &mut World, n: HostId) -> String {
     let nodes = world.cmd(n, "CLUSTER NODES");
     let words = nodes.split_whitespace();
-    let marks: Vec<&str> = words.filter(|word| word.starts_with('[')).collect();
-    marks.join(" ")
+    let open_slots: Vec<&str> = words.filter(|word| word.starts_with('[')).collect();
+    open_slots.join(" ")
 }
 
 #[test]
-fn replicas_know_before_it_takes_effect() {
+fn setslot_reaches_replicas_before_taking_effect() {
     let mut world = cluster(&[A, B]);
     let client = world.client(TARGET);
     let command = format!("CLUSTER SETSLOT 0 IMPORTING {}", id(SOURCE));
     assert_eq!(world.ask(client, &command), "");
-    let mark = format!("[0-<-{}]", id(SOURCE));
+    let importing = format!("[0-<-{}]", id(SOURCE));
     let mut known_first = false;
     for _ in 0..100 {
-        let (theirs, ours) = (marks(&mut world, E), marks(&mut world, TARGET));
-        known_first |= theirs == mark && ours.is_empty();
-        assert!(ours.is_empty() || theirs == mark);
+        let (theirs, ours) = (open_slots(&mut world, E), open_slots(&mut world, TARGET));
+        known_first |= theirs == importing && ours.is_empty();
+        assert!(ours.is_empty() || theirs == importing);
         world.advance_ms(1);
     }
     assert!(known_first);
     assert_eq!(world.read(client), OK);
-    assert_eq!(marks(&mut world, TARGET), mark);
+    assert_eq!(open_slots(&mut world, TARGET), importing);
     run(&mut world, TARGET, "CLUSTER SETSLOT 0 STABLE");
-    assert_eq!(marks(&mut world, E), "");
-    // What is refused is told nobody.
+    assert_eq!(open_slots(&mut world, E), "");
+    // A refused command is not replicated.
     let refused = world.cmd(TARGET, "CLUSTER SETSLOT 6000 IMPORTING x");
     assert!(refused.starts_with("-ERR I'm already"), "{refused}");
     assert!(!world.logged(E, "CRITICAL"));
 }
 
 #[test]
-fn a_replica_that_does_not_answer_keeps_it_from_happening() {
+fn setslot_fails_if_replica_does_not_acknowledge() {
     let mut world = cluster(&[A, B]);
     world.suspend_data_plane(D);
     let command = format!("CLUSTER SETSLOT 0 MIGRATING {} TIMEOUT 300", id(TARGET));
@@ -113,12 +113,13 @@ fn a_replica_that_does_not_answer_keeps_it_from_happening() {
     world.advance_ms(200);
     let reply = world.read(client);
     assert!(reply.starts_with("-NOREPLICAS "), "{reply}");
-    assert_eq!(marks(&mut world, SOURCE), "");
+    assert_eq!(open_slots(&mut world, SOURCE), "");
 }
 
-/// One replica knows and the other does not answer: the one that knows must not act upon it when it takes over.
+/// One replica applies `SETSLOT` and the other hangs, so the command fails. The first replica must
+/// not act on it after its promotion.
 #[test]
-fn replicas_forget_what_did_not_happen() {
+fn failed_setslot_is_reverted_on_replicas() {
     let mut world = cluster_with(&[B, B], "cluster-allow-replica-migration no\n");
     run(
         &mut world,
@@ -134,54 +135,63 @@ fn replicas_forget_what_did_not_happen() {
         let reply = world.read(client);
         assert!(reply.starts_with("-NOREPLICAS "), "{reply}");
     }
-    let mark = format!("[0-<-{}]", id(SOURCE));
-    assert_eq!(marks(&mut world, D), mark);
+    let importing = format!("[0-<-{}]", id(SOURCE));
+    assert_eq!(open_slots(&mut world, D), importing);
     world.kill(TARGET);
     world.advance_ms(8000);
-    assert_eq!(marks(&mut world, D), mark);
+    assert_eq!(open_slots(&mut world, D), importing);
     let client = world.client(SOURCE);
     assert_eq!(world.ask(client, "SET {la2} here"), OK);
 }
 
 #[test]
-fn the_sources_heir_goes_on_giving() {
+fn promoted_replica_of_source_continues_migrating() {
     let mut world = cluster_with(&[A, B], "cluster-allow-replica-migration no\n");
     begin(&mut world);
     world.kill(SOURCE);
-    let heir = D;
+    let promoted = D;
     world.advance_ms(8000);
-    assert_eq!(marks(&mut world, heir), format!("[0->-{}]", id(TARGET)));
-    let source = format!("[0-<-{}]", id(heir));
     assert_eq!(
-        marks(&mut world, TARGET),
+        open_slots(&mut world, promoted),
+        format!("[0->-{}]", id(TARGET))
+    );
+    let source = format!("[0-<-{}]", id(promoted));
+    assert_eq!(
+        open_slots(&mut world, TARGET),
         source,
         "it comes from the heir now"
     );
-    assert_all_is_there(&mut world, C);
-    move_keys(&mut world, heir, TARGET, KEYS / 2..KEYS);
+    assert_all_keys_reachable(&mut world, C);
+    move_keys(&mut world, promoted, TARGET, KEYS / 2..KEYS);
     let node = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
     run(&mut world, TARGET, &node);
     world.advance_ms(3000);
-    // Nobody told the heir: it has seen that the slot is where it was to go.
-    assert_eq!(marks(&mut world, heir), "");
-    assert_all_is_there(&mut world, C);
+    // The promoted replica closed the slot without `SETSLOT`, on seeing the target's claim.
+    assert_eq!(open_slots(&mut world, promoted), "");
+    assert_all_keys_reachable(&mut world, C);
 }
 
 #[test]
-fn the_targets_heir_goes_on_taking() {
+fn promoted_replica_of_target_continues_importing() {
     let mut world = cluster_with(&[A, B], "cluster-allow-replica-migration no\n");
     begin(&mut world);
     world.kill(TARGET);
-    let heir = E;
+    let promoted = E;
     world.advance_ms(8000);
-    assert_eq!(marks(&mut world, heir), format!("[0-<-{}]", id(SOURCE)));
-    assert_eq!(marks(&mut world, SOURCE), format!("[0->-{}]", id(heir)));
-    assert_all_is_there(&mut world, C);
+    assert_eq!(
+        open_slots(&mut world, promoted),
+        format!("[0-<-{}]", id(SOURCE))
+    );
+    assert_eq!(
+        open_slots(&mut world, SOURCE),
+        format!("[0->-{}]", id(promoted))
+    );
+    assert_all_keys_reachable(&mut world, C);
 }
 
-/// The target takes the slot and dies at any moment: every key is found afterwards, from everywhere.
+/// The target crashes at various times after `SETSLOT NODE`. Every key must remain reachable.
 #[test]
-fn a_slot_that_is_taken_while_its_new_owner_dies_is_lost_by_nobody() {
+fn target_crash_during_setslot_node_loses_no_keys() {
     for moment in 0..12 {
         let mut world = cluster_with(&[A, B], "cluster-allow-replica-migration no\n");
         begin(&mut world);
@@ -193,13 +203,13 @@ fn a_slot_that_is_taken_while_its_new_owner_dies_is_lost_by_nobody() {
         world.kill(TARGET);
         world.advance_ms(12_000);
         for n in [A, C, E] {
-            assert_all_is_there(&mut world, n);
+            assert_all_keys_reachable(&mut world, n);
         }
     }
 }
 
 #[test]
-fn a_new_copy_brings_the_open_slots() {
+fn full_resync_transfers_open_slots() {
     let mut world = cluster(&[A, B]);
     let importing = |slot: usize| format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(SOURCE));
     run(&mut world, TARGET, &importing(0));
@@ -209,12 +219,12 @@ fn a_new_copy_brings_the_open_slots() {
     run(&mut world, TARGET, &importing(1));
     world.restart_empty(E);
     world.advance_ms(5000);
-    assert_eq!(marks(&mut world, E), format!("[1-<-{}]", id(SOURCE)));
+    assert_eq!(open_slots(&mut world, E), format!("[1-<-{}]", id(SOURCE)));
 }
 
-/// The replica hears of it from its primary before anybody claims the slot, so that the claim itself is no news.
+/// The replica learns the new owner from its primary first, so the owner's claim changes nothing.
 #[test]
-fn whoever_loses_the_last_slot_takes_his_replicas_along() {
+fn primary_losing_last_slot_follows_new_owner_with_its_replicas() {
     let mut world = cluster(&[A]);
     for (n, command) in [
         (SOURCE, "CLUSTER DELSLOTSRANGE 1 5460"),
@@ -231,10 +241,10 @@ fn whoever_loses_the_last_slot_takes_his_replicas_along() {
     });
 }
 
-/// An operator who marks many slots does not wait for the disk each time. Before a key leaves, or comes into being at the
-/// other end, it has to know: else the owner would deny after a power failure that the key exists.
+/// `SETSLOT MIGRATING` does not wait for a sync. The state must be durable before a key moves or is
+/// created on the target, or the source would report that key as missing after a power failure.
 #[test]
-fn the_first_key_that_leaves_waits_for_the_disk_and_not_the_mark() {
+fn migrating_state_is_synced_on_first_ask_not_on_setslot() {
     let mut world = cluster(&[]);
     let client = world.client(SOURCE);
     world.ask(client, "SET {la2} here");
@@ -248,7 +258,7 @@ fn the_first_key_that_leaves_waits_for_the_disk_and_not_the_mark() {
     world.suspend_disk(SOURCE);
     assert_eq!(world.ask(client, "GET {la2}absent"), "");
     let other = world.client(SOURCE);
-    // In a slot that stays.
+    // This key is in a slot that is not migrating.
     assert_eq!(world.ask(other, "GET bar"), "$-1\r\n");
     world.advance_ms(100);
     assert_eq!(world.read(client), "");
@@ -259,16 +269,17 @@ fn the_first_key_that_leaves_waits_for_the_disk_and_not_the_mark() {
 }
 
 #[test]
-fn replicas_of_others_are_not_asked_about_a_slot() {
+fn setslot_on_uninvolved_primary_does_not_wait_for_replicas() {
     let mut world = cluster(&[C]);
     world.suspend_data_plane(D);
     let command = format!("CLUSTER SETSLOT 0 NODE {}", id(TARGET));
     assert_eq!(world.cmd(C, &command), OK);
 }
 
-/// An operator tells every primary of every slot that has moved. Most have heard it from the new owner a moment before.
+/// Tools send `SETSLOT NODE` to every primary, most of which already know the new owner from the
+/// bus.
 #[test]
-fn a_bystander_saves_before_its_answer_only_what_is_news() {
+fn uninvolved_primary_saves_before_reply_only_if_owner_changed() {
     const BYSTANDER: HostId = C;
     let saves = |world: &World| {
         world.count_steps(BYSTANDER, "save") + world.count_steps(BYSTANDER, "save with fsync")
@@ -281,7 +292,7 @@ fn a_bystander_saves_before_its_answer_only_what_is_news() {
     }
     assert_eq!(saves(&world), 20);
 
-    // The first of these brings a new epoch, which is synced.
+    // The first assignment bumps the epoch, which requires a sync.
     world.cmd(TARGET, &give(20));
     world.advance_ms(1);
     world.clear_steps(BYSTANDER);

@@ -1,4 +1,4 @@
-//! In which order a control plane lets things out: what has to be on disk, or in force, before something else.
+//! The order of the control plane's output: saves and view updates precede replies and packets.
 
 use core::time::Duration;
 
@@ -27,7 +27,7 @@ fn fail_save(world: &mut World) {
 }
 
 #[test]
-fn a_view_is_in_force_before_its_command_is_answered() {
+fn view_is_applied_before_command_reply() {
     let mut world = cluster(&[]);
     assert_eq!(world.cmd(A, "CLUSTER DELSLOTS 0"), OK);
     let steps = world.steps(A);
@@ -77,7 +77,7 @@ fn replies_and_packets_wait_for_the_disk() {
 }
 
 #[test]
-fn a_failed_saveconfig_is_told_its_client_only() {
+fn failed_saveconfig_returns_error_and_node_keeps_running() {
     let mut world = cluster(&[]);
     world.suspend_disk(A);
     let client = world.client(A);
@@ -93,7 +93,7 @@ fn a_failed_saveconfig_is_told_its_client_only() {
 }
 
 #[test]
-fn any_other_failed_save_is_the_end() {
+fn failed_automatic_save_is_fatal() {
     let mut world = cluster(&[]);
     world.suspend_disk(A);
     let client = world.client(A);
@@ -106,13 +106,13 @@ fn any_other_failed_save_is_the_end() {
 }
 
 #[test]
-fn a_vote_is_on_disk_before_it_is_sent_and_a_request_before_it_is_asked() {
+fn votes_and_vote_requests_are_durable_before_sending() {
     let mut world = cluster(&[A]);
     for n in [B, C, D] {
         world.suspend_disk(n);
     }
     world.kill(A);
-    // The candidate has raised its epoch, but its disk is slow: nobody is asked.
+    // The candidate has raised its epoch, but sends no request until the epoch is durable.
     world.wait_for(10_000, |world| {
         world.logged(D, "Starting a failover election")
     });
@@ -147,27 +147,27 @@ fn a_vote_is_on_disk_before_it_is_sent_and_a_request_before_it_is_asked() {
 }
 
 #[test]
-fn a_promoted_node_is_a_primary_before_writes_are_sent_to_it() {
+fn promoted_node_changes_role_before_serving_slots() {
     let mut world = cluster(&[A]);
     world.clear_steps(D);
     world.kill(A);
     world.wait_for(10_000, |world| world.is_primary(D));
-    let told = messages(&world, D);
-    let primary = told.iter().position(|what| *what == "become primary");
+    let sent = messages(&world, D);
+    let primary = sent.iter().position(|what| *what == "become primary");
     let primary = primary.expect("told");
-    assert_eq!(told.get(primary + 1), Some(&"view"), "{told:?}");
+    assert_eq!(sent.get(primary + 1), Some(&"view"), "{sent:?}");
     assert_eq!(world.cmd(D, "SET la2 1"), OK);
 }
 
 #[test]
-fn a_demoted_primary_redirects_the_writes_that_it_held() {
+fn demoted_primary_redirects_paused_writes() {
     let mut world = cluster(&[A]);
     let client = world.client(A);
     world.ask(client, "SET la2 old");
     world.advance_ms(1000);
     world.clear_steps(A);
     assert_eq!(world.cmd(D, "CLUSTER FAILOVER"), OK);
-    // The replica's disk is slow, so that the pause can be looked at.
+    // Suspend the replica's disk to prolong the write pause.
     world.suspend_disk(D);
     world.wait_for(1000, |world| world.steps(A).contains(&"pause"));
     assert_eq!(world.ask(client, "SET la2 new"), "", "held");
@@ -177,62 +177,61 @@ fn a_demoted_primary_redirects_the_writes_that_it_held() {
     world.advance_ms(500);
     assert_eq!(world.read(client), "-MOVED 0 10.0.0.4:7000\r\n");
     assert_eq!(world.cmd(D, "GET la2"), "$3\r\nold\r\n");
-    let told = messages(&world, A);
-    let place = |what| told.iter().rposition(|told| *told == what).expect("told");
-    let replica = told
+    let sent = messages(&world, A);
+    let last_index = |what| sent.iter().rposition(|sent| *sent == what).expect("told");
+    let replica = sent
         .iter()
-        .position(|told| *told == "become replica")
+        .position(|sent| *sent == "become replica")
         .expect("told");
-    let view = told[..replica]
+    let view = sent[..replica]
         .iter()
-        .rposition(|told| *told == "view")
+        .rposition(|sent| *sent == "view")
         .expect("told");
     assert!(
-        place("pause") < view && view < replica && replica < place("resume"),
-        "{told:?}"
+        last_index("pause") < view && view < replica && replica < last_index("resume"),
+        "{sent:?}"
     );
 }
 
 #[test]
-fn a_reset_replica_becomes_primary_once_and_empty() {
+fn reset_replica_is_promoted_and_flushed_once() {
     let mut world = cluster(&[A]);
     world.cmd(A, "SET la2 1");
     world.advance_ms(500);
     world.clear_steps(D);
     assert_eq!(world.cmd(D, "CLUSTER RESET HARD"), OK);
-    let told = messages(&world, D);
-    let count = |what| told.iter().filter(|told| **told == what).count();
+    let sent = messages(&world, D);
+    let count = |what| sent.iter().filter(|sent| **sent == what).count();
     assert_eq!(
         (count("become primary"), count("flush")),
         (1, 1),
-        "{told:?}"
+        "{sent:?}"
     );
-    assert_eq!(told.last(), Some(&"reply"));
+    assert_eq!(sent.last(), Some(&"reply"));
     assert_eq!(world.cmd(D, "DBSIZE"), ":0\r\n");
 }
 
 #[test]
-fn a_restarted_node_is_who_it_was() {
+fn restart_preserves_id_epochs_and_slots() {
     let mut world = cluster(&[A]);
     let client = world.client(A);
     let migrating = format!("CLUSTER SETSLOT 7 MIGRATING {}", id(B));
     world.ask(client, &migrating);
-    // The replica is told first.
+    // `SETSLOT` waits for the replica.
     world.advance_ms(100);
     assert_eq!(world.read(client), OK);
     assert_eq!(world.cmd(A, "CLUSTER BUMPEPOCH"), "+BUMPED 5\r\n");
     assert_eq!(world.cmd(A, "CLUSTER DELSLOTS 17"), OK);
     world.advance(Duration::from_secs(2));
     for n in [A, D] {
-        let before = facts(&world, n);
+        let before = persistent_state(&world, n);
         world.kill(n);
         world.restart_empty(n);
-        assert_eq!(facts(&world, n), before, "node {n}");
+        assert_eq!(persistent_state(&world, n), before, "node {n}");
     }
 }
 
-/// What must survive.
-fn facts(world: &World, n: HostId) -> String {
+fn persistent_state(world: &World, n: HostId) -> String {
     let gossip = world.view(n);
     let mine = gossip.slots_of(&gossip.my_id());
     format!(

@@ -1,4 +1,4 @@
-//! What operators and clients read: the replies and errors of CLUSTER subcommands, compared with captured ones.
+//! Replies and errors of `CLUSTER` subcommands, compared with captures from Redis 7.2.6.
 
 use serde_json::Value;
 use shoal_core::ToControl;
@@ -45,7 +45,6 @@ fn text<'v>(entry: &'v Value, field: &str) -> &'v str {
     entry[field].as_str().expect("text")
 }
 
-/// A client that speaks RESP3, or not.
 fn client(world: &mut World, n: HostId, resp3: bool) -> Connection {
     let client = world.client(n);
     if resp3 {
@@ -54,7 +53,7 @@ fn client(world: &mut World, n: HostId, resp3: bool) -> Connection {
     client
 }
 
-/// Times, offsets and lengths replaced, lines of nodes sorted: what is left must be equal.
+/// Normalizes a reply by masking times, offsets and buffer sizes, and sorting node lines.
 fn shape(reply: &str) -> String {
     let mut lines: Vec<String> = reply.split("\r\n").map(plain).collect();
     let offsets = |line: &str| {
@@ -71,7 +70,7 @@ fn shape(reply: &str) -> String {
     lines.join("\r\n")
 }
 
-/// One line. Those of CLUSTER NODES, which stand in one bulk string, are sorted.
+/// Normalizes one RESP line. The node lines within a `CLUSTER NODES` bulk string are sorted.
 fn plain(line: &str) -> String {
     let counter = |(name, value): (&str, &str)| {
         let volatile = name.starts_with("cluster_stats") && value.parse::<u64>().is_ok();
@@ -88,7 +87,7 @@ fn plain(line: &str) -> String {
     nodes.join("\n")
 }
 
-/// A line of CLUSTER NODES without its times.
+/// Masks the ping and pong times in a line of `CLUSTER NODES`.
 fn node_line(line: &str) -> String {
     let mut fields: Vec<&str> = line.split(' ').collect();
     for field in fields.iter_mut().skip(4).take(2) {
@@ -97,7 +96,7 @@ fn node_line(line: &str) -> String {
     fields.join(" ")
 }
 
-/// Bulk strings whose length depends on times and counters.
+/// Strips the header of a bulk or verbatim string, whose length depends on times and counters.
 fn without_length(reply: &str) -> &str {
     match reply.split_once("\r\n") {
         Some((length, rest)) if length.starts_with(['$', '=']) => {
@@ -107,7 +106,7 @@ fn without_length(reply: &str) -> &str {
     }
 }
 
-/// Fields of CLUSTER INFO that depend on what happened so far: packets that did not occur have no line.
+/// Normalizes `CLUSTER INFO`. Drops the per-type message counters, which appear only if nonzero.
 fn info_shape(reply: &str) -> Vec<String> {
     let optional = |line: &&str| {
         let counted = line.starts_with("cluster_stats_messages_");
@@ -147,7 +146,6 @@ fn same_reply(world: &mut World, n: HostId, entry: &Value, resp3: bool) {
     }
 }
 
-/// Which entries of the capture concern what; the rest of the file is another test's.
 fn entries(command: &str, note: &str) -> Vec<Value> {
     let all = captured(REPLIES).into_iter();
     let wanted: Vec<Value> = all
@@ -157,7 +155,7 @@ fn entries(command: &str, note: &str) -> Vec<Value> {
     wanted
 }
 
-/// Shards, or links, in some order of their own: the head, and then the sorted rest.
+/// Splits a reply into its header and its shards or links, which are sorted for comparison.
 fn sorted_blocks(reply: &str, separator: &str) -> Vec<String> {
     let reply = shape(reply);
     let mut blocks: Vec<String> = reply.split(separator).map(str::to_owned).collect();
@@ -180,7 +178,7 @@ fn same_blocks(world: &mut World, n: HostId, entry: &Value, separators: [&str; 2
 const SHARD: [&str; 2] = ["*4\r\n$5\r\nslots", "%2\r\n$5\r\nslots"];
 const LINK: [&str; 2] = ["*12\r\n$9\r\ndirection", "%6\r\n$9\r\ndirection"];
 
-/// The captured cluster: a primary's stream has begun.
+/// Returns a cluster like the captured one, with a nonzero replication offset.
 fn in_use(more: &str) -> World {
     let mut world = cluster_with(&[A], more);
     assert_eq!(world.cmd(A, "SET la2 1"), OK);
@@ -190,7 +188,7 @@ fn in_use(more: &str) -> World {
 }
 
 #[test]
-fn lists_have_the_shape_of_captured_ones() {
+fn cluster_replies_match_redis() {
     let mut world = in_use("");
     for command in [
         "CLUSTER INFO",
@@ -214,7 +212,7 @@ fn lists_have_the_shape_of_captured_ones() {
 }
 
 #[test]
-fn a_replica_shows_the_same_cluster() {
+fn cluster_replies_on_replica_match_redis() {
     let mut world = in_use("");
     for command in ["CLUSTER INFO", "CLUSTER NODES", "CLUSTER SLOTS"] {
         for entry in entries(command, "seen by the replica") {
@@ -228,7 +226,7 @@ fn a_replica_shows_the_same_cluster() {
 }
 
 #[test]
-fn shards_and_links_have_the_shape_of_captured_ones() {
+fn shards_and_links_match_redis() {
     let mut world = in_use("");
     for entry in entries("CLUSTER SHARDS", "") {
         same_blocks(&mut world, A, &entry, SHARD);
@@ -239,7 +237,7 @@ fn shards_and_links_have_the_shape_of_captured_ones() {
 }
 
 #[test]
-fn a_replica_without_data_is_left_out_or_loading() {
+fn replica_at_offset_zero_is_omitted_or_shown_as_loading() {
     let mut world = cluster(&[A]);
     for n in [A, D] {
         for entry in entries("CLUSTER SLOTS", SLOTS_NOTE) {
@@ -256,7 +254,7 @@ const SLOTS_NOTE: &str = "replica attached, replication offset still 0: it is le
 const SHARDS_NOTE: &str = "replica attached, replication offset still 0: health loading";
 
 #[test]
-fn endpoints_are_shown_as_preferred() {
+fn endpoints_follow_preferred_endpoint_type() {
     for kind in ["hostname", "unknown-endpoint"] {
         let note = format!("cluster-preferred-endpoint-type {kind}");
         let mut world = in_use(&format!("{note}\n"));
@@ -271,7 +269,7 @@ fn endpoints_are_shown_as_preferred() {
 }
 
 #[test]
-fn bumping_the_epoch_is_answered_as_captured() {
+fn bumpepoch_reply_matches_redis() {
     let mut world = cluster(&[A]);
     for entry in entries("CLUSTER BUMPEPOCH", "") {
         assert_eq!(world.cmd(A, "CLUSTER BUMPEPOCH"), text(&entry, "resp2"));
@@ -279,7 +277,6 @@ fn bumping_the_epoch_is_answered_as_captured() {
     }
 }
 
-/// The first words of the lines that show how a subcommand is used.
 fn help_topics(reply: &str) -> Vec<String> {
     let lines = reply.split("\r\n").skip(2);
     let usages = lines.filter(|line| line.starts_with('+') && !line.starts_with("+ "));
@@ -290,17 +287,17 @@ fn help_topics(reply: &str) -> Vec<String> {
 }
 
 #[test]
-fn help_explains_the_same_subcommands_in_the_same_order() {
+fn help_lists_redis_subcommands_in_same_order() {
     let mut world = cluster(&[A]);
     for entry in entries("CLUSTER HELP", "") {
         let expected = text(&entry, "resp2");
         let reply = world.cmd(A, "CLUSTER HELP");
         assert_eq!(reply.lines().nth(1), expected.lines().nth(1));
-        // Those of Valkey 8 and 9 were not there when this was captured.
+        // The capture predates the subcommands of Valkey 8 and 9.
         let mut topics = help_topics(&reply);
         topics.retain(|topic| !topic.contains("SLOT") || help_topics(expected).contains(topic));
         topics.retain(|topic| !topic.ends_with("SLOTMIGRATIONS"));
-        // This is ours alone.
+        // `CLUSTER EVENTS` is specific to Shoal.
         topics.retain(|topic| topic != "+EVENTS");
         assert_eq!(topics, help_topics(expected));
         let lines = reply.matches("\r\n+").count();
@@ -308,11 +305,11 @@ fn help_explains_the_same_subcommands_in_the_same_order() {
     }
 }
 
-/// Puts node A into the state in which an error was captured; the node that is asked.
+/// Recreates the state in which an error was captured, and returns the node to query.
 fn prepare(world: &mut World, note: &str) -> HostId {
     match note {
         "node still holds a key of slot 0" | "node holds keys" | "master holding keys" => {
-            // Slot 0.
+            // `la2` is in slot 0.
             assert_eq!(world.cmd(A, "SET la2 1"), OK);
             A
         }
@@ -322,7 +319,7 @@ fn prepare(world: &mut World, note: &str) -> HostId {
 }
 
 #[test]
-fn errors_are_the_captured_ones() {
+fn cluster_errors_match_redis() {
     let mut wrong = Vec::new();
     for entry in captured(ERRORS) {
         let command = words(&entry);
@@ -343,7 +340,7 @@ fn errors_are_the_captured_ones() {
 }
 
 #[test]
-fn a_secret_that_can_be_guessed_is_warned_of() {
+fn short_cluster_auth_secret_logs_warning() {
     let warned = |lines: &str, set: &str| {
         let mut world = cluster_with(&[], lines);
         if !set.is_empty() {
@@ -364,7 +361,7 @@ fn a_secret_that_can_be_guessed_is_warned_of() {
 }
 
 #[test]
-fn scripts_are_told_what_clients_are_told() {
+fn scripts_get_same_cluster_replies_as_clients() {
     let mut world = cluster(&[A]);
     for command in ["SLOTS", "SHARDS", "NODES", "MYID", "REPLICAS", "LINKS"] {
         let me = world.cmd(A, "CLUSTER MYID")[5..45].to_owned();
@@ -380,15 +377,15 @@ fn scripts_are_told_what_clients_are_told() {
 }
 
 #[test]
-fn slots_of_keys_that_were_found_are_named_in_the_log() {
+fn loaded_keys_in_unowned_slots_are_logged() {
     let found = |world: &mut World, n: HostId| {
         let slots = Box::new("5-6".parse().expect("slots"));
         let message = ToControl::Loaded { slots };
         world.with_planes(n, |control, _, now| control.handle_data(now, message));
         world.advance_ms(100);
-        let mut said = world.trace(n).unwrap().log.iter();
-        let said = said.find(|line| line.starts_with("There are keys of the slots 5-6, which"));
-        said.cloned().unwrap_or_default()
+        let mut line = world.trace(n).unwrap().log.iter();
+        let line = line.find(|line| line.starts_with("There are keys of the slots 5-6, which"));
+        line.cloned().unwrap_or_default()
     };
     let mut whole = cluster(&[A]);
     assert_eq!(found(&mut whole, A), "", "they are its own");
