@@ -1,6 +1,7 @@
-//! What a command costs inside the data plane: parsing, routing, executing and answering pipelines of `GET` and `SET`
-//! with 16-byte values over 100000 keys, without a socket. The time shown is per pipeline; the throughput
-//! counts commands.
+//! Measures parsing, routing, executing and replying in the data plane, without sockets.
+//!
+//! The workload is pipelines of `GET` or `SET` with 16-byte values over 100,000 keys. Times are per
+//! pipeline, and throughput is in commands.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -10,7 +11,6 @@ use shoal_config::{Config, Host};
 use shoal_core::{ClientId, DataPlane, PeerInfo, ToData};
 use shoal_slots::{ClusterState, ClusterView, NodeId, Now, SlotSet, ViewNode};
 
-/// Keys that the pipelines go through.
 const KEYS: u32 = 100_000;
 
 struct NoFiles;
@@ -49,16 +49,15 @@ fn plane(cluster: bool) -> (DataPlane, ClientId) {
     (plane, client)
 }
 
-/// Pipelines of `depth` commands that together go through all keys in a scattered order.
+/// Returns pipelines of `depth` commands whose keys are scattered over the keyspace.
 fn pipelines(depth: u32, set: bool) -> Vec<Vec<u8>> {
     let command = |n: u32| {
         let key = format!("key:{:012}", n.wrapping_mul(2_654_435_761) % KEYS);
         let mut out = Vec::new();
-        match set {
-            true => {
-                shoal_resp::write_command(&mut out, &[b"SET", key.as_bytes(), b"0123456789abcdef"])
-            }
-            false => shoal_resp::write_command(&mut out, &[b"GET", key.as_bytes()]),
+        if set {
+            shoal_resp::write_command(&mut out, &[b"SET", key.as_bytes(), b"0123456789abcdef"]);
+        } else {
+            shoal_resp::write_command(&mut out, &[b"GET", key.as_bytes()]);
         }
         out
     };

@@ -1,6 +1,6 @@
-//! Both planes, driven as a shell drives them: calls in, events out, time as a value.
+//! Integration tests that act as the driver of the data and control planes, in virtual time.
 //!
-//! One program for all files: linking a program costs more than most tests take.
+//! All modules share one binary, because linking takes longer than most of the tests.
 
 mod control_plane;
 mod data_plane;

@@ -1,4 +1,4 @@
-//! Text from users in `INFO`, and the queries that the node sends to itself for metrics.
+//! Escaping of user-supplied text in `INFO`, and the node's internal queries for metrics.
 
 use shoal_core::PeerInfo;
 
@@ -37,7 +37,7 @@ fn info_with_line_breaks_in_addresses_gains_no_fields() {
 }
 
 #[test]
-fn own_queries_bypass_renames_and_leave_no_trace() {
+fn internal_queries_bypass_renames_stats_and_monitor() {
     let mut rig = Rig::standalone("rename-command PING \"\"\nslowlog-log-slower-than 0");
     let peer = PeerInfo {
         addr: "127.0.0.1:50000".into(),

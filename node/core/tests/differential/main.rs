@@ -1,6 +1,8 @@
-//! Random commands against a whole data plane and a server of others: databases, transactions, scripts, clusters.
+//! Differential tests that send random commands to a data plane and to Valkey, covering databases,
+//! transactions, scripts and cluster mode.
 //!
-//! The commands, and the environment's say in them, are those of the keyspace's tests of the same name.
+//! The command generators and environment variables are those of the differential tests of
+//! `shoal-keyspace`.
 #![allow(
     clippy::disallowed_methods,
     clippy::disallowed_types,

@@ -1,4 +1,4 @@
-//! One client on each side, which selects databases, and packs commands into transactions and scripts.
+//! Compares one client session on each server, including `SELECT`, transactions and scripts.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -18,8 +18,9 @@ use crate::support::{Rig, whole_cluster};
 use crate::{arguments, conditions, fields};
 
 const DATABASES: &str = "4";
-/// What surrounds the commands of a family, and what spans databases. `d` is a database, `d?` one that may not exist.
-const AROUND: &[&str] = &[
+/// Templates of transaction and cross-database commands that are mixed into each command family.
+/// `d` is a valid database index, and `d?` an invalid one.
+const SESSION_COMMANDS: &[&str] = &[
     "SELECT d",
     "SELECT d",
     "SELECT d?",
@@ -44,10 +45,10 @@ const AROUND: &[&str] = &[
     "FLUSHDB",
     "PING",
 ];
-/// Executes what it is given; there is no blank in it, as words are separated by them.
+/// A script that executes its arguments as a command. It has no spaces, which separate arguments.
 const SCRIPT: &[u8] = b"return(redis.pcall(unpack(ARGV)))";
 
-/// Our side: a data plane with a clock that runs as the server's.
+/// The data plane under test, with a clock that follows real time as Valkey's does.
 struct Ours {
     rig: Rig,
     client: ClientId,
@@ -81,22 +82,22 @@ impl Ours {
 }
 
 fn random_request(rng: &mut Pcg64Mcg, family: Family, cluster: bool) -> Vec<Vec<u8>> {
-    let around = Family {
+    let session_commands = Family {
         word: |rng, word| match word {
             "d" => Some((rng.next_u32() % 4).to_string().into()),
             "d?" => Some(arguments::pick(rng, &["4", "-1", "x", "99999999999", ""]).into()),
             _ => None,
         },
-        ..Family::new(AROUND)
+        ..Family::new(SESSION_COMMANDS)
     };
     let from = if rng.next_u32().is_multiple_of(8) {
-        around
+        session_commands
     } else {
         family
     };
     let mut words = random_command(rng, from);
     if cluster {
-        // Most keys are in one slot.
+        // Add a hash tag, so that most keys are in one slot.
         for word in &mut words {
             if word.len() == 2 && word[0] == b'k' && word[1].is_ascii_digit() {
                 word.splice(..0, *b"{t}");
@@ -106,21 +107,21 @@ fn random_request(rng: &mut Pcg64Mcg, family: Family, cluster: bool) -> Vec<Vec<
     words
 }
 
-/// Whether a command cannot be in a script, or changes what the client is.
-fn stands_alone(words: &[Vec<u8>]) -> bool {
+/// Returns `true` if a command is not allowed in scripts or changes the connection's state.
+fn is_unscriptable(words: &[Vec<u8>]) -> bool {
     let names: [&[u8]; 8] = [
         b"SELECT", b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"UNWATCH", b"SWAPDB", b"PING",
     ];
     words.len() < 2 || names.contains(&&words[0][..])
 }
 
-/// Whether a command has keys in several slots.
-fn is_spread(words: &[Vec<u8>]) -> bool {
+/// Returns `true` if a command has keys in several slots.
+fn is_cross_slot(words: &[Vec<u8>]) -> bool {
     let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
     let args = Args::from_slices(&words);
     resolve(args).is_ok_and(|spec| {
         let mut slots = spec.keys(args).map(|position| Slot::of_key(position.key));
-        // Valkey 9.1.2 does not ask where the keys of MSETEX are: they stay where most keys are.
+        // Valkey 9.1.2 does not check the slots of `MSETEX` keys, so require the common slot.
         let usual = (words[0] == b"MSETEX").then(|| Slot::of_key(b"t"));
         let first = usual.or_else(|| slots.next());
         slots.any(|slot| Some(slot) != first)
@@ -132,7 +133,7 @@ fn same(family: Family, args: &[&[u8]], theirs: &[u8], ours: &[u8]) -> bool {
         || (family.same)(args, theirs, ours).unwrap_or_else(|| same_reply(args, theirs, ours))
 }
 
-/// The replies in that of EXEC; `None` if it is an error, or nothing was executed.
+/// Splits an `EXEC` reply into its elements. Returns `None` for an error or a null reply.
 fn replies_in(reply: &[u8]) -> Option<Vec<Vec<u8>>> {
     frame(reply).as_items()?;
     let at = reply.iter().position(|byte| *byte == b'\n')?;
@@ -148,8 +149,8 @@ fn replies_in(reply: &[u8]) -> Option<Vec<Vec<u8>>> {
     Some(parts)
 }
 
-/// Errors of scripts are those of Redis 7.2.
-fn in_words_of_valkey(reply: &mut Vec<u8>) {
+/// Rewrites script errors from the wording of Redis 7.2 to that of Valkey.
+fn use_valkey_wording(reply: &mut Vec<u8>) {
     let words: [[&[u8]; 2]; 2] = [
         [b"calling Redis command from", b"calling command from"],
         [b"-ERR Script attempted to", b"-ERR Attempted to"],
@@ -180,15 +181,15 @@ fn compare_sessions(
     for _ in 0..commands() / 4 {
         let words = random_request(&mut rng, family, cluster);
         if in_transaction && matches!(&words[0][..], b"MULTI" | b"WATCH") {
-            // Valkey gives the transaction up; version 7.2 only says no.
+            // Valkey aborts the transaction, whereas Redis 7.2 only returns an error.
             continue;
         }
-        let spread = cluster && is_spread(&words);
-        if spread && words[0] == b"MSETEX" {
+        let cross_slot = cluster && is_cross_slot(&words);
+        if cross_slot && words[0] == b"MSETEX" {
             continue;
         }
-        // When a script was refused a key of another slot, Valkey 9.1.2 refuses all keys to all scripts.
-        let may_be_scripted = !stands_alone(&words) && !spread;
+        // After one cross-slot error in a script, Valkey 9.1.2 rejects all keys in all scripts.
+        let may_be_scripted = !is_unscriptable(&words) && !cross_slot;
         let scripted = may_be_scripted && rng.next_u32().is_multiple_of(10);
         let plain: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let sent = if scripted {
@@ -198,7 +199,7 @@ fn compare_sessions(
         };
         history.push(show(&sent));
         let (theirs, mut mine) = (redis.call(&sent), ours.call(&sent));
-        in_words_of_valkey(&mut mine);
+        use_valkey_wording(&mut mine);
         let executed = (replies_in(&theirs), replies_in(&mine));
         let is_same = match (&plain[..], executed) {
             ([b"EXEC"], (Some(theirs), Some(mine))) => {
@@ -209,7 +210,7 @@ fn compare_sessions(
                         same(family, &args, theirs, mine)
                     })
             }
-            // A transaction can have failed for two reasons. Version 7.2 names the slots first.
+            // If there are two reasons to fail, the errors differ: Redis 7.2 checks slots first.
             ([b"EXEC"], _) if theirs[0] == b'-' => mine[0] == b'-',
             _ => same(family, &plain, &theirs, &mine),
         };
@@ -233,11 +234,11 @@ fn compare_sessions(
     }
 }
 
-/// Both protocols.
+/// The RESP versions to test.
 const VERSIONS: [&[u8]; 2] = [b"2", b"3"];
 
 #[test]
-fn a_server_by_itself_answers_as_valkey_9_does() {
+fn standalone_replies_match_valkey_9() {
     let Some(program) = newer_program(VALKEY_9) else {
         return;
     };
@@ -252,7 +253,7 @@ fn a_server_by_itself_answers_as_valkey_9_does() {
 }
 
 #[test]
-fn a_cluster_answers_as_valkey_9_does() {
+fn cluster_replies_match_valkey_9() {
     let Some(program) = newer_program(VALKEY_9) else {
         return;
     };
@@ -267,9 +268,9 @@ fn a_cluster_answers_as_valkey_9_does() {
     }
 }
 
-/// A server that owns all slots, and the file that it writes now and then.
+/// Starts a Valkey node that owns all slots. Also returns the path of its nodes.conf.
 fn cluster_of_one(program: &str) -> (Redis, PathBuf) {
-    // Its bus port is 10,000 higher, and below those of outgoing connections.
+    // The bus port is 10,000 higher, and must stay below the ephemeral port range.
     let port = (11_000 + std::process::id() % 10_000).to_string();
     let file = format!("nodes-{port}.conf");
     let path = std::env::temp_dir().join(&file);
@@ -290,5 +291,5 @@ fn cluster_of_one(program: &str) -> (Redis, PathBuf) {
     (redis, path)
 }
 
-/// As the other side is started.
+/// The encoding limits with which Valkey is started.
 const LIMITS: &str = "hash-max-listpack-entries 8\nhash-max-listpack-value 20";

@@ -74,7 +74,7 @@ fn replica_with_full_disk_discards_buffer_and_rewrites_later() {
     assert!(!is_synced(&mut net));
     let after = digest(&mut net.rigs[0]);
     while net.rigs[1].disk_step() {
-        net.rigs[1].settle();
+        net.rigs[1].run_pending();
         let loaded = digest(&mut restarted(&net));
         assert!(loaded == before || loaded == after, "the AOF has a gap");
     }

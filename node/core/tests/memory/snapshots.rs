@@ -1,4 +1,4 @@
-//! The old values that writes add to a snapshot are bounded, whatever the consumer does.
+//! Writes during a snapshot retain a bounded amount of old values, even if its consumer stalls.
 
 use shoal_core::ClientId;
 
@@ -11,7 +11,7 @@ use crate::support::{Rig, encode};
 /// The dataset has 64 MiB, four times the smallest backlog limit.
 const KEYS: usize = 256;
 const VALUE_LEN: usize = MIB / 4;
-/// The limit, the queue of a file, and some slack.
+/// The backlog limit plus the file's write queue and some slack, in bytes.
 const PAUSED_GROWTH_MAX: usize = 28 * MIB;
 const HARD_GROWTH_MAX: usize = 44 * MIB;
 const STALL_MS: u64 = 3200;
@@ -45,7 +45,7 @@ fn consume(rig: &mut Rig, replica: ClientId, len: usize) {
     let mut left = len;
     while let Some(bytes) = rig.plane.take_output(replica, left) {
         left -= bytes.len();
-        rig.settle();
+        rig.run_pending();
     }
 }
 
@@ -181,7 +181,7 @@ fn throttled_bgsave_saves_original_data() {
     rig.ask(client, "BGSAVE");
     let early = count_replies(&rig.send(client, &expire_all()));
     assert!(early < KEYS / 2, "{early}");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(early + count_replies(&rig.read(client)), KEYS);
     assert_eq!(digest(&mut restarted(&rig, "")), before);
 }
@@ -228,7 +228,7 @@ fn value_larger_than_limit_does_not_abort_bgsave() {
     rig.ask(client, "BGSAVE");
     let requests = [encode("EXPIRE huge 1000"), encode("EXPIRE k1 1000")].concat();
     rig.send(client, &in_transaction(&requests));
-    rig.settle();
+    rig.run_pending();
     assert!(rig.logged("DB saved on disk") && !rig.logged("Aborting the snapshot"));
 }
 

@@ -1,4 +1,4 @@
-//! One control plane. Tests that need a cluster are in `shoal-sim`.
+//! Tests of a single control plane. Tests that need a cluster are in `shoal-sim`.
 
 mod names;
 mod nodes_conf;

@@ -1,4 +1,4 @@
-//! Names of hosts, which the shell looks up while the plane goes on.
+//! `CLUSTER MEET` with hostnames, which the driver resolves asynchronously.
 
 use std::net::IpAddr;
 
@@ -11,9 +11,9 @@ fn plane() -> ControlPlane {
     ControlPlane::new(config("cluster-enabled yes"), None, 1, START).expect("starts")
 }
 
-/// What is asked for, and the answer that came at once.
-fn meet(plane: &mut ControlPlane, words: &[&str]) -> (Option<Lookup>, Option<String>) {
-    plane.handle_data(START, request("meet", words));
+/// Sends `CLUSTER MEET`. Returns the requested DNS lookup and the immediate reply, if any.
+fn meet(plane: &mut ControlPlane, args: &[&str]) -> (Option<Lookup>, Option<String>) {
+    plane.handle_data(START, request("meet", args));
     let events = std::iter::from_fn(|| plane.poll_event());
     let lookup = events.filter_map(|event| match event {
         ControlEvent::LookUp(lookup) => Some(lookup),
@@ -24,8 +24,8 @@ fn meet(plane: &mut ControlPlane, words: &[&str]) -> (Option<Lookup>, Option<Str
 }
 
 fn answer(plane: &mut ControlPlane) -> Option<String> {
-    let told = std::iter::from_fn(|| plane.poll_to_data());
-    let replies = told.filter_map(|message| match message {
+    let messages = std::iter::from_fn(|| plane.poll_to_data());
+    let replies = messages.filter_map(|message| match message {
         ToData::AdminReply { reply, .. } => String::from_utf8(reply).ok(),
         _ => None,
     });
@@ -33,7 +33,7 @@ fn answer(plane: &mut ControlPlane) -> Option<String> {
 }
 
 #[test]
-fn meet_takes_a_name_and_answers_when_it_was_looked_up() {
+fn meet_with_hostname_replies_after_dns_lookup() {
     let mut plane = plane();
     let (lookup, early) = meet(&mut plane, &["db1.example", "7000"]);
     assert_eq!(early, None);
@@ -60,7 +60,7 @@ fn meet_takes_a_name_and_answers_when_it_was_looked_up() {
 }
 
 #[test]
-fn what_is_no_name_is_refused_at_once() {
+fn meet_with_invalid_hostname_fails_without_lookup() {
     for host in ["10.0.0.256", "a b", "1.2"] {
         let refusal = format!("-ERR Invalid node address specified: {host}:7000\r\n");
         assert_eq!(meet(&mut plane(), &[host, "7000"]), (None, Some(refusal)));

@@ -33,7 +33,7 @@ fn saved_text(plane: &mut ControlPlane) -> String {
 }
 
 #[test]
-fn a_new_node_writes_down_who_it_is_and_stays_that() {
+fn new_node_keeps_node_and_shard_id_after_restart() {
     let mut plane = ControlPlane::new(config(CONFIG), None, 3, START).expect("starts");
     let text = saved_text(&mut plane);
     let again = self::plane(&text).expect("its own text");
@@ -42,8 +42,8 @@ fn a_new_node_writes_down_who_it_is_and_stays_that() {
 }
 
 #[test]
-fn a_saveconfig_that_shares_a_save_with_a_promise_is_no_private_matter() {
-    // The shell is slow: it has not even looked at the first wish when the second comes.
+fn failed_saveconfig_is_fatal_if_merged_with_epoch_save() {
+    // The second save is requested before the driver polls the first, so the two are merged.
     let mut plane = plane(NODES_CONF).expect("starts");
     while plane.poll_event().is_some() {}
     plane.handle_data(START, request("bumpepoch", &[]));
@@ -61,27 +61,27 @@ fn a_saveconfig_that_shares_a_save_with_a_promise_is_no_private_matter() {
 }
 
 #[test]
-fn row_35_damaged_nodes_conf_is_an_error_and_never_a_new_identity() {
-    let sound = NODES_CONF;
-    let whole = plane(sound).expect("sound").my_id();
-    for end in 1..sound.len() {
-        match plane(&sound[..end]) {
+fn row_35_corrupt_nodes_conf_never_yields_new_node_id() {
+    let valid = NODES_CONF;
+    let whole = plane(valid).expect("sound").my_id();
+    for end in 1..valid.len() {
+        match plane(&valid[..end]) {
             Err(_) => {}
             Ok(plane) => assert_eq!(plane.my_id(), whole, "cut at {end}"),
         }
     }
-    let line = sound.lines().next().expect("a line").to_owned() + "\n";
+    let line = valid.lines().next().expect("a line").to_owned() + "\n";
     let damaged = [
-        format!("{line}{sound}"),
-        sound.replace("myself,", ""),
-        sound.replace("master - 0 0 2", "myself,master - 0 0 2"),
-        sound.replace("currentEpoch 4", "currentEpoch x"),
-        sound.replace("currentEpoch 4", "currentEpoch -4"),
-        sound.replace("5461-10921", "5460-10921"),
-        sound.replace("10922-16383", "10922-16384"),
-        sound.replace("0-5460", "0-5460 [5->-x]"),
-        sound.replace("0-5460", "5460-0"),
-        sound.replace("shard-id=", "shard-id=zz"),
+        format!("{line}{valid}"),
+        valid.replace("myself,", ""),
+        valid.replace("master - 0 0 2", "myself,master - 0 0 2"),
+        valid.replace("currentEpoch 4", "currentEpoch x"),
+        valid.replace("currentEpoch 4", "currentEpoch -4"),
+        valid.replace("5461-10921", "5460-10921"),
+        valid.replace("10922-16383", "10922-16384"),
+        valid.replace("0-5460", "0-5460 [5->-x]"),
+        valid.replace("0-5460", "5460-0"),
+        valid.replace("shard-id=", "shard-id=zz"),
         "\0".repeat(512),
         "\n".into(),
         "  \n\n".into(),
@@ -94,8 +94,8 @@ fn row_35_damaged_nodes_conf_is_an_error_and_never_a_new_identity() {
 }
 
 #[test]
-fn an_empty_file_is_a_new_node_that_says_so() {
-    // redis-server leaves one behind when it is killed at its very first start.
+fn empty_nodes_conf_starts_node_and_logs_warning() {
+    // redis-server leaves an empty file if it is killed during its first start.
     let mut plane = plane("").expect("starts");
     let warned = std::iter::from_fn(|| plane.poll_event())
         .any(|event| matches!(event, ControlEvent::Log { text, .. } if text.contains("is empty")));

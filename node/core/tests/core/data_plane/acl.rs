@@ -1,8 +1,9 @@
-//! Who may do what: in commands, transactions, scripts and subscriptions, and what becomes of clients whose user changes.
+//! ACL enforcement in commands, transactions, scripts and subscriptions, and the effect of user
+//! changes on connected clients.
 
 use crate::support::{Rig, encode};
 
-/// A client of the default user, and one of `alice` with these rules.
+/// Returns a server, a client of the default user, and a client of `alice`, who has `rules`.
 fn with_alice(rules: &str) -> (Rig, shoal_core::ClientId, shoal_core::ClientId) {
     let (mut rig, [admin]) = Rig::standalone("").with_clients();
     assert_eq!(
@@ -15,7 +16,7 @@ fn with_alice(rules: &str) -> (Rig, shoal_core::ClientId, shoal_core::ClientId) 
 }
 
 #[test]
-fn commands_keys_and_channels_are_denied_in_the_words_of_redis() {
+fn denied_command_key_or_channel_returns_redis_noperm_error() {
     let (mut rig, _, alice) = with_alice("+get +publish +config|get ~a* &news");
     for (command, reply) in [
         ("GET a1", "$-1\r\n"),
@@ -39,7 +40,7 @@ fn commands_keys_and_channels_are_denied_in_the_words_of_redis() {
 }
 
 #[test]
-fn before_7_2_the_words_were_others() {
+fn noperm_errors_with_version_7_0_use_old_wording() {
     let (mut rig, [client]) = Rig::standalone("encoding-version 7.0\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get +acl|whoami ~a");
     rig.ask(client, "AUTH alice x");
@@ -54,7 +55,7 @@ fn before_7_2_the_words_were_others() {
 }
 
 #[test]
-fn reading_and_writing_are_different_permissions() {
+fn key_read_and_write_permissions_are_checked_separately() {
     let (mut rig, _, alice) = with_alice("+@all %R~r %W~w %RW~rw");
     for (command, allowed) in [
         ("GET r", true),
@@ -75,7 +76,7 @@ fn reading_and_writing_are_different_permissions() {
 }
 
 #[test]
-fn a_transaction_is_checked_again_when_it_is_executed() {
+fn exec_rechecks_permissions_of_queued_commands() {
     let (mut rig, admin, alice) = with_alice("+@all ~*");
     rig.ask(alice, "MULTI");
     assert_eq!(rig.ask(alice, "INCR a"), "+QUEUED\r\n");
@@ -92,7 +93,7 @@ fn a_transaction_is_checked_again_when_it_is_executed() {
 }
 
 #[test]
-fn scripts_may_do_what_their_caller_may() {
+fn script_runs_with_permissions_of_its_caller() {
     let (mut rig, admin, alice) = with_alice("+@all -incr ~a*");
     let script =
         encode("EVAL return{redis.acl_check_cmd('get','a1'),redis.acl_check_cmd('incr','a')} 0");
@@ -104,7 +105,7 @@ fn scripts_may_do_what_their_caller_may() {
 }
 
 #[test]
-fn a_blocked_command_is_checked_again_when_it_is_retried() {
+fn blocked_command_rechecks_permissions_when_woken() {
     let (mut rig, admin, alice) = with_alice("+@all allkeys");
     assert_eq!(rig.ask(alice, "BLPOP list 0"), "");
     rig.ask(admin, "ACL SETUSER alice resetkeys");
@@ -116,7 +117,7 @@ fn a_blocked_command_is_checked_again_when_it_is_retried() {
 }
 
 #[test]
-fn who_is_removed_is_disconnected() {
+fn acl_deluser_disconnects_clients_of_deleted_user() {
     let (mut rig, admin, alice) = with_alice("+@all");
     assert_eq!(rig.ask(admin, "ACL DELUSER alice bob"), ":1\r\n");
     assert!(rig.closed.contains(&alice) && !rig.closed.contains(&admin));
@@ -129,7 +130,7 @@ fn who_is_removed_is_disconnected() {
 }
 
 #[test]
-fn what_is_left_of_a_transaction_has_no_rights_when_its_user_is_removed() {
+fn acl_deluser_of_self_in_transaction_denies_remaining_commands() {
     let (mut rig, admin, alice) = with_alice("+@all ~a*");
     rig.ask(admin, "SET a1 x");
     for command in ["MULTI", "ACL DELUSER alice", "GET a1", "SET a1 y"] {
@@ -146,7 +147,7 @@ fn what_is_left_of_a_transaction_has_no_rights_when_its_user_is_removed() {
 }
 
 #[test]
-fn a_script_whose_caller_has_left_keeps_the_rights_that_it_began_with() {
+fn script_keeps_caller_permissions_after_caller_disconnects() {
     let (mut rig, admin, alice) = with_alice("+eval +set +sort ~a*");
     rig.ask(admin, "RPUSH a2 1");
     let script = "for _ = 1, 30000000 do end redis.pcall('set', 'a1', 1) redis.pcall('set', 'b1', 1) \
@@ -159,7 +160,7 @@ fn a_script_whose_caller_has_left_keeps_the_rights_that_it_began_with() {
 }
 
 #[test]
-fn users_are_the_same_after_a_rewrite_and_a_restart() {
+fn acl_users_survive_config_rewrite_and_restart() {
     let (mut rig, [admin]) = Rig::standalone("").with_clients();
     for user in [
         "o'brien on >secret +get ~it's*",
@@ -181,7 +182,7 @@ fn users_are_the_same_after_a_rewrite_and_a_restart() {
     rig.plane.start_users(None).expect("sound users");
     let admin = rig.client();
     assert_eq!(rig.ask(admin, "ACL LIST"), users);
-    // What a file could not hold is refused at once.
+    // A rule that a config file cannot represent is rejected by `ACL SETUSER`.
     assert_eq!(
         rig.call(admin, &[b"ACL", b"SETUSER", b"u", b"(~ab) +get)"]),
         "-ERR Error in ACL SETUSER modifier '(~ab) +get)': Syntax error\r\n"
@@ -189,7 +190,7 @@ fn users_are_the_same_after_a_rewrite_and_a_restart() {
 }
 
 #[test]
-fn subscribers_are_closed_when_they_may_not_hear_any_more() {
+fn acl_setuser_disconnects_subscriber_of_revoked_channel() {
     for (rules, closed) in [
         ("resetchannels &other", true),
         ("resetchannels &news* &other", false),
@@ -205,7 +206,7 @@ fn subscribers_are_closed_when_they_may_not_hear_any_more() {
 }
 
 #[test]
-fn denials_are_logged_grouped_and_counted() {
+fn acl_denials_are_logged_grouped_and_counted() {
     let (mut rig, admin, alice) = with_alice("+get ~a");
     for _ in 0..3 {
         rig.ask(alice, "GET b");
@@ -230,7 +231,7 @@ fn denials_are_logged_grouped_and_counted() {
 }
 
 #[test]
-fn a_password_of_the_default_user_locks_newcomers_out_only() {
+fn setting_requirepass_affects_only_new_connections() {
     let (mut rig, [old]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(old, "CONFIG SET requirepass secret"), "+OK\r\n");
     assert_eq!(rig.ask(old, "PING"), "+PONG\r\n");
@@ -247,7 +248,7 @@ fn a_password_of_the_default_user_locks_newcomers_out_only() {
 }
 
 #[test]
-fn sort_follows_patterns_only_for_who_may_read_everything() {
+fn sort_by_and_get_require_read_access_to_all_keys() {
     let (mut rig, _, alice) = with_alice("+@all ~list %R~w_*");
     rig.ask(alice, "LPUSH list 1 2");
     let denied = "-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n";
@@ -259,7 +260,7 @@ fn sort_follows_patterns_only_for_who_may_read_everything() {
 }
 
 #[test]
-fn the_file_is_saved_and_loaded_on_the_disk() {
+fn acl_load_restores_users_written_by_acl_save() {
     let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
     let alice = rig.client();
@@ -334,7 +335,7 @@ fn acl_load_closes_only_subscribers_of_denied_channels() {
 }
 
 #[test]
-fn acl_load_answers_issuer_before_closing_it() {
+fn acl_load_replies_to_caller_before_disconnecting_it() {
     for file in ["user bob on nopass\n", "user alice on nopass +@all\n"] {
         let mut rig = Rig::standalone("aclfile users.acl\n");
         let alice = log_in(&mut rig, "alice");
@@ -346,7 +347,7 @@ fn acl_load_answers_issuer_before_closing_it() {
 }
 
 #[test]
-fn a_broken_file_changes_nothing() {
+fn acl_load_without_file_fails_and_keeps_users() {
     let (mut rig, [admin]) = Rig::standalone("aclfile users.acl\n").with_clients();
     rig.ask(admin, "ACL SETUSER alice on nopass +@all ~*");
     let reply = rig.ask(admin, "ACL LOAD");
@@ -363,7 +364,7 @@ fn a_broken_file_changes_nothing() {
 }
 
 #[test]
-fn configured_users_are_there_from_the_start() {
+fn users_in_config_are_loaded_and_validated_at_startup() {
     let mut rig = Rig::standalone("user alice on nopass +@all ~*\nuser default off\n");
     assert_eq!(rig.plane.start_users(None), Ok(()));
     let client = rig.client();
@@ -388,7 +389,7 @@ fn configured_users_are_there_from_the_start() {
 }
 
 #[test]
-fn users_without_limits_take_the_fast_way_and_others_are_asked_there() {
+fn fast_path_enforces_key_permissions_in_pipeline() {
     let (mut rig, _, alice) = with_alice("+get +set ~a*");
     let pipeline = ["SET a 1", "GET a", "GET b", "GET a"].map(encode).concat();
     assert_eq!(
@@ -398,7 +399,7 @@ fn users_without_limits_take_the_fast_way_and_others_are_asked_there() {
 }
 
 #[test]
-fn an_acl_file_means_the_same_however_it_was_saved() {
+fn acl_file_accepts_bom_utf16_and_any_line_ending() {
     let text = "user default on nopass ~* &* +@all\nuser жук on >secret ~a* +get\n";
     let utf16: Vec<u8> = format!("\u{feff}{text}")
         .encode_utf16()
@@ -427,9 +428,9 @@ fn an_acl_file_means_the_same_however_it_was_saved() {
     );
 }
 
-/// As Valkey 9.1.2 answers.
+/// The expected replies are those of Valkey 9.1.2.
 #[test]
-fn databases_are_denied_in_the_words_of_valkey() {
+fn denied_database_returns_valkey_noperm_error() {
     const DENIED: &str = "-NOPERM No permissions to access database\r\n";
     let (mut rig, admin, alice) = with_alice("+@all ~* &* db=1,2");
     for (command, reply) in [
@@ -474,7 +475,7 @@ fn databases_are_denied_in_the_words_of_valkey() {
     );
     let user = rig.ask(admin, "ACL GETUSER alice");
     assert!(user.contains("$9\r\ndatabases\r\n$4\r\ndb=0\r\n"), "{user}");
-    // Of databases nothing is said where all may use all: older clients know three pairs.
+    // `databases` is omitted for unrestricted users, because older clients do not expect it.
     let user = rig.ask(admin, "ACL GETUSER default");
     assert!(!user.contains("databases"), "{user}");
 }

@@ -34,7 +34,7 @@ fn few_ttls_among_many_keys_expire_promptly() {
         }
         if reload {
             let mut reply = rig.ask(client, "DEBUG RELOAD");
-            rig.settle();
+            rig.run_pending();
             reply += &rig.read(client);
             assert_eq!(reply, "+OK\r\n");
         }

@@ -1,5 +1,5 @@
-//! Looking ahead in pipelines, and executing several clients' input in one call, change nothing that a client can see:
-//! the answers are those of requests sent one by one.
+//! Pipeline lookahead, multi-client batches and inline execution on I/O threads must produce the
+//! same replies as executing the requests one at a time.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use shoal_core::{ClientId, ClientInput};
 
 use crate::support::{Rig, encode, whole_cluster};
 
-/// Requests that change what may follow, among ordinary ones, and bytes that are no request at all.
+/// Ordinary commands first, then commands that change the state of the connection or server.
 const PIECES: [&str; 44] = [
     "SET a 1",
     "SET b x",
@@ -66,14 +66,14 @@ const RAW: [&[u8]; 6] = [
 
 fn piece() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
-        // Mostly the ordinary ones at the front, so that pipelines live long.
+        // Favor ordinary commands, so that few pipelines are cut short.
         6 => (0..22usize).prop_map(|n| encode(PIECES[n])),
         3 => (22..PIECES.len()).prop_map(|n| encode(PIECES[n])),
         1 => (0..RAW.len()).prop_map(|n| RAW[n].to_vec()),
     ]
 }
 
-fn may_wait(piece: &[u8]) -> bool {
+fn may_block(piece: &[u8]) -> bool {
     let names = ["BLPOP", "BLMOVE", "WAIT"];
     names.iter().any(|name| {
         piece
@@ -86,33 +86,36 @@ fn pipeline() -> impl Strategy<Value = Vec<Vec<u8>>> {
     prop::collection::vec(piece(), 0..100)
 }
 
-/// A node, with or without a password and a cluster around it.
+/// Creates a server, optionally with a password (`locked`) and in cluster mode.
 fn rig(locked: bool, clustered: bool) -> Rig {
     let text = if locked { "requirepass secret" } else { "" };
-    match clustered {
-        true => Rig::cluster(whole_cluster(), text),
-        false => Rig::standalone(text),
+    if clustered {
+        Rig::cluster(whole_cluster(), text)
+    } else {
+        Rig::standalone(text)
     }
 }
 
-/// What a client got to read, and whether it was then thrown out.
-fn seen(rig: &mut Rig, client: ClientId) -> (String, bool) {
+/// Returns the client's output and whether the client was disconnected.
+fn outcome(rig: &mut Rig, client: ClientId) -> (String, bool) {
     (rig.read(client), rig.closed.contains(&client))
 }
 
-/// Sends without reading what is answered in between, which counts against a client that has not authenticated.
-fn say<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
+/// Sends `reads` from one client and returns the outcome. Replies are read only at the end, because
+/// unread output counts toward the limit of an unauthenticated client.
+fn run<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
     let client = rig.client();
     for bytes in reads {
         rig.write(client, bytes);
         rig.drain();
     }
     rig.advance_ms(2000);
-    seen(&mut rig, client)
+    outcome(&mut rig, client)
 }
 
-/// Sends each read from another thread, and lets the plane's own do what is left.
-fn say_as_visitor<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
+/// Like `run`, but executes each read inline on another thread. The calling thread acts as the data
+/// thread and finishes any deferred work.
+fn run_inline<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
     let client = rig.client();
     for bytes in reads {
         let (now, range) = (rig.now, 0..bytes.len());
@@ -120,73 +123,76 @@ fn say_as_visitor<'a>(mut rig: Rig, reads: impl IntoIterator<Item = &'a [u8]>) -
             rig.plane.handle_input(now, client, bytes);
         } else {
             let plane = &mut rig.plane;
-            let visit =
+            let execute_inline =
                 || plane.handle_inputs_as_visitor(now, bytes, &[ClientInput { client, range }]);
-            let is_left = std::thread::scope(|scope| {
-                scope.spawn(visit).join().expect("a visit without a panic")
+            let has_deferred_work = std::thread::scope(|scope| {
+                scope
+                    .spawn(execute_inline)
+                    .join()
+                    .expect("a visit without a panic")
             });
-            if is_left {
+            if has_deferred_work {
                 rig.plane.catch_up(now);
             }
         }
         rig.drain();
     }
     rig.advance_ms(2000);
-    seen(&mut rig, client)
+    outcome(&mut rig, client)
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_pipeline_is_answered_as_its_requests_one_by_one(
+    fn pipeline_replies_match_sequential_execution(
         pieces in pipeline(),
         locked in any::<bool>(),
         clustered in any::<bool>(),
     ) {
-        let expected = say(rig(locked, clustered), pieces.iter().map(Vec::as_slice));
-        prop_assert_eq!(say(rig(locked, clustered), [&pieces.concat()[..]]), expected);
+        let expected = run(rig(locked, clustered), pieces.iter().map(Vec::as_slice));
+        prop_assert_eq!(run(rig(locked, clustered), [&pieces.concat()[..]]), expected);
     }
 
     #[test]
-    fn a_visitor_changes_no_answer(
+    fn inline_execution_replies_match_data_thread_execution(
         reads in prop::collection::vec(prop::collection::vec(piece(), 1..6), 0..20),
         locked in any::<bool>(),
         clustered in any::<bool>(),
     ) {
         let reads: Vec<Vec<u8>> = reads.iter().map(|pieces| pieces.concat()).collect();
-        let expected = say(rig(locked, clustered), reads.iter().map(Vec::as_slice));
-        let answers = say_as_visitor(rig(locked, clustered), reads.iter().map(Vec::as_slice));
+        let expected = run(rig(locked, clustered), reads.iter().map(Vec::as_slice));
+        let answers = run_inline(rig(locked, clustered), reads.iter().map(Vec::as_slice));
         prop_assert_eq!(answers, expected);
     }
 
     #[test]
-    fn many_clients_are_answered_as_one_after_the_other(
-        said in prop::collection::vec((0..5usize, prop::collection::vec(piece(), 1..4), 0..6usize), 1..90),
+    fn multi_client_batch_replies_match_sequential_execution(
+        requests in prop::collection::vec((0..5usize, prop::collection::vec(piece(), 1..4), 0..6usize), 1..90),
         locked in any::<bool>(),
         clustered in any::<bool>(),
     ) {
         let (mut together, mut apart) = (rig(locked, clustered), rig(locked, clustered));
         let clients: Vec<_> = (0..5).map(|_| (together.client(), apart.client())).collect();
         let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
-        let mut silent = BTreeSet::new();
-        for (who, mut pieces, cut) in said {
-            // Whoever waits goes on at the end of the call in which the wait ends, behind those who came later in it.
-            // In calls of their own these come after. Both are right; so whoever waits has nothing to go on with.
-            if silent.contains(&who) {
+        let mut blocked = BTreeSet::new();
+        for (sender, mut pieces, cut) in requests {
+            // In a batch, an unblocked client resumes after all other inputs; with separate calls,
+            // it resumes earlier. Both orders are valid, so send nothing after a blocking command.
+            if blocked.contains(&sender) {
                 continue;
             }
-            if let Some(place) = pieces.iter().position(|piece| may_wait(piece)) {
-                pieces.truncate(place + 1);
-                silent.insert(who);
+            if let Some(position) = pieces.iter().position(|piece| may_block(piece)) {
+                pieces.truncate(position + 1);
+                blocked.insert(sender);
             }
-            // Some are cut off: then the next bytes of this client are not the start of a request.
+            // Truncate some inputs, so that the client's next input starts mid-request.
             let mut bytes = pieces.concat();
             bytes.truncate(bytes.len().saturating_sub(cut));
             let start = buffer.len();
             buffer.extend_from_slice(&bytes);
-            inputs.push(ClientInput { client: clients[who].0, range: start..buffer.len() });
-            apart.write(clients[who].1, &bytes);
+            inputs.push(ClientInput { client: clients[sender].0, range: start..buffer.len() });
+            apart.write(clients[sender].1, &bytes);
         }
         together.plane.handle_inputs(together.now, &buffer, &inputs);
         for rig in [&mut together, &mut apart] {
@@ -194,17 +200,17 @@ proptest! {
             rig.advance_ms(2000);
         }
         for (here, there) in clients {
-            let expected = seen(&mut apart, there);
-            prop_assert_eq!(seen(&mut together, here), expected);
+            let expected = outcome(&mut apart, there);
+            prop_assert_eq!(outcome(&mut together, here), expected);
         }
     }
 }
 
 #[test]
-fn a_visitor_leaves_what_is_about_the_node() {
+fn inline_execution_defers_server_commands_to_data_thread() {
     let (mut rig, [client]) = Rig::standalone("save 1 1").with_clients();
-    let said = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
-    for bytes in &said {
+    let requests = ["SET a 1", "FLUSHALL", "EVAL return{1} 0", "GET a"].map(encode);
+    for bytes in &requests {
         let input = ClientInput {
             client,
             range: 0..bytes.len(),
@@ -218,18 +224,21 @@ fn a_visitor_leaves_what_is_about_the_node() {
 }
 
 #[test]
-fn a_visitor_lets_a_client_that_waits_go_first() {
+fn inline_push_serves_blocked_client_before_rest_of_pipeline() {
     let (mut rig, [worker, client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
     assert!(rig.plane.accepts_visitors());
-    let said = ["SET a 1", "RPUSH jobs x", "LLEN jobs"]
+    let requests = ["SET a 1", "RPUSH jobs x", "LLEN jobs"]
         .map(encode)
         .concat();
     let input = ClientInput {
         client,
-        range: 0..said.len(),
+        range: 0..requests.len(),
     };
-    assert!(rig.plane.handle_inputs_as_visitor(rig.now, &said, &[input]));
+    assert!(
+        rig.plane
+            .handle_inputs_as_visitor(rig.now, &requests, &[input])
+    );
     assert_eq!(rig.read(client), "+OK\r\n:1\r\n");
     rig.plane.catch_up(rig.now);
     assert_eq!(rig.read(client), ":0\r\n");
@@ -237,16 +246,19 @@ fn a_visitor_lets_a_client_that_waits_go_first() {
 }
 
 #[test]
-fn no_client_is_evicted_for_what_a_visitor_has_left() {
+fn input_deferred_by_inline_execution_does_not_cause_client_eviction() {
     for (rest, is_evicted) in [("", false), ("*2\r\n$4\r\nECHO\r\n$300000\r\n", true)] {
         let (mut rig, [client]) = Rig::standalone("maxmemory-clients 200000").with_clients();
         assert_eq!(rig.ask(client, "CLIENT REPLY OFF"), "");
-        let said = [encode("PING").repeat(20_000), rest.into()].concat();
+        let requests = [encode("PING").repeat(20_000), rest.into()].concat();
         let input = ClientInput {
             client,
-            range: 0..said.len(),
+            range: 0..requests.len(),
         };
-        assert!(rig.plane.handle_inputs_as_visitor(rig.now, &said, &[input]));
+        assert!(
+            rig.plane
+                .handle_inputs_as_visitor(rig.now, &requests, &[input])
+        );
         rig.plane.catch_up(rig.now);
         rig.drain();
         assert_eq!(rig.closed.contains(&client), is_evicted, "{rest:?}");
@@ -254,10 +266,10 @@ fn no_client_is_evicted_for_what_a_visitor_has_left() {
 }
 
 #[test]
-fn nothing_overtakes_what_a_visitor_has_left() {
-    let visit = |rig: &mut Rig, said: &[(ClientId, &str)]| {
+fn work_deferred_by_inline_execution_runs_before_later_input() {
+    let execute_inline = |rig: &mut Rig, requests: &[(ClientId, &str)]| {
         let (mut buffer, mut inputs) = (Vec::new(), Vec::new());
-        for &(client, text) in said {
+        for &(client, text) in requests {
             let start = buffer.len();
             buffer.extend(encode(text));
             let range = start..buffer.len();
@@ -270,17 +282,17 @@ fn nothing_overtakes_what_a_visitor_has_left() {
     };
     let (mut rig, [worker, one, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(worker, "BLPOP jobs 0"), "");
-    visit(&mut rig, &[(one, "RPUSH jobs x")]);
-    // The plane's own thread has a batch to execute before it hears that it is to catch up.
+    execute_inline(&mut rig, &[(one, "RPUSH jobs x")]);
+    // The data thread receives a batch before it is woken to run the deferred work.
     assert_eq!(rig.ask(other, "LPOP jobs"), "$-1\r\n");
     assert_eq!(rig.read(worker), "*2\r\n$4\r\njobs\r\n$1\r\nx\r\n");
 
-    visit(&mut rig, &[(one, "FLUSHALL"), (other, "SET a 1")]);
+    execute_inline(&mut rig, &[(one, "FLUSHALL"), (other, "SET a 1")]);
     assert_eq!(rig.ask(worker, "EXISTS a"), ":1\r\n");
 }
 
 #[test]
-fn what_follows_auth_is_looked_at_under_the_new_limits() {
+fn request_pipelined_after_auth_is_parsed_with_authenticated_limits() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     let long = format!("MGET{}", " a".repeat(20));
     let pipeline = [encode("PING"), encode("AUTH secret"), encode(&long)].concat();
@@ -292,7 +304,7 @@ fn what_follows_auth_is_looked_at_under_the_new_limits() {
 }
 
 #[test]
-fn what_follows_reset_is_looked_at_under_the_old_limits() {
+fn request_pipelined_after_reset_is_parsed_with_unauthenticated_limits() {
     let (mut rig, [client]) = Rig::standalone("requirepass secret").with_clients();
     rig.ask(client, "AUTH secret");
     let long = format!("MGET{}", " a".repeat(20));
@@ -305,7 +317,7 @@ fn what_follows_reset_is_looked_at_under_the_old_limits() {
 }
 
 #[test]
-fn an_error_in_the_middle_lets_the_front_be_answered_and_nothing_else() {
+fn protocol_error_in_pipeline_executes_only_preceding_commands() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     let front = [encode("SET a 1"), encode("GET a")].concat();
     let pipeline = [front, b"*1\r\n$x\r\n".to_vec(), encode("SET a 2")].concat();

@@ -1,11 +1,12 @@
-//! Messages to a client whose own command is executed: they follow the reply, and come even when no reply is wanted.
+//! Pub/Sub messages that a client publishes to itself follow the command's reply. Messages are
+//! delivered even if replies are turned off.
 
 use crate::support::Rig;
 
-const HEARD: &str = ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n";
+const MESSAGE: &str = ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n";
 
-/// A client that hears what it says.
-fn listener(rig: &mut Rig) -> shoal_core::ClientId {
+/// Returns a RESP3 client that is subscribed to channel `a`.
+fn subscriber(rig: &mut Rig) -> shoal_core::ClientId {
     let client = rig.client();
     rig.ask(client, "HELLO 3");
     rig.ask(client, "SUBSCRIBE a");
@@ -13,33 +14,36 @@ fn listener(rig: &mut Rig) -> shoal_core::ClientId {
 }
 
 #[test]
-fn a_message_follows_the_reply() {
+fn message_published_to_self_follows_reply() {
     let mut rig = Rig::standalone("");
-    let client = listener(&mut rig);
-    assert_eq!(rig.ask(client, "PUBLISH a x"), format!(":1\r\n{HEARD}"));
+    let client = subscriber(&mut rig);
+    assert_eq!(rig.ask(client, "PUBLISH a x"), format!(":1\r\n{MESSAGE}"));
 }
 
 #[test]
-fn a_message_does_not_break_a_transaction_apart() {
+fn message_published_to_self_in_transaction_follows_exec_reply() {
     let mut rig = Rig::standalone("");
-    let client = listener(&mut rig);
+    let client = subscriber(&mut rig);
     for command in ["MULTI", "PUBLISH a x", "GET k"] {
         rig.ask(client, command);
     }
-    assert_eq!(rig.ask(client, "EXEC"), format!("*2\r\n:1\r\n_\r\n{HEARD}"));
+    assert_eq!(
+        rig.ask(client, "EXEC"),
+        format!("*2\r\n:1\r\n_\r\n{MESSAGE}")
+    );
 }
 
 #[test]
-fn a_message_from_ones_own_script_is_not_lost() {
+fn message_published_to_self_in_script_follows_eval_reply() {
     let mut rig = Rig::standalone("");
-    let client = listener(&mut rig);
+    let client = subscriber(&mut rig);
     let reply = rig.ask(client, "EVAL redis.call('publish','a','x')return(7) 0");
-    assert_eq!(reply, format!(":7\r\n{HEARD}"));
+    assert_eq!(reply, format!(":7\r\n{MESSAGE}"));
 }
 
 #[test]
-fn who_wants_no_replies_gets_messages() {
-    let (mut rig, [client, speaker]) = Rig::standalone("").with_clients();
+fn subscriber_with_client_reply_off_receives_messages() {
+    let (mut rig, [client, publisher]) = Rig::standalone("").with_clients();
     let confirmed = "*3\r\n$9\r\nsubscribe\r\n$1\r\na\r\n:1\r\n";
     rig.ask(client, "CLIENT REPLY SKIP");
     assert_eq!(rig.ask(client, "SUBSCRIBE a"), confirmed);
@@ -48,15 +52,15 @@ fn who_wants_no_replies_gets_messages() {
     rig.ask(client, "CLIENT REPLY OFF");
     assert_eq!(rig.ask(client, "PING"), "");
     assert_eq!(rig.ask(client, "SUBSCRIBE a"), confirmed);
-    rig.ask(speaker, "PUBLISH a x");
-    assert_eq!(rig.read(client), HEARD.replace('>', "*"));
+    rig.ask(publisher, "PUBLISH a x");
+    assert_eq!(rig.read(client), MESSAGE.replace('>', "*"));
 }
 
 #[test]
-fn messages_that_wait_count_against_the_output_limit() {
-    // Nothing is read before the script ends: by then it could have filled the memory.
+fn deferred_messages_count_toward_output_buffer_limit() {
+    // The client cannot read until the script ends, so the messages could exhaust memory.
     let mut rig = Rig::standalone("client-output-buffer-limit pubsub 1mb 0 0");
-    let (client, other) = (listener(&mut rig), rig.client());
+    let (client, other) = (subscriber(&mut rig), rig.client());
     let script = "local x, heard = string.rep('x', 1e5), 0 \
                   for _ = 1, 100 do heard = heard + redis.call('publish', 'a', x) end \
                   redis.call('set', 'heard', heard)";

@@ -1,4 +1,4 @@
-//! Commands that wait for data: who is served, in which order, and when a wait ends without data.
+//! Blocking list and sorted set commands: wakeups, serving order and timeouts.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ fn pair(key: &str, value: &str) -> String {
 }
 
 #[test]
-fn a_push_wakes_whoever_came_first() {
+fn push_serves_blocked_clients_in_fifo_order() {
     let (mut rig, [a, b, c, other]) = Rig::standalone("").with_clients();
     for client in [a, b, c] {
         rig.block(client, "BLPOP k 0");
@@ -32,7 +32,7 @@ fn a_push_wakes_whoever_came_first() {
 }
 
 #[test]
-fn a_woken_client_is_announced_and_goes_on() {
+fn unblocked_client_emits_output_event_and_resumes_pipeline() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     let pipeline = [encode("BLPOP k 0"), encode("PING"), encode("BLPOP k 0")].concat();
     assert_eq!(rig.send(a, &pipeline), "");
@@ -46,14 +46,14 @@ fn a_woken_client_is_announced_and_goes_on() {
 }
 
 #[test]
-fn the_first_key_that_holds_anything_is_popped() {
+fn blocking_pop_on_several_keys_pops_first_nonempty_key() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     for (pushed, answer) in [("RPUSH y 1", pair("y", "1")), ("RPUSH x 1", pair("x", "1"))] {
         rig.block(a, "BRPOP x y x 0");
         rig.ask(other, pushed);
         assert_eq!(rig.read(a), answer);
     }
-    // Both at once: the order of the arguments decides, not the order of the pushes.
+    // If both keys become ready together, argument order decides, not push order.
     rig.block(a, "BLPOP x y 0");
     for command in ["MULTI", "RPUSH y 2", "RPUSH x 1", "EXEC"] {
         rig.ask(other, command);
@@ -63,7 +63,7 @@ fn the_first_key_that_holds_anything_is_popped() {
 }
 
 #[test]
-fn nobody_is_served_in_the_middle_of_a_transaction() {
+fn blocked_client_is_not_served_until_transaction_ends() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     for command in ["MULTI", "RPUSH k 1", "DEL k", "EXEC"] {
@@ -77,7 +77,7 @@ fn nobody_is_served_in_the_middle_of_a_transaction() {
 }
 
 #[test]
-fn inside_a_transaction_nothing_blocks() {
+fn blocking_command_in_transaction_returns_null_immediately() {
     let (mut rig, [a]) = Rig::standalone("").with_clients();
     for command in [
         "MULTI",
@@ -91,7 +91,7 @@ fn inside_a_transaction_nothing_blocks() {
 }
 
 #[test]
-fn what_one_moves_wakes_the_next() {
+fn blmove_wakes_client_blocked_on_destination() {
     let (mut rig, [a, b, c, d, other]) = Rig::standalone("").with_clients();
     rig.block(c, "BLPOP z 0");
     rig.block(b, "BLMOVE y z RIGHT LEFT 0");
@@ -106,7 +106,7 @@ fn what_one_moves_wakes_the_next() {
 }
 
 #[test]
-fn a_ring_of_moves_comes_to_an_end() {
+fn circular_blmove_chain_terminates() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLMOVE x y LEFT RIGHT 0");
     rig.block(b, "BLMOVE y x LEFT RIGHT 0");
@@ -117,7 +117,7 @@ fn a_ring_of_moves_comes_to_an_end() {
 }
 
 #[test]
-fn every_way_to_make_a_list_wakes() {
+fn commands_that_create_list_wake_blocked_client() {
     for ways in [
         &["RPUSH j 1", "RENAME j k"][..],
         &["RPUSH j 1", "RENAMENX j k"],
@@ -143,7 +143,7 @@ fn every_way_to_make_a_list_wakes() {
 }
 
 #[test]
-fn a_restored_list_wakes() {
+fn restore_of_list_wakes_blocked_client() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "RPUSH j 1");
     rig.write(other, &encode("DUMP j"));
@@ -159,7 +159,7 @@ fn a_restored_list_wakes() {
 }
 
 #[test]
-fn another_database_is_another_key() {
+fn push_in_other_database_does_not_wake_blocked_client() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.ask(a, "SELECT 3");
     rig.block(a, "BLPOP k 0");
@@ -171,7 +171,7 @@ fn another_database_is_another_key() {
 }
 
 #[test]
-fn a_value_of_another_type_wakes_nobody() {
+fn key_of_wrong_type_does_not_wake_blocked_client() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     for command in [
@@ -190,7 +190,7 @@ fn a_value_of_another_type_wakes_nobody() {
 }
 
 #[test]
-fn each_type_has_its_own_clients() {
+fn key_wakes_only_clients_blocked_on_its_type() {
     let (mut rig, [list, zset, other]) = Rig::standalone("").with_clients();
     rig.block(zset, "BZPOPMIN k 0");
     rig.block(list, "BLPOP k 0");
@@ -206,7 +206,7 @@ fn each_type_has_its_own_clients() {
         (rig.read(list), rig.read(zset)),
         (String::new(), popped.to_owned())
     );
-    // And what one leaves behind is taken by the next of the same kind.
+    // `BZMPOP` pops only `COUNT` members, and the remainder does not wake the list client.
     rig.block(zset, "BZMPOP 0 1 k MAX COUNT 2");
     for command in ["MULTI", "ZADD k 1 a 2 b 3 c", "EXEC"] {
         rig.ask(other, command);
@@ -217,7 +217,7 @@ fn each_type_has_its_own_clients() {
 }
 
 #[test]
-fn a_stored_result_wakes() {
+fn store_commands_wake_client_blocked_on_destination() {
     let (mut rig, [a, zset, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "SADD s 3 1 2");
@@ -232,7 +232,7 @@ fn a_stored_result_wakes() {
 }
 
 #[test]
-fn a_wait_ends_at_its_millisecond() {
+fn blocking_timeout_fires_at_exact_millisecond() {
     for (timeout, millis) in [
         ("1", 1000),
         ("0.1", 100),
@@ -253,7 +253,7 @@ fn a_wait_ends_at_its_millisecond() {
 }
 
 #[test]
-fn whoever_waits_for_ever_does() {
+fn client_blocked_without_timeout_is_exempt_from_idle_timeout() {
     let (mut rig, [a, other]) = Rig::standalone("timeout 10").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.advance(Duration::from_secs(3600));
@@ -265,7 +265,7 @@ fn whoever_waits_for_ever_does() {
 }
 
 #[test]
-fn timeouts_are_answered_with_null_in_both_protocols() {
+fn blocking_timeout_returns_null_in_resp2_and_resp3() {
     for (hello, null) in [("HELLO 2", "*-1\r\n"), ("HELLO 3", "_\r\n")] {
         for command in [
             "BLPOP k 1",
@@ -283,7 +283,7 @@ fn timeouts_are_answered_with_null_in_both_protocols() {
 }
 
 #[test]
-fn timeouts_that_are_none_are_refused() {
+fn invalid_blocking_timeout_is_rejected() {
     let (mut rig, [a]) = Rig::standalone("").with_clients();
     for (timeout, text) in [
         ("x", "timeout is not a float or out of range"),
@@ -304,7 +304,7 @@ fn timeouts_that_are_none_are_refused() {
 }
 
 #[test]
-fn a_key_past_its_time_is_not_there_to_be_popped() {
+fn blpop_on_expired_key_blocks() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(other, "RPUSH k old");
@@ -316,7 +316,7 @@ fn a_key_past_its_time_is_not_there_to_be_popped() {
 }
 
 #[test]
-fn what_expires_while_its_transaction_sleeps_was_never_there() {
+fn key_that_expires_during_transaction_does_not_serve_blocked_client() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.block(a, "BLPOP k 1");
@@ -329,7 +329,7 @@ fn what_expires_while_its_transaction_sleeps_was_never_there() {
     ] {
         rig.ask(other, command);
     }
-    // Within a transaction time stands still.
+    // The clock is frozen during a transaction, so `LLEN` still finds the key.
     assert_eq!(rig.ask(other, "EXEC"), "*4\r\n:1\r\n:1\r\n+OK\r\n:1\r\n");
     assert_eq!(rig.read(a), "");
     rig.advance_ms(1000);
@@ -337,7 +337,7 @@ fn what_expires_while_its_transaction_sleeps_was_never_there() {
 }
 
 #[test]
-fn client_unblock_ends_a_wait() {
+fn client_unblock_ends_blocking_command_with_null_or_error() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     assert_eq!(rig.ask(other, "CLIENT UNBLOCK 1"), ":1\r\n");
@@ -352,14 +352,14 @@ fn client_unblock_ends_a_wait() {
         rig.read(a),
         "-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
     );
-    // Nothing of it is left.
+    // The client is no longer blocked on the key.
     rig.ask(other, "RPUSH k 1");
     assert_eq!(rig.read(a), "");
     assert_eq!(rig.ask(a, "LLEN k"), ":1\r\n");
 }
 
 #[test]
-fn one_who_leaves_takes_nothing_along() {
+fn disconnected_blocked_client_consumes_no_element() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.block(b, "BLPOP k 0");
@@ -373,7 +373,7 @@ fn one_who_leaves_takes_nothing_along() {
 }
 
 #[test]
-fn a_woken_client_is_held_by_a_pause() {
+fn write_pause_delays_serving_blocked_client() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     let pipeline = [encode("BLPOP k 5"), encode("PING")].concat();
     assert_eq!(rig.send(a, &pipeline), "");
@@ -387,7 +387,7 @@ fn a_woken_client_is_held_by_a_pause() {
 }
 
 #[test]
-fn one_who_was_held_in_vain_waits_on_until_its_time() {
+fn client_left_unserved_after_pause_keeps_original_timeout() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.block(b, "BLPOP k 5");
@@ -404,7 +404,7 @@ fn one_who_was_held_in_vain_waits_on_until_its_time() {
 }
 
 #[test]
-fn a_time_that_is_over_during_a_pause_is_over() {
+fn blocking_timeout_fires_during_client_pause() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 1");
     rig.ask(other, "CLIENT PAUSE 10000 ALL");
@@ -413,7 +413,7 @@ fn a_time_that_is_over_during_a_pause_is_over() {
 }
 
 #[test]
-fn becoming_a_replica_ends_all_waits() {
+fn replicaof_unblocks_and_disconnects_blocked_clients() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k 0");
     rig.ask(other, "REPLICAOF 127.0.0.1 7001");
@@ -425,7 +425,7 @@ fn becoming_a_replica_ends_all_waits() {
 }
 
 #[test]
-fn blocked_clients_are_counted_and_listed() {
+fn blocked_clients_appear_in_info_and_client_list() {
     let (mut rig, [a, b, other]) = Rig::standalone("").with_clients();
     rig.block(a, "BLPOP k l 0");
     rig.block(b, "BLPOP k 10");
@@ -451,7 +451,7 @@ fn blocked_clients_are_counted_and_listed() {
 }
 
 #[test]
-fn one_who_wants_no_replies_gets_none() {
+fn client_reply_skip_suppresses_reply_of_blocked_command() {
     let (mut rig, [a, other]) = Rig::standalone("").with_clients();
     rig.ask(a, "CLIENT REPLY SKIP");
     let pipeline = [encode("BLPOP k 0"), encode("PING")].concat();
@@ -462,7 +462,7 @@ fn one_who_wants_no_replies_gets_none() {
 }
 
 #[test]
-fn what_a_woken_client_does_is_repeated_as_what_it_does() {
+fn served_blocking_command_propagates_as_nonblocking_equivalent() {
     let (mut rig, [a, b, replica, other]) = Rig::standalone("repl-diskless-sync no").with_clients();
     rig.ask(replica, "REPLCONF capa psync2");
     rig.ask(replica, "PSYNC ? -1");
@@ -479,7 +479,7 @@ fn what_a_woken_client_does_is_repeated_as_what_it_does() {
 }
 
 #[test]
-fn a_slot_that_goes_away_sends_its_clients_after_it() {
+fn client_blocked_on_lost_slot_receives_moved() {
     let (mut rig, [stays, goes, follows]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.block(stays, "BLPOP bar 0");
     rig.block(goes, "BLPOP foo {foo}2 0");
@@ -497,7 +497,7 @@ fn a_slot_that_goes_away_sends_its_clients_after_it() {
 }
 
 #[test]
-fn nobody_waits_in_a_cluster_that_is_down() {
+fn blocked_client_receives_clusterdown_when_slot_is_not_served() {
     let (mut rig, [a, b]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.block(a, "BLPOP foo 0");
     let low = "0-8191".parse().expect("a range of slots");
@@ -513,8 +513,9 @@ fn nobody_waits_in_a_cluster_that_is_down() {
     assert_eq!(rig.read(b), "-CLUSTERDOWN The cluster is down\r\n");
 }
 
-/// A key past its time comes to where somebody waits. Returns how many keys there are then.
-fn keys_after_an_expired_one_came(version: &str) -> String {
+/// Swaps an expired key into the database in which a client is blocked on that key. Returns the
+/// reply to `DBSIZE` for that database.
+fn dbsize_after_swapping_in_expired_key(version: &str) -> String {
     let options = format!("enable-debug-command yes\nencoding-version {version}");
     let (mut rig, [a, other]) = Rig::standalone(&options).with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
@@ -534,11 +535,11 @@ fn keys_after_an_expired_one_came(version: &str) -> String {
 }
 
 #[test]
-fn a_key_past_its_time_wakes_nobody() {
-    assert_eq!(keys_after_an_expired_one_came("7.2"), ":1\r\n");
+fn swapdb_of_expired_key_neither_serves_blocked_client_nor_deletes_key() {
+    assert_eq!(dbsize_after_swapping_in_expired_key("7.2"), ":1\r\n");
 }
 
 #[test]
-fn as_in_7_0_a_woken_client_deletes_a_key_past_its_time() {
-    assert_eq!(keys_after_an_expired_one_came("7.0"), ":0\r\n");
+fn swapdb_of_expired_key_with_blocked_client_deletes_key_in_7_0() {
+    assert_eq!(dbsize_after_swapping_in_expired_key("7.0"), ":0\r\n");
 }

@@ -1,4 +1,4 @@
-//! Clients that wait for lists, against the simplest model of them: a line per key, a list per key.
+//! Compares blocking list commands with a simple model that serves clients in FIFO order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,20 +11,20 @@ const KEYS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A client wants to pop from the first of these keys that holds anything.
+    /// `BLPOP` on the given keys.
     Pop { client: usize, keys: Vec<usize> },
-    /// A client wants to move from one key to another.
+    /// `BLMOVE` from one key to another.
     Move {
         client: usize,
         from: usize,
         to: usize,
     },
-    /// Somebody pushes as many elements.
+    /// `RPUSH` of `count` elements by another client.
     Push { key: usize, count: usize },
-    /// Somebody deletes a key.
+    /// `DEL` by another client.
     Delete { key: usize },
-    /// A client goes, and comes back.
-    Leave { client: usize },
+    /// A client disconnects and reconnects.
+    Reconnect { client: usize },
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -36,18 +36,17 @@ fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(client, from, to)| Step::Move { client, from, to }),
         4 => (key.clone(), 1..4usize).prop_map(|(key, count)| Step::Push { key, count }),
         1 => key.prop_map(|key| Step::Delete { key }),
-        1 => client.prop_map(|client| Step::Leave { client }),
+        1 => client.prop_map(|client| Step::Reconnect { client }),
     ]
 }
 
-/// What a client waits for.
 #[derive(Clone, Debug)]
-enum Wish {
+enum Request {
     Pop(Vec<usize>),
     Move(usize, usize),
 }
 
-impl Wish {
+impl Request {
     fn sources(&self) -> Vec<usize> {
         match self {
             Self::Pop(keys) => keys.clone(),
@@ -59,65 +58,68 @@ impl Wish {
 #[derive(Default)]
 struct Model {
     lists: BTreeMap<usize, VecDeque<usize>>,
-    /// Who waits, by when they came.
-    waiting: Vec<(usize, Wish)>,
-    /// Answers that were not fetched.
-    answers: BTreeMap<usize, String>,
+    /// Blocked clients, in order of arrival.
+    waiting: Vec<(usize, Request)>,
+    /// Unread replies, by client.
+    replies: BTreeMap<usize, String>,
     next: usize,
 }
 
 impl Model {
-    /// Tries a wish. Returns the key that came into being by it.
-    fn attempt(&mut self, client: usize, wish: &Wish) -> Option<Option<usize>> {
+    /// Tries to execute a request. Returns `None` if it blocks, and otherwise the key that it
+    /// created, if any.
+    fn attempt(&mut self, client: usize, request: &Request) -> Option<Option<usize>> {
         let holds = |key: &usize| self.lists.get(key).is_some_and(|list| !list.is_empty());
-        let from = wish.sources().into_iter().find(holds)?;
+        let from = request.sources().into_iter().find(holds)?;
         let value = self.lists.get_mut(&from)?.pop_front()?;
-        let (text, made) = match wish {
-            Wish::Pop(_) => {
+        let (text, created) = match request {
+            Request::Pop(_) => {
                 let text = format!("*2\r\n$1\r\n{}\r\n{}", KEYS[from], bulk(value));
                 (text, None)
             }
-            Wish::Move(_, to) => {
+            Request::Move(_, to) => {
                 let list = self.lists.entry(*to).or_default();
                 list.push_back(value);
                 (bulk(value), (list.len() == 1).then_some(*to))
             }
         };
-        self.answers.entry(client).or_default().push_str(&text);
-        Some(made)
+        self.replies.entry(client).or_default().push_str(&text);
+        Some(created)
     }
 
-    /// A key came into being: those who wait for it are tried in their order, and so on.
+    /// Serves the clients blocked on a new key in FIFO order, then those on any keys they create.
     fn serve(&mut self, key: usize) {
         let mut ready = VecDeque::from([key]);
         while let Some(key) = ready.pop_front() {
-            let line: Vec<usize> = self
+            let queue: Vec<usize> = self
                 .waiting
                 .iter()
-                .filter(|(_, wish)| wish.sources().contains(&key))
+                .filter(|(_, request)| request.sources().contains(&key))
                 .map(|(client, _)| *client)
                 .collect();
-            for client in line {
+            for client in queue {
                 if self.lists.get(&key).is_none_or(VecDeque::is_empty) {
                     break;
                 }
-                let Some(at) = self.waiting.iter().position(|(who, _)| *who == client) else {
+                let Some(at) = self.waiting.iter().position(|(id, _)| *id == client) else {
                     continue;
                 };
-                let (_, wish) = self.waiting.remove(at);
-                match self.attempt(client, &wish) {
-                    Some(made) => ready.extend(made.filter(|made| !ready.contains(made))),
-                    None => self.waiting.push((client, wish)),
+                let (_, request) = self.waiting.remove(at);
+                match self.attempt(client, &request) {
+                    Some(created) => {
+                        ready.extend(created.filter(|created| !ready.contains(created)))
+                    }
+                    None => self.waiting.push((client, request)),
                 }
             }
         }
     }
 
-    fn wish(&mut self, client: usize, wish: Wish) {
-        match self.attempt(client, &wish) {
-            Some(Some(made)) => self.serve(made),
+    fn request(&mut self, client: usize, request: Request) {
+        match self.attempt(client, &request) {
+            Some(Some(created)) => self.serve(created),
             Some(None) => {}
-            None => self.waiting.push((client, wish)),
+            None => self.waiting.push((client, request)),
         }
     }
 
@@ -125,16 +127,16 @@ impl Model {
         let values: Vec<usize> = (self.next..self.next + count).collect();
         self.next += count;
         let list = self.lists.entry(key).or_default();
-        let made = list.is_empty();
+        let created = list.is_empty();
         list.extend(&values);
-        if made {
+        if created {
             self.serve(key);
         }
         values
     }
 
     fn is_waiting(&self, client: usize) -> bool {
-        self.waiting.iter().any(|(who, _)| *who == client)
+        self.waiting.iter().any(|(id, _)| *id == client)
     }
 }
 
@@ -147,7 +149,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn clients_are_served_as_by_the_model(steps in prop::collection::vec(step(), 1..120)) {
+    fn blocked_clients_are_served_as_in_reference_model(steps in prop::collection::vec(step(), 1..120)) {
         let mut rig = Rig::standalone("");
         let mut clients: Vec<_> = (0..CLIENTS).map(|_| rig.client()).collect();
         let other = rig.client();
@@ -158,12 +160,12 @@ proptest! {
                     let names: Vec<&str> = keys.iter().map(|key| KEYS[*key]).collect();
                     let command = format!("BLPOP {} 0", names.join(" "));
                     rig.write(clients[client], &encode(&command));
-                    model.wish(client, Wish::Pop(keys));
+                    model.request(client, Request::Pop(keys));
                 }
                 Step::Move { client, from, to } if !model.is_waiting(client) => {
                     let command = format!("BLMOVE {} {} LEFT RIGHT 0", KEYS[from], KEYS[to]);
                     rig.write(clients[client], &encode(&command));
-                    model.wish(client, Wish::Move(from, to));
+                    model.request(client, Request::Move(from, to));
                 }
                 Step::Push { key, count } => {
                     let values: Vec<String> =
@@ -174,8 +176,8 @@ proptest! {
                     model.lists.remove(&key);
                     rig.ask(other, &format!("DEL {}", KEYS[key]));
                 }
-                Step::Leave { client } => {
-                    model.waiting.retain(|(who, _)| *who != client);
+                Step::Reconnect { client } => {
+                    model.waiting.retain(|(id, _)| *id != client);
                     rig.disconnect(clients[client]);
                     clients[client] = rig.client();
                 }
@@ -183,7 +185,7 @@ proptest! {
             }
             rig.drain();
             for (client, id) in clients.iter().enumerate() {
-                let expected = model.answers.remove(&client).unwrap_or_default();
+                let expected = model.replies.remove(&client).unwrap_or_default();
                 prop_assert_eq!(rig.read(*id), expected, "client {}", client);
             }
         }

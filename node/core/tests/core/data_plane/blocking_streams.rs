@@ -1,10 +1,9 @@
-//! Readers that wait for entries of streams: all readers get an entry, one consumer of a group does, and a group that
-//! goes away is an error.
+//! Blocking `XREAD` and `XREADGROUP`.
 
 use crate::support::Rig;
 use crate::support::net::Net;
 
-/// One entry `f v` of one stream.
+/// Returns the `XREAD` reply for one stream with a single entry `f v`.
 fn entry(key: &str, id: &str) -> String {
     let fields = "*2\r\n$1\r\nf\r\n$1\r\nv\r\n";
     format!(
@@ -15,7 +14,7 @@ fn entry(key: &str, id: &str) -> String {
 }
 
 #[test]
-fn every_reader_gets_a_new_entry() {
+fn xadd_wakes_all_blocked_xread_clients() {
     let (mut rig, [a, b, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XADD s 1-1 f old");
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
@@ -29,7 +28,7 @@ fn every_reader_gets_a_new_entry() {
 }
 
 #[test]
-fn one_who_waits_for_what_comes_later_waits_on() {
+fn blocked_xread_ignores_entries_below_requested_id() {
     let (mut rig, [a, b, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.block(a, "XREAD BLOCK 0 STREAMS s 5-0");
     rig.block(b, "XREAD BLOCK 0 STREAMS s 0");
@@ -41,7 +40,7 @@ fn one_who_waits_for_what_comes_later_waits_on() {
 }
 
 #[test]
-fn what_is_taken_back_in_the_same_transaction_was_never_there() {
+fn entry_added_and_deleted_in_transaction_does_not_wake_xread() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XADD s 1-1 f v");
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
@@ -54,7 +53,7 @@ fn what_is_taken_back_in_the_same_transaction_was_never_there() {
 }
 
 #[test]
-fn a_reader_does_not_mind_deletion() {
+fn blocked_xread_stays_blocked_when_key_is_deleted() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XADD s 5-1 f v");
     rig.block(a, "XREAD BLOCK 0 STREAMS s $");
@@ -67,7 +66,7 @@ fn a_reader_does_not_mind_deletion() {
 }
 
 #[test]
-fn one_consumer_of_a_group_gets_an_entry() {
+fn xadd_wakes_one_blocked_consumer_per_group() {
     let (mut rig, [a, b, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XGROUP CREATE s g $ MKSTREAM");
     rig.block(a, "XREADGROUP GROUP g alice BLOCK 0 STREAMS s >");
@@ -88,7 +87,7 @@ fn one_consumer_of_a_group_gets_an_entry() {
 }
 
 #[test]
-fn a_group_that_goes_away_is_an_error() {
+fn blocked_xreadgroup_fails_when_stream_or_group_is_removed() {
     let no_group =
         "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option\r\n";
     let wrong_type = "-WRONGTYPE Operation against a key holding the wrong kind of value\r\n";
@@ -125,7 +124,7 @@ fn a_group_that_goes_away_is_an_error() {
 }
 
 #[test]
-fn a_group_that_expires_is_an_error_too() {
+fn blocked_xreadgroup_fails_when_stream_expires() {
     let (mut rig, [a, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "XGROUP CREATE s g $ MKSTREAM");
     rig.ask(other, "PEXPIRE s 50");
@@ -135,11 +134,11 @@ fn a_group_that_expires_is_an_error_too() {
 }
 
 #[test]
-fn readers_of_a_replica_are_woken_by_its_stream() {
+fn blocked_xread_on_replica_is_woken_by_replicated_entries() {
     let mut net = Net::new(vec![Rig::standalone(""), Rig::standalone("")]);
     let reader = net.rigs[1].client();
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
-    // A reader may wait before there is any data, and through the arrival of all of it.
+    // The reader blocks before the full resync and stays blocked during it.
     assert_eq!(net.ask_as(1, reader, "XREAD BLOCK 0 STREAMS s 0"), "");
     net.ask(0, "XADD s 1-1 f v");
     net.advance_ms(8000);
@@ -155,7 +154,7 @@ fn readers_of_a_replica_are_woken_by_its_stream() {
 }
 
 #[test]
-fn a_stream_that_goes_away_has_words_of_its_own_in_7_0() {
+fn blocked_xreadgroup_on_deleted_stream_returns_unblocked_error_in_7_0() {
     let (mut rig, [a, other]) = Rig::standalone("encoding-version 7.0").with_clients();
     for gone in ["DEL s", "SET s text", "FLUSHALL"] {
         rig.ask(other, "DEL s");

@@ -1,8 +1,8 @@
-//! Which clients `CLIENT LIST` and `CLIENT KILL` are about.
+//! Filters of `CLIENT LIST` and `CLIENT KILL`.
 
 use crate::support::{Rig, encode};
 
-/// The ids in a list of clients, or the error.
+/// Returns the client IDs that `CLIENT LIST` reports for `filter`, or the error reply.
 fn listed(rig: &mut Rig, client: shoal_core::ClientId, filter: &str) -> String {
     let reply = rig.ask(client, format!("CLIENT LIST {filter}").trim_end());
     if reply.starts_with('-') {
@@ -13,9 +13,9 @@ fn listed(rig: &mut Rig, client: shoal_core::ClientId, filter: &str) -> String {
     ids.join(" ")
 }
 
-/// Replies are those of Valkey 9.1.2, but for an id that is no number: that is worded as in Redis 7.2.
+/// Replies match Valkey 9.1.2, except that the error for a non-numeric ID matches Redis 7.2.
 #[test]
-fn clients_are_chosen_by_all_that_is_known_of_them() {
+fn client_list_and_kill_select_clients_by_each_filter() {
     let mut rig = Rig::standalone("protected-mode no");
     let [me, worker, reader] =
         ["10.0.0.1:1001", "10.0.0.1:1002", "[::1]:1003"].map(|addr| rig.client_from(addr));
@@ -102,22 +102,22 @@ fn clients_are_chosen_by_all_that_is_known_of_them() {
 }
 
 #[test]
-fn a_line_tells_what_went_to_and_fro() {
+fn client_list_reports_network_bytes_and_command_count() {
     let (mut rig, [other, client]) = Rig::standalone("").with_clients();
     let requests = [encode("GET a"), encode("MULTI"), encode("WATCH a")].concat();
     rig.send(client, &requests);
     rig.ask(client, "DISCARD");
     rig.ask(client, "BLPOP list 0");
     rig.ask(client, "GET a");
-    let told = |rig: &mut Rig| {
+    let totals = |rig: &mut Rig| {
         let line = rig.ask(other, "CLIENT LIST ID 2");
-        let (_, told) = line.split_once("tot-net-in=").expect("a line");
-        told.trim_end().to_owned()
+        let (_, totals) = line.split_once("tot-net-in=").expect("a line");
+        totals.trim_end().to_owned()
     };
     let output = "$-1\r\n+OK\r\n-ERR WATCH inside MULTI is not allowed\r\n+OK\r\n".len();
     let before = format!("126 tot-net-out={output} tot-cmds=4");
-    assert_eq!(told(&mut rig), before);
+    assert_eq!(totals(&mut rig), before);
     rig.ask(other, "RPUSH list x");
     rig.read(client);
-    assert!(told(&mut rig).ends_with(" tot-cmds=6"));
+    assert!(totals(&mut rig).ends_with(" tot-cmds=6"));
 }

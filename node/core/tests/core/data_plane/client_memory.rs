@@ -1,28 +1,28 @@
-//! What clients hold counts: for `maxmemory` at once, and for `maxmemory-clients` until the largest are closed.
+//! Accounting of client buffers for `maxmemory` and `maxmemory-clients`.
 
 use shoal_core::{ClientId, ClientInput, MemoryFacts};
 
 use crate::support::{Rig, encode};
 
-/// More than any buffer that is merely lent.
+/// A value size, in bytes, that exceeds any pooled buffer.
 const LARGE: usize = 100_000;
 
-/// A server with a large value, and the client that wrote it.
+/// Returns a server with a large value, and the client that wrote it.
 fn rig(options: &str) -> (Rig, ClientId) {
-    // Without distributions, which take memory when a command is called for the first time.
+    // Disable latency histograms, which allocate memory on the first call of each command.
     let mut rig = Rig::standalone(&format!("latency-tracking no\n{options}"));
     let client = rig.client();
     rig.ask(client, &format!("SET large {}", "v".repeat(LARGE)));
-    let facts = MemoryFacts {
+    let stats = MemoryFacts {
         allocated: 4_000_000,
         ..MemoryFacts::default()
     };
-    rig.plane.set_memory_facts(facts);
+    rig.plane.set_memory_facts(stats);
     (rig, client)
 }
 
 #[test]
-fn unread_replies_count_until_they_are_read() {
+fn unread_replies_count_toward_used_memory() {
     let (mut rig, client) = rig("");
     let slow = rig.client();
     rig.write(slow, &encode("GET large"));
@@ -33,7 +33,7 @@ fn unread_replies_count_until_they_are_read() {
 }
 
 #[test]
-fn half_a_request_counts_until_its_client_is_gone() {
+fn partial_request_counts_toward_used_memory_until_disconnect() {
     let (mut rig, client) = rig("");
     let slow = rig.client();
     let request = format!("*2\r\n${LARGE}\r\n{}", "x".repeat(LARGE - 1));
@@ -44,7 +44,7 @@ fn half_a_request_counts_until_its_client_is_gone() {
 }
 
 #[test]
-fn a_refusal_never_rests_on_replies_that_are_gone() {
+fn oom_error_clears_as_soon_as_pending_replies_are_read() {
     let (mut rig, client) = rig("maxmemory 4050000");
     let slow = rig.client();
     rig.write(slow, &encode("GET large"));
@@ -54,7 +54,7 @@ fn a_refusal_never_rests_on_replies_that_are_gone() {
 }
 
 #[test]
-fn the_largest_client_goes_first_and_no_key_does() {
+fn maxmemory_clients_evicts_largest_client_and_no_keys() {
     let options = "maxmemory-clients 250kb\nmaxmemory 100mb\nmaxmemory-policy allkeys-lru";
     let (mut rig, client) = rig(options);
     let (small, large) = (rig.client(), rig.client());
@@ -82,7 +82,7 @@ fn the_largest_client_goes_first_and_no_key_does() {
 }
 
 #[test]
-fn whoever_asked_not_to_be_evicted_stays() {
+fn client_no_evict_prevents_client_eviction() {
     let (mut rig, _) = rig("maxmemory-clients 150kb");
     let (kept, other) = (rig.client(), rig.client());
     assert_eq!(rig.ask(kept, "CLIENT NO-EVICT on"), "+OK\r\n");
@@ -93,7 +93,7 @@ fn whoever_asked_not_to_be_evicted_stays() {
 }
 
 #[test]
-fn an_argument_counts_with_the_size_that_its_client_announces() {
+fn partial_argument_counts_toward_client_memory_at_declared_length() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let (modest, greedy) = (rig.client(), rig.client());
     let id = rig.ask(modest, "CLIENT ID").trim().replace(':', "");
@@ -116,23 +116,23 @@ fn an_argument_counts_with_the_size_that_its_client_announces() {
 }
 
 #[test]
-fn no_key_goes_for_an_argument_that_does_not_arrive() {
+fn unreceived_argument_bytes_do_not_count_toward_used_memory() {
     let (mut rig, client) = rig("");
-    let boaster = rig.client();
-    rig.write(boaster, b"*2\r\n$100000000\r\nx");
+    let sender = rig.client();
+    rig.write(sender, b"*2\r\n$100000000\r\nx");
     assert!(rig.stat(client, "used_memory") < 4_001_000);
-    // Its place is reserved now, and the allocator counts that.
-    rig.write(boaster, b"x");
-    let facts = MemoryFacts {
+    // The second byte reserves the whole buffer, which the allocator then reports.
+    rig.write(sender, b"x");
+    let stats = MemoryFacts {
         allocated: 104_000_000,
         ..MemoryFacts::default()
     };
-    rig.plane.set_memory_facts(facts);
+    rig.plane.set_memory_facts(stats);
     assert!(rig.stat(client, "used_memory") < 4_010_000);
 }
 
 #[test]
-fn prefixes_count_for_the_client_that_listens_to_them() {
+fn tracking_prefixes_count_toward_client_memory() {
     let (mut rig, _) = rig("maxmemory-clients 200kb");
     let listener = rig.client();
     for number in 0..4000 {
@@ -144,7 +144,7 @@ fn prefixes_count_for_the_client_that_listens_to_them() {
 }
 
 #[test]
-fn whoever_speaks_next_in_a_turn_finds_a_greedy_client_gone() {
+fn client_over_limit_is_evicted_before_next_input_of_batch() {
     let (mut rig, client) = rig("maxmemory-clients 250kb");
     let greedy = rig.client();
     let mut buffer = b"*2\r\n$300000\r\nx".to_vec();

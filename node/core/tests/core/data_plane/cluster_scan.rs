@@ -1,8 +1,8 @@
-//! `CLUSTERSCAN`, as Valkey 9.1 has it.
+//! `CLUSTERSCAN`, compatible with Valkey 9.1.
 
 use crate::support::{Rig, whole_cluster};
 
-/// The cursor of a reply, and its keys.
+/// Sends a `CLUSTERSCAN` command and returns the next cursor and the keys.
 fn page(rig: &mut Rig, client: shoal_core::ClientId, command: &str) -> (String, Vec<String>) {
     let reply = rig.ask(client, command);
     let words: Vec<&str> = reply.split("\r\n").collect();
@@ -12,7 +12,7 @@ fn page(rig: &mut Rig, client: shoal_core::ClientId, command: &str) -> (String, 
 }
 
 #[test]
-fn every_key_is_found_from_cursor_to_cursor() {
+fn clusterscan_full_iteration_returns_every_key() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for n in 0..200 {
         rig.ask(client, &format!("SET key{n} x"));
@@ -32,7 +32,7 @@ fn every_key_is_found_from_cursor_to_cursor() {
 }
 
 #[test]
-fn a_position_counts_only_where_it_was_given() {
+fn clusterscan_restarts_foreign_cursor_and_rejects_malformed_cursor() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for n in 0..50 {
         rig.ask(client, &format!("SET {{foo}}{n} x"));
@@ -47,7 +47,7 @@ fn a_position_counts_only_where_it_was_given() {
 }
 
 #[test]
-fn a_pattern_of_one_slot_leads_there() {
+fn clusterscan_with_hash_tag_pattern_skips_to_its_slot() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     rig.ask(client, "SET {bar}1 x");
@@ -66,7 +66,7 @@ fn a_pattern_of_one_slot_leads_there() {
 }
 
 #[test]
-fn a_pattern_of_another_slot_fits_nothing() {
+fn clusterscan_with_conflicting_slot_and_pattern_returns_nothing() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET {foo}1 x");
     for cursor in ["0", "0-{foo}-0"] {

@@ -1,4 +1,5 @@
-//! The data plane and the control plane: admin commands in order, pauses, roles, lost slots.
+//! Messages between the data and control planes: `CLUSTER` commands, write pauses, role changes and
+//! lost slots.
 
 use std::sync::Arc;
 
@@ -36,7 +37,7 @@ fn answer(rig: &mut Rig, call: &ClusterCall, reply: &[u8]) {
 }
 
 #[test]
-fn admin_commands_block_their_client_and_keep_the_order_of_replies() {
+fn cluster_command_blocks_its_client_and_preserves_reply_order() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(other, "SET foo 1");
     let pipeline = [
@@ -57,7 +58,7 @@ fn admin_commands_block_their_client_and_keep_the_order_of_replies() {
     };
     assert_eq!(args, &["12182", "MIGRATING", "abc"].map(Bytes::from));
     assert_eq!(*keys_here, 1);
-    // More input, in the middle of the wait; others are served meanwhile.
+    // Further input of the blocked client is buffered, while other clients are served.
     assert_eq!(rig.send(client, &encode("ECHO late")), "");
     assert_eq!(rig.ask(other, "GET foo"), "$1\r\n1\r\n");
     answer(&mut rig, &call, b"+OK\r\n");
@@ -72,7 +73,7 @@ fn admin_commands_block_their_client_and_keep_the_order_of_replies() {
 }
 
 #[test]
-fn a_setslot_answers_only_after_its_view_is_in_force() {
+fn command_pipelined_after_delslots_uses_updated_view() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.send(
         client,
@@ -90,7 +91,7 @@ fn a_setslot_answers_only_after_its_view_is_in_force() {
 }
 
 #[test]
-fn an_answer_for_a_client_that_left_reaches_nobody() {
+fn control_plane_reply_for_disconnected_client_is_dropped() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "CLUSTER INFO");
     let call = only_call(&mut rig);
@@ -102,7 +103,7 @@ fn an_answer_for_a_client_that_left_reaches_nobody() {
 }
 
 #[test]
-fn a_pause_holds_writes_and_lets_them_go_in_order() {
+fn write_pause_defers_writes_and_resumes_them_in_order() {
     let mut rig = Rig::standalone("");
     let clients = [rig.client(), rig.client(), rig.client()];
     assert_eq!(rig.ask(clients[0], "CLIENT PAUSE 1000 WRITE"), "+OK\r\n");
@@ -133,24 +134,24 @@ fn a_pause_holds_writes_and_lets_them_go_in_order() {
 }
 
 #[test]
-fn unpause_ends_a_pause_of_everything() {
-    let (mut rig, [boss, client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(boss, "CLIENT PAUSE 100000"), "+OK\r\n");
+fn client_unpause_ends_pause_all() {
+    let (mut rig, [admin, client]) = Rig::standalone("").with_clients();
+    assert_eq!(rig.ask(admin, "CLIENT PAUSE 100000"), "+OK\r\n");
     assert_eq!(rig.ask(client, "PING"), "");
-    assert_eq!(rig.ask(boss, "CLIENT UNPAUSE"), "+OK\r\n");
+    assert_eq!(rig.ask(admin, "CLIENT UNPAUSE"), "+OK\r\n");
     assert_eq!(rig.read(client), "+PONG\r\n");
     assert_eq!(
-        rig.ask(boss, "CLIENT PAUSE x"),
+        rig.ask(admin, "CLIENT PAUSE x"),
         "-ERR timeout is not an integer or out of range\r\n"
     );
     assert_eq!(
-        rig.ask(boss, "CLIENT PAUSE -1"),
+        rig.ask(admin, "CLIENT PAUSE -1"),
         "-ERR timeout is negative\r\n"
     );
 }
 
 #[test]
-fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
+fn manual_failover_pauses_writes_then_redirects_them_to_new_primary() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     rig.control(ToData::PauseWrites {
@@ -162,7 +163,7 @@ fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
             .any(|message| matches!(message, ToControl::PausedAt { .. }))
     );
     assert_eq!(rig.ask(client, "SET foo 1"), "");
-    // The replica won: this node is one of its replicas now.
+    // The replica has won the election, and this node becomes its replica.
     let mut builder = ClusterView::builder(node(0));
     let myself = builder.myself();
     let winner = builder.add(node(1)).expect("room");
@@ -181,9 +182,9 @@ fn a_manual_failover_pauses_at_an_offset_and_moves_held_writes_on() {
     assert_eq!(rig.read(client), "-MOVED 12182 127.0.0.1:21301\r\n");
 }
 
-/// Replicas that have nothing yet are at zero.
+/// Offset 0 would make a replica without any data appear to have caught up.
 #[test]
-fn a_manual_failover_never_pauses_at_zero() {
+fn manual_failover_never_pauses_at_offset_zero() {
     for with_replica in [false, true] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         rig.ask(client, "SET foo 1");
@@ -204,7 +205,7 @@ fn a_manual_failover_never_pauses_at_zero() {
 }
 
 #[test]
-fn keys_do_not_expire_while_the_stream_must_stand_still() {
+fn expired_keys_are_not_deleted_while_writes_are_paused() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo 1 PX 50");
     rig.control(ToData::PauseWrites {
@@ -219,7 +220,7 @@ fn keys_do_not_expire_while_the_stream_must_stand_still() {
 }
 
 #[test]
-fn lost_slots_lose_their_keys() {
+fn drop_slots_deletes_keys_of_those_slots() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["SET foo 1", "SET {foo}2 1", "SET bar 1"] {
         rig.ask(client, command);
@@ -234,7 +235,7 @@ fn lost_slots_lose_their_keys() {
 }
 
 #[test]
-fn every_cron_turn_is_a_heartbeat_and_replication_is_reported_when_it_changes() {
+fn idle_data_plane_sends_heartbeat_per_tick_and_status_per_second() {
     let mut rig = Rig::cluster(whole_cluster(), "");
     rig.advance_ms(100);
     rig.messages();
@@ -264,32 +265,32 @@ fn every_cron_turn_is_a_heartbeat_and_replication_is_reported_when_it_changes() 
 }
 
 #[test]
-fn cluster_options_are_told_to_the_control_plane() {
+fn config_set_forwards_only_cluster_options_to_control_plane() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     assert_eq!(
         rig.ask(client, "CONFIG SET cluster-node-timeout 2000 maxclients 50"),
         "+OK\r\n"
     );
-    let told = rig.messages();
+    let messages = rig.messages();
     assert!(
-        matches!(&told[..], [ToControl::Option { name: "cluster-node-timeout", value }] if value == "2000"),
-        "{told:?}"
+        matches!(&messages[..], [ToControl::Option { name: "cluster-node-timeout", value }] if value == "2000"),
+        "{messages:?}"
     );
 }
 
 #[test]
-fn nothing_spins_when_idle() {
+fn idle_data_plane_does_not_busy_loop() {
     let mut rig = Rig::cluster(whole_cluster(), "");
     rig.client();
     rig.advance_ms(1000);
-    let mut turns = 0;
+    let mut wakeups = 0;
     let end = rig.now.instant + Duration::from_secs(10);
     while rig.plane.poll_timeout().is_some_and(|due| due <= end) {
         let due = rig.plane.poll_timeout().expect("checked");
         rig.now.instant = due.max(rig.now.instant);
         rig.plane.handle_timeout(rig.now);
-        turns += 1;
-        assert!(turns < 200, "a deadline that is not moved spins");
+        wakeups += 1;
+        assert!(wakeups < 200, "a deadline that is not moved spins");
     }
 }

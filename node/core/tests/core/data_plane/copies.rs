@@ -1,5 +1,8 @@
-//! A replica whose primary is the test: copies that cannot be read, and commands that cannot be applied. It keeps what it has
-//! until it has something better, says what is wrong, and never takes for a copy what is none.
+//! A replica that receives an unreadable RDB or a command that it cannot apply. The test acts as
+//! the primary.
+//!
+//! The replica must keep its data until it has a valid replacement, report the cause, and never
+//! treat incomplete data as a copy of the primary's.
 
 use core::time::Duration;
 
@@ -14,7 +17,7 @@ use crate::support::{Rig, encode, node, node_id};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
-/// A snapshot with these keys of database 0.
+/// Returns an RDB file with the given string keys in database 0.
 fn snapshot(keys: &[(&str, &[u8])]) -> Vec<u8> {
     let mut writer = Writer::new(WriterConfig::default());
     writer.select_db(0);
@@ -24,7 +27,7 @@ fn snapshot(keys: &[(&str, &[u8])]) -> Vec<u8> {
     writer.finish()
 }
 
-/// Bytes that do not become fewer when they are packed.
+/// Returns incompressible bytes.
 fn noise(len: usize) -> Vec<u8> {
     let mut state = 1u64;
     let next = |_| {
@@ -36,11 +39,11 @@ fn noise(len: usize) -> Vec<u8> {
     (0..len).map(next).collect()
 }
 
-fn dialled(rig: &mut Rig) -> bool {
-    let dials = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
-    let dialled = rig.has_event(dials);
+fn connect_requested(rig: &mut Rig) -> bool {
+    let is_connect = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
+    let connect_requested = rig.has_event(is_connect);
     rig.events.clear();
-    dialled
+    connect_requested
 }
 
 fn receive(rig: &mut Rig, bytes: &[u8]) {
@@ -49,31 +52,31 @@ fn receive(rig: &mut Rig, bytes: &[u8]) {
     rig.drain();
 }
 
-/// The primary answers up to PSYNC, and announces a payload of this length.
-fn begin_copy(rig: &mut Rig, len: usize) {
-    assert!(dialled(rig));
+/// Completes the replication handshake as the primary, and announces an RDB of `len` bytes.
+fn begin_full_resync(rig: &mut Rig, len: usize) {
+    assert!(connect_requested(rig));
     let connected = PrimaryLinkInput::Connected;
     rig.primary_link(connected);
     receive(rig, b"+PONG\r\n");
-    let said = rig.events.iter().filter_map(|event| match event {
+    let sent = rig.events.iter().filter_map(|event| match event {
         DataEvent::PrimaryLinkWrite(bytes) => Some(&bytes[..]),
         _ => None,
     });
-    let said = said.collect::<Vec<_>>().concat();
-    let options = said.windows(8).filter(|word| word == b"REPLCONF").count();
+    let sent = sent.collect::<Vec<_>>().concat();
+    let options = sent.windows(8).filter(|word| word == b"REPLCONF").count();
     receive(rig, &b"+OK\r\n".repeat(options));
     let sync = format!("+FULLRESYNC {ID} 7\r\n${len}\r\n");
     receive(rig, sync.as_bytes());
 }
 
-fn copy(rig: &mut Rig, payload: &[u8]) {
-    begin_copy(rig, payload.len());
+fn full_resync(rig: &mut Rig, payload: &[u8]) {
+    begin_full_resync(rig, payload.len());
     for piece in payload.chunks(50_000) {
         receive(rig, piece);
     }
 }
 
-/// A server with a key, a function, and a snapshot of them, that is told to follow the test.
+/// Returns a server that has saved one key and one function and then received `REPLICAOF`.
 fn replica(text: &str) -> (Rig, ClientId) {
     let (mut rig, [client]) = Rig::standalone(&format!("save 3600 1\n{text}")).with_clients();
     let library = "#!lua name=lib\nredis.register_function{\
@@ -81,23 +84,23 @@ fn replica(text: &str) -> (Rig, ClientId) {
     rig.call(client, &[b"FUNCTION", b"LOAD", library.as_bytes()]);
     rig.ask(client, "SET own 1");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     rig.read(client);
     assert_eq!(rig.ask(client, "REPLICAOF 127.0.0.1 7000"), "+OK\r\n");
     (rig, client)
 }
 
 #[test]
-fn a_copy_that_cannot_be_read_leaves_data_file_and_history() {
+fn full_resync_with_corrupt_rdb_keeps_old_data_file_and_replid() {
     let long = noise(2 << 20);
-    let sound = snapshot(&[("key", b"value"), ("long", &long)]);
-    let mut wrong_sum = sound.clone();
+    let valid = snapshot(&[("key", b"value"), ("long", &long)]);
+    let mut wrong_sum = valid.clone();
     let last = wrong_sum.len() - 1;
     wrong_sum[last] ^= 1;
-    // What stands behind the two megabytes is no type that there is.
-    let mut unknown = sound[..sound.len() - 9].to_vec();
+    // Append an unknown value type after the first 2 MiB.
+    let mut unknown = valid[..valid.len() - 9].to_vec();
     unknown.extend_from_slice(b"\xc8\x01k\x01v\xff\0\0\0\0\0\0\0\0");
-    let mut database = sound[..sound.len() - 9].to_vec();
+    let mut database = valid[..valid.len() - 9].to_vec();
     database.extend_from_slice(b"\xfe\x1f\x00\x01k\x01v\xff\0\0\0\0\0\0\0\0");
     let payloads: [(&[u8], &str); 8] = [
         (
@@ -110,7 +113,7 @@ fn a_copy_that_cannot_be_read_leaves_data_file_and_history() {
         ),
         (b"HTTP/1.1 400 Bad Request", "Wrong signature"),
         (b"", "Unexpected EOF"),
-        (&sound[..40], "Unexpected EOF"),
+        (&valid[..40], "Unexpected EOF"),
         (&wrong_sum, "CRC error"),
         (&unknown, "200"),
         (&database, "database 31"),
@@ -118,21 +121,21 @@ fn a_copy_that_cannot_be_read_leaves_data_file_and_history() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         for (payload, why) in payloads {
             let (mut rig, client) = replica(&format!("repl-diskless-load {load}"));
-            let history = info(&mut rig, "master_replid");
+            let replid = info(&mut rig, "master_replid");
             let file = rig.disk.file("dump.rdb").unwrap().to_vec();
-            copy(&mut rig, payload);
-            rig.settle();
+            full_resync(&mut rig, payload);
+            rig.run_pending();
             let reason = info(&mut rig, "master_link_down_reason");
             assert!(reason.contains(why), "{load}: {reason}");
-            assert_eq!(info(&mut rig, "master_replid"), history, "{load} {why}");
+            assert_eq!(info(&mut rig, "master_replid"), replid, "{load} {why}");
             assert_eq!(rig.disk.file("dump.rdb").unwrap(), file, "{load} {why}");
             assert_eq!(rig.disk.names().count(), 1, "{load} {why}");
             assert_eq!(rig.ask(client, "GET own"), "$1\r\n1\r\n", "{load} {why}");
             assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n", "{load} {why}");
-            // A primary that can be read is welcome.
+            // A later resync with a valid RDB succeeds.
             rig.advance(Duration::from_secs(1));
-            copy(&mut rig, &sound);
-            rig.settle();
+            full_resync(&mut rig, &valid);
+            rig.run_pending();
             assert_eq!(
                 rig.ask(client, "GET key"),
                 "$5\r\nvalue\r\n",
@@ -144,11 +147,11 @@ fn a_copy_that_cannot_be_read_leaves_data_file_and_history() {
     }
 }
 
-/// As a primary does that cannot express one of its values in the form that the replica reads.
+/// A primary closes the link if the replica's RDB version cannot represent one of its values.
 #[test]
-fn a_copy_that_is_not_sent_is_no_missing_connection() {
+fn link_closed_before_rdb_is_reported_in_link_down_reason() {
     let (mut rig, _) = replica("");
-    begin_copy(&mut rig, 100);
+    begin_full_resync(&mut rig, 100);
     let closed = PrimaryLinkInput::Closed;
     rig.primary_link(closed);
     let reason = info(&mut rig, "master_link_down_reason");
@@ -159,11 +162,11 @@ fn a_copy_that_is_not_sent_is_no_missing_connection() {
 }
 
 #[test]
-fn the_pauses_between_copies_that_cannot_be_read_grow() {
+fn resync_retries_after_corrupt_rdb_back_off_exponentially() {
     let (mut rig, _) = replica("");
     let mut pauses = Vec::new();
     for _ in 0..5 {
-        copy(&mut rig, b"REDIS0099\xff\0\0\0\0\0\0\0\0");
+        full_resync(&mut rig, b"REDIS0099\xff\0\0\0\0\0\0\0\0");
         let began = rig.now.instant;
         while !rig.has_event(|it| matches!(it, DataEvent::ConnectPrimary { .. })) {
             rig.advance_ms(100);
@@ -174,11 +177,11 @@ fn the_pauses_between_copies_that_cannot_be_read_grow() {
 }
 
 #[test]
-fn short_data_is_loaded_between_two_commands() {
+fn small_rdb_replaces_dataset_without_loading_error() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         let (mut rig, client) = replica(&format!("repl-diskless-load {load}"));
         let payload = snapshot(&[("own", b"2"), ("long", &noise(500_000))]);
-        begin_copy(&mut rig, payload.len());
+        begin_full_resync(&mut rig, payload.len());
         let mut answers = Vec::new();
         for piece in payload.chunks(1000) {
             let input = PrimaryLinkInput::Bytes(piece);
@@ -201,7 +204,7 @@ fn short_data_is_loaded_between_two_commands() {
     }
 }
 
-/// What a younger server might say.
+/// Returns a replication stream with a `SET` option that this server does not support.
 fn unknown_command() -> Vec<u8> {
     let mut stream = Vec::new();
     for command in [
@@ -216,9 +219,9 @@ fn unknown_command() -> Vec<u8> {
 }
 
 #[test]
-fn a_command_that_cannot_be_applied_ends_the_copy() {
+fn failed_replicated_command_closes_link_and_forces_full_resync() {
     let (mut rig, client) = replica("");
-    copy(&mut rig, &snapshot(&[("own", b"1")]));
+    full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     assert_eq!(info(&mut rig, "master_link_status"), "down");
     let reason = info(&mut rig, "master_link_down_reason");
@@ -230,19 +233,19 @@ fn a_command_that_cannot_be_applied_ends_the_copy() {
         rig.ask(client, "MGET before own after"),
         "*3\r\n$1\r\n1\r\n$1\r\n1\r\n$-1\r\n"
     );
-    // No replica is to continue from what it has, as if that were the primary's data.
+    // The data has diverged, so the primary's replication ID must not allow a partial resync.
     assert_ne!(info(&mut rig, "master_replid"), ID);
     rig.advance(Duration::from_secs(1));
-    copy(&mut rig, &snapshot(&[("own", b"3")]));
-    rig.settle();
+    full_resync(&mut rig, &snapshot(&[("own", b"3")]));
+    rig.run_pending();
     assert_eq!(rig.ask(client, "GET own"), "$1\r\n3\r\n");
     assert_eq!(info(&mut rig, "master_link_status"), "up");
 }
 
 #[test]
-fn a_primary_may_be_given_slots() {
+fn replica_accepts_syncslots_commands_from_primary() {
     let (mut rig, client) = replica("");
-    copy(&mut rig, &snapshot(&[("own", b"1")]));
+    full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     for command in [
         "CLUSTER SYNCSLOTS ESTABLISH SOURCE id NAME name SLOTSRANGE 1 2",
         "SELECT 0",
@@ -257,24 +260,24 @@ fn a_primary_may_be_given_slots() {
 }
 
 #[test]
-fn errors_of_the_stream_can_be_ignored() {
+fn propagation_error_behavior_ignore_keeps_link_up() {
     let (mut rig, client) = replica("propagation-error-behavior ignore");
-    copy(&mut rig, &snapshot(&[("own", b"1")]));
+    full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     assert_eq!(info(&mut rig, "master_link_status"), "up");
     assert_eq!(rig.ask(client, "GET after"), "$1\r\n1\r\n");
     assert!(rig.logged("== CRITICAL == This replica is sending an error to its master"));
 }
 
-/// What clients of a writable replica changed does not fit the stream; that is their affair.
+/// Local writes on a writable replica may conflict with the stream, so errors are expected.
 #[test]
-fn a_writable_replica_goes_on_with_other_data() {
+fn failed_replicated_command_keeps_link_up_only_on_writable_replica() {
     for (text, up) in [
         ("replica-read-only yes", "down"),
         ("replica-read-only no", "up"),
     ] {
         let (mut rig, client) = replica(text);
-        copy(&mut rig, &snapshot(&[("own", b"1")]));
+        full_resync(&mut rig, &snapshot(&[("own", b"1")]));
         if up == "up" {
             rig.ask(client, "DEL own");
             rig.ask(client, "RPUSH own x");
@@ -286,7 +289,7 @@ fn a_writable_replica_goes_on_with_other_data() {
 }
 
 #[test]
-fn a_replica_whose_copy_ended_has_no_data_to_stand_for_election_with() {
+fn diverged_replica_reports_no_data_for_failover() {
     let mut view = shoal_slots::ClusterView::builder(node(0));
     view.state(shoal_slots::ClusterState::Ok);
     let mut rig = Rig::cluster(view.build(), "");
@@ -295,7 +298,7 @@ fn a_replica_whose_copy_ended_has_no_data_to_stand_for_election_with() {
         host: "127.0.0.1".into(),
         port: 7000,
     });
-    copy(&mut rig, &snapshot(&[("own", b"1")]));
+    full_resync(&mut rig, &snapshot(&[("own", b"1")]));
     receive(&mut rig, &unknown_command());
     let links = rig
         .messages()
@@ -317,14 +320,14 @@ fn a_replica_whose_copy_ended_has_no_data_to_stand_for_election_with() {
     );
 }
 
-/// An array, which Redis has since 8.8, and a string.
+/// An RDB file with an array, a type added in Redis 8.8, and a string.
 const FOREIGN: &[u8] = b"REDIS0014\xfa\x09redis-ver\x058.8.0\xfe\0\x1c\x03arr\x01\0\0\0\x01a\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
 
 #[test]
-fn values_that_cannot_be_held_are_left_out_when_asked_for() {
+fn unknown_rdb_type_fails_resync_unless_rdb_skip_unknown_is_set() {
     let what = "unknown opcode or value type 28 (written by Redis 8.8.0)";
     let (mut rig, _) = replica("");
-    copy(&mut rig, FOREIGN);
+    full_resync(&mut rig, FOREIGN);
     let reason = info(&mut rig, "master_link_down_reason");
     assert!(
         reason.contains("'arr'") && reason.contains(what),
@@ -339,13 +342,13 @@ fn values_that_cannot_be_held_are_left_out_when_asked_for() {
         host: "127.0.0.1".into(),
         port: 7000,
     });
-    copy(&mut rig, FOREIGN);
-    rig.settle();
+    full_resync(&mut rig, FOREIGN);
+    rig.run_pending();
     assert_eq!(info(&mut rig, "master_link_status"), "up");
     assert_eq!(info(&mut rig, "rdb_last_load_keys_loaded"), "1");
     assert_eq!(info(&mut rig, "rdb_last_load_keys_left_out"), "1");
     assert!(rig.logged(&format!("Left out key 'arr' in DB 0: {what}")));
-    // It is no copy to go on from, or to stand for election with.
+    // Incomplete data must not be used for a partial resync or a failover.
     assert_ne!(info(&mut rig, "master_replid"), ID);
     let links = rig.messages().into_iter().filter_map(|it| match it {
         ToControl::Replication(status) => Some(status.link),
@@ -363,11 +366,11 @@ fn values_that_cannot_be_held_are_left_out_when_asked_for() {
 }
 
 #[test]
-fn old_data_can_go_before_the_new_is_loaded() {
+fn flush_before_load_returns_loading_until_rdb_is_complete() {
     let (mut rig, client) = replica("repl-diskless-load flush-before-load");
     let payload = snapshot(&[("key", b"value"), ("long", &noise(2 << 20))]);
     let (most, rest) = payload.split_at(payload.len() - 9);
-    begin_copy(&mut rig, payload.len());
+    begin_full_resync(&mut rig, payload.len());
     for piece in most.chunks(50_000) {
         receive(&mut rig, piece);
     }
@@ -380,7 +383,7 @@ fn old_data_can_go_before_the_new_is_loaded() {
 }
 
 #[test]
-fn commands_of_a_log_that_cannot_be_applied_are_named() {
+fn failed_command_in_aof_is_logged_and_skipped() {
     let mut disk = MemoryDisk::default();
     disk.put("appendonly.aof", &unknown_command());
     let (mut rig, [client]) = Rig::boot("appendonly yes\nsave \"\"", disk).with_clients();
@@ -390,7 +393,7 @@ fn commands_of_a_log_that_cannot_be_applied_are_named() {
 }
 
 #[test]
-fn a_log_with_more_databases_than_there_are_is_not_mixed_up() {
+fn aof_with_out_of_range_database_is_fatal() {
     let mut disk = MemoryDisk::default();
     let log = ["SELECT 0", "SET a 1", "SELECT 9", "SET a 2"].map(encode);
     disk.put("appendonly.aof", &log.concat());
@@ -400,11 +403,11 @@ fn a_log_with_more_databases_than_there_are_is_not_mixed_up() {
 }
 
 #[test]
-fn files_with_data_that_are_not_loaded_are_named() {
+fn ignored_rdb_or_aof_with_data_logs_warning_at_startup() {
     let saved = Bytes::from(snapshot(&[("a", b"1")]));
     let log = encode("SET a 1");
     let empty = snapshot(&[]);
-    for (text, name, file, said) in [
+    for (text, name, file, warning) in [
         (
             "appendonly yes",
             "dump.rdb",
@@ -424,9 +427,9 @@ fn files_with_data_that_are_not_loaded_are_named() {
         disk.put(name, file);
         let rig = Rig::boot(text, disk);
         let warned = rig.logged("and this node is empty. To load it");
-        assert_eq!(warned, !said.is_empty(), "{text} {name}");
+        assert_eq!(warned, !warning.is_empty(), "{text} {name}");
         assert!(
-            said.is_empty() || rig.logged(said),
+            warning.is_empty() || rig.logged(warning),
             "{text} {name}: {:?}",
             rig.log
         );

@@ -1,5 +1,5 @@
-//! Files that end too early, at every byte: the documented repair, or an error that names the file and the place, and
-//! never a server that is empty where data was.
+//! Startup with AOF files truncated at every offset. The server must repair the file as documented
+//! or fail with the file name and offset, and never start empty.
 
 use shoal_core::{DataEvent, MemoryDisk};
 
@@ -13,7 +13,7 @@ fn start(text: &str, disk: &MemoryDisk) -> Rig {
     Rig::boot(&text, disk.clone())
 }
 
-/// A log with a base of some keys and an increment of some more.
+/// Returns a server whose AOF has eight keys in the base file and eight in the incremental file.
 fn written(text: &str) -> Rig {
     let (mut rig, [client]) = start(text, &MemoryDisk::default()).with_clients();
     for n in 0..8 {
@@ -28,7 +28,7 @@ fn written(text: &str) -> Rig {
     rig
 }
 
-/// The same disk with one file cut.
+/// Returns a copy of the disk with one file truncated to `len` bytes.
 fn cut(rig: &Rig, path: &str, len: usize) -> MemoryDisk {
     let mut disk = rig.disk.clone();
     let whole = disk.file(path).expect("it is there").to_vec();
@@ -36,11 +36,11 @@ fn cut(rig: &Rig, path: &str, len: usize) -> MemoryDisk {
     disk
 }
 
-/// The path of the log's only file with this ending.
-fn path(rig: &Rig, ending: &str) -> String {
-    let mut names = rig.disk.names().filter(|name| name.ends_with(ending));
+/// Returns the path of the only file with this suffix.
+fn path(rig: &Rig, suffix: &str) -> String {
+    let mut names = rig.disk.names().filter(|name| name.ends_with(suffix));
     let path = names.next().expect("there is one").to_owned();
-    assert_eq!(names.next(), None, "{ending}");
+    assert_eq!(names.next(), None, "{suffix}");
     path
 }
 
@@ -53,13 +53,13 @@ fn keys(rig: &mut Rig) -> String {
     rig.ask(client, "DBSIZE")
 }
 
-/// Whether the start was refused with a word about this file, and the file is as it was.
-fn refused(rig: &Rig, path: &str, cut_to: usize) {
+/// Asserts that startup failed with an error that names the file, and left the file unchanged.
+fn assert_refused(rig: &Rig, path: &str, cut_to: usize) {
     let name = path.rsplit('/').next().unwrap_or(path);
     assert!(fatal(rig), "{path} cut to {cut_to}: {:?}", rig.log);
-    let told =
+    let is_reported =
         |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(name));
-    let named = rig.log.iter().any(|line| line.contains(name)) || rig.has_event(told);
+    let named = rig.log.iter().any(|line| line.contains(name)) || rig.has_event(is_reported);
     assert!(
         named,
         "{path} cut to {cut_to}: {:?} {:?}",
@@ -69,33 +69,33 @@ fn refused(rig: &Rig, path: &str, cut_to: usize) {
 }
 
 #[test]
-fn an_increment_is_repaired_up_to_its_last_whole_command() {
+fn truncated_incr_aof_is_repaired_to_last_complete_command() {
     let rig = written("");
     let increment = path(&rig, ".incr.aof");
     let whole = len(&rig, &increment);
     let mut last = 8;
     for cut_to in 0..whole {
-        let mut again = start("", &cut(&rig, &increment, cut_to));
-        assert!(!fatal(&again), "{cut_to}: {:?}", again.log);
-        let count = keys(&mut again);
+        let mut restarted = start("", &cut(&rig, &increment, cut_to));
+        assert!(!fatal(&restarted), "{cut_to}: {:?}", restarted.log);
+        let count = keys(&mut restarted);
         let count: usize = count[1..].trim().parse().expect("a number");
         assert!(
             (last..=last + 1).contains(&count),
             "{cut_to}: {count} after {last}"
         );
         last = count;
-        let left = len(&again, &increment);
+        let left = len(&restarted, &increment);
         assert!(left <= cut_to, "{cut_to}: cut to {left}");
         if left < cut_to {
             let text = format!("at offset {left}");
-            assert!(again.logged(&text), "{cut_to}: {:?}", again.log);
+            assert!(restarted.logged(&text), "{cut_to}: {:?}", restarted.log);
         }
     }
     assert_eq!(last, 15, "all but the one that is never whole");
 }
 
 #[test]
-fn an_increment_is_refused_where_no_repair_is_wanted() {
+fn truncated_incr_aof_is_fatal_with_aof_load_truncated_no() {
     let rig = written("");
     let increment = path(&rig, ".incr.aof");
     let whole = rig.disk.file(&increment).expect("it is there").to_vec();
@@ -104,38 +104,38 @@ fn an_increment_is_refused_where_no_repair_is_wanted() {
         len(&left, &increment) == cut_to
     };
     for cut_to in 0..whole.len() {
-        let again = start("aof-load-truncated no", &cut(&rig, &increment, cut_to));
+        let restarted = start("aof-load-truncated no", &cut(&rig, &increment, cut_to));
         if complete(cut_to) {
-            assert!(!fatal(&again), "{cut_to} is the end of a command");
+            assert!(!fatal(&restarted), "{cut_to} is the end of a command");
         } else {
-            refused(&again, &increment, cut_to);
-            assert!(again.logged("offset "), "{cut_to}: {:?}", again.log);
+            assert_refused(&restarted, &increment, cut_to);
+            assert!(restarted.logged("offset "), "{cut_to}: {:?}", restarted.log);
         }
     }
 }
 
 #[test]
-fn a_base_that_is_a_snapshot_is_refused() {
+fn truncated_rdb_base_file_is_fatal() {
     let rig = written("");
     let base = path(&rig, ".base.rdb");
     for cut_to in 0..len(&rig, &base) {
-        let again = start("", &cut(&rig, &base, cut_to));
-        refused(&again, &base, cut_to);
-        assert!(again.logged("offset "), "{cut_to}: {:?}", again.log);
+        let restarted = start("", &cut(&rig, &base, cut_to));
+        assert_refused(&restarted, &base, cut_to);
+        assert!(restarted.logged("offset "), "{cut_to}: {:?}", restarted.log);
     }
 }
 
 #[test]
-fn a_base_of_commands_is_refused_unless_it_ends_with_a_whole_one() {
+fn truncated_aof_base_file_is_fatal_unless_cut_between_commands() {
     let rig = written("aof-use-rdb-preamble no");
     let base = path(&rig, ".base.aof");
     for cut_to in 1..len(&rig, &base) {
-        let mut again = start("aof-use-rdb-preamble no", &cut(&rig, &base, cut_to));
-        if fatal(&again) {
-            refused(&again, &base, cut_to);
+        let mut restarted = start("aof-use-rdb-preamble no", &cut(&rig, &base, cut_to));
+        if fatal(&restarted) {
+            assert_refused(&restarted, &base, cut_to);
         } else {
-            // Nobody can tell that more was there. What follows is.
-            let count = keys(&mut again);
+            // Truncation between commands is undetectable. The incremental file is still loaded.
+            let count = keys(&mut restarted);
             let count: usize = count[1..].trim().parse().expect("a number");
             assert!((8..16).contains(&count), "{cut_to}: {count}");
         }
@@ -143,17 +143,17 @@ fn a_base_of_commands_is_refused_unless_it_ends_with_a_whole_one() {
 }
 
 #[test]
-fn a_manifest_is_refused_unless_it_ends_with_a_whole_line() {
+fn truncated_manifest_is_fatal_unless_cut_between_lines() {
     let rig = written("");
     let whole = rig.disk.file(MANIFEST).expect("it is there").to_vec();
     for cut_to in 0..whole.len() {
-        let mut again = start("", &cut(&rig, MANIFEST, cut_to));
+        let mut restarted = start("", &cut(&rig, MANIFEST, cut_to));
         if whole[..cut_to].ends_with(b"\n") {
-            // As with the reference server, nothing tells it from one that never had more lines: a log without
-            // increments. What the base has is there.
-            assert_eq!(keys(&mut again), ":8\r\n", "{cut_to}");
+            // As in Redis, this is indistinguishable from a manifest without incremental files, so
+            // only the base file is loaded.
+            assert_eq!(keys(&mut restarted), ":8\r\n", "{cut_to}");
         } else {
-            refused(&again, MANIFEST, cut_to);
+            assert_refused(&restarted, MANIFEST, cut_to);
         }
     }
 }

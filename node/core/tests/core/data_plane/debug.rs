@@ -1,4 +1,4 @@
-//! `DEBUG`: closed by default, and what its subcommands answer.
+//! Access to `DEBUG`, and its subcommands.
 
 use core::time::Duration;
 
@@ -6,7 +6,7 @@ use shoal_core::{DataEvent, ToControl};
 
 use crate::support::{Rig, encode, whole_cluster};
 
-const CLOSED: &str = "-ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can \
+const NOT_ALLOWED: &str = "-ERR DEBUG command not allowed. If the enable-debug-command option is set to \"local\", you can \
      run it from a local connection, otherwise you need to set this option in the configuration file, and then restart \
      the server.\r\n";
 
@@ -15,21 +15,21 @@ fn open() -> Rig {
 }
 
 #[test]
-fn it_is_closed_unless_an_option_opens_it() {
+fn debug_is_refused_unless_enable_debug_command_allows_it() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
-    assert_eq!(rig.ask(client, "DEBUG DIGEST"), CLOSED);
+    assert_eq!(rig.ask(client, "DEBUG DIGEST"), NOT_ALLOWED);
     let mut rig = Rig::standalone("enable-debug-command local\nprotected-mode no");
     let (near, far) = (
         rig.client_from("127.0.0.1:1"),
         rig.client_from("10.1.1.1:1"),
     );
-    assert_eq!(rig.ask(far, "DEBUG LOG x"), CLOSED);
+    assert_eq!(rig.ask(far, "DEBUG LOG x"), NOT_ALLOWED);
     assert_eq!(rig.ask(near, "DEBUG LOG x"), "+OK\r\n");
     assert!(rig.logged("DEBUG LOG: x"));
 }
 
 #[test]
-fn unknown_subcommands_and_wrong_counts_are_refused_alike() {
+fn debug_unknown_subcommand_and_wrong_arity_return_same_error() {
     let (mut rig, [client]) = open().with_clients();
     for name in ["NOPE", "JMAP", "OBJECT", "SLEEP", "LEAK"] {
         assert_eq!(
@@ -42,7 +42,7 @@ fn unknown_subcommands_and_wrong_counts_are_refused_alike() {
 }
 
 #[test]
-fn keys_are_described() {
+fn debug_object_reports_encoding_and_idle_time() {
     let (mut rig, [client]) = open().with_clients();
     assert_eq!(rig.ask(client, "DEBUG OBJECT key"), "-ERR no such key\r\n");
     rig.ask(client, "SET key abc");
@@ -74,7 +74,7 @@ fn keys_are_described() {
 }
 
 #[test]
-fn a_reload_changes_nothing() {
+fn debug_reload_preserves_dataset_digest() {
     let (mut rig, [client]) = open().with_clients();
     for command in [
         "SET string 1",
@@ -93,22 +93,22 @@ fn a_reload_changes_nothing() {
     assert_ne!(before, format!("+{}\r\n", "0".repeat(40)));
     for reload in ["DEBUG RELOAD", "DEBUG RELOAD MERGE NOFLUSH"] {
         assert_eq!(rig.ask(client, reload), "");
-        rig.settle();
+        rig.run_pending();
         assert_eq!(rig.read(client), "+OK\r\n");
         assert_eq!(rig.ask(client, "DEBUG DIGEST"), before);
     }
     rig.ask(client, "DEL string");
     assert_eq!(rig.ask(client, "DEBUG RELOAD NOSAVE"), "");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(rig.read(client), "+OK\r\n");
     assert_eq!(rig.ask(client, "DEBUG DIGEST"), before);
     assert_eq!(
         rig.ask(client, "DEBUG RELOAD NOW"),
         "-ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.\r\n"
     );
-    // Every key meets itself.
+    // Without `MERGE`, every loaded key is a duplicate.
     assert_eq!(rig.ask(client, "DEBUG RELOAD NOFLUSH"), "");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(
         rig.read(client),
         "-ERR Error trying to load the RDB dump, check server logs.\r\n"
@@ -118,7 +118,7 @@ fn a_reload_changes_nothing() {
 }
 
 #[test]
-fn populated_keys_are_padded_and_never_overwritten() {
+fn debug_populate_pads_values_and_keeps_existing_keys() {
     let (mut rig, [client]) = open().with_clients();
     rig.ask(client, "SET key:1 mine");
     assert_eq!(rig.ask(client, "DEBUG POPULATE 3"), "+OK\r\n");
@@ -145,7 +145,7 @@ fn populated_keys_are_padded_and_never_overwritten() {
 }
 
 #[test]
-fn every_kind_of_reply_in_both_protocols() {
+fn debug_protocol_returns_each_reply_type_in_resp2_and_resp3() {
     let kinds = [
         ("string", "$11\r\nHello World\r\n", "$11\r\nHello World\r\n"),
         ("double", "$5\r\n3.141\r\n", ",3.141\r\n"),
@@ -192,7 +192,7 @@ fn every_kind_of_reply_in_both_protocols() {
 }
 
 #[test]
-fn expiry_and_the_cron_can_be_stopped() {
+fn debug_set_active_expire_and_pause_cron_stop_expiry() {
     let (mut rig, [client]) = open().with_clients();
     assert_eq!(rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0"), "+OK\r\n");
     rig.ask(client, "SET key v PX 100");
@@ -208,7 +208,7 @@ fn expiry_and_the_cron_can_be_stopped() {
 }
 
 #[test]
-fn a_crash_is_up_to_the_shell() {
+fn debug_crash_subcommands_emit_crash_event() {
     for name in ["SEGFAULT", "PANIC", "ASSERT", "OOM"] {
         let (mut rig, [client]) = open().with_clients();
         let both = [encode(&format!("DEBUG {name}")), encode("SET a 1")].concat();
@@ -221,7 +221,7 @@ fn a_crash_is_up_to_the_shell() {
 }
 
 #[test]
-fn the_history_can_get_another_name() {
+fn debug_change_repl_id_changes_replication_id() {
     let (mut rig, [client]) = open().with_clients();
     let name = |rig: &mut Rig| {
         let info = rig.ask(client, "INFO replication");
@@ -235,7 +235,7 @@ fn the_history_can_get_another_name() {
 }
 
 #[test]
-fn thresholds_are_memory_values() {
+fn debug_quicklist_packed_threshold_validates_memory_value() {
     let (mut rig, [client]) = open().with_clients();
     for (value, works) in [
         ("200b", true),
@@ -250,7 +250,7 @@ fn thresholds_are_memory_values() {
 }
 
 #[test]
-fn strings_are_measured() {
+fn debug_sdslen_reports_lengths_of_string_values_only() {
     let (mut rig, [client]) = open().with_clients();
     rig.ask(client, "SET key value");
     rig.ask(client, "SET number 12");
@@ -266,7 +266,7 @@ fn strings_are_measured() {
 }
 
 #[test]
-fn checksums_of_payloads_need_not_be_right() {
+fn debug_skip_checksum_validation_lets_restore_accept_bad_checksum() {
     let (mut rig, [client]) = open().with_clients();
     let restore = b"*4\r\n$7\r\nRESTORE\r\n$1\r\nk\r\n$1\r\n0\r\n$13\r\n\x00\x01v\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\r\n";
     let wrong = "-ERR DUMP payload version or checksum are wrong\r\n";
@@ -280,7 +280,7 @@ fn checksums_of_payloads_need_not_be_right() {
 }
 
 #[test]
-fn clients_are_counted_by_what_they_hold() {
+fn debug_client_eviction_lists_memory_buckets() {
     let (mut rig, [client]) = open().with_clients();
     assert_eq!(
         rig.ask(client, "DEBUG CLIENT-EVICTION"),
@@ -293,7 +293,7 @@ fn clients_are_counted_by_what_they_hold() {
 }
 
 #[test]
-fn faults_of_the_bus_are_asked_of_the_control_plane() {
+fn debug_cluster_subcommands_are_forwarded_to_control_plane() {
     let (mut rig, [client]) = open().with_clients();
     assert_eq!(
         rig.ask(client, "DEBUG DROP-CLUSTER-PACKET-FILTER 1"),

@@ -1,4 +1,4 @@
-//! What a replica does with the payload of a full synchronisation (`repl-diskless-load`), and what clients see of it.
+//! The `repl-diskless-load` modes of a full resync, and their effects on clients of the replica.
 
 use crate::support::Rig;
 use crate::support::files::full;
@@ -6,7 +6,7 @@ use crate::support::net::Net;
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory\r\n";
 
-/// Rig 1 holds keys of its own and is about to copy from rig 0.
+/// Returns two independent servers with the given `repl-diskless-load` mode.
 fn servers(load: &str) -> Net {
     let text = format!(
         "repl-diskless-load {load}\nsave \"\"\nrdbcompression no\n\
@@ -15,14 +15,14 @@ fn servers(load: &str) -> Net {
     Net::start(2, &text)
 }
 
-/// The primary takes a tenth of a second per key from now on.
+/// Makes the primary take 100 ms per key in later snapshots.
 fn slow_down(net: &mut Net) {
     net.ask(0, "CONFIG SET rdb-key-save-delay 100000");
-    // What is short would otherwise be loaded as a whole.
+    // Without a load delay, the replica would load a small RDB in a single step.
     net.ask(1, "CONFIG SET key-load-delay 1");
 }
 
-/// The same history, but too much of it to continue.
+/// Starts a slow full resync with an unchanged replication ID, by overflowing the backlog.
 fn fall_behind(net: &mut Net) {
     net.ask(0, "DEBUG POPULATE 50 key 70000");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -42,7 +42,7 @@ fn fall_behind(net: &mut Net) {
 }
 
 #[test]
-fn all_ways_lead_to_the_same_data() {
+fn every_diskless_load_mode_yields_primary_dataset() {
     for load in ["disabled", "on-empty-db", "swapdb"] {
         for diskless in ["yes", "no"] {
             for piece in [1, 100, 100_000] {
@@ -56,7 +56,7 @@ fn all_ways_lead_to_the_same_data() {
                 net.ask(0, "SET after 1");
                 let theirs = net.ask(0, "DEBUG DIGEST");
                 assert_eq!(net.ask(1, "DEBUG DIGEST"), theirs, "{load} {diskless}");
-                // The second time there is something already.
+                // Resync again, this time into a nonempty keyspace.
                 net.ask(1, "REPLICAOF NO ONE");
                 net.ask(1, "SET own 1");
                 net.ask(1, "DEBUG CHANGE-REPL-ID");
@@ -70,7 +70,7 @@ fn all_ways_lead_to_the_same_data() {
 }
 
 #[test]
-fn the_same_history_is_shown_while_its_next_state_is_loaded_beside_it() {
+fn swapdb_load_with_same_replid_serves_old_data_meanwhile() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
@@ -86,7 +86,7 @@ fn the_same_history_is_shown_while_its_next_state_is_loaded_beside_it() {
 }
 
 #[test]
-fn options_that_change_during_a_load_hold_for_the_new_data() {
+fn config_set_during_swapdb_load_applies_to_new_dataset() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     assert_eq!(net.info(1, "async_loading"), "1");
@@ -99,7 +99,7 @@ fn options_that_change_during_a_load_hold_for_the_new_data() {
 }
 
 #[test]
-fn a_broken_load_beside_the_old_data_leaves_it() {
+fn interrupted_swapdb_load_keeps_old_data() {
     let mut net = servers("swapdb");
     fall_behind(&mut net);
     net.ask(0, "CONFIG SET repl-diskless-sync-delay 5");
@@ -111,7 +111,7 @@ fn a_broken_load_beside_the_old_data_leaves_it() {
 }
 
 #[test]
-fn another_history_is_not_mixed_up_with_ours() {
+fn swapdb_load_with_different_replid_returns_loading() {
     let mut net = servers("swapdb");
     net.ask(1, "SET own 1");
     net.ask(0, "DEBUG POPULATE 50 key 70000");
@@ -128,7 +128,7 @@ fn another_history_is_not_mixed_up_with_ours() {
 }
 
 #[test]
-fn what_is_loaded_into_an_empty_keyspace_is_gone_if_it_breaks() {
+fn interrupted_on_empty_db_load_leaves_keyspace_empty() {
     let mut net = servers("on-empty-db");
     net.ask(0, "DEBUG POPULATE 50 key 70000");
     slow_down(&mut net);
@@ -142,7 +142,7 @@ fn what_is_loaded_into_an_empty_keyspace_is_gone_if_it_breaks() {
 }
 
 #[test]
-fn a_file_that_cannot_be_written_leaves_what_is_there() {
+fn rdb_write_error_on_replica_keeps_old_data_until_retry() {
     let mut net = servers("disabled");
     net.ask(1, "SET own 1");
     let full = full();
@@ -157,13 +157,13 @@ fn a_file_that_cannot_be_written_leaves_what_is_there() {
 }
 
 #[test]
-fn a_transfer_that_breaks_leaves_the_place_to_continue_from() {
+fn interrupted_full_resync_allows_partial_resync_with_old_primary() {
     let mut net = servers("disabled");
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     let id = net.info(1, "master_replid");
-    // A primary with another history makes a snapshot that is never finished.
+    // A second primary, with another replication ID, never finishes its snapshot.
     let mut other = Rig::seeded(
         "port 7002\nrepl-diskless-sync-delay 0\nenable-debug-command yes\n",
         9,
@@ -185,7 +185,7 @@ fn a_transfer_that_breaks_leaves_the_place_to_continue_from() {
 }
 
 #[test]
-fn a_new_role_ends_a_load() {
+fn promotion_during_load_aborts_it_and_accepts_writes() {
     for load in ["disabled", "on-empty-db"] {
         let mut net = servers(load);
         net.ask(0, "DEBUG POPULATE 50 key 10");
@@ -200,7 +200,7 @@ fn a_new_role_ends_a_load() {
 }
 
 #[test]
-fn a_payload_that_is_loaded_slowly_is_not_read_ahead() {
+fn slow_load_pauses_reading_from_primary() {
     let mut net = servers("swapdb");
     net.ask(0, "CONFIG SET rdbcompression no");
     net.ask(0, "DEBUG POPULATE 20 key 200000");

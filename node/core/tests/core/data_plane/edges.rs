@@ -1,10 +1,11 @@
-//! Arguments at the edges of numbers and of nesting (row 31): what brought servers down is an error, and the next command is served.
+//! Extreme numbers and nesting depths that have crashed Redis must return errors (row 31 of the bad
+//! input list).
 
 use crate::support::Rig;
 
-/// CVE-2022-35977 and CVE-2021-41099: sums of offsets and lengths that wrap around.
+/// CVE-2022-35977 and CVE-2021-41099: integer overflow of offset plus length.
 #[test]
-fn row_31_offsets_near_the_largest_number() {
+fn row_31_huge_offsets_do_not_overflow() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "RPUSH l 3 1 2");
     let too_long = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n";
@@ -31,9 +32,9 @@ fn row_31_offsets_near_the_largest_number() {
     }
 }
 
-/// CVE-2023-28856: a field that holds no number any more ends the server when it is read.
+/// CVE-2023-28856: an invalid float stored in a hash field crashed Redis when it was read.
 #[test]
-fn row_31_sums_that_are_no_numbers() {
+fn row_31_float_increment_rejects_nan_and_infinity() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for increment in ["nan", "-nan", "inf", "-inf", "infinity", "1e5000"] {
         let reply = rig.ask(client, &format!("HINCRBYFLOAT h f {increment}"));
@@ -50,9 +51,9 @@ fn row_31_sums_that_are_no_numbers() {
     assert_eq!(rig.ask(client, "ZINCRBY z -inf a"), not_a_number);
 }
 
-/// CVE-2021-29477: the table of two long strings.
+/// CVE-2021-29477: overflow in the size of the `LCS` table for two long strings.
 #[test]
-fn row_31_the_table_of_lcs_is_bounded() {
+fn row_31_lcs_of_long_strings_returns_memory_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let long = vec![b'x'; 200_000];
     rig.call(client, &[b"MSET", b"a", &long, b"b", &long]);
@@ -60,9 +61,9 @@ fn row_31_the_table_of_lcs_is_bounded() {
     assert!(reply.starts_with("-ERR Insufficient memory"), "{reply}");
 }
 
-/// CVE-2024-31227: a rule that ends where its pattern should be.
+/// CVE-2024-31227: an ACL rule that ends before its key pattern.
 #[test]
-fn row_31_rules_without_their_end() {
+fn row_31_incomplete_acl_rules_are_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for rule in ["%", "%R", "%R~", "(%", "(%)", "(%R)", "(", "(()", "(~k"] {
         let reply = rig.ask(client, &format!("ACL SETUSER u {rule}"));
@@ -73,9 +74,9 @@ fn row_31_rules_without_their_end() {
     }
 }
 
-/// CVE-2022-24834: texts and tables that libraries of scripts write.
+/// CVE-2022-24834: heap overflow in the Lua `cjson` library.
 #[test]
-fn row_31_json_that_grows_or_nests() {
+fn row_31_cjson_rejects_deep_nesting_and_encodes_large_strings() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let deep = "local t = {} for _ = 1, 1001 do t = {t} end return cjson.encode(t)";
     let reply = rig.call(client, &[b"EVAL", deep.as_bytes(), b"0"]);

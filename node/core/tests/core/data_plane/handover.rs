@@ -1,11 +1,11 @@
-//! `FAILOVER`: a primary hands its role to a replica, or keeps it.
+//! The `FAILOVER` command of standalone servers.
 
 use crate::support::Rig;
 use crate::support::net::Net;
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.\r\n";
 
-/// Rig 0 is the primary of the others.
+/// Returns `count` servers, in which rig 0 is the primary of the others.
 fn servers(count: u64) -> Net {
     let mut net = Net::start(count, "");
     for n in 1..net.rigs.len() {
@@ -24,39 +24,39 @@ fn state(net: &mut Net, n: usize) -> String {
 }
 
 #[test]
-fn the_replica_takes_the_role_without_a_full_synchronisation() {
-    for words in ["", " TO 127.0.0.1 7001", " TO 127.0.0.1 7001 TIMEOUT 5000"] {
+fn failover_promotes_replica_without_full_resync() {
+    for args in ["", " TO 127.0.0.1 7001", " TO 127.0.0.1 7001 TIMEOUT 5000"] {
         let mut net = servers(3);
-        if words.is_empty() {
-            // Any replica, but only one of them has everything.
+        if args.is_empty() {
+            // No target is named. Interrupt replication so that the replicas have to catch up.
             net.cut(2);
             net.unreachable.push(0);
             net.ask_locally(0, "SET last 1");
             net.unreachable.clear();
             net.advance_ms(40);
         }
-        assert_eq!(net.ask(0, &format!("FAILOVER{words}")), "+OK\r\n");
+        assert_eq!(net.ask(0, &format!("FAILOVER{args}")), "+OK\r\n");
         net.advance_ms(2500);
         let (host, roles): (_, Vec<String>) = (
             net.ask(0, "ROLE"),
             (0..3).map(|n| state(&mut net, n)).collect(),
         );
-        let heir = if host.contains(":7001\r\n") { 1 } else { 2 };
-        assert_eq!(roles[0], "slave no-failover", "{words}");
-        assert_eq!(roles[heir], "master no-failover", "{words}");
-        net.ask(heir, "SET after 1");
+        let promoted = if host.contains(":7001\r\n") { 1 } else { 2 };
+        assert_eq!(roles[0], "slave no-failover", "{args}");
+        assert_eq!(roles[promoted], "master no-failover", "{args}");
+        net.ask(promoted, "SET after 1");
         net.advance_ms(1500);
         for n in 0..net.rigs.len() {
-            assert_eq!(net.ask(n, "GET after"), "$1\r\n1\r\n", "{words}: {n}");
+            assert_eq!(net.ask(n, "GET after"), "$1\r\n1\r\n", "{args}: {n}");
         }
-        let stats = net.ask(heir, "INFO stats");
-        assert!(stats.contains("sync_full:0\r\n"), "{words}: {stats}");
-        assert!(net.rigs[heir].logged("Failover request received for replid "));
+        let stats = net.ask(promoted, "INFO stats");
+        assert!(stats.contains("sync_full:0\r\n"), "{args}: {stats}");
+        assert!(net.rigs[promoted].logged("Failover request received for replid "));
     }
 }
 
 #[test]
-fn what_is_impossible_is_refused() {
+fn failover_with_invalid_arguments_or_state_is_rejected() {
     let mut net = servers(2);
     for (command, error) in [
         ("FAILOVER ABORT", "No failover in progress."),
@@ -104,9 +104,9 @@ fn what_is_impossible_is_refused() {
 }
 
 #[test]
-fn while_it_goes_on_neither_roles_nor_replicas_change() {
+fn failover_in_progress_rejects_role_changes_until_aborted() {
     let mut net = servers(2);
-    // Nothing is delivered, so the replica stays behind.
+    // The write is not delivered, so the replica lags.
     net.ask_locally(0, "SET more 1");
     assert_eq!(net.ask_locally(0, "FAILOVER"), "+OK\r\n");
     for (command, answer) in [
@@ -133,7 +133,7 @@ fn while_it_goes_on_neither_roles_nor_replicas_change() {
 }
 
 #[test]
-fn a_replica_that_does_not_catch_up_in_time_gets_the_role_only_by_force() {
+fn failover_timeout_promotes_lagging_replica_only_with_force() {
     for (force, expected) in [
         ("", "master no-failover"),
         (" FORCE", "slave failover-in-progress"),
@@ -158,7 +158,7 @@ fn a_replica_that_does_not_catch_up_in_time_gets_the_role_only_by_force() {
 }
 
 #[test]
-fn writes_are_held_back_until_it_is_decided_who_takes_them() {
+fn write_paused_during_failover_fails_with_readonly_afterward() {
     let mut net = servers(2);
     net.ask_locally(0, "SET more 1");
     net.ask_locally(0, "FAILOVER");
@@ -170,9 +170,9 @@ fn writes_are_held_back_until_it_is_decided_who_takes_them() {
 }
 
 #[test]
-fn a_refused_role_is_kept() {
+fn failover_rejected_by_target_restores_primary_role() {
     let mut net = servers(2);
-    // The news that the replica has become a primary of its own is not delivered.
+    // The primary does not learn that the replica was promoted, because the link is not pumped.
     net.ask_locally(1, "REPLICAOF NO ONE");
     let writer = net.rigs[0].client();
     assert_eq!(net.ask_locally(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
@@ -192,7 +192,7 @@ fn a_refused_role_is_kept() {
 }
 
 #[test]
-fn an_offer_is_repeated_until_it_is_answered_or_aborted() {
+fn failover_to_unreachable_target_retries_until_success_or_abort() {
     let mut net = servers(2);
     net.unreachable.push(1);
     assert_eq!(net.ask(0, "FAILOVER TO 127.0.0.1 7001"), "+OK\r\n");
@@ -210,7 +210,7 @@ fn an_offer_is_repeated_until_it_is_answered_or_aborted() {
 }
 
 #[test]
-fn clients_that_can_are_sent_to_the_primary() {
+fn replica_redirects_clients_with_capa_redirect_to_primary() {
     let mut net = servers(2);
     let sent = "-REDIRECT 127.0.0.1:7000\r\n";
     let disabled = "-ERR This instance has cluster support disabled\r\n";
@@ -241,7 +241,7 @@ fn clients_that_can_are_sent_to_the_primary() {
 }
 
 #[test]
-fn clients_that_wait_are_sent_to_the_new_primary() {
+fn failover_redirects_blocked_clients_unless_readonly() {
     let mut net = servers(2);
     let (waiting, staying) = (net.rigs[0].client(), net.rigs[0].client());
     for client in [waiting, staying] {
@@ -257,12 +257,12 @@ fn clients_that_wait_are_sent_to_the_new_primary() {
     assert!(!net.rigs[0].closed.contains(&waiting));
     net.ask(1, "XADD s 1-1 a b");
     net.advance_ms(40);
-    let heard = net.rigs[0].read(staying);
-    assert!(heard.contains("1-1"), "{heard}");
+    let received = net.rigs[0].read(staying);
+    assert!(received.contains("1-1"), "{received}");
 }
 
 #[test]
-fn clients_go_on_waiting_if_the_role_is_refused() {
+fn aborted_failover_keeps_clients_blocked() {
     let mut net = servers(2);
     let waiting = net.rigs[0].client();
     assert_eq!(net.ask_as(0, waiting, "BLPOP list 0"), "");

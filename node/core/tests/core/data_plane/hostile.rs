@@ -1,5 +1,5 @@
-//! Hostile bytes, seeded: mangled requests of clients, and (row 30) a primary that lies. Nothing may panic, no
-//! session may reach another, and a healthy client is served as if nothing had happened.
+//! Seeded fuzzing with corrupt client requests and corrupt replication streams (row 30 of the bad
+//! input list). The server must not panic and must keep serving other clients.
 
 use rand_core::{Rng as _, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -80,7 +80,7 @@ fn request(rng: &mut Pcg64Mcg) -> Vec<u8> {
 }
 
 #[test]
-fn mangled_requests_harm_nobody_else() {
+fn corrupt_requests_do_not_affect_other_clients() {
     for seed in 0..60 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut rig = match seed % 3 {
@@ -129,8 +129,8 @@ fn mangled_requests_harm_nobody_else() {
     }
 }
 
-/// What a primary says in a full synchronisation, and some stream.
-fn dialogue(stream: &[&str]) -> Vec<u8> {
+/// Returns the bytes that a primary sends for a full resync, followed by `stream`.
+fn primary_output(stream: &[&str]) -> Vec<u8> {
     let mut rdb = shoal_rdb::Writer::new(shoal_rdb::WriterConfig::default());
     rdb.select_db(0);
     rdb.string(&shoal_rdb::Attributes::default(), b"key", b"value");
@@ -155,12 +155,12 @@ const STREAM: [&str; 7] = [
     "PING",
     "REPLCONF GETACK *",
 ];
-/// What cannot be applied.
-const NONSENSE: [&str; 3] = ["SELECT 99", "SET b 1", "NOSUCH x"];
+/// Commands that make a replica fail to apply the stream.
+const INVALID: [&str; 3] = ["SELECT 99", "SET b 1", "NOSUCH x"];
 
 #[test]
-fn row_30_a_lying_primary_costs_at_most_the_link() {
-    let truth = dialogue(&[&STREAM[..], &NONSENSE].concat());
+fn row_30_corrupt_replication_stream_leaves_replica_usable() {
+    let intact = primary_output(&[&STREAM[..], &INVALID].concat());
     for seed in 0..600 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut rig = Rig::standalone("replicaof 127.0.0.1 7000");
@@ -171,7 +171,7 @@ fn row_30_a_lying_primary_costs_at_most_the_link() {
         )));
         let client = rig.client();
         for _ in 0..3 {
-            let mut bytes = truth.clone();
+            let mut bytes = intact.clone();
             mangle(&mut rng, &mut bytes);
             rig.primary_link(PrimaryLinkInput::Connected);
             let size = 1 + rng.next_u32() as usize % 200;
@@ -189,10 +189,10 @@ fn row_30_a_lying_primary_costs_at_most_the_link() {
 }
 
 #[test]
-fn the_undamaged_dialogue_is_understood() {
+fn intact_replication_stream_is_applied_byte_by_byte() {
     let mut rig = Rig::standalone("replicaof 127.0.0.1 7000");
     rig.primary_link(PrimaryLinkInput::Connected);
-    for byte in dialogue(&STREAM) {
+    for byte in primary_output(&STREAM) {
         rig.primary_link(PrimaryLinkInput::Bytes(&[byte]));
     }
     rig.drain();

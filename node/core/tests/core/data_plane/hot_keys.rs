@@ -1,10 +1,10 @@
-//! `HOTKEYS`, in the words of Redis 8.6 and of Valkey 9.2.
+//! `HOTKEYS`, in the variants of Redis 8.6 and Valkey 9.2.
 
 use shoal_core::ClientId;
 
 use crate::support::{Rig, encode, whole_cluster};
 
-/// Sends `rounds` pipelines in which `a` stands as often as all other keys together.
+/// Sends `rounds` pipelines in which half of the commands access key `a`.
 fn use_keys(rig: &mut Rig, client: ClientId, rounds: usize) {
     for round in 0..rounds {
         let other = format!("GET other{round}");
@@ -13,7 +13,7 @@ fn use_keys(rig: &mut Rig, client: ClientId, rounds: usize) {
     }
 }
 
-/// The number behind a name.
+/// Returns the integer value of the field `name` in a reply.
 fn number(reply: &str, name: &str) -> u64 {
     let (_, rest) = reply.split_once(&format!("\r\n{name}\r\n:")).expect(name);
     let end = rest.find('\r').expect("a line");
@@ -21,7 +21,7 @@ fn number(reply: &str, name: &str) -> u64 {
 }
 
 #[test]
-fn the_last_window_shows_the_keys_that_were_used_the_most() {
+fn hotkeys_get_reports_most_accessed_keys_of_last_window() {
     let options = "hotkey-top-k 2\nhotkey-window-seconds 2\nhotkey-sampling-percentage";
     for (percent, tolerance) in [(100, 0), (10, 500)] {
         let (mut rig, [client]) = Rig::standalone(&format!("{options} {percent}\n")).with_clients();
@@ -46,7 +46,7 @@ fn the_last_window_shows_the_keys_that_were_used_the_most() {
 }
 
 #[test]
-fn a_session_finds_the_keys_that_cost_the_most() {
+fn hotkeys_session_reports_top_keys_until_duration_ends() {
     let mut rig = Rig::standalone("");
     let mut time = 0;
     rig.plane.lend_stopwatch(Box::new(move || {
@@ -71,7 +71,7 @@ fn a_session_finds_the_keys_that_cost_the_most() {
     let (_, by_net) = found
         .split_once("by-net-bytes\r\n*4\r\n")
         .expect("two keys");
-    // 20 bytes of a request and 5 of its reply; a transaction is shared.
+    // Each `GET` has 20 request bytes and 5 reply bytes. The transaction adds a share.
     let a = 200 * (20 + 5);
     assert!(
         (a..a + 100).contains(&number(&format!("\r\n{by_net}"), "a")),
@@ -88,9 +88,9 @@ fn a_session_finds_the_keys_that_cost_the_most() {
 }
 
 #[test]
-fn a_session_may_be_about_some_slots() {
+fn hotkeys_session_with_slots_samples_only_those_slots() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
-    // a is in 15495, b in 3300.
+    // `a` is in slot 15495, and `b` in slot 3300.
     rig.ask(
         client,
         "HOTKEYS START METRICS 1 NET SAMPLE 3 SLOTS 4 3300 9 7 8",
@@ -111,7 +111,7 @@ fn a_session_may_be_about_some_slots() {
 }
 
 #[test]
-fn what_is_wrong_with_a_session_is_said() {
+fn hotkeys_with_invalid_arguments_or_state_returns_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (request, expected) in [
         ("START", "METRICS parameter is required"),

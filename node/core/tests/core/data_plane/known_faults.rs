@@ -1,23 +1,23 @@
-//! What brought Redis down through its commands, by the numbers of its CVEs: each is answered, and so is the next one.
-//! Those of its scripts are tested in `shoal-script`, others beside what they concern.
+//! Regression tests for Redis CVEs. Lua CVEs are tested in `shoal-script`, and some others with the
+//! feature that they affect.
 
 use crate::support::Rig;
 
-/// The debugger read beyond the texts that it was sent.
+/// The Lua debugger of Redis read beyond the end of a malformed request.
 #[test]
-fn cve_2021_32672_script_debugger() {
+fn cve_2021_32672_script_debug_is_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for mode in ["YES", "SYNC"] {
         let reply = rig.ask(client, &format!("SCRIPT DEBUG {mode}"));
         assert!(reply.starts_with("-ERR"), "{mode}: {reply}");
     }
-    // What a debugger would take for its own is an ordinary command.
+    // The connection is not in debugger mode, so `EVAL` runs normally.
     assert_eq!(rig.ask(client, "EVAL return(1) 0"), ":1\r\n");
 }
 
-/// Patterns whose stars can be matched in countless ways.
+/// Glob patterns with many `*` took exponential time to match.
 #[test]
-fn cve_2022_36021_patterns_that_take_for_ever() {
+fn cve_2022_36021_glob_with_many_stars_does_not_hang() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.call(client, &[b"SET", &[b'a'; 2000], b"1"]);
     let pattern = [b"a*".repeat(500), b"b".to_vec()].concat();
@@ -26,9 +26,9 @@ fn cve_2022_36021_patterns_that_take_for_ever() {
     assert!(scan.ends_with("*0\r\n"), "{scan}");
 }
 
-/// Patterns so long that matching them used up the stack.
+/// Very long glob patterns overflowed the stack.
 #[test]
-fn cve_2024_31228_patterns_that_nest() {
+fn cve_2024_31228_long_glob_does_not_overflow_stack() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let name = [b'a'; 1_000];
     rig.call(client, &[b"SET", &name, b"1"]);
@@ -53,9 +53,9 @@ fn cve_2024_31228_patterns_that_nest() {
     assert_eq!(rig.ask(client, "DBSIZE"), ":1\r\n");
 }
 
-/// The smallest number has no positive twin.
+/// Negating or doubling the count overflowed.
 #[test]
-fn cve_2023_22458_and_25155_counts_of_random_members() {
+fn cve_2023_22458_and_25155_huge_random_member_count_is_rejected() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "HSET h f v");
     rig.ask(client, "ZADD z 1 m");
@@ -75,17 +75,17 @@ fn cve_2023_22458_and_25155_counts_of_random_members() {
     }
 }
 
-/// The same key twice: what the first one had made was gone.
+/// `MSETNX` with a repeated key failed an assertion.
 #[test]
-fn cve_2023_28425_a_key_that_comes_twice() {
+fn cve_2023_28425_msetnx_with_duplicate_key_succeeds() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "MSETNX k 1 k 2"), ":1\r\n");
     assert_eq!(rig.ask(client, "GET k"), "$1\r\n2\r\n");
 }
 
-/// Places of keys that a command does not have.
+/// Key extraction returned positions outside of the argument list.
 #[test]
-fn cve_2023_36824_keys_of_commands() {
+fn cve_2023_36824_key_extraction_from_malformed_command_does_not_panic() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in [
         "SORT abc STORE invalid STORE stillbad STORE def",
@@ -108,9 +108,9 @@ fn cve_2023_36824_keys_of_commands() {
     }
 }
 
-/// `SORT_RO` told what keys hold that its user may not read.
+/// `SORT_RO` revealed the values of keys that the user was not allowed to read.
 #[test]
-fn cve_2023_41053_keys_that_sort_reads() {
+fn cve_2023_41053_sort_cannot_read_denied_keys() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET secret 1");
     rig.ask(client, "RPUSH own secret");
@@ -130,9 +130,9 @@ fn cve_2023_41053_keys_that_sort_reads() {
     }
 }
 
-/// A client that is cut off for its memory while what it waited for is given to it.
+/// A blocked client was evicted for its memory usage while it was being served.
 #[test]
-fn cve_2026_23479_clients_that_end_as_they_are_served() {
+fn cve_2026_23479_evicting_client_while_unblocking_it_does_not_panic() {
     let (mut rig, [waiting]) = Rig::standalone("maxmemory-clients 200kb").with_clients();
     rig.ask(waiting, "BLPOP l 0");
     let client = rig.client();

@@ -1,4 +1,4 @@
-//! What strangers may not do: the rows of the list of bad input that concern the server's side of RESP.
+//! Limits on client input and output. A `row_NN` prefix refers to the list of bad inputs.
 
 use shoal_core::PeerInfo;
 
@@ -22,22 +22,22 @@ fn row_13_large_headers_are_refused_before_auth() {
         assert_eq!(rig.send(client, bytes), error);
         assert!(rig.closed.contains(&client));
 
-        let friend = rig.client();
-        assert_eq!(rig.ask(friend, "AUTH secret"), "+OK\r\n");
+        let authenticated = rig.client();
+        assert_eq!(rig.ask(authenticated, "AUTH secret"), "+OK\r\n");
         assert_eq!(
-            rig.send(friend, bytes),
+            rig.send(authenticated, bytes),
             "",
             "after AUTH it is only the beginning of a request"
         );
-        assert!(!rig.closed.contains(&friend));
+        assert!(!rig.closed.contains(&authenticated));
     }
 }
 
 #[test]
-fn row_13_a_megabyte_is_the_most_before_auth() {
+fn row_13_oversized_input_before_auth_disconnects_client() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     rig.send(client, b"*10\r\n$4\r\nECHO\r\n");
-    // Ten arguments of 16384 bytes do not reach the limit; what a pipeline leaves pending might.
+    // Ten arguments of 16384 bytes stay below the 1 MiB limit, but pipelined input may not.
     rig.ask(client, "AUTH wrong");
     let junk = vec![b'x'; 64 * 1024];
     for _ in 0..40 {
@@ -47,18 +47,18 @@ fn row_13_a_megabyte_is_the_most_before_auth() {
 }
 
 #[test]
-fn auth_in_the_middle_of_a_pipeline_lifts_the_limits() {
+fn auth_in_pipeline_lifts_limits_for_following_requests() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
-    let words = ["x"; 20].join(" ");
-    let pipeline = [encode("AUTH secret"), encode(&format!("DEL {words}"))].concat();
+    let keys = ["x"; 20].join(" ");
+    let pipeline = [encode("AUTH secret"), encode(&format!("DEL {keys}"))].concat();
     assert_eq!(rig.send(client, &pipeline), "+OK\r\n:0\r\n");
 }
 
 #[test]
-fn row_15_a_locked_out_client_cannot_pile_up_output() {
+fn row_15_unauthenticated_client_with_unread_errors_is_disconnected() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     let pipeline = b"GET x\r\n".repeat(1000);
-    // Nothing is read in between: refusals alone must not fill the memory.
+    // The client never reads, and its `NOAUTH` errors must not exhaust memory.
     rig.write(client, &pipeline);
     rig.drain();
     assert!(rig.closed.contains(&client));
@@ -67,7 +67,7 @@ fn row_15_a_locked_out_client_cannot_pile_up_output() {
 }
 
 #[test]
-fn row_15_one_pipeline_cannot_pass_the_output_limit_by_far() {
+fn row_15_pipeline_stops_soon_after_output_limit() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 100000 0 0");
     let client = rig.client();
     assert_eq!(
@@ -79,11 +79,11 @@ fn row_15_one_pipeline_cannot_pass_the_output_limit_by_far() {
     rig.drain();
     assert!(rig.closed.contains(&client));
     assert!(rig.logged("closed for overcoming of output buffer limits"));
-    // The first batch of requests is answered, and no other.
+    // Only the first batch of requests was executed.
     assert!(rig.plane.keyspace().stats().hits < 100);
 }
 
-/// A few large replies fill the memory, although a batch of small ones does not.
+/// Checking the limit only after each batch would let a few large replies exhaust memory.
 #[test]
 fn large_replies_of_one_batch_stop_at_the_output_limit() {
     let limits = [
@@ -103,7 +103,7 @@ fn large_replies_of_one_batch_stop_at_the_output_limit() {
 }
 
 #[test]
-fn a_transaction_goes_on_without_its_replies_when_they_are_too_long() {
+fn transaction_over_output_limit_completes_and_disconnects_client() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 1000000 0 0");
     let (client, other) = (rig.client(), rig.client());
     rig.ask(client, &format!("SET big {}", "x".repeat(400_000)));
@@ -120,7 +120,7 @@ fn a_transaction_goes_on_without_its_replies_when_they_are_too_long() {
 }
 
 #[test]
-fn a_reply_without_end_ends_at_the_output_limit() {
+fn unbounded_random_member_reply_stops_at_output_limit() {
     for (add, draw) in [
         ("SADD c a b c", "SRANDMEMBER c -9000000000000000000"),
         ("HSET c f v", "HRANDFIELD c -4000000000000000000 WITHVALUES"),
@@ -136,7 +136,7 @@ fn a_reply_without_end_ends_at_the_output_limit() {
 }
 
 #[test]
-fn refusals_before_auth_name_the_reason() {
+fn unauthenticated_requests_return_specific_errors() {
     let (mut rig, [client]) = Rig::standalone(LOCKED).with_clients();
     for (command, answer) in [
         ("GET x", "-NOAUTH Authentication required.\r\n"),
@@ -175,7 +175,7 @@ fn refusals_before_auth_name_the_reason() {
 }
 
 #[test]
-fn auth_without_a_password_set_is_an_error() {
+fn auth_without_configured_password_returns_error() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(
         rig.ask(client, "AUTH x")
@@ -184,11 +184,11 @@ fn auth_without_a_password_set_is_an_error() {
 }
 
 #[test]
-fn row_16_an_authenticated_client_has_a_budget_too() {
+fn row_16_authenticated_client_over_input_limit_is_disconnected() {
     let argument = [b"$65536\r\n".to_vec(), vec![b'x'; 65536], b"\r\n".to_vec()].concat();
     let large = [b"$2000000\r\n".to_vec(), vec![b'x'; 2_000_000]].concat();
     for (budget, sent, line) in [
-        // What is here as a whole is its memory; what is not, its query buffer.
+        // Complete arguments count as client memory, and a partial one as query buffer.
         ("maxmemory-clients 1mb", &argument, "Evicting client"),
         ("client-query-buffer-limit 1mb", &large, "query buffer"),
     ] {
@@ -205,7 +205,7 @@ fn row_16_an_authenticated_client_has_a_budget_too() {
 }
 
 #[test]
-fn arguments_may_together_be_longer_than_the_query_buffer() {
+fn complete_arguments_do_not_count_toward_query_buffer_limit() {
     let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     let long = "x".repeat(700_000);
     let request = encode(&format!("MSET a {long} b {long} c {long}"));
@@ -218,7 +218,7 @@ fn arguments_may_together_be_longer_than_the_query_buffer() {
 }
 
 #[test]
-fn a_client_hears_why_its_query_buffer_is_too_long() {
+fn query_buffer_overflow_sends_error_before_disconnect() {
     let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     let mut reply = String::new();
     for piece in encode(&format!("SET a {}", "x".repeat(3_000_000))).chunks(100_000) {
@@ -232,7 +232,7 @@ fn a_client_hears_why_its_query_buffer_is_too_long() {
 }
 
 #[test]
-fn row_18_strange_lengths_are_refused() {
+fn row_18_invalid_bulk_lengths_are_rejected() {
     for length in [
         "9223372036854775807",
         "9223372036854775808",
@@ -255,7 +255,7 @@ fn row_18_strange_lengths_are_refused() {
 }
 
 #[test]
-fn row_20_inline_limits_and_quotes() {
+fn row_20_inline_request_checks_length_and_quotes() {
     for (bytes, answer) in [
         (
             b"SET \"k\r\n".to_vec(),
@@ -278,7 +278,7 @@ fn row_20_inline_limits_and_quotes() {
 }
 
 #[test]
-fn row_20_http_is_cut_off_without_an_answer() {
+fn row_20_http_request_is_disconnected_before_later_commands_run() {
     for bytes in [
         &b"POST / HTTP/1.1\r\nSET k 1\r\n"[..],
         b"GET\r\nHost: example.org\r\nSET k 1\r\n",
@@ -316,7 +316,7 @@ fn row_21_protocol_errors_are_logged_at_most_once_per_second() {
 }
 
 #[test]
-fn what_one_client_broke_does_not_reach_the_next() {
+fn protocol_error_does_not_affect_next_client() {
     let mut rig = Rig::standalone("");
     for bytes in [
         &b"*2\r\n$3\r\nGET\r\n$x\r\n"[..],
@@ -336,13 +336,13 @@ fn what_one_client_broke_does_not_reach_the_next() {
 }
 
 #[test]
-fn strangers_are_kept_out_by_protected_mode_and_by_the_number_of_clients() {
+fn protected_mode_and_maxclients_reject_connections() {
     let mut rig = Rig::standalone("maxclients 2");
-    let stranger = PeerInfo {
+    let remote = PeerInfo {
         addr: "192.0.2.1:1000".into(),
         ..PeerInfo::default()
     };
-    let rejected = rig.plane.connect(rig.now, stranger).expect_err("protected");
+    let rejected = rig.plane.connect(rig.now, remote).expect_err("protected");
     assert!(rejected.reply.starts_with(b"-DENIED "));
     let (_first, second) = (rig.client(), rig.client());
     let third = PeerInfo {
@@ -358,7 +358,7 @@ fn strangers_are_kept_out_by_protected_mode_and_by_the_number_of_clients() {
 }
 
 #[test]
-fn output_beyond_the_limit_of_its_class_closes() {
+fn client_over_output_buffer_limit_is_disconnected() {
     let mut rig = Rig::standalone("client-output-buffer-limit normal 100kb 0 0");
     let client = rig.client();
     let value = "v".repeat(50 * 1024);
@@ -369,7 +369,7 @@ fn output_beyond_the_limit_of_its_class_closes() {
 }
 
 #[test]
-fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
+fn large_arguments_survive_fragmented_reads_and_pauses() {
     let values = ["a", "bc", "def"].map(|text| text.repeat(1_300_000));
     let [a, b, c] = &values;
     let commands = [
@@ -402,7 +402,7 @@ fn several_large_arguments_arrive_whole_however_they_are_cut_or_held_back() {
 }
 
 #[test]
-fn output_over_its_own_limit_evicts_no_other_client() {
+fn client_over_output_limit_does_not_cause_eviction_of_others() {
     let limits = "maxmemory-clients 3mb\nclient-output-buffer-limit normal 500000 0 0";
     let (mut rig, [greedy, large]) = Rig::standalone(limits).with_clients();
     rig.ask(greedy, "SETRANGE big 600000 x");

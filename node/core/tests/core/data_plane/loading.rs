@@ -1,4 +1,4 @@
-//! Starting with a file: whole, missing, damaged, slow; and going on with the history that it belongs to.
+//! Startup from a valid, missing, corrupt or slow RDB file, and resuming replication from it.
 
 use core::time::Duration;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use shoal_slots::{ClusterState, ClusterView, Role, SlotSet, ViewNode};
 use crate::support::files::{fatal, info, io_error};
 use crate::support::{Rig, node, whole_cluster};
 
-/// The file of a server with some keys.
+/// Returns a disk with an RDB file of `keys` keys, plus one that expires after 50 ms.
 fn saved(text: &str, keys: u32) -> MemoryDisk {
     let mut rig = Rig::standalone(&format!("enable-debug-command yes\n{text}"));
     let client = rig.client();
@@ -17,12 +17,12 @@ fn saved(text: &str, keys: u32) -> MemoryDisk {
     rig.ask(client, "SET gone x PX 50");
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     rig.disk
 }
 
 #[test]
-fn clients_are_answered_while_a_file_is_loaded() {
+fn commands_return_loading_until_rdb_is_loaded() {
     let (mut rig, [client]) = Rig::from_disk("key-load-delay 1000", saved("", 500)).with_clients();
     rig.advance_ms(100);
     assert_eq!(
@@ -50,14 +50,14 @@ fn clients_are_answered_while_a_file_is_loaded() {
 }
 
 #[test]
-fn the_membership_answers_while_data_is_loaded() {
+fn cluster_topology_commands_are_allowed_while_loading() {
     let text = "cluster-enabled yes\nkey-load-delay 1000";
     let mut rig = Rig::from_disk(text, saved("", 500));
     rig.control(first_view());
     rig.advance_ms(100);
     for command in ["NODES", "INFO", "MYID", "MYSHARDID", "SLOTS", "SHARDS"] {
         let client = rig.client();
-        // The question is on its way to the other plane.
+        // The command was forwarded to the control plane, so there is no reply yet.
         assert_eq!(rig.ask(client, &format!("CLUSTER {command}")), "");
     }
     let client = rig.client();
@@ -66,14 +66,14 @@ fn the_membership_answers_while_data_is_loaded() {
 }
 
 #[test]
-fn without_a_file_a_server_starts_empty() {
+fn missing_rdb_starts_empty_server() {
     let (mut rig, [client]) = Rig::boot("", MemoryDisk::default()).with_clients();
     assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n");
     assert!(!fatal(&rig));
 }
 
 #[test]
-fn a_file_that_is_cut_anywhere_ends_the_start() {
+fn rdb_truncated_at_any_offset_is_fatal() {
     let whole = saved("", 20).file("dump.rdb").unwrap().to_vec();
     for len in 0..whole.len() {
         let mut disk = MemoryDisk::default();
@@ -82,13 +82,13 @@ fn a_file_that_is_cut_anywhere_ends_the_start() {
         assert!(fatal(&rig), "{len}");
         assert!(rig.logged("dump.rdb: at offset "), "{len}: {:?}", rig.log);
         let client = rig.client();
-        // It does not pretend to be empty.
+        // A command after the failed load must not panic.
         rig.ask(client, "DBSIZE");
     }
 }
 
 #[test]
-fn a_wrong_checksum_ends_the_start() {
+fn rdb_checksum_mismatch_is_fatal_unless_rdbchecksum_is_off() {
     let mut disk = saved("", 20);
     let mut file = disk.file("dump.rdb").unwrap().to_vec();
     let last = file.len() - 1;
@@ -102,8 +102,8 @@ fn a_wrong_checksum_ends_the_start() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_ends_the_start() {
-    // The first step looks for a manifest of the append-only log.
+fn rdb_read_error_is_fatal() {
+    // Step 0 checks for an AOF manifest.
     for step in 1..3 {
         let mut disk = saved("", 20);
         disk.fail_after(step, io_error());
@@ -114,19 +114,19 @@ fn a_file_that_cannot_be_read_ends_the_start() {
 }
 
 #[test]
-fn more_databases_than_there_are_end_the_start() {
+fn rdb_with_out_of_range_database_is_fatal() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SELECT 9");
     rig.ask(client, "SET a b");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let rig = Rig::boot("databases 5", rig.disk);
     assert!(fatal(&rig));
     assert!(rig.logged("keys of database 9, and there are only 5"));
 }
 
-/// A primary that has had a replica, and one key.
-fn primary_with_a_history() -> (Rig, ClientId) {
+/// Returns a primary with a replication backlog and one key.
+fn primary_with_backlog() -> (Rig, ClientId) {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let replica = rig.client();
     rig.ask(replica, "PSYNC ? -1");
@@ -136,12 +136,12 @@ fn primary_with_a_history() -> (Rig, ClientId) {
 }
 
 #[test]
-fn a_primary_goes_on_with_its_history_under_a_new_name() {
-    let (mut rig, client) = primary_with_a_history();
+fn restarted_primary_accepts_partial_resync_with_previous_replid() {
+    let (mut rig, client) = primary_with_backlog();
     let offset = info(&mut rig, "master_repl_offset");
     let replid = info(&mut rig, "master_replid");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let mut rig = Rig::boot("", rig.disk);
     assert_eq!(info(&mut rig, "master_repl_offset"), offset);
     assert_eq!(info(&mut rig, "master_replid2"), replid);
@@ -154,33 +154,36 @@ fn a_primary_goes_on_with_its_history_under_a_new_name() {
 }
 
 #[test]
-fn a_replica_asks_its_primary_to_go_on_from_its_file() {
-    let (mut rig, client) = primary_with_a_history();
+fn restarted_replica_restores_replid_from_rdb_and_connects() {
+    let (mut rig, client) = primary_with_backlog();
     let replid = info(&mut rig, "master_replid");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let mut rig = Rig::boot("replicaof 127.0.0.1 6380", rig.disk);
     assert_eq!(info(&mut rig, "master_replid"), replid);
-    let dialled = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
-    assert_eq!(rig.events.iter().filter(|event| dialled(event)).count(), 1);
+    let is_connect = |event: &DataEvent| matches!(event, DataEvent::ConnectPrimary { .. });
+    assert_eq!(
+        rig.events.iter().filter(|event| is_connect(event)).count(),
+        1
+    );
 }
 
-/// What the control plane says first: this node owns all slots.
+/// Returns the control plane's initial view, in which this node owns all slots.
 fn first_view() -> ToData {
     ToData::View(Arc::new(whole_cluster()))
 }
 
 #[test]
-fn a_cluster_node_tells_which_slots_have_keys_when_it_knows_its_role() {
+fn cluster_node_reports_loaded_slots_only_after_first_view() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo bar");
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let mut rig = Rig::boot("cluster-enabled yes", rig.disk);
     let loaded = |message: &ToControl| matches!(message, ToControl::Loaded { .. });
     assert!(!rig.messages().iter().any(loaded));
     rig.control(first_view());
-    rig.settle();
+    rig.run_pending();
     let slots = rig
         .messages()
         .into_iter()
@@ -192,21 +195,21 @@ fn a_cluster_node_tells_which_slots_have_keys_when_it_knows_its_role() {
 }
 
 #[test]
-fn an_end_before_the_role_is_known_leaves_the_file() {
+fn shutdown_before_first_view_does_not_overwrite_rdb() {
     let disk = saved("", 20);
     let file = disk.file("dump.rdb").unwrap().to_vec();
     let mut rig = Rig::from_disk("cluster-enabled yes\nsave 3600 1", disk);
     rig.plane
         .request_shutdown(rig.now, ShutdownRequest::default());
-    rig.settle();
+    rig.run_pending();
     let ended = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
     assert!(rig.has_event(ended));
     assert_eq!(rig.disk.file("dump.rdb").unwrap(), file);
 }
 
-/// The disk is quicker than the control plane here: nobody may conclude from it that there was nothing to lose.
+/// The disk reports the missing file before the first view shows that this node has a replica.
 #[test]
-fn what_a_missing_file_means_depends_on_the_replicas() {
+fn primary_with_replica_and_no_data_file_reports_data_loss() {
     for log in ["no", "yes"] {
         let text = format!("cluster-enabled yes\nappendonly {log}");
         let mut rig = Rig::boot(&text, MemoryDisk::default());
@@ -219,10 +222,11 @@ fn what_a_missing_file_means_depends_on_the_replicas() {
             ..node(1)
         });
         rig.control(ToData::View(Arc::new(view.build())));
-        rig.settle();
-        let told = rig.messages();
+        rig.run_pending();
+        let messages = rig.messages();
         assert!(
-            told.iter()
+            messages
+                .iter()
                 .any(|it| matches!(it, ToControl::DataLost(true))),
             "{log}"
         );
@@ -230,7 +234,7 @@ fn what_a_missing_file_means_depends_on_the_replicas() {
 }
 
 #[test]
-fn functions_are_saved_loaded_and_replaced() {
+fn functions_survive_debug_reload_and_restart() {
     let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let source = "#!lua name=lib\nredis.register_function('f', function() return 7 end)";
     assert_eq!(
@@ -239,7 +243,7 @@ fn functions_are_saved_loaded_and_replaced() {
     );
     for reload in ["DEBUG RELOAD", "DEBUG RELOAD NOFLUSH MERGE"] {
         assert_eq!(rig.ask(client, reload), "");
-        rig.settle();
+        rig.run_pending();
         assert_eq!(rig.read(client), "+OK\r\n");
         assert_eq!(rig.ask(client, "FCALL f 0"), ":7\r\n");
     }

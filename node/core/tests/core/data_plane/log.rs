@@ -1,4 +1,4 @@
-//! The append-only log: what reaches the disk when, who waits for it, and what a restart finds.
+//! AOF writes, fsync policies, disk errors and loading at startup.
 
 use core::time::Duration;
 
@@ -7,7 +7,7 @@ use shoal_core::{ClientId, DataEvent, DiskOperation, Lane, MemoryDisk};
 use crate::support::Rig;
 use crate::support::files::{aof_path, ask, digest, fatal, full, info};
 
-/// A server with a log, on this disk.
+/// Starts a server with the AOF enabled on `disk`.
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nenable-debug-command yes\nsave \"\"\n{text}");
     Rig::boot(&text, disk)
@@ -26,7 +26,7 @@ fn text(rig: &Rig, name: &str) -> String {
 }
 
 #[test]
-fn the_first_start_makes_a_base_an_increment_and_a_manifest() {
+fn first_start_creates_aof_base_incr_and_manifest() {
     let rig = fresh("");
     let names: Vec<&str> = rig.disk.names().collect();
     assert_eq!(
@@ -47,7 +47,7 @@ fn the_first_start_makes_a_base_an_increment_and_a_manifest() {
 }
 
 #[test]
-fn what_is_logged_is_there_after_a_restart() {
+fn aof_restores_writes_after_restart() {
     let (mut rig, [client]) = fresh("").with_clients();
     for command in [
         "SET a 1",
@@ -67,27 +67,27 @@ fn what_is_logged_is_there_after_a_restart() {
     assert!(text.contains("*1\r\n$5\r\nMULTI\r\n*3\r\n$3\r\nSET\r\n$1\r\nb"));
     assert!(text.contains("PXAT") && !text.contains("GET\r\n$1\r\na"));
     let before = digest(&mut rig);
-    let mut again = start("", rig.disk.clone());
-    assert_eq!(digest(&mut again), before);
-    assert!(again.logged("Opening AOF incr file appendonly.aof.1.incr.aof on server start"));
-    assert!(again.logged("DB loaded from base file appendonly.aof.1.base.rdb: "));
-    assert!(again.logged("DB loaded from incr file appendonly.aof.1.incr.aof: "));
-    // The last increment goes on, with its own choice of a database.
-    let client = again.client();
-    ask(&mut again, client, "SET d 4");
+    let mut restarted = start("", rig.disk.clone());
+    assert_eq!(digest(&mut restarted), before);
+    assert!(restarted.logged("Opening AOF incr file appendonly.aof.1.incr.aof on server start"));
+    assert!(restarted.logged("DB loaded from base file appendonly.aof.1.base.rdb: "));
+    assert!(restarted.logged("DB loaded from incr file appendonly.aof.1.incr.aof: "));
+    // New writes are appended to the last incremental file, after a new `SELECT`.
+    let client = restarted.client();
+    ask(&mut restarted, client, "SET d 4");
     assert_eq!(
-        again.disk.file(&aof_path("1.incr.aof")).unwrap().len(),
+        restarted.disk.file(&aof_path("1.incr.aof")).unwrap().len(),
         text.len() + 23 + 27
     );
 }
 
 #[test]
-fn with_always_nobody_is_told_before_the_disk_has_it() {
+fn appendfsync_always_withholds_replies_until_fsync() {
     let (mut rig, [writer, reader]) = fresh("appendfsync always").with_clients();
     assert_eq!(rig.ask(reader, "PING"), "+PONG\r\n");
     rig.disk_stalls = true;
     assert_eq!(rig.ask(writer, "SET a 1"), "");
-    // Who sees it waits too.
+    // A read that reveals the write also waits.
     assert_eq!(rig.ask(reader, "GET a"), "");
     rig.resume_disk();
     assert_eq!(rig.read(writer), "+OK\r\n");
@@ -100,7 +100,7 @@ fn with_always_nobody_is_told_before_the_disk_has_it() {
 }
 
 #[test]
-fn with_always_a_quick_disk_is_waited_for_at_once() {
+fn appendfsync_always_syncs_on_data_thread_if_disk_is_fast() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     let stalled = |rig: &mut Rig| {
         rig.disk_stalls = true;
@@ -111,7 +111,7 @@ fn with_always_a_quick_disk_is_waited_for_at_once() {
         (answer.is_empty(), synced)
     };
     assert!(stalled(&mut rig).0, "another thread syncs");
-    rig.disk_takes = Duration::from_micros(100);
+    rig.disk_latency = Duration::from_micros(100);
     for _ in 0..40 {
         rig.ask(client, "INCR n");
     }
@@ -120,35 +120,39 @@ fn with_always_a_quick_disk_is_waited_for_at_once() {
     disk.crash();
     let log = disk.file(&aof_path("1.incr.aof")).unwrap();
     assert_eq!(log.windows(4).filter(|word| word == b"INCR").count(), 42);
-    // It is slow again: everybody else goes on.
-    rig.disk_takes = Duration::from_millis(20);
+    // After a slow fsync, syncing moves back to the background.
+    rig.disk_latency = Duration::from_millis(20);
     rig.ask(client, "INCR n");
     assert!(stalled(&mut rig).0);
 }
 
 #[test]
-fn what_comes_during_a_sync_shares_the_next_one() {
+fn writes_during_fsync_share_next_fsync() {
     let mut rig = fresh("appendfsync always");
     let clients: Vec<ClientId> = (0..20).map(|_| rig.client()).collect();
     rig.disk_stalls = true;
     for (n, client) in clients.iter().enumerate() {
         assert_eq!(rig.ask(*client, &format!("SET key:{n} x")), "");
     }
-    let asked = |rig: &Rig| {
+    let queued_syncs = |rig: &Rig| {
         let syncs = rig.disk_queue.iter();
         syncs
             .filter(|request| matches!(request.operation, DiskOperation::Sync { .. }))
             .count()
     };
-    assert_eq!(asked(&rig), 1);
-    // The first sync: one client is answered, the others share what follows.
+    assert_eq!(queued_syncs(&rig), 1);
+    // The first fsync covers one client. The others share the next one.
     assert!(rig.disk_step());
     rig.drain();
     assert_eq!(rig.read(clients[0]), "+OK\r\n");
     assert_eq!(rig.read(clients[1]), "");
-    assert_eq!(asked(&rig), 0, "the one who was answered may come again");
+    assert_eq!(
+        queued_syncs(&rig),
+        0,
+        "the one who was answered may come again"
+    );
     rig.advance_ms(1);
-    assert_eq!(asked(&rig), 1);
+    assert_eq!(queued_syncs(&rig), 1);
     rig.resume_disk();
     assert!(
         clients[1..]
@@ -158,7 +162,7 @@ fn what_comes_during_a_sync_shares_the_next_one() {
 }
 
 #[test]
-fn a_client_that_never_pauses_is_answered_all_the_same() {
+fn appendfsync_always_does_not_starve_continuously_writing_client() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     let mut answers = 0;
@@ -174,7 +178,7 @@ fn a_client_that_never_pauses_is_answered_all_the_same() {
 }
 
 #[test]
-fn a_client_that_quits_gets_its_last_replies() {
+fn quit_waits_for_replies_withheld_until_fsync() {
     let (mut rig, [client]) = fresh("appendfsync always").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "SET a 1");
@@ -186,7 +190,7 @@ fn a_client_that_quits_gets_its_last_replies() {
 }
 
 #[test]
-fn with_everysec_the_disk_syncs_once_a_second() {
+fn appendfsync_everysec_syncs_once_per_second() {
     let (mut rig, [client]) = fresh("appendfsync everysec").with_clients();
     let mut syncs = 0;
     for n in 0..50 {
@@ -203,13 +207,13 @@ fn with_everysec_the_disk_syncs_once_a_second() {
     }
     assert!((4..=6).contains(&syncs), "{syncs}");
     rig.advance(Duration::from_secs(2));
-    rig.settle();
+    rig.run_pending();
     rig.disk.crash();
     assert!(text(&rig, "1.incr.aof").ends_with("$2\r\n49\r\n"));
 }
 
 #[test]
-fn whoever_is_answered_finds_the_write_in_the_file() {
+fn write_reaches_aof_before_reply_without_fsync() {
     for policy in ["no", "everysec"] {
         let (mut rig, [client]) = fresh(&format!("appendfsync {policy}")).with_clients();
         rig.disk_stalls = true;
@@ -221,13 +225,13 @@ fn whoever_is_answered_finds_the_write_in_the_file() {
 }
 
 #[test]
-fn a_slow_sync_holds_nobody_up_for_two_seconds_and_then_only_writes() {
+fn slow_everysec_fsync_delays_only_writes_after_two_seconds() {
     let (mut rig, [writer, reader]) = fresh("appendfsync everysec").with_clients();
     rig.advance(Duration::from_secs(2));
     rig.disk_stalls = true;
     rig.ask(writer, "SET a 1");
     assert_eq!(rig.disk_queue.len(), 1, "a sync");
-    // What comes now is another lane's, and is written although the sync is under way.
+    // Appends use a separate disk lane, so they do not wait for the running fsync.
     assert_eq!(rig.ask(writer, "SET b 1"), "+OK\r\n");
     let lanes: Vec<Lane> = rig.disk_queue.iter().map(|request| request.lane).collect();
     assert_eq!(lanes, [Lane::Log, Lane::Append]);
@@ -247,7 +251,7 @@ fn a_slow_sync_holds_nobody_up_for_two_seconds_and_then_only_writes() {
 }
 
 #[test]
-fn a_disk_that_takes_nothing_holds_writes_back() {
+fn stalled_disk_pauses_writes_to_bound_aof_buffer() {
     let (mut rig, [writer, reader]) = fresh("appendfsync no").with_clients();
     let value = "v".repeat(4 << 20);
     rig.disk_stalls = true;
@@ -264,7 +268,7 @@ fn a_disk_that_takes_nothing_holds_writes_back() {
 }
 
 #[test]
-fn writes_are_refused_while_the_disk_is_full_and_nothing_is_lost() {
+fn full_disk_refuses_writes_until_aof_recovers_without_loss() {
     let (mut rig, [client]) = fresh("appendfsync no").with_clients();
     ask(&mut rig, client, "SET a 1");
     rig.disk.fail_after(0, full());
@@ -276,7 +280,7 @@ fn writes_are_refused_while_the_disk_is_full_and_nothing_is_lost() {
     assert_eq!(rig.ask(client, "GET b"), "$1\r\n1\r\n");
     assert_eq!(info(&mut rig, "aof_last_write_status"), "err");
     rig.advance(Duration::from_secs(1));
-    rig.settle();
+    rig.run_pending();
     assert!(rig.logged("AOF write error looks solved, Redis can write again."));
     assert_eq!(ask(&mut rig, client, "SET c 1"), "+OK\r\n");
     assert_eq!(info(&mut rig, "aof_last_write_status"), "ok");
@@ -285,7 +289,7 @@ fn writes_are_refused_while_the_disk_is_full_and_nothing_is_lost() {
 }
 
 #[test]
-fn with_always_a_failed_write_or_sync_is_the_end() {
+fn write_or_fsync_error_with_appendfsync_always_is_fatal() {
     for (step, reason) in [
         (
             0,
@@ -299,14 +303,14 @@ fn with_always_a_failed_write_or_sync_is_the_end() {
         let (mut rig, [client]) = fresh("appendfsync always").with_clients();
         rig.disk.fail_after(step, full());
         assert_eq!(ask(&mut rig, client, "SET a 1"), "");
-        let told =
+        let is_expected =
             |event: &DataEvent| matches!(event, DataEvent::Fatal { reason: why } if why == reason);
-        assert!(rig.has_event(told), "{step}");
+        assert!(rig.has_event(is_expected), "{step}");
     }
 }
 
 #[test]
-fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
+fn truncated_aof_loads_only_complete_commands_and_transactions() {
     let (mut rig, [client]) = fresh("").with_clients();
     for command in ["SET a 1", "MULTI", "SET b 1", "SET c 1", "EXEC", "SET d 1"] {
         ask(&mut rig, client, command);
@@ -316,10 +320,10 @@ fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
     for len in 0..=whole.len() {
         let mut disk = rig.disk.clone();
         disk.put(&aof_path("1.incr.aof"), &whole[..len]);
-        let mut again = start("", disk);
-        assert!(!fatal(&again), "{len}: {:?}", again.log);
-        let client = again.client();
-        let keys = again.ask(client, "DBSIZE");
+        let mut restarted = start("", disk);
+        assert!(!fatal(&restarted), "{len}: {:?}", restarted.log);
+        let client = restarted.client();
+        let keys = restarted.ask(client, "DBSIZE");
         assert!(
             [":0\r\n", ":1\r\n", ":3\r\n", ":4\r\n"].contains(&keys.as_str()),
             "{len}: {keys}"
@@ -327,28 +331,32 @@ fn a_log_that_is_cut_anywhere_keeps_what_was_whole() {
         if seen.last() != Some(&keys) {
             seen.push(keys);
         }
-        // What is written next is whole again.
-        ask(&mut again, client, "SET e 1");
-        let before = digest(&mut again);
-        assert_eq!(digest(&mut start("", again.disk.clone())), before, "{len}");
+        // The repaired file accepts new writes and loads again.
+        ask(&mut restarted, client, "SET e 1");
+        let before = digest(&mut restarted);
+        assert_eq!(
+            digest(&mut start("", restarted.disk.clone())),
+            before,
+            "{len}"
+        );
     }
     assert_eq!(seen.len(), 4);
 }
 
 #[test]
-fn without_permission_nothing_is_cut() {
+fn aof_load_truncated_no_fails_and_leaves_file_unchanged() {
     let (mut rig, [client]) = fresh("").with_clients();
     ask(&mut rig, client, "SET a 1");
     let mut whole = file(&rig, "1.incr.aof").to_vec();
     whole.extend_from_slice(b"*2\r\n$3\r\nDEL\r\n");
     rig.disk.put(&aof_path("1.incr.aof"), &whole);
-    let again = start("aof-load-truncated no", rig.disk.clone());
-    assert!(fatal(&again));
-    assert_eq!(file(&again, "1.incr.aof"), whole);
+    let restarted = start("aof-load-truncated no", rig.disk.clone());
+    assert!(fatal(&restarted));
+    assert_eq!(file(&restarted, "1.incr.aof"), whole);
 }
 
 #[test]
-fn corruption_is_fatal_and_names_file_and_offset() {
+fn corrupt_aof_is_fatal_and_reports_file_and_offset() {
     for (bad, text) in [
         (
             &b"!!!\r\n"[..],
@@ -367,31 +375,36 @@ fn corruption_is_fatal_and_names_file_and_offset() {
         whole.extend_from_slice(bad);
         whole.extend_from_slice(b"*1\r\n$8\r\nFLUSHALL\r\n");
         rig.disk.put(&aof_path("1.incr.aof"), &whole);
-        let again = start("", rig.disk.clone());
-        let told = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(text));
-        assert!(again.has_event(told), "{:?}", again.events);
-        assert!(again.logged(&format!("offset {offset}")), "{:?}", again.log);
-        assert_eq!(file(&again, "1.incr.aof"), whole);
+        let restarted = start("", rig.disk.clone());
+        let is_expected = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(text));
+        assert!(restarted.has_event(is_expected), "{:?}", restarted.events);
+        assert!(
+            restarted.logged(&format!("offset {offset}")),
+            "{:?}",
+            restarted.log
+        );
+        assert_eq!(file(&restarted, "1.incr.aof"), whole);
     }
 }
 
 #[test]
-fn what_was_loaded_is_on_the_disk_before_it_is_served() {
+fn loaded_aof_is_synced_before_clients_are_served() {
     let (mut rig, [client]) = fresh("appendfsync everysec").with_clients();
     ask(&mut rig, client, "SET a 1");
-    // The process ends before it syncs; the next one has the write from the system's cache, and then the power goes.
+    // The process exits before the fsync. Its successor reads the write from the page cache, and
+    // then the power fails.
     rig.disk.close_all();
-    let mut again = start("", rig.disk.clone());
-    let client = again.client();
-    assert_eq!(again.ask(client, "GET a"), "$1\r\n1\r\n");
-    again.disk.crash();
-    let mut last = start("", again.disk.clone());
+    let mut restarted = start("", rig.disk.clone());
+    let client = restarted.client();
+    assert_eq!(restarted.ask(client, "GET a"), "$1\r\n1\r\n");
+    restarted.disk.crash();
+    let mut last = start("", restarted.disk.clone());
     let client = last.client();
     assert_eq!(last.ask(client, "GET a"), "$1\r\n1\r\n");
 }
 
 #[test]
-fn a_missing_file_is_fatal() {
+fn missing_file_listed_in_manifest_is_fatal() {
     for name in ["1.base.rdb", "1.incr.aof"] {
         let rig = fresh("");
         let mut disk = MemoryDisk::default();
@@ -400,28 +413,28 @@ fn a_missing_file_is_fatal() {
                 disk.put(&aof_path(other), file(&rig, other));
             }
         }
-        let again = start("", disk);
+        let restarted = start("", disk);
         let text = format!("appendonly.aof.{name} length. stat: No such file or directory");
-        let told = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(&text));
-        assert!(again.has_event(told), "{:?}", again.events);
+        let is_expected = |event: &DataEvent| matches!(event, DataEvent::Fatal { reason } if reason.contains(&text));
+        assert!(restarted.has_event(is_expected), "{:?}", restarted.events);
     }
 }
 
 #[test]
-fn a_bad_manifest_is_fatal() {
+fn invalid_aof_manifest_is_fatal() {
     let mut rig = fresh("");
     rig.disk
         .put(&aof_path("manifest"), b"file a seq 1 type x\n");
-    let again = start("", rig.disk.clone());
-    assert!(fatal(&again));
-    assert!(again.logged("Reading the manifest file, at line 1"));
-    // Also without a log: which names are taken is in it.
+    let restarted = start("", rig.disk.clone());
+    assert!(fatal(&restarted));
+    assert!(restarted.logged("Reading the manifest file, at line 1"));
+    // The manifest is read even with `appendonly no`, because it lists the file names in use.
     let off = Rig::boot("", rig.disk.clone());
     assert!(fatal(&off));
 }
 
 #[test]
-fn a_log_of_before_redis_7_becomes_the_base() {
+fn single_file_aof_is_upgraded_to_base_file() {
     let mut old = MemoryDisk::default();
     old.put(
         "appendonly.aof",
@@ -440,7 +453,7 @@ fn a_log_of_before_redis_7_becomes_the_base() {
 }
 
 #[test]
-fn an_error_at_any_step_of_the_first_start_ends_it_and_the_next_one_succeeds() {
+fn disk_error_during_first_start_does_not_prevent_next_start() {
     let mut steps = 0;
     loop {
         let mut disk = MemoryDisk::default();
@@ -449,10 +462,10 @@ fn an_error_at_any_step_of_the_first_start_ends_it_and_the_next_one_succeeds() {
         if !fatal(&first) && first.disk.file(&aof_path("manifest")).is_some() {
             break;
         }
-        let again = start("", first.disk.clone());
-        assert!(!fatal(&again), "step {steps}: {:?}", again.events);
+        let restarted = start("", first.disk.clone());
+        assert!(!fatal(&restarted), "step {steps}: {:?}", restarted.events);
         assert!(
-            again.disk.file(&aof_path("manifest")).is_some(),
+            restarted.disk.file(&aof_path("manifest")).is_some(),
             "step {steps}"
         );
         steps += 1;
@@ -489,7 +502,7 @@ fn transaction_abandoned_during_a_script_does_not_stop_the_aof() {
     assert_eq!(rig.ask(writer, "SET b 1"), "", "the script is suspended");
     rig.disconnect(gone);
     rig.advance_ms(1000);
-    rig.settle();
+    rig.run_pending();
     assert_eq!(rig.read(writer), "+OK\r\n");
     rig.disk.crash();
     let (mut restarted, [client]) = start("", rig.disk).with_clients();

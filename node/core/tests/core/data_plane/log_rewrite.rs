@@ -1,5 +1,5 @@
-//! Writing the log anew while writes go on: asked for, by itself, when the log is switched on; with a crash or an error
-//! after any step of the disk.
+//! AOF rewrites during writes: manual, automatic and on enabling the AOF, with a crash or an error
+//! after each disk operation.
 
 use core::time::Duration;
 
@@ -20,7 +20,7 @@ fn manifest(rig: &Rig) -> String {
 
 const STARTED: &str = "+Background append only file rewriting started\r\n";
 
-/// A server with a log and some data.
+/// Returns a server with the AOF enabled and some keys.
 fn filled(text: &str) -> Rig {
     let mut rig = start(&format!("appendonly yes\n{text}"), MemoryDisk::default());
     let client = rig.client();
@@ -32,7 +32,7 @@ fn filled(text: &str) -> Rig {
 }
 
 #[test]
-fn a_rewrite_leaves_a_base_and_an_increment() {
+fn aof_rewrite_replaces_base_and_incr_files() {
     for (preamble, base) in [("yes", "2.base.rdb"), ("no", "2.base.aof")] {
         let mut rig = filled(&format!("aof-use-rdb-preamble {preamble}"));
         let client = rig.client();
@@ -57,15 +57,17 @@ fn a_rewrite_leaves_a_base_and_an_increment() {
         let increment = rig.disk.file(&aof_path("2.incr.aof")).unwrap();
         assert!(increment.starts_with(b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"));
         let before = digest(&mut rig);
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert_eq!(digest(&mut again), before);
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert_eq!(digest(&mut restarted), before);
         assert_eq!(info(&mut rig, "aof_rewrites"), "1");
         assert_eq!(info(&mut rig, "aof_last_bgrewrite_status"), "ok");
     }
 }
 
-/// One client counts up, one step of the disk after the other; whatever was acknowledged is there after a crash, and a
-/// pair of keys that is changed together stays a pair.
+/// Crashes after `steps` disk operations of a rewrite, while a client runs transactions.
+///
+/// Asserts that transactions are atomic after the restart and that `appendfsync always` loses no
+/// acknowledged write. Returns `true` if the rewrite had finished.
 fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
     let (mut rig, [client]) = filled(&format!("appendfsync {policy}")).with_clients();
     rig.disk_stalls = true;
@@ -88,29 +90,29 @@ fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
     } else {
         rig.disk.close_all();
     }
-    let mut again = start("appendonly yes", rig.disk.clone());
+    let mut restarted = start("appendonly yes", rig.disk.clone());
     assert!(
-        !fatal(&again),
+        !fatal(&restarted),
         "{steps}: {:?} {:?}",
-        again.events,
-        again.log
+        restarted.events,
+        restarted.log
     );
-    let client = again.client();
+    let client = restarted.client();
     let number = |reply: String| -> usize {
         let digits: String = reply.lines().nth(1).unwrap_or("0").into();
         digits.parse().unwrap_or(0)
     };
-    let a = number(again.ask(client, "GET a"));
-    let b = number(again.ask(client, "GET b"));
+    let a = number(restarted.ask(client, "GET a"));
+    let b = number(restarted.ask(client, "GET b"));
     assert_eq!(a, b, "{steps}");
     assert!(a <= sent, "{steps}: {a} of {sent}");
     assert_eq!(
-        again.ask(client, "LLEN list"),
+        restarted.ask(client, "LLEN list"),
         format!(":{}\r\n", 3 + a),
         "{steps}: nothing twice"
     );
     assert_eq!(
-        again.ask(client, "EXISTS key:0 key:49"),
+        restarted.ask(client, "EXISTS key:0 key:49"),
         ":2\r\n",
         "{steps}"
     );
@@ -124,7 +126,7 @@ fn crash_after(steps: usize, power_cut: bool, policy: &str) -> bool {
 }
 
 #[test]
-fn a_crash_after_any_step_of_a_rewrite_loses_nothing_acknowledged() {
+fn crash_at_any_rewrite_step_loses_no_acknowledged_write() {
     for power_cut in [false, true] {
         let mut steps = 0;
         while !crash_after(steps, power_cut, "always") {
@@ -139,7 +141,7 @@ fn a_crash_after_any_step_of_a_rewrite_loses_nothing_acknowledged() {
 }
 
 #[test]
-fn a_process_that_dies_at_any_step_finds_its_files_in_order() {
+fn process_crash_at_any_rewrite_step_leaves_consistent_aof() {
     for policy in ["everysec", "no"] {
         for steps in 0..60 {
             crash_after(steps, false, policy);
@@ -148,7 +150,7 @@ fn a_process_that_dies_at_any_step_finds_its_files_in_order() {
 }
 
 #[test]
-fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
+fn disk_error_at_any_rewrite_step_loses_no_write() {
     let mut steps = 0;
     loop {
         let (mut rig, [client]) = filled("appendfsync no").with_clients();
@@ -156,7 +158,7 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
         rig.disk.fail_after(steps, io_error());
         rig.ask(client, "BGREWRITEAOF");
         rig.ask(client, "INCR during");
-        rig.settle();
+        rig.run_pending();
         let failed = info(&mut rig, "aof_last_bgrewrite_status") == "err";
         assert_eq!(
             info(&mut rig, "aof_rewrite_in_progress"),
@@ -165,17 +167,17 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
         );
         rig.disk.fail_after(u64::MAX, io_error());
         rig.advance(Duration::from_secs(2));
-        rig.settle();
+        rig.run_pending();
         assert_eq!(
             ask(&mut rig, client, "INCR after"),
             ":1\r\n",
             "step {steps}"
         );
         let before = digest(&mut rig);
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert!(!fatal(&again), "step {steps}: {:?}", again.events);
-        assert_eq!(digest(&mut again), before, "step {steps}");
-        // The next one succeeds.
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert!(!fatal(&restarted), "step {steps}: {:?}", restarted.events);
+        assert_eq!(digest(&mut restarted), before, "step {steps}");
+        // The next rewrite succeeds.
         assert_eq!(
             ask(&mut rig, client, "BGREWRITEAOF"),
             STARTED,
@@ -186,8 +188,8 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
             "ok",
             "step {steps}"
         );
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert_eq!(digest(&mut again), before, "step {steps}");
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert_eq!(digest(&mut restarted), before, "step {steps}");
         if !failed && steps > 30 {
             break;
         }
@@ -196,7 +198,7 @@ fn an_error_at_any_step_of_a_rewrite_loses_nothing() {
 }
 
 #[test]
-fn a_rewrite_waits_for_a_save_and_a_save_for_a_rewrite() {
+fn aof_rewrite_and_bgsave_are_mutually_exclusive() {
     let (mut rig, [client]) = filled("").with_clients();
     rig.disk_stalls = true;
     rig.ask(client, "BGSAVE");
@@ -223,7 +225,7 @@ fn a_rewrite_waits_for_a_save_and_a_save_for_a_rewrite() {
 }
 
 #[test]
-fn a_log_that_has_doubled_is_rewritten() {
+fn aof_growth_triggers_automatic_rewrite() {
     let mut rig = filled("auto-aof-rewrite-min-size 4kb\nauto-aof-rewrite-percentage 100");
     let client = rig.client();
     ask(&mut rig, client, "BGREWRITEAOF");
@@ -232,7 +234,7 @@ fn a_log_that_has_doubled_is_rewritten() {
     while info(&mut rig, "aof_rewrites") == "1" {
         ask(&mut rig, client, "SET key:0 value");
         rig.advance_ms(100);
-        rig.settle();
+        rig.run_pending();
         rounds += 1;
         assert!(rounds < 500);
     }
@@ -241,13 +243,13 @@ fn a_log_that_has_doubled_is_rewritten() {
 }
 
 #[test]
-fn failures_are_answered_with_patience() {
+fn automatic_rewrite_backs_off_after_three_failures() {
     let mut rig = filled("auto-aof-rewrite-min-size 0\nauto-aof-rewrite-percentage 1");
     let mut failures = 0;
     for _ in 0..100 {
         rig.disk.fail_after(0, io_error());
         rig.advance_ms(100);
-        rig.settle();
+        rig.run_pending();
         failures = info(&mut rig, "aof_rewrites_consecutive_failures")
             .parse()
             .unwrap();
@@ -257,16 +259,16 @@ fn failures_are_answered_with_patience() {
     }
     assert_eq!(failures, 3);
     rig.advance(Duration::from_secs(30));
-    rig.settle();
+    rig.run_pending();
     assert!(rig.logged("will retry in 1 minutes"));
     assert_eq!(info(&mut rig, "aof_rewrites_consecutive_failures"), "3");
     rig.advance(Duration::from_secs(40));
-    rig.settle();
+    rig.run_pending();
     assert_eq!(info(&mut rig, "aof_rewrites_consecutive_failures"), "0");
 }
 
 #[test]
-fn a_log_is_switched_on_and_off_while_writes_go_on() {
+fn toggling_appendonly_during_writes_keeps_aof_consistent() {
     for steps in 0..40 {
         let (mut rig, [client]) = start("", MemoryDisk::default()).with_clients();
         ask(&mut rig, client, "SET a 1");
@@ -280,14 +282,14 @@ fn a_log_is_switched_on_and_off_while_writes_go_on() {
         rig.resume_disk();
         assert!(rig.logged("Background AOF rewrite finished successfully"));
         let before = digest(&mut rig);
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert_eq!(digest(&mut again), before, "{steps}");
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert_eq!(digest(&mut restarted), before, "{steps}");
         assert_eq!(ask(&mut rig, client, "CONFIG SET appendonly no"), "+OK\r\n");
         ask(&mut rig, client, "SET b 1");
         assert_eq!(info(&mut rig, "aof_enabled"), "0");
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert_eq!(digest(&mut again), before, "{steps}");
-        // On again: what was not logged meanwhile is in the base.
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert_eq!(digest(&mut restarted), before, "{steps}");
+        // After the AOF is enabled again, the new base file has the writes made in between.
         ask(&mut rig, client, "CONFIG SET appendonly yes");
         let now = digest(&mut rig);
         assert_ne!(now, before);
@@ -296,7 +298,7 @@ fn a_log_is_switched_on_and_off_while_writes_go_on() {
 }
 
 #[test]
-fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
+fn disabling_aof_at_any_rewrite_step_leaves_loadable_files() {
     for steps in 0..40 {
         let (mut rig, [client]) = filled("appendfsync always").with_clients();
         rig.disk_stalls = true;
@@ -310,9 +312,9 @@ fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
         rig.resume_disk();
         assert!(rig.read(client).ends_with("+OK\r\n+OK\r\n"), "{steps}");
         let before = digest(&mut rig);
-        let mut again = start("appendonly yes", rig.disk.clone());
-        assert!(!fatal(&again), "{steps}: {:?}", again.events);
-        assert_eq!(digest(&mut again), before, "{steps}");
+        let mut restarted = start("appendonly yes", rig.disk.clone());
+        assert!(!fatal(&restarted), "{steps}: {:?}", restarted.events);
+        assert_eq!(digest(&mut restarted), before, "{steps}");
         ask(&mut rig, client, "CONFIG SET appendonly yes");
         assert_eq!(
             digest(&mut start("appendonly yes", rig.disk.clone())),
@@ -322,7 +324,7 @@ fn switching_off_in_the_middle_of_anything_leaves_sound_files() {
 }
 
 #[test]
-fn history_is_kept_when_asked_for() {
+fn aof_disable_auto_gc_keeps_history_files() {
     let (mut rig, [client]) = filled("aof-disable-auto-gc yes").with_clients();
     ask(&mut rig, client, "BGREWRITEAOF");
     assert_eq!(
@@ -340,7 +342,7 @@ fn history_is_kept_when_asked_for() {
 }
 
 #[test]
-fn timestamps_are_written_when_asked_for() {
+fn aof_timestamp_enabled_annotates_base_and_incr_files() {
     let mut rig = filled("aof-timestamp-enabled yes\naof-use-rdb-preamble no");
     let client = rig.client();
     ask(&mut rig, client, "BGREWRITEAOF");
@@ -358,27 +360,27 @@ fn timestamps_are_written_when_asked_for() {
 }
 
 #[test]
-fn the_log_is_loaded_again_when_asked_for() {
+fn debug_loadaof_preserves_dataset_and_keeps_appending() {
     let (mut rig, [client]) = filled("").with_clients();
     let before = digest(&mut rig);
     ask(&mut rig, client, "SET a 1");
     assert_eq!(ask(&mut rig, client, "DEBUG LOADAOF"), "+OK\r\n");
     assert_eq!(ask(&mut rig, client, "DEL a"), ":1\r\n");
     assert_eq!(digest(&mut rig), before);
-    let mut again = start("appendonly yes", rig.disk.clone());
-    assert_eq!(digest(&mut again), before);
+    let mut restarted = start("appendonly yes", rig.disk.clone());
+    assert_eq!(digest(&mut restarted), before);
 }
 
 #[test]
-fn libraries_come_back_from_the_log_when_it_is_loaded_again() {
+fn debug_loadaof_restores_function_libraries() {
     let (mut rig, [client]) = filled("").with_clients();
     let source = b"#!lua name=lib\nredis.register_function('one', function() return 1 end)";
     rig.call(client, &[b"FUNCTION", b"LOAD", source]);
-    // Once from the commands, once from the base.
+    // Load the library first from the incremental file, then from the base file.
     for before in ["PING", "BGREWRITEAOF"] {
         ask(&mut rig, client, before);
         rig.advance_ms(1000);
-        rig.settle();
+        rig.run_pending();
         assert_eq!(ask(&mut rig, client, "DEBUG LOADAOF"), "+OK\r\n");
         assert_eq!(ask(&mut rig, client, "FCALL one 0"), ":1\r\n");
         assert!(!rig.logged("already exists"));

@@ -1,4 +1,4 @@
-//! `maxmemory`: what counts as used, who is refused, what is evicted and what replicas are told of it.
+//! Memory accounting, `maxmemory` and key eviction.
 
 use core::time::Duration;
 
@@ -18,7 +18,7 @@ fn allocated(bytes: u64) -> MemoryFacts {
 }
 
 #[test]
-fn used_memory_is_the_last_answer_of_the_allocator_and_what_came_since() {
+fn used_memory_is_last_allocator_sample_plus_later_changes() {
     let (mut rig, [client]) = Rig::standalone("latency-tracking no").with_clients();
     rig.plane.set_memory_facts(allocated(10_000_000));
     assert_eq!(rig.stat(client, "used_memory"), 10_000_000);
@@ -36,9 +36,9 @@ fn used_memory_is_the_last_answer_of_the_allocator_and_what_came_since() {
     assert_eq!(startup, 4_000_000, "never more than is used now");
 }
 
-/// Or a limit that is set a little above what is used would be passed by the next answer of the allocator.
+/// Otherwise the next allocator sample could exceed a limit set just above `used_memory`.
 #[test]
-fn what_the_first_call_of_a_command_takes_counts_at_once() {
+fn latency_histogram_counts_toward_used_memory_immediately() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.stat(client, "used_memory");
     rig.plane.set_memory_facts(allocated(10_000_000));
@@ -50,7 +50,7 @@ fn what_the_first_call_of_a_command_takes_counts_at_once() {
 }
 
 #[test]
-fn without_a_policy_commands_that_need_memory_are_refused() {
+fn noeviction_over_maxmemory_rejects_commands_that_allocate() {
     let (mut rig, [client]) = Rig::standalone("maxmemory 10mb").with_clients();
     rig.plane.set_memory_facts(allocated(10 << 20));
     assert_eq!(rig.ask(client, "SET a 1"), "+OK\r\n");
@@ -72,9 +72,9 @@ fn without_a_policy_commands_that_need_memory_are_refused() {
     assert_eq!(rig.ask(client, "SET a 2"), "+OK\r\n");
 }
 
-/// Or a large write would evict others because its copy in the log is not on the disk yet.
+/// Otherwise a large write would evict keys only because it is still in the AOF buffer.
 #[test]
-fn what_waits_for_the_disk_is_used_but_not_limited() {
+fn aof_buffer_counts_toward_used_memory_but_not_maxmemory() {
     let text = "appendonly yes\nlatency-tracking no\nmaxmemory 10150000";
     let mut rig = Rig::boot(text, MemoryDisk::default());
     rig.disk_stalls = true;
@@ -86,9 +86,9 @@ fn what_waits_for_the_disk_is_used_but_not_limited() {
     assert_eq!(rig.ask(client, "SET b 1"), "+OK\r\n");
 }
 
-/// The backlog keeps whole chunks, so it has up to two more than its size.
+/// The backlog keeps whole chunks, so it can exceed its configured size by two chunks.
 #[test]
-fn a_replica_that_leaves_costs_no_key() {
+fn replica_disconnect_does_not_cause_eviction() {
     let options = "repl-backlog-size 16kb\nmaxmemory-policy allkeys-random\nlatency-tracking no";
     let (mut rig, [client, replica]) = Rig::standalone(options).with_clients();
     let write = format!("SETRANGE a 0 {}", "v".repeat(1000));
@@ -111,7 +111,7 @@ fn a_replica_that_leaves_costs_no_key() {
 }
 
 #[test]
-fn keys_are_evicted_before_the_command_that_finds_too_little_memory() {
+fn keys_are_evicted_before_command_when_over_maxmemory() {
     let options = "maxmemory-policy allkeys-lru\nmaxmemory-samples 10\nlatency-tracking no";
     let (mut rig, [client]) = Rig::standalone(options).with_clients();
     for n in 0..100 {
@@ -128,7 +128,7 @@ fn keys_are_evicted_before_the_command_that_finds_too_little_memory() {
 }
 
 #[test]
-fn eviction_goes_on_between_commands_where_one_turn_is_not_enough() {
+fn eviction_over_time_budget_continues_in_background() {
     let mut rig = Rig::standalone("maxmemory-policy allkeys-random\nmaxmemory-eviction-tenacity 1");
     let client = rig.client();
     for n in 0..2000 {
@@ -144,7 +144,7 @@ fn eviction_goes_on_between_commands_where_one_turn_is_not_enough() {
 }
 
 #[test]
-fn what_clients_are_told_of_evicted_keys_does_not_evict_more() {
+fn invalidation_messages_for_evicted_keys_do_not_cause_more_eviction() {
     let mut rig = Rig::standalone("maxmemory-policy allkeys-lru\nlatency-tracking no");
     let client = rig.client();
     let readers: Vec<_> = (0..10).map(|_| rig.client()).collect();
@@ -169,19 +169,19 @@ fn what_clients_are_told_of_evicted_keys_does_not_evict_more() {
     assert!((10..100).contains(&evicted), "{evicted}");
 }
 
-/// Nor does it for as long as they do not read, nor when the buffers that grew for it are kept for later replies.
+/// Covers both unread messages and the buffers that remain pooled after the messages are read.
 #[test]
-fn news_of_evicted_keys_never_lead_to_evictions() {
+fn eviction_notifications_do_not_cause_more_eviction() {
     let options = "maxmemory-policy allkeys-lru\nlatency-tracking no\nnotify-keyspace-events Ee";
     let (mut rig, [client]) = Rig::standalone(options).with_clients();
     let listeners: Vec<_> = (0..10).map(|_| rig.client()).collect();
     for (n, listener) in listeners.iter().enumerate() {
         rig.ask(*listener, "HELLO 3");
-        let wish = match n % 2 {
+        let command = match n % 2 {
             0 => "CLIENT TRACKING on BCAST",
             _ => "SUBSCRIBE __keyevent@0__:evicted",
         };
-        rig.ask(*listener, wish);
+        rig.ask(*listener, command);
     }
     for n in 0..300 {
         rig.ask(client, &format!("SET {n}{} x", "x".repeat(1000)));
@@ -199,14 +199,14 @@ fn news_of_evicted_keys_never_lead_to_evictions() {
     for listener in &listeners {
         assert!(rig.read(*listener).contains("xxx"));
     }
-    // The allocator sees the buffers that those messages have left behind.
+    // The allocator reports the buffers that the messages left in the pool.
     rig.plane.set_memory_facts(allocated(limit + 200_000));
     rig.advance(Duration::from_secs(5));
     assert_eq!(rig.stat(client, "evicted_keys"), evicted);
 }
 
 #[test]
-fn who_has_copies_of_evicted_keys_hears_so_before_the_reply() {
+fn invalidation_of_evicted_key_precedes_command_reply() {
     let (mut rig, [client]) = Rig::standalone("maxmemory-policy volatile-random").with_clients();
     let used = rig.stat(client, "used_memory");
     rig.ask(client, &format!("CONFIG SET maxmemory {}", used + 150_000));
@@ -222,7 +222,7 @@ fn who_has_copies_of_evicted_keys_hears_so_before_the_reply() {
 }
 
 #[test]
-fn keys_stay_as_old_as_they_are_for_who_says_no_touch() {
+fn client_no_touch_preserves_idle_time_except_for_touch() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     rig.ask(client, "CLIENT NO-TOUCH on");
@@ -240,7 +240,7 @@ fn keys_stay_as_old_as_they_are_for_who_says_no_touch() {
 }
 
 #[test]
-fn watched_keys_that_are_evicted_were_touched() {
+fn eviction_of_watched_key_aborts_exec() {
     let (mut rig, [client]) = Rig::standalone("maxmemory-policy allkeys-random").with_clients();
     rig.ask(client, "SET key 1");
     rig.ask(client, "WATCH key");
@@ -253,7 +253,7 @@ fn watched_keys_that_are_evicted_were_touched() {
 }
 
 #[test]
-fn what_is_deleted_leaves_as_garbage() {
+fn unlink_of_large_hash_frees_it_lazily() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for n in 0..1000 {
         rig.ask(client, &format!("HSET hash field:{n} value"));
@@ -270,7 +270,7 @@ fn what_is_deleted_leaves_as_garbage() {
 }
 
 #[test]
-fn the_allocator_is_asked_through_the_shell() {
+fn memory_purge_blocks_until_driver_replies() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = [encode("MEMORY PURGE"), encode("PING")].concat();
     assert_eq!(rig.send(client, &both), "");
@@ -286,7 +286,7 @@ fn the_allocator_is_asked_through_the_shell() {
 }
 
 #[test]
-fn many_stale_keys_go_in_short_pieces() {
+fn active_expiry_deletes_many_expired_keys() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for n in 0..20_000 {
         rig.ask(client, &format!("SET key:{n} v PX 1000"));

@@ -1,4 +1,4 @@
-//! MIGRATE: what goes over, what stays, and what everybody else may do meanwhile.
+//! `MIGRATE`: transfers, errors, and concurrent access to the keys in transit.
 
 use bytes::BytesMut;
 use shoal_core::{ClientId, DataEvent, LinkInput, ToData};
@@ -15,7 +15,7 @@ fn pair() -> Pair {
 }
 
 #[test]
-fn a_key_goes_over_with_its_time_to_live() {
+fn migrate_moves_key_with_ttl_and_propagates_del() {
     let mut pair = pair();
     let replica = pair.source.replica();
     pair.ask("SET k v PX 60000");
@@ -27,14 +27,14 @@ fn a_key_goes_over_with_its_time_to_live() {
         stream.ends_with("*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n") && !stream.contains("MIGRATE"),
         "{stream}"
     );
-    let there = pair.target.client();
-    assert_eq!(pair.target.ask(there, "SELECT 9"), OK);
-    assert_eq!(pair.target.ask(there, "GET k"), "$1\r\nv\r\n");
-    assert_eq!(pair.target.ask(there, "PTTL k"), ":60000\r\n");
+    let target_client = pair.target.client();
+    assert_eq!(pair.target.ask(target_client, "SELECT 9"), OK);
+    assert_eq!(pair.target.ask(target_client, "GET k"), "$1\r\nv\r\n");
+    assert_eq!(pair.target.ask(target_client, "PTTL k"), ":60000\r\n");
 }
 
 #[test]
-fn several_keys_go_over_and_those_that_are_refused_stay() {
+fn migrate_of_several_keys_keeps_those_rejected_by_target() {
     let mut pair = pair();
     pair.ask("MSET a 1 b 2 c 3");
     pair.ask_target("SET b there");
@@ -56,7 +56,7 @@ fn several_keys_go_over_and_those_that_are_refused_stay() {
     );
 }
 
-/// `MIGRATE` of these keys to a server that reads no payloads of these versions.
+/// Migrates `keys` to a target that rejects payloads with the given RDB versions.
 fn migrate_without(versions: &[u16], keys: &str) -> (String, Pair) {
     let mut pair = pair();
     for key in ["a", "b", "c"] {
@@ -64,8 +64,8 @@ fn migrate_without(versions: &[u16], keys: &str) -> (String, Pair) {
     }
     pair.ask("SET plain v");
     pair.ask(&format!("MIGRATE h 7000  0 1000 KEYS {keys}"));
-    let (link, end) = (pair.dialled(), pair.target.client());
-    pair.tell(link, LinkInput::Connected);
+    let (link, end) = (pair.connecting_link(), pair.target.client());
+    pair.link_input(link, LinkInput::Connected);
     loop {
         let (mut sent, mut answers) = (BytesMut::new(), String::new());
         for event in pair.link_events() {
@@ -80,21 +80,22 @@ fn migrate_without(versions: &[u16], keys: &str) -> (String, Pair) {
             let refused = version.is_some_and(|version| versions.contains(&version));
             let mut command = Vec::new();
             encode(&frame, Version::Resp2, &mut command);
-            answers += &match refused {
-                true => "-ERR DUMP payload version or checksum are wrong\r\n".to_owned(),
-                false => pair.target.send(end, &command),
+            answers += &if refused {
+                "-ERR DUMP payload version or checksum are wrong\r\n".to_owned()
+            } else {
+                pair.target.send(end, &command)
             };
         }
         if answers.is_empty() {
             return (pair.source.read(pair.client), pair);
         }
-        pair.tell(link, LinkInput::Bytes(answers.as_bytes()));
+        pair.link_input(link, LinkInput::Bytes(answers.as_bytes()));
     }
 }
 
 #[test]
-fn fields_with_times_to_live_go_in_the_form_that_the_other_server_reads() {
-    // Valkey, Redis, and one that reads neither.
+fn migrate_of_hash_field_ttls_falls_back_to_format_of_target() {
+    // The targets are Valkey, Redis, and a server that supports neither format.
     for versions in [&[12][..], &[80], &[12, 80]] {
         let (answer, mut pair) = migrate_without(versions, "a plain b c");
         if versions.len() == 2 {
@@ -110,19 +111,19 @@ fn fields_with_times_to_live_go_in_the_form_that_the_other_server_reads() {
 }
 
 #[test]
-fn a_copy_leaves_the_key_and_holds_nobody_back() {
+fn migrate_copy_keeps_key_and_does_not_block_writers() {
     let mut pair = pair();
     pair.ask("RPUSH k x");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000 COPY"), "");
     let other = pair.source.client();
     assert_eq!(pair.source.ask(other, "RPUSH k y"), ":2\r\n");
-    pair.carry();
+    pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
     assert_eq!(pair.ask("LLEN k"), ":2\r\n");
 }
 
 #[test]
-fn what_would_change_a_key_waits_until_it_is_decided_where_it_lives() {
+fn writes_to_migrating_key_wait_until_migrate_ends() {
     let mut pair = pair();
     pair.ask("MSET k v other o");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
@@ -144,14 +145,14 @@ fn what_would_change_a_key_waits_until_it_is_decided_where_it_lives() {
     for (client, command) in others.iter().zip(commands) {
         assert_eq!(pair.source.ask(*client, command), "", "{command}");
     }
-    pair.carry();
+    pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
     assert_eq!(pair.ask_target("GET k"), "$1\r\nv\r\n");
     let answers: Vec<String> = others
         .iter()
         .map(|client| pair.source.read(*client))
         .collect();
-    // In the order in which they came, on what was left: nothing of the old value.
+    // The commands ran in arrival order, after the migrated key was deleted.
     assert_eq!(
         answers,
         [":1\r\n", OK, "$1\r\np\r\n", OK, ":0\r\n", "*1\r\n:1\r\n"]
@@ -159,17 +160,17 @@ fn what_would_change_a_key_waits_until_it_is_decided_where_it_lives() {
 }
 
 #[test]
-fn the_first_keys_are_free_before_the_last_are_sent() {
+fn migrate_deletes_acknowledged_keys_before_sending_the_rest() {
     let mut pair = pair();
     let value = "x".repeat(300_000);
     for key in ["a", "b", "c"] {
         pair.ask(&format!("SET {key} {value}"));
     }
     assert_eq!(pair.ask("MIGRATE h 7000  0 1000 KEYS a b c"), "");
-    let link = pair.dialled();
-    pair.tell(link, LinkInput::Connected);
+    let link = pair.connecting_link();
+    pair.link_input(link, LinkInput::Connected);
     assert_eq!(pair.link_events().len(), 1, "SELECT alone");
-    pair.tell(link, LinkInput::Bytes(b"+OK\r\n"));
+    pair.link_input(link, LinkInput::Bytes(b"+OK\r\n"));
     let sent: Vec<usize> = pair
         .link_events()
         .iter()
@@ -180,14 +181,14 @@ fn the_first_keys_are_free_before_the_last_are_sent() {
         .collect();
     assert!(sent.iter().all(|len| *len <= 64 * 1024), "{sent:?}");
     assert!(sent.iter().sum::<usize>() <= 5 * 64 * 1024, "{sent:?}");
-    pair.tell(link, LinkInput::Written(sent.iter().sum()));
-    pair.tell(link, LinkInput::Bytes(b"+OK\r\n"));
+    pair.link_input(link, LinkInput::Written(sent.iter().sum()));
+    pair.link_input(link, LinkInput::Bytes(b"+OK\r\n"));
     let other = pair.source.client();
     assert_eq!(pair.source.ask(other, "EXISTS a b c"), ":2\r\n");
 }
 
 #[test]
-fn nothing_is_sent_before_the_greeting_is_accepted() {
+fn migrate_keeps_key_if_auth_or_select_fails() {
     let mut pair = Pair::standalone("", "requirepass secret");
     pair.ask("SET k v");
     assert_eq!(
@@ -206,38 +207,38 @@ fn nothing_is_sent_before_the_greeting_is_accepted() {
 }
 
 #[test]
-fn errors_of_the_connection_have_their_texts() {
+fn migrate_connect_write_and_read_failures_return_distinct_errors() {
     let mut pair = pair();
     pair.ask("SET k v");
-    // It cannot be made.
+    // The connection is refused.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
-    let link = pair.dialled();
-    pair.tell(link, LinkInput::Closed);
+    let link = pair.connecting_link();
+    pair.link_input(link, LinkInput::Closed);
     let connecting = "-IOERR error or timeout connecting to the client\r\n";
     assert_eq!(pair.source.read(pair.client), connecting);
     assert_eq!(pair.ask("MIGRATE h seven k 0 1000"), connecting);
     pair.link_events();
-    // Nobody answers the call.
+    // Connecting times out.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 50"), "");
     pair.source.advance_ms(49);
     assert_eq!(pair.source.read(pair.client), "");
     pair.source.advance_ms(1);
     assert_eq!(pair.source.read(pair.client), connecting);
     pair.link_events();
-    // Nothing is taken.
+    // Writing times out.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 50"), "");
-    let link = pair.dialled();
-    pair.tell(link, LinkInput::Connected);
+    let link = pair.connecting_link();
+    pair.link_input(link, LinkInput::Connected);
     pair.source.advance_ms(50);
     let writing = "-IOERR error or timeout writing to target instance\r\n";
     assert_eq!(pair.source.read(pair.client), writing);
     pair.link_events();
-    // It is taken, and nothing is said. Time counts from the last progress.
+    // Reading times out. The timeout is measured from the last progress.
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 50"), "");
-    let link = pair.dialled();
-    pair.tell(link, LinkInput::Connected);
+    let link = pair.connecting_link();
+    pair.link_input(link, LinkInput::Connected);
     pair.source.advance_ms(40);
-    pair.tell(link, LinkInput::Written(23));
+    pair.link_input(link, LinkInput::Written(23));
     pair.source.advance_ms(40);
     assert_eq!(pair.source.read(pair.client), "");
     pair.source.advance_ms(10);
@@ -247,7 +248,7 @@ fn errors_of_the_connection_have_their_texts() {
 }
 
 #[test]
-fn a_connection_that_was_closed_meanwhile_is_replaced_once() {
+fn migrate_retries_once_on_closed_connection() {
     let mut pair = pair();
     pair.ask("MSET a 1 b 2 c 3");
     assert_eq!(pair.migrate("MIGRATE h 7000 a 0 1000"), OK);
@@ -257,22 +258,22 @@ fn a_connection_that_was_closed_meanwhile_is_replaced_once() {
     let [DataEvent::LinkWrite { link, .. }] = events.as_slice() else {
         panic!("the open connection was not used: {events:?}");
     };
-    pair.tell(*link, LinkInput::Closed);
-    pair.carry();
+    pair.link_input(*link, LinkInput::Closed);
+    pair.pump();
     assert_eq!(pair.source.read(pair.client), OK);
-    // Not twice.
+    // A second failure is returned to the client.
     assert_eq!(pair.ask("MIGRATE h 7001 c 0 1000"), "");
     for _ in 0..2 {
-        let link = pair.dialled();
-        pair.tell(link, LinkInput::Connected);
+        let link = pair.connecting_link();
+        pair.link_input(link, LinkInput::Connected);
         pair.link_events();
-        pair.tell(link, LinkInput::Closed);
+        pair.link_input(link, LinkInput::Closed);
     }
     assert!(pair.source.read(pair.client).starts_with("-IOERR "));
 }
 
 #[test]
-fn connections_are_kept_for_ten_seconds() {
+fn migrate_closes_cached_connection_after_ten_idle_seconds() {
     let mut pair = pair();
     pair.ask("MSET a 1 b 2");
     assert_eq!(pair.migrate("MIGRATE h 7000 a 0 1000"), OK);
@@ -289,19 +290,19 @@ fn connections_are_kept_for_ten_seconds() {
 }
 
 #[test]
-fn a_key_stays_if_the_other_end_is_no_server_of_our_kind() {
+fn migrate_keeps_key_on_non_resp_reply() {
     let mut pair = pair();
     pair.ask("SET k v");
     assert_eq!(pair.ask("MIGRATE h 80 k 0 1000"), "");
-    let link = pair.dialled();
-    pair.tell(link, LinkInput::Connected);
-    pair.tell(link, LinkInput::Bytes(b"HTTP/1.1 400 Bad Request\r\n"));
+    let link = pair.connecting_link();
+    pair.link_input(link, LinkInput::Connected);
+    pair.link_input(link, LinkInput::Bytes(b"HTTP/1.1 400 Bad Request\r\n"));
     assert!(pair.source.read(pair.client).starts_with("-IOERR "));
     assert_eq!(pair.ask("GET k"), "$1\r\nv\r\n");
 }
 
 #[test]
-fn nothing_is_deleted_while_writes_are_paused() {
+fn migrate_defers_deletion_while_writes_are_paused() {
     let mut pair = pair();
     let replica = pair.source.replica();
     pair.ask("SET k v");
@@ -309,11 +310,11 @@ fn nothing_is_deleted_while_writes_are_paused() {
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
     let other = pair.source.client();
     assert_eq!(pair.source.ask(other, "CLIENT PAUSE 5000 WRITE"), OK);
-    pair.carry();
+    pair.pump();
     assert_eq!(pair.source.read(pair.client), "");
     assert_eq!(pair.source.ask(other, "EXISTS k"), ":1\r\n");
     assert!(!pair.source.read(replica).contains("DEL"));
-    // The answer came: that it takes long to act on it is no fault of the other server.
+    // The target has replied, so the pause must not cause a timeout.
     pair.source.advance_ms(4_000);
     assert_eq!(pair.source.read(pair.client), "");
     pair.source.advance_ms(1_000);
@@ -323,11 +324,11 @@ fn nothing_is_deleted_while_writes_are_paused() {
 }
 
 #[test]
-fn a_node_that_becomes_a_replica_gives_up() {
+fn migrate_is_aborted_when_node_becomes_replica() {
     let mut pair = Pair::new(Rig::cluster(whole_cluster(), ""), Rig::standalone(""));
     pair.ask("SET k v");
     assert_eq!(pair.ask("MIGRATE h 7000 k 0 1000"), "");
-    let link = pair.dialled();
+    let link = pair.connecting_link();
     pair.source.control(ToData::BecomeReplicaOf {
         primary: NodeId::ZERO,
         host: "10.0.0.1".into(),
@@ -338,19 +339,19 @@ fn a_node_that_becomes_a_replica_gives_up() {
         pair.link_events().as_slice(),
         [DataEvent::LinkClose { .. }]
     ));
-    pair.tell(link, LinkInput::Connected);
+    pair.link_input(link, LinkInput::Connected);
     assert_eq!(pair.ask("GET k"), "$1\r\nv\r\n");
 }
 
 #[test]
-fn a_transaction_waits_for_its_keys() {
+fn transaction_with_migrate_waits_for_key_migrated_by_other_client() {
     let mut pair = pair();
     pair.ask("MSET a 1 b 2");
     pair.ask("MULTI");
     pair.ask("MIGRATE h 7000 a 0 1000");
     pair.ask("INCR b");
     assert_eq!(pair.ask("EXEC"), "*2\r\n");
-    // Meanwhile somebody else begins to move what the rest of it wants to change.
+    // Another client starts to migrate the key that the transaction writes next.
     let other = pair.source.client();
     assert_eq!(pair.source.ask(other, "MIGRATE h 7000 b 0 1000"), "");
     let events = pair.link_events();
@@ -362,21 +363,21 @@ fn a_transaction_waits_for_its_keys() {
         })
         .collect();
     for link in &links {
-        pair.tell(*link, LinkInput::Connected);
+        pair.link_input(*link, LinkInput::Connected);
     }
     pair.link_events();
-    pair.tell(links[0], LinkInput::Bytes(b"+OK\r\n"));
-    pair.tell(links[0], LinkInput::Bytes(b"+OK\r\n"));
+    pair.link_input(links[0], LinkInput::Bytes(b"+OK\r\n"));
+    pair.link_input(links[0], LinkInput::Bytes(b"+OK\r\n"));
     assert_eq!(pair.source.read(pair.client), OK);
     for _ in 0..2 {
-        pair.tell(links[1], LinkInput::Bytes(b"+OK\r\n"));
+        pair.link_input(links[1], LinkInput::Bytes(b"+OK\r\n"));
     }
     assert_eq!(pair.source.read(other), OK);
     assert_eq!(pair.source.read(pair.client), ":1\r\n");
 }
 
 #[test]
-fn scripts_wait_for_their_keys_and_change_no_others_on_their_way() {
+fn script_waits_for_declared_migrating_key_and_fails_on_undeclared() {
     let mut pair = pair();
     pair.ask("SET k v");
     let migrate = "EVAL return(redis.call('migrate','h','7000','k',0,1000)) 0";
@@ -388,35 +389,35 @@ fn scripts_wait_for_their_keys_and_change_no_others_on_their_way() {
     let eval = "EVAL return(redis.call('append','k','x')) 0";
     let answer = pair.source.ask(does_not, eval);
     assert!(answer.starts_with("-TRYAGAIN "), "{answer}");
-    pair.carry();
+    pair.pump();
     assert_eq!(pair.source.read(declares), ":1\r\n");
     assert_eq!(pair.ask_target("GET k"), "$1\r\nv\r\n");
 }
 
-/// The value has its own checksum: whatever spoils it on its way is noticed where it arrives.
+/// The target detects corruption in transit through the checksum of the `DUMP` payload.
 #[test]
-fn row_34_a_value_that_was_damaged_on_its_way_stays() {
+fn row_34_migrate_keeps_key_if_payload_is_corrupted() {
     const VALUE: &str = "a-value-of-some-length";
     for at in 0..VALUE.len() {
         let mut pair = pair();
         pair.ask(&format!("SET k {VALUE}"));
         pair.ask("MIGRATE h 7000 k 0 1000");
-        let link = pair.dialled();
-        pair.tell(link, LinkInput::Connected);
-        let there = pair.target.client();
-        // The greeting first, then the key.
+        let link = pair.connecting_link();
+        pair.link_input(link, LinkInput::Connected);
+        let target_client = pair.target.client();
+        // The first round carries `SELECT`, and the second `RESTORE`.
         for _ in 0..2 {
             for event in pair.link_events() {
                 let DataEvent::LinkWrite { bytes, .. } = event else {
                     continue;
                 };
                 let mut bytes = bytes.to_vec();
-                let mut places = bytes.windows(VALUE.len());
-                if let Some(place) = places.position(|place| place == VALUE.as_bytes()) {
-                    bytes[place + at] ^= 1;
+                let mut windows = bytes.windows(VALUE.len());
+                if let Some(offset) = windows.position(|offset| offset == VALUE.as_bytes()) {
+                    bytes[offset + at] ^= 1;
                 }
-                let answer = pair.target.send(there, &bytes);
-                pair.tell(link, LinkInput::Bytes(answer.as_bytes()));
+                let answer = pair.target.send(target_client, &bytes);
+                pair.link_input(link, LinkInput::Bytes(answer.as_bytes()));
             }
         }
         let answer = pair.source.read(pair.client);
@@ -425,11 +426,11 @@ fn row_34_a_value_that_was_damaged_on_its_way_stays() {
     }
 }
 
-/// Whatever the other end does, in whatever order: nothing breaks, the client is answered once, and a key is deleted only
-/// for a `+` that came after it was sent.
+/// For any sequence of target behavior, the client receives exactly one reply, and no more keys are
+/// deleted than were sent and acknowledged.
 #[test]
-fn a_hostile_target_cannot_take_a_key_that_it_did_not_accept() {
-    const WORDS: [&[u8]; 8] = [
+fn migrate_to_misbehaving_target_deletes_only_acknowledged_keys() {
+    const REPLIES: [&[u8]; 8] = [
         b"+OK\r\n",
         b"-ERR no\r\n",
         b"+",
@@ -439,12 +440,12 @@ fn a_hostile_target_cannot_take_a_key_that_it_did_not_accept() {
         b"-",
         b"\xff\x00",
     ];
-    let mut dice = 1_u64;
+    let mut rng_state = 1_u64;
     let mut roll = move |sides: u64| {
-        dice = dice
+        rng_state = rng_state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        (dice >> 33) % sides
+        (rng_state >> 33) % sides
     };
     for round in 0..2_000 {
         let mut pair = pair();
@@ -464,14 +465,14 @@ fn a_hostile_target_cannot_take_a_key_that_it_did_not_accept() {
             }
             let Some(link) = link else { break };
             match roll(8) {
-                0 | 1 => pair.tell(link, LinkInput::Connected),
-                2 => pair.tell(link, LinkInput::Closed),
-                3 => pair.tell(link, LinkInput::Written(roll(100) as usize)),
+                0 | 1 => pair.link_input(link, LinkInput::Connected),
+                2 => pair.link_input(link, LinkInput::Closed),
+                3 => pair.link_input(link, LinkInput::Written(roll(100) as usize)),
                 4 => pair.source.advance_ms(600),
                 _ => {
-                    let word = WORDS[roll(WORDS.len() as u64) as usize];
+                    let word = REPLIES[roll(REPLIES.len() as u64) as usize];
                     accepted += word.iter().filter(|byte| **byte == b'+').count();
-                    pair.tell(link, LinkInput::Bytes(word));
+                    pair.link_input(link, LinkInput::Bytes(word));
                 }
             }
             answers += &pair.source.read(pair.client);

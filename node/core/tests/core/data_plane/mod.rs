@@ -1,4 +1,4 @@
-//! One data plane, or a primary and its replicas.
+//! Tests of a single data plane, or of a primary and its replicas.
 
 mod acl;
 mod active_expiry;

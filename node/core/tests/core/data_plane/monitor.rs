@@ -1,10 +1,10 @@
-//! `MONITOR`: what is shown of what others execute.
+//! The `MONITOR` command.
 
 use crate::support::Rig;
 use crate::support::net::Net;
 
 #[test]
-fn commands_are_shown_with_their_time_database_and_client() {
+fn monitor_shows_time_database_and_client_of_commands() {
     let mut rig = Rig::standalone("protected-mode no");
     let (watcher, client) = (rig.client(), rig.client_from("10.0.0.1:4242"));
     assert_eq!(rig.ask(watcher, "MONITOR"), "+OK\r\n");
@@ -27,7 +27,7 @@ fn commands_are_shown_with_their_time_database_and_client() {
 }
 
 #[test]
-fn what_is_queued_is_shown_when_it_is_executed() {
+fn monitor_shows_commands_of_transactions_and_scripts_on_execution() {
     let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
     rig.ask(client, "MULTI");
@@ -45,7 +45,7 @@ fn what_is_queued_is_shown_when_it_is_executed() {
 }
 
 #[test]
-fn reset_and_closing_end_it() {
+fn reset_or_disconnect_ends_monitor() {
     let (mut rig, [watcher, client]) = Rig::standalone("").with_clients();
     rig.ask(watcher, "MONITOR");
     assert_eq!(rig.ask(watcher, "RESET"), "+RESET\r\n");
@@ -57,7 +57,7 @@ fn reset_and_closing_end_it() {
 }
 
 #[test]
-fn a_replica_shows_what_its_primary_sends() {
+fn monitor_on_replica_shows_replicated_commands() {
     let mut net = Net::start(2, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(2500);

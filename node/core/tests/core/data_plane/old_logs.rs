@@ -1,11 +1,11 @@
-//! Logs that servers before version 7 have written: scripts stand in them as they were called.
+//! AOF files from before Redis 7, which contain script calls instead of their effects.
 
 use shoal_core::{DataPlane, MemoryDisk};
 
 use crate::support::files::fatal;
 use crate::support::{Rig, config, encode_args};
 
-/// A log with these commands, as a single file.
+/// Returns a disk with a single-file AOF that contains `commands`.
 fn log(commands: &[&[&str]]) -> MemoryDisk {
     let bytes: Vec<u8> = commands.iter().copied().flat_map(encode_args).collect();
     let mut disk = MemoryDisk::default();
@@ -21,7 +21,7 @@ fn start(text: &str, disk: MemoryDisk) -> Rig {
 }
 
 #[test]
-fn scripts_of_a_log_are_run() {
+fn scripts_in_aof_are_executed_on_load() {
     const INCR: &str = "return redis.call('incr', KEYS[1])";
     let disk = log(&[
         &["SELECT", "3"],
@@ -61,7 +61,7 @@ fn scripts_of_a_log_are_run() {
 }
 
 #[test]
-fn what_a_read_only_replica_refuses_to_clients_its_log_may_do() {
+fn script_in_aof_can_write_on_read_only_replica() {
     let disk = log(&[&["EVAL", "return redis.call('set', KEYS[1], '100')", "1", "a"]]);
     let mut rig = start("replicaof 127.0.0.1 1\nreplica-read-only yes", disk);
     let client = rig.client();
@@ -69,8 +69,8 @@ fn what_a_read_only_replica_refuses_to_clients_its_log_may_do() {
 }
 
 #[test]
-fn while_a_slow_script_of_a_log_runs_clients_are_told_of_the_loading() {
-    // A part of more than a megabyte opens the doors before all of it is loaded.
+fn slow_script_in_aof_returns_loading_to_clients() {
+    // With more than 1 MiB of AOF, the server accepts clients before loading finishes.
     let padding = "x".repeat(1 << 20);
     let slow =
         "redis.call('set', KEYS[1], 'y') local n = 0 while n < 3000000 do n = n + 1 end return n";
@@ -83,17 +83,17 @@ fn while_a_slow_script_of_a_log_runs_clients_are_told_of_the_loading() {
     ]);
     let text = "appendonly yes\nsave \"\"\nbusy-reply-threshold 1";
     let (mut rig, [client]) = Rig::from_disk(text, disk).with_clients();
-    let (mut turns, mut told) = (0, false);
+    let (mut ticks, mut warned) = (0, false);
     while rig.ask(client, "PING") != "+PONG\r\n" {
-        told |= rig.logged("Slow script detected");
+        warned |= rig.logged("Slow script detected");
         let reply = rig.ask(client, "GET b");
         assert!(reply.starts_with("-LOADING "), "{reply}");
         rig.disk_step();
         rig.advance_ms(1);
-        turns += 1;
-        assert!(turns < 10_000, "{:?}", rig.log);
+        ticks += 1;
+        assert!(ticks < 10_000, "{:?}", rig.log);
     }
-    assert!(told);
+    assert!(warned);
     assert_eq!(rig.ask(client, "MGET a b"), "*2\r\n$1\r\ny\r\n$1\r\n1\r\n");
 }
 

@@ -1,9 +1,9 @@
-//! Bytes in, replies out: pipelines, pieces, order, and the commands about the connection itself.
+//! Request parsing, pipelining and reply order, and basic connection and server commands.
 
 use crate::support::{Rig, encode, whole_cluster};
 
 #[test]
-fn a_pipeline_is_executed_whole_and_answered_in_order() {
+fn pipeline_replies_arrive_in_request_order() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let pipeline = [
         encode("SET k 1"),
@@ -19,7 +19,7 @@ fn a_pipeline_is_executed_whole_and_answered_in_order() {
 }
 
 #[test]
-fn input_may_be_cut_anywhere() {
+fn pipeline_split_into_any_chunk_size_yields_same_replies() {
     let pipeline = [
         encode("SET key value"),
         b"PING\r\n".to_vec(),
@@ -39,7 +39,7 @@ fn input_may_be_cut_anywhere() {
 }
 
 #[test]
-fn row_14_empty_requests_between_others() {
+fn row_14_empty_requests_in_pipeline_are_ignored() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mixed = b"*0\r\n\r\n*-1\r\n*1\r\n$4\r\nPING\r\n\r\n   \r\n*0\r\nPING\r\n*-1\r\n*2\r\n$4\r\nECHO\r\n$1\r\nx\r\n";
     assert_eq!(rig.send(client, mixed), "+PONG\r\n+PONG\r\n$1\r\nx\r\n");
@@ -56,7 +56,7 @@ fn row_14_empty_requests_between_others() {
 }
 
 #[test]
-fn unknown_commands_and_wrong_counts_say_so() {
+fn invalid_commands_return_errors_and_keep_connection() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (command, answer) in [
         (
@@ -115,7 +115,7 @@ fn unknown_commands_and_wrong_counts_say_so() {
 }
 
 #[test]
-fn hello_answers_a_map_of_seven_in_either_version() {
+fn hello_returns_server_properties_and_switches_protocol() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     let body = |proto: u8| {
         format!(
@@ -135,7 +135,7 @@ fn hello_answers_a_map_of_seven_in_either_version() {
 }
 
 #[test]
-fn quit_is_answered_and_closes_and_nothing_behind_it_runs() {
+fn quit_closes_connection_and_discards_rest_of_pipeline() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.send(client, b"QUIT\r\nSET k 1\r\n"), "+OK\r\n");
     assert!(rig.closed.contains(&client));
@@ -150,7 +150,7 @@ fn quit_is_answered_and_closes_and_nothing_behind_it_runs() {
 }
 
 #[test]
-fn replies_can_be_switched_off_and_skipped() {
+fn client_reply_off_and_skip_suppress_replies() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let commands = [
         "CLIENT REPLY SKIP",
@@ -170,7 +170,7 @@ fn replies_can_be_switched_off_and_skipped() {
 }
 
 #[test]
-fn clients_are_listed_and_killed() {
+fn client_list_shows_clients_and_client_kill_closes_them() {
     let mut rig = Rig::standalone("");
     let (first, second) = (
         rig.client_from("127.0.0.1:1001"),
@@ -205,7 +205,7 @@ fn clients_are_listed_and_killed() {
 }
 
 #[test]
-fn an_idle_connection_keeps_no_large_buffer() {
+fn idle_connection_releases_large_buffers() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let big = vec![b'x'; 1 << 20];
     let mut request = Vec::new();
@@ -223,7 +223,7 @@ fn an_idle_connection_keeps_no_large_buffer() {
 }
 
 #[test]
-fn time_lolwut_and_info_answer() {
+fn time_lolwut_and_info_return_expected_fields() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "TIME"),
@@ -258,7 +258,7 @@ fn time_lolwut_and_info_answer() {
 }
 
 #[test]
-fn info_counts_fields_that_expire_in_the_words_of_both_families() {
+fn info_reports_field_expiry_under_redis_and_valkey_names() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "HSETEX h EX 100 FIELDS 1 a 1");
     rig.ask(client, "HSETEX h EX 0 FIELDS 2 a 1 c 1");
@@ -273,9 +273,9 @@ fn info_counts_fields_that_expire_in_the_words_of_both_families() {
     }
 }
 
-/// In virtual time: the pace of the pieces, which makes a million in less than two seconds.
+/// Checks the pace of active expiry in virtual time: a million fields in two seconds.
 #[test]
-fn a_hundred_thousand_fields_expire_in_a_fifth_of_a_second() {
+fn active_expiry_deletes_100k_hash_fields_within_200_ms() {
     for (hashes, fields) in [(20_000, 5), (10, 10_000)] {
         let (mut rig, [client]) = Rig::standalone("").with_clients();
         let pairs: String = (0..fields).map(|field| format!(" f{field} v")).collect();
@@ -283,14 +283,14 @@ fn a_hundred_thousand_fields_expire_in_a_fifth_of_a_second() {
             let command = format!("HSETEX h{hash} PX 50 FIELDS {fields}{pairs}");
             assert_eq!(rig.ask(client, &command), ":1\r\n");
         }
-        // The first turn of the cron finds them.
+        // Active expiry starts at the first cron tick, after 100 ms.
         rig.advance_ms(100 + 200);
         assert_eq!(rig.ask(client, "DBSIZE"), ":0\r\n", "{hashes} hashes");
     }
 }
 
 #[test]
-fn config_is_read_and_set() {
+fn config_get_returns_value_and_config_set_takes_effect() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG GET maxclients"),
@@ -309,11 +309,11 @@ fn config_is_read_and_set() {
 }
 
 #[test]
-fn errors_are_counted_once_by_either_way() {
+fn errors_are_counted_once_on_fast_and_slow_path() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET k text");
     rig.ask(client, "INCR k");
-    // A pause of writes sends even reads the careful way.
+    // A write pause disables the fast path even for reads.
     rig.ask(client, "CLIENT PAUSE 1000 WRITE");
     rig.ask(client, "HGET k f");
     rig.ask(client, "CLIENT UNPAUSE");

@@ -1,6 +1,7 @@
-//! What clients do and what replicas are sent for it, as captured from redis-server 7.2.6 (`data/propagation-7.2.6.json`):
-//! every entry whose commands exist here is replayed in order, and the stream must be the same command by
-//! command. Points in time that depend on the clock are compared as such.
+//! Propagation of commands to replicas.
+//!
+//! The main test replays a capture from Redis 7.2.6 (`data/propagation-7.2.6.json`), skipping
+//! unsupported commands, and compares the streams command by command with timestamps masked.
 
 use serde_json::Value;
 use shoal_core::{ClientId, DataEvent, LinkInput};
@@ -9,7 +10,7 @@ use shoal_resp::{Limits, Progress, RequestParser};
 
 use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
-/// A server with a replica that has got its (empty) snapshot.
+/// Returns a server, a client, and a replica that has received an empty snapshot.
 fn server() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.replica());
@@ -32,10 +33,10 @@ fn commands(bytes: &[u8]) -> Vec<Vec<String>> {
     found
 }
 
-/// Times to come differ with the clock; the far one of the captures does not.
+/// Masks timestamps that depend on the clock, but not the capture's fixed one in the year 2100.
 fn without_clock(mut command: Vec<String>) -> Vec<String> {
     for word in &mut command {
-        // The time of an entry of a stream is the first half of its id.
+        // A stream ID has its timestamp before the `-`.
         let (time, rest) = word.split_at(word.find('-').unwrap_or(word.len()));
         let is_time = time.len() == 13 && time.parse::<u64>().is_ok();
         if is_time && !time.starts_with("4102444800") {
@@ -45,7 +46,7 @@ fn without_clock(mut command: Vec<String>) -> Vec<String> {
     command
 }
 
-fn words(list: &Value) -> Vec<Vec<String>> {
+fn captured_commands(list: &Value) -> Vec<Vec<String>> {
     let text = |word: &Value| word.as_str().expect("text").to_owned();
     let command = |command: &Value| {
         command
@@ -62,9 +63,9 @@ fn words(list: &Value) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// What chance decides is another choice here.
-fn without_chance(asked: &[Vec<String>], mut command: Vec<String>) -> Vec<String> {
-    if asked.iter().any(|asked| asked[0] == "SPOP") && command[0] == "SREM" {
+/// Masks the members that `SPOP` chose at random.
+fn without_random_members(requests: &[Vec<String>], mut command: Vec<String>) -> Vec<String> {
+    if requests.iter().any(|requests| requests[0] == "SPOP") && command[0] == "SREM" {
         command
             .iter_mut()
             .skip(2)
@@ -100,13 +101,13 @@ fn with_portable_payload(mut command: Vec<String>) -> Vec<String> {
     command
 }
 
-/// Whether a command may wait for data, while another client goes on.
-fn waits(command: &[String]) -> bool {
+/// Returns `true` for a blocking command.
+fn is_blocking(command: &[String]) -> bool {
     let spec = lookup(command[0].as_bytes());
     spec.is_some_and(|spec| spec.flags.contains(CommandFlags::BLOCKING))
 }
 
-/// Entries about what does not happen in this test: time passing, eviction.
+/// Returns `true` for capture entries that depend on expiry or eviction.
 fn is_about_time(client: &[Vec<String>]) -> bool {
     client.iter().any(|command| {
         command
@@ -115,7 +116,7 @@ fn is_about_time(client: &[Vec<String>]) -> bool {
     })
 }
 
-/// Plays the other server of MIGRATE, which agrees to everything.
+/// Acts as a `MIGRATE` target that replies `+OK` to every command.
 fn accept_links(rig: &mut Rig) {
     while let Some(event) = rig.events.pop() {
         match event {
@@ -134,52 +135,56 @@ fn accept_links(rig: &mut Rig) {
 }
 
 #[test]
-fn the_stream_is_the_captured_one() {
+fn replication_stream_matches_redis_capture() {
     let (mut rig, client, replica) = server();
     let captures: Value =
         serde_json::from_str(include_str!("../../data/propagation-7.2.6.json")).expect("json");
     let (mut replayed, mut skipped) = (0, false);
     let mut in_transaction = false;
     for entry in captures.as_array().expect("a list") {
-        let asked = words(&entry["client"]);
+        let requests = captured_commands(&entry["client"]);
         let known = |command: &Vec<String>| lookup(command[0].as_bytes()).is_some();
-        if !asked.iter().all(known) || is_about_time(&asked) {
+        if !requests.iter().all(known) || is_about_time(&requests) {
             skipped = true;
             continue;
         }
-        if asked[0][0] == "XREADGROUP" && asked[0].contains(&"gg".to_owned()) {
-            // It was made without being captured.
+        if requests[0][0] == "XREADGROUP" && requests[0].contains(&"gg".to_owned()) {
+            // The capture omits the creation of this group.
             rig.ask(client, "XGROUP CREATE sg gg $ MKSTREAM");
             rig.read_bytes(replica);
         }
-        for command in &asked {
+        for command in &requests {
             let request = encode_args(command.iter().map(|word| latin1(word)));
-            let asker = match waits(command) && !in_transaction {
-                true => rig.client(),
-                false => client,
+            let sender = if is_blocking(command) && !in_transaction {
+                rig.client()
+            } else {
+                client
             };
             match command[0].as_str() {
                 "MULTI" => in_transaction = true,
                 "EXEC" | "DISCARD" => in_transaction = false,
                 _ => {}
             }
-            rig.send(asker, &request);
+            rig.send(sender, &request);
             accept_links(&mut rig);
             if command[0] == "WAIT" {
-                // The captured replica did not answer either.
+                // Let `WAIT` time out, as it did in the capture.
                 rig.advance_ms(60);
             }
         }
         let stream: Vec<_> = without_group_position(commands(&rig.read_bytes(replica)))
             .into_iter()
-            .map(|command| without_chance(&asked, without_clock(command)))
+            .map(|command| without_random_members(&requests, without_clock(command)))
             .collect();
-        let expected = words(&entry["stream"])
+        let expected = captured_commands(&entry["stream"])
             .into_iter()
             .map(with_portable_payload)
-            .map(|command| without_chance(&asked, without_clock(command)));
-        // Redis does not tell of every new consumer, we do. `gone` was stored with a time in the past, and went when the captured server's clock ticked; `bl` was
-        // tidied away between two entries. And what was left out here may have been the first in another database there.
+            .map(|command| without_random_members(&requests, without_clock(command)));
+        // Ignore known differences:
+        // - `gone` had a TTL in the past and expired on a cron tick of the captured server.
+        // - `bl` was deleted between two entries of the capture.
+        // - Shoal propagates every new consumer, and Redis does not.
+        // - A skipped entry may have contained the `SELECT` for this one.
         let matters = |command: &Vec<String>| {
             command != &["DEL", "gone"]
                 && command != &["DEL", "bl"]
@@ -188,7 +193,7 @@ fn the_stream_is_the_captured_one() {
         };
         let expected: Vec<_> = expected.filter(matters).collect();
         let stream: Vec<_> = stream.into_iter().filter(matters).collect();
-        assert_eq!(stream, expected, "after {asked:?}");
+        assert_eq!(stream, expected, "after {requests:?}");
         skipped = false;
         replayed += 1;
     }
@@ -208,12 +213,12 @@ fn inline_commands_are_propagated_as_arrays() {
 }
 
 #[test]
-fn a_key_found_expired_is_deleted_in_the_stream_before_the_command() {
+fn lazy_expiry_propagates_del_before_command() {
     let (mut rig, client, replica) = server();
     rig.ask(client, "SET k 1 PX 10");
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.read_bytes(replica);
-    // Time passes without a cron turn.
+    // Advance the clock without a cron tick, so that active expiry does not run.
     rig.now.instant += core::time::Duration::from_millis(50);
     rig.now.unix_micros += 50_000;
     rig.ask(client, "APPEND k x");
@@ -226,7 +231,7 @@ fn a_key_found_expired_is_deleted_in_the_stream_before_the_command() {
             vec!["EXEC"]
         ]
     );
-    // Whoever goes through all keys finds each for itself.
+    // `SCAN` propagates each expired key separately, without `MULTI`.
     rig.ask(client, "MSET a 1 b 2");
     for key in ["a", "b"] {
         rig.ask(client, &format!("PEXPIRE {key} 10"));
@@ -241,10 +246,10 @@ fn a_key_found_expired_is_deleted_in_the_stream_before_the_command() {
 }
 
 #[test]
-fn a_transaction_is_framed_if_it_is_more_than_one_command() {
+fn transaction_propagates_multi_only_for_several_writes() {
     let (mut rig, client, replica) = server();
-    let mut stream = |asked: &[&str]| {
-        for command in asked {
+    let mut stream = |requests: &[&str]| {
+        for command in requests {
             rig.ask(client, command);
         }
         commands(&rig.read_bytes(replica))
@@ -280,7 +285,7 @@ fn a_transaction_is_framed_if_it_is_more_than_one_command() {
 }
 
 #[test]
-fn lost_slots_are_deleted_on_replicas_key_by_key() {
+fn keys_of_lost_slot_propagate_as_del() {
     let mut rig = Rig::cluster(whole_cluster(), "repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.client());
     rig.ask(client, "SET {foo}1 x");
@@ -294,7 +299,7 @@ fn lost_slots_are_deleted_on_replicas_key_by_key() {
 }
 
 #[test]
-fn nothing_is_recorded_while_nobody_listens() {
+fn replication_offset_stays_zero_without_replicas() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for _ in 0..10 {
         rig.ask(client, "INCR n");

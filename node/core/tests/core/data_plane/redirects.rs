@@ -1,8 +1,8 @@
-//! Redirections, byte for byte as captured from redis-server 7.2.6: the dialogues of
-//! `data/redirects-7.2.6.json` are replayed against data planes that are in the same situation.
+//! Compares redirections byte for byte with a capture from Redis 7.2.6
+//! (`data/redirects-7.2.6.json`).
 //!
-//! There, A (21300) owns slots 0 to 5460 with the keys `{06S}0..2` in slot 0, B (21301) and C (21302) own the
-//! rest, and another node is a replica of A.
+//! In the capture, node A (port 21300) owns slots 0 to 5460 and has the keys `{06S}0..2` in slot 0.
+//! B (21301) and C (21302) own the other slots, and a fourth node is a replica of A.
 
 use std::sync::Arc;
 
@@ -16,53 +16,53 @@ use crate::support::{Rig, encode, encode_args, node, node_id};
 const A: u8 = 0;
 const B: u8 = 1;
 
-/// What is special about a view.
+/// Deviations of a view from the healthy cluster.
 #[derive(Clone, Copy, Default)]
-struct Special {
+struct ViewOptions {
     down: bool,
     reads_when_down: bool,
     migrating: bool,
     importing: bool,
-    /// Nobody owns C's slots.
+    /// The slots of node C are unassigned.
     without_c: bool,
 }
 
-/// The cluster as node `me` sees it; number 3 is the replica of A.
-fn view(me: u8, special: Special) -> ClusterView {
+/// Returns the cluster view of node `me`. Node 3 is the replica of A.
+fn view(me: u8, options: ViewOptions) -> ClusterView {
     let mut builder = ClusterView::builder(node(me));
-    let mut places = [None; 4];
+    let mut indices = [None; 4];
     for n in 0..4 {
-        places[usize::from(n)] = if n == me {
+        indices[usize::from(n)] = if n == me {
             Some(builder.myself())
         } else {
             builder.add(node(n))
         };
     }
-    let places = places.map(|place| place.expect("room"));
-    let replica = builder.node_mut(places[3]).expect("the replica");
+    let indices = indices.map(|index| index.expect("room"));
+    let replica = builder.node_mut(indices[3]).expect("the replica");
     replica.role = Role::Replica;
-    replica.primary = Some(places[0]);
+    replica.primary = Some(indices[0]);
     for (n, slots) in ["0-5460", "5461-10921", "10922-16383"].iter().enumerate() {
-        if n < 2 || !special.without_c {
+        if n < 2 || !options.without_c {
             builder
                 .table_mut()
-                .assign(&slots.parse::<SlotSet>().expect("slots"), places[n]);
+                .assign(&slots.parse::<SlotSet>().expect("slots"), indices[n]);
         }
     }
     let zero = Slot::new(0).expect("slot");
-    if special.migrating {
-        builder.table_mut().set_migrating(zero, Some(places[1]));
+    if options.migrating {
+        builder.table_mut().set_migrating(zero, Some(indices[1]));
     }
-    if special.importing {
-        builder.table_mut().set_importing(zero, Some(places[0]));
+    if options.importing {
+        builder.table_mut().set_importing(zero, Some(indices[0]));
     }
-    builder.state(if special.down {
+    builder.state(if options.down {
         ClusterState::Fail
     } else {
         ClusterState::Ok
     });
     builder.options(RouteOptions {
-        allow_reads_when_down: special.reads_when_down,
+        allow_reads_when_down: options.reads_when_down,
         ..RouteOptions::default()
     });
     builder.build()
@@ -73,7 +73,7 @@ fn captures() -> Vec<Value> {
     serde_json::from_str(text).expect("a JSON list")
 }
 
-/// Replays one captured dialogue; commands that are not in the table are left out. Returns how many were replayed.
+/// Replays one captured exchange, skipping unknown commands. Returns the number replayed.
 fn replay(rig: &mut Rig, client: ClientId, situation: &str) -> usize {
     let captures = captures();
     let found = captures
@@ -97,7 +97,7 @@ fn replay(rig: &mut Rig, client: ClientId, situation: &str) -> usize {
     replayed
 }
 
-/// The captures separate words by blanks; the scripts in them are two words, `return` and what follows.
+/// Encodes a captured command. Spaces separate arguments, except in a script `return <value>`.
 fn request(command: &str) -> Vec<u8> {
     let Some((name, script)) = command.split_once(" return ") else {
         return encode(command);
@@ -107,14 +107,14 @@ fn request(command: &str) -> Vec<u8> {
     encode_args([name, &script].into_iter().chain(rest.split(' ')))
 }
 
-fn rig(me: u8, special: Special) -> (Rig, ClientId) {
-    let (mut rig, [client]) = Rig::cluster(view(A, Special::default()), "").with_clients();
+fn rig(me: u8, options: ViewOptions) -> (Rig, ClientId) {
+    let (mut rig, [client]) = Rig::cluster(view(A, ViewOptions::default()), "").with_clients();
     if me == A || me == 3 {
         for n in 0..3 {
             assert_eq!(rig.ask(client, &format!("SET {{06S}}{n} v{n}")), "+OK\r\n");
         }
     }
-    rig.control(ToData::View(Arc::new(view(me, special))));
+    rig.control(ToData::View(Arc::new(view(me, options))));
     if me == 3 {
         rig.control(ToData::BecomeReplicaOf {
             primary: node_id(b'a'),
@@ -126,8 +126,8 @@ fn rig(me: u8, special: Special) -> (Rig, ClientId) {
 }
 
 #[test]
-fn a_primary_redirects_what_is_not_its_own() {
-    let (mut rig, client) = rig(A, Special::default());
+fn primary_redirects_keys_of_other_nodes() {
+    let (mut rig, client) = rig(A, ViewOptions::default());
     assert_eq!(replay(&mut rig, client, "slot of another master"), 3);
     assert_eq!(replay(&mut rig, client, "keys in different slots"), 3);
     assert!(replay(&mut rig, client, "no key") >= 3);
@@ -141,8 +141,8 @@ fn a_primary_redirects_what_is_not_its_own() {
 }
 
 #[test]
-fn a_replica_serves_reads_of_clients_that_said_readonly() {
-    let (mut rig, client) = rig(3, Special::default());
+fn replica_serves_reads_only_after_readonly() {
+    let (mut rig, client) = rig(3, ViewOptions::default());
     assert_eq!(replay(&mut rig, client, "replica, no READONLY"), 3);
     for (command, answer) in [
         ("READONLY", "+OK\r\n"),
@@ -177,15 +177,15 @@ fn a_replica_serves_reads_of_clients_that_said_readonly() {
 }
 
 #[test]
-fn the_source_of_a_migration_asks() {
-    let (mut rig, client) = rig(A, Special::default());
-    // The captured server has one key more by then.
+fn migration_source_returns_ask_for_missing_keys() {
+    let (mut rig, client) = rig(A, ViewOptions::default());
+    // This transaction creates a key that the captured server had at this point.
     assert_eq!(replay(&mut rig, client, "transaction in one local slot"), 4);
-    let special = Special {
+    let options = ViewOptions {
         migrating: true,
-        ..Special::default()
+        ..ViewOptions::default()
     };
-    rig.control(ToData::View(Arc::new(view(A, special))));
+    rig.control(ToData::View(Arc::new(view(A, options))));
     for (situation, steps) in [
         ("migrating source: transaction", 4),
         ("migrating source: transaction with absent keys", 3),
@@ -199,12 +199,12 @@ fn the_source_of_a_migration_asks() {
 }
 
 #[test]
-fn the_target_of_a_migration_serves_those_who_were_asked() {
+fn migration_target_serves_importing_slot_only_after_asking() {
     let (mut rig, client) = rig(
         B,
-        Special {
+        ViewOptions {
             importing: true,
-            ..Special::default()
+            ..ViewOptions::default()
         },
     );
     assert_eq!(
@@ -237,21 +237,21 @@ fn the_target_of_a_migration_serves_those_who_were_asked() {
 }
 
 #[test]
-fn a_cluster_that_is_down_says_so() {
+fn cluster_down_returns_clusterdown_unless_reads_are_allowed() {
     let (mut rig, client) = rig(
         A,
-        Special {
+        ViewOptions {
             down: true,
-            ..Special::default()
+            ..ViewOptions::default()
         },
     );
     assert!(replay(&mut rig, client, "cluster down (require-full-coverage yes)") >= 3);
-    let special = Special {
+    let options = ViewOptions {
         down: true,
         reads_when_down: true,
-        ..Special::default()
+        ..ViewOptions::default()
     };
-    rig.control(ToData::View(Arc::new(view(A, special))));
+    rig.control(ToData::View(Arc::new(view(A, options))));
     let client = rig.client();
     assert_eq!(
         replay(
@@ -264,8 +264,8 @@ fn a_cluster_that_is_down_says_so() {
 }
 
 #[test]
-fn unassigned_slots_are_not_served() {
-    let (mut rig, client) = rig(A, Special::default());
+fn unassigned_slot_returns_clusterdown() {
+    let (mut rig, client) = rig(A, ViewOptions::default());
     assert_eq!(
         replay(
             &mut rig,
@@ -276,9 +276,9 @@ fn unassigned_slots_are_not_served() {
     );
     rig.control(ToData::View(Arc::new(view(
         A,
-        Special {
+        ViewOptions {
             without_c: true,
-            ..Special::default()
+            ..ViewOptions::default()
         },
     ))));
     assert_eq!(
@@ -292,7 +292,7 @@ fn unassigned_slots_are_not_served() {
 }
 
 #[test]
-fn a_fresh_node_serves_nothing() {
+fn new_cluster_node_serves_no_slots_and_validates_commands() {
     let (mut rig, [client]) = Rig::standalone("cluster-enabled yes").with_clients();
     for (command, answer) in [
         ("GET foo", "-CLUSTERDOWN Hash slot not served\r\n"),
@@ -324,8 +324,8 @@ fn a_fresh_node_serves_nothing() {
 }
 
 #[test]
-fn clients_of_other_networks_are_told_a_host_of_theirs() {
-    let (mut rig, near) = rig(A, Special::default());
+fn moved_for_outside_client_uses_cluster_outside_host() {
+    let (mut rig, near) = rig(A, ViewOptions::default());
     let far = PeerInfo {
         addr: "127.0.0.1:50000".into(),
         outside: true,

@@ -1,9 +1,9 @@
-//! Commands under other names, and modules, which there are none of.
+//! The `rename-command` option, and the `MODULE` stubs.
 
 use crate::support::{Rig, encode};
 
 #[test]
-fn a_renamed_command_answers_to_its_new_name_only() {
+fn renamed_command_is_available_only_under_new_name() {
     let mut rig = Rig::standalone("rename-command FLUSHDB badger\nrename-command keys \"\"\n");
     let client = rig.client();
     for (command, reply) in [
@@ -28,7 +28,7 @@ fn a_renamed_command_answers_to_its_new_name_only() {
 }
 
 #[test]
-fn permissions_go_by_the_old_name() {
+fn acl_rules_use_original_name_of_renamed_command() {
     let (mut rig, [client]) = Rig::standalone("rename-command GET fetch\n").with_clients();
     rig.ask(client, "ACL SETUSER alice on nopass +get ~*");
     rig.ask(client, "AUTH alice x");
@@ -40,7 +40,7 @@ fn permissions_go_by_the_old_name() {
 }
 
 #[test]
-fn there_are_no_modules() {
+fn module_list_is_empty_and_module_load_fails() {
     let (mut rig, [client]) = Rig::standalone("enable-module-command yes\n").with_clients();
     assert_eq!(rig.ask(client, "MODULE LIST"), "*0\r\n");
     assert_eq!(

@@ -1,5 +1,5 @@
-//! Data planes that replicate to each other through pipes in memory: full and partial synchronisation,
-//! chains, promotion, `WAIT`, and what clients see of it.
+//! Replication between data planes over in-memory links: full and partial resyncs, chained
+//! replicas, promotion and `WAIT`.
 
 use shoal_core::{ClientId, DataEvent};
 
@@ -11,7 +11,7 @@ fn offset(net: &mut Net, n: usize) -> u64 {
 }
 
 #[test]
-fn a_replica_copies_everything_and_follows() {
+fn replica_loads_full_resync_then_applies_stream() {
     for (piece, diskless) in [(1, "yes"), (7, "no"), (100_000, "yes"), (100_000, "no")] {
         let mut net = Net::start(2, &format!("repl-diskless-sync {diskless}"));
         net.piece = piece;
@@ -42,7 +42,7 @@ fn a_replica_copies_everything_and_follows() {
 }
 
 #[test]
-fn each_replica_gets_fields_with_times_to_live_in_a_form_that_it_reads() {
+fn full_resync_with_field_ttls_uses_rdb_format_of_replica_version() {
     for diskless in ["yes", "no"] {
         let mut rig = Rig::standalone(&format!(
             "repl-diskless-sync-delay 0\nrepl-diskless-sync {diskless}"
@@ -52,8 +52,8 @@ fn each_replica_gets_fields_with_times_to_live_in_a_form_that_it_reads() {
             let replica = rig.client();
             rig.ask(replica, "REPLCONF capa eof capa psync2");
             if !version.is_empty() {
-                let words = format!("REPLCONF version {version}");
-                assert_eq!(rig.ask(replica, &words), "+OK\r\n");
+                let text = format!("REPLCONF version {version}");
+                assert_eq!(rig.ask(replica, &text), "+OK\r\n");
             }
             let answer = rig.ask(replica, "PSYNC ? -1");
             (replica, answer)
@@ -66,14 +66,14 @@ fn each_replica_gets_fields_with_times_to_live_in_a_form_that_it_reads() {
                 "{all}"
             );
         };
-        // All read the old form as long as it suffices.
+        // Without field TTLs, every replica receives RDB version 10.
         for version in ["", "8.1.3", "9.1.2"] {
             let replica = wait(&mut rig, version);
             rig.advance_ms(10);
             begins(&mut rig, replica, "REDIS0010");
         }
         assert_eq!(rig.ask(client, "HSETEX h PX 100000 FIELDS 1 f v"), ":1\r\n");
-        // They ask at the same time.
+        // Replicas that need different formats request a resync at the same time.
         let replicas = ["9.1.2", "", "9.0.0"].map(|version| wait(&mut rig, version));
         rig.advance_ms(1100);
         for (replica, magic) in replicas
@@ -93,7 +93,7 @@ fn each_replica_gets_fields_with_times_to_live_in_a_form_that_it_reads() {
 }
 
 #[test]
-fn a_broken_link_is_continued_where_it_broke() {
+fn broken_link_resumes_with_partial_resync() {
     let mut net = Net::start(2, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -117,7 +117,7 @@ fn a_broken_link_is_continued_where_it_broke() {
 }
 
 #[test]
-fn client_kill_can_name_the_primary() {
+fn client_kill_on_replica_closes_link_to_primary() {
     let mut net = Net::start(2, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -139,7 +139,7 @@ fn client_kill_can_name_the_primary() {
 }
 
 #[test]
-fn a_promoted_replica_continues_the_history_and_the_old_primary_follows_it() {
+fn promoted_replica_accepts_partial_resync_from_old_primary_and_sibling() {
     let mut net = Net::start(3, "");
     for n in [1, 2] {
         net.ask(n, "REPLICAOF 127.0.0.1 7000");
@@ -173,7 +173,7 @@ fn a_promoted_replica_continues_the_history_and_the_old_primary_follows_it() {
 }
 
 #[test]
-fn a_chain_carries_the_stream_unchanged() {
+fn chained_replica_has_replid_and_offset_of_top_primary() {
     let mut net = Net::start(3, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -187,7 +187,7 @@ fn a_chain_carries_the_stream_unchanged() {
 }
 
 #[test]
-fn a_replica_without_its_primary_serves_no_sub_replica() {
+fn replica_with_link_down_rejects_psync() {
     let mut net = Net::start(3, "");
     net.unreachable.push(0);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -200,7 +200,7 @@ fn a_replica_without_its_primary_serves_no_sub_replica() {
 }
 
 #[test]
-fn wait_returns_when_enough_replicas_have_it() {
+fn wait_returns_on_enough_acks_or_timeout() {
     let mut net = Net::start(2, "");
     assert_eq!(net.ask(0, "WAIT 0 0"), ":0\r\n");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -212,7 +212,7 @@ fn wait_returns_when_enough_replicas_have_it() {
         "GETACK brings the answer at once"
     );
     assert_eq!(net.ask(0, "WAIT 2 500"), "");
-    // What follows in the pipeline waits too.
+    // Later commands of the client wait as well.
     assert_eq!(net.ask(0, "PING"), "");
     net.advance_ms(600);
     assert_eq!(net.read(0), ":1\r\n+PONG\r\n");
@@ -220,7 +220,7 @@ fn wait_returns_when_enough_replicas_have_it() {
 }
 
 #[test]
-fn a_paused_replica_reads_the_stream_and_applies_it_later() {
+fn paused_replica_buffers_stream_until_unpaused() {
     let mut net = Net::start(2, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -240,7 +240,7 @@ fn a_paused_replica_reads_the_stream_and_applies_it_later() {
 }
 
 #[test]
-fn expired_keys_are_deleted_by_the_primary_only() {
+fn key_expired_on_primary_is_deleted_on_replica() {
     let mut net = Net::start(2, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -252,7 +252,7 @@ fn expired_keys_are_deleted_by_the_primary_only() {
 }
 
 #[test]
-fn databases_are_followed() {
+fn replica_applies_writes_to_selected_database() {
     let mut net = Net::start(2, "");
     net.ask(0, "SELECT 3");
     net.ask(0, "SET three 1");
@@ -268,7 +268,7 @@ fn databases_are_followed() {
 }
 
 #[test]
-fn the_database_is_remembered_from_one_primary_to_the_next() {
+fn selected_database_survives_replicaof_and_partial_resync() {
     let mut net = Net::start(3, "");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -288,7 +288,7 @@ fn the_database_is_remembered_from_one_primary_to_the_next() {
 }
 
 #[test]
-fn roles_are_shown_as_clients_expect_them() {
+fn role_reports_primary_and_replica_in_redis_format() {
     let mut net = Net::start(2, "");
     assert_eq!(net.ask(0, "ROLE"), "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -315,7 +315,7 @@ fn roles_are_shown_as_clients_expect_them() {
 }
 
 #[test]
-fn writes_can_be_made_to_need_replicas() {
+fn min_replicas_to_write_rejects_writes_until_replica_connects() {
     let mut net = Net::start(2, "min-replicas-to-write 1");
     assert_eq!(
         net.ask(0, "SET a 1"),
@@ -327,25 +327,25 @@ fn writes_can_be_made_to_need_replicas() {
 }
 
 #[test]
-fn without_a_longest_lag_no_replica_is_needed() {
+fn min_replicas_max_lag_zero_disables_replica_requirement() {
     let mut net = Net::start(1, "min-replicas-to-write 1\nmin-replicas-max-lag 0");
     assert_eq!(net.ask(0, "SET a 1"), "+OK\r\n");
 }
 
 #[test]
-fn small_packets_to_replicas_are_merged_if_so_configured() {
+fn repl_disable_tcp_nodelay_emits_merge_writes_event() {
     for (option, merged) in [("yes", true), ("no", false)] {
         let mut rig = Rig::standalone(&format!("repl-disable-tcp-nodelay {option}"));
         let replica = rig.client();
         rig.ask(replica, "PSYNC ? -1");
-        let is_it =
+        let is_merge =
             |event: &DataEvent| matches!(event, DataEvent::MergeWrites(of) if *of == replica);
-        assert_eq!(rig.has_event(is_it), merged, "{option}");
+        assert_eq!(rig.has_event(is_merge), merged, "{option}");
     }
 }
 
 #[test]
-fn stale_data_can_be_hidden() {
+fn replica_serve_stale_data_no_returns_masterdown() {
     let mut net = Net::start(2, "replica-serve-stale-data no");
     net.unreachable.push(0);
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -358,28 +358,28 @@ fn stale_data_can_be_hidden() {
     );
 }
 
-/// Whether replicas could go on from the place in the history that the primary's snapshot names.
-fn names_a_place(net: &Net) -> bool {
+/// Returns `true` if the primary's RDB file has the replication ID needed for a partial resync.
+fn rdb_has_replid(net: &Net) -> bool {
     let file = net.rigs[0].disk.file("dump.rdb").expect("a snapshot");
     file.windows(7).any(|part| part == b"repl-id")
 }
 
 #[test]
-fn nobody_goes_on_from_the_snapshot_of_a_flushall() {
+fn rdb_saved_by_flushall_omits_replication_id() {
     let mut net = Net::start(2, "save 3600 1");
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
     net.ask(0, "SAVE");
     net.advance_ms(100);
-    assert!(names_a_place(&net));
+    assert!(rdb_has_replid(&net));
     net.ask(0, "FLUSHALL");
     net.advance_ms(100);
-    assert!(!names_a_place(&net));
+    assert!(!rdb_has_replid(&net));
 }
 
 #[test]
-fn a_tool_takes_a_snapshot_and_leaves() {
+fn sync_command_returns_rdb() {
     let mut net = Net::start(1, "");
     net.ask(0, "SET a 1");
     let tool = net.rigs[0].client();
@@ -394,7 +394,7 @@ fn a_tool_takes_a_snapshot_and_leaves() {
 }
 
 #[test]
-fn a_continuation_that_is_refused_is_counted() {
+fn rejected_partial_resync_is_counted_in_stats() {
     let mut net = Net::start(1, "");
     let other = net.rigs[0].client();
     net.ask_as(0, other, &format!("PSYNC {} 5", "0123456789".repeat(4)));
@@ -407,7 +407,7 @@ fn a_continuation_that_is_refused_is_counted() {
 }
 
 #[test]
-fn a_replica_that_talks_is_disconnected() {
+fn replica_whose_command_generates_reply_is_disconnected() {
     for (command, error) in [
         ("PING", None),
         (
@@ -429,7 +429,7 @@ fn a_replica_that_talks_is_disconnected() {
 }
 
 #[test]
-fn keys_that_clients_of_a_replica_made_expire_do() {
+fn writable_replica_expires_only_its_own_keys() {
     let mut net = Net::start(2, "replica-read-only no");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(1500);
@@ -437,7 +437,7 @@ fn keys_that_clients_of_a_replica_made_expire_do() {
     net.ask(1, "SET own v PX 100");
     net.ask(1, "SET kept v PX 100");
     net.ask(1, "PERSIST kept");
-    // The primary says nothing meanwhile.
+    // Advance only the replica, so that the primary sends no `DEL`.
     for _ in 0..20 {
         net.rigs[1].advance_ms(20);
     }
@@ -445,7 +445,7 @@ fn keys_that_clients_of_a_replica_made_expire_do() {
 }
 
 #[test]
-fn replconf_is_checked() {
+fn replconf_and_psync_validate_arguments() {
     let mut net = Net::start(1, "");
     let client = net.rigs[0].client();
     for (command, answer) in [
@@ -479,18 +479,18 @@ fn replconf_is_checked() {
 }
 
 #[test]
-fn becoming_a_replica_ends_what_blocks() {
+fn replicaof_unblocks_client_in_wait() {
     let mut net = Net::start(2, "");
-    let boss = net.rigs[0].client();
+    let admin = net.rigs[0].client();
     assert_eq!(net.ask(0, "WAIT 1 0"), "");
-    net.ask_as(0, boss, "REPLICAOF 127.0.0.1 7001");
+    net.ask_as(0, admin, "REPLICAOF 127.0.0.1 7001");
     let answer = net.read(0);
     let expected = "-UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)\r\n";
     assert_eq!(answer, expected);
 }
 
 #[test]
-fn diskless_replicas_wait_for_each_other_and_hear_newlines_meanwhile() {
+fn diskless_sync_starts_after_configured_delay() {
     let mut net = Net::start(2, "repl-diskless-sync-delay 5");
     net.ask(0, "SET a 1");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -500,9 +500,9 @@ fn diskless_replicas_wait_for_each_other_and_hear_newlines_meanwhile() {
     assert_eq!(net.ask(1, "GET a"), "$1\r\n1\r\n");
 }
 
-/// Tools look for the primary in the list of its replica's clients.
+/// Some tools find a replica's primary through `CLIENT LIST`.
 #[test]
-fn a_replica_lists_its_primary_as_a_client() {
+fn client_list_on_replica_includes_primary() {
     let mut net = Net::start(2, "");
     assert_eq!(net.ask(1, "CLIENT LIST TYPE master"), "$0\r\n\r\n");
     net.ask(1, "REPLICAOF 127.0.0.1 7000");
@@ -531,10 +531,10 @@ fn a_replica_lists_its_primary_as_a_client() {
     assert!(!normal.contains(id), "{normal}");
 }
 
-/// A replica whose clock is wrong answers nothing for keys that live, and its operator cannot see why.
+/// With a skewed clock, a replica treats live keys as expired, which is hard to diagnose.
 #[test]
-fn clocks_that_differ_are_told() {
-    for (hours, words) in [
+fn replica_logs_clock_skew_relative_to_primary() {
+    for (hours, text) in [
         (0, ""),
         (1, "our clock is ahead"),
         (-1, "Our clock is at least 3600 s behind"),
@@ -545,11 +545,11 @@ fn clocks_that_differ_are_told() {
         net.ask(1, "REPLICAOF 127.0.0.1 7000");
         net.advance_ms(1500);
         assert_eq!(net.info(1, "master_link_status"), "up");
-        let told = net.rigs[1].log.iter().find(|line| line.contains("(NTP)"));
-        let told = told.map_or("", String::as_str);
+        let warning = net.rigs[1].log.iter().find(|line| line.contains("(NTP)"));
+        let warning = warning.map_or("", String::as_str);
         assert!(
-            told.contains(words) && told.is_empty() == words.is_empty(),
-            "{told}"
+            warning.contains(text) && warning.is_empty() == text.is_empty(),
+            "{warning}"
         );
     }
 }

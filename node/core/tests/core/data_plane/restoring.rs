@@ -1,4 +1,4 @@
-//! `RESTORE` of large values and `DUMP` of long strings: in steps, between which others are served.
+//! Incremental `RESTORE` and `DUMP` of large values, which lets other clients run in between.
 
 use shoal_core::ClientId;
 use shoal_rdb::dump;
@@ -7,7 +7,7 @@ use crate::support::Rig;
 
 const FIELDS: usize = 100_000;
 
-/// The payload of a hash with so many fields; one may be there twice.
+/// Returns the `DUMP` payload of a hash with `FIELDS` fields. `twice` makes one a duplicate.
 fn payload(twice: bool) -> Vec<u8> {
     let names: Vec<String> = (0..FIELDS).map(|n| format!("field:{n:08}")).collect();
     let last = if twice { 0 } else { FIELDS - 1 };
@@ -27,7 +27,7 @@ fn restore(rig: &mut Rig, client: ClientId, key: &str, payload: &[u8]) -> String
 }
 
 #[test]
-fn others_go_on_while_a_large_value_is_restored() {
+fn large_restore_does_not_block_other_clients() {
     let (mut rig, [client, second, other]) = Rig::standalone("").with_clients();
     let payload = payload(false);
     assert_eq!(restore(&mut rig, client, "a", &payload), "");
@@ -45,7 +45,7 @@ fn others_go_on_while_a_large_value_is_restored() {
 }
 
 #[test]
-fn what_will_be_refused_is_not_unpacked_before() {
+fn large_restore_to_existing_key_fails_before_decoding() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "SET a 1");
     let payload = payload(false);
@@ -54,7 +54,7 @@ fn what_will_be_refused_is_not_unpacked_before() {
 }
 
 #[test]
-fn a_field_that_is_there_twice_is_found_when_it_is_added() {
+fn large_restore_with_duplicate_field_fails() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(restore(&mut rig, client, "a", &payload(true)), "");
     rig.advance_ms(100);
@@ -63,7 +63,7 @@ fn a_field_that_is_there_twice_is_found_when_it_is_added() {
 }
 
 #[test]
-fn one_who_leaves_lets_the_next_begin() {
+fn disconnect_during_large_restore_starts_next_restore() {
     let (mut rig, [client, second]) = Rig::standalone("").with_clients();
     let payload = payload(false);
     restore(&mut rig, client, "a", &payload);
@@ -76,7 +76,7 @@ fn one_who_leaves_lets_the_next_begin() {
 }
 
 #[test]
-fn a_transaction_restores_in_one_go() {
+fn large_restore_in_transaction_completes_immediately() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(
@@ -86,7 +86,7 @@ fn a_transaction_restores_in_one_go() {
     assert_eq!(rig.ask(client, "EXEC"), "*1\r\n+OK\r\n");
 }
 
-/// A node with a string of two megabytes under `a`, and a client whose `DUMP a` is under way.
+/// Returns a server with a 2 MB string `a`, a client blocked in `DUMP a`, and another client.
 fn dumping() -> (Rig, ClientId, ClientId) {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "SETRANGE a 2000000 end");
@@ -94,7 +94,7 @@ fn dumping() -> (Rig, ClientId, ClientId) {
     (rig, client, other)
 }
 
-/// What `DUMP a` gives in one go.
+/// Returns the reply to `DUMP a` in a transaction, where it is not incremental.
 fn dumped_at_once(rig: &mut Rig, client: ClientId) -> String {
     rig.ask(client, "MULTI");
     rig.ask(client, "DUMP a");
@@ -102,7 +102,7 @@ fn dumped_at_once(rig: &mut Rig, client: ClientId) -> String {
 }
 
 #[test]
-fn others_go_on_while_a_long_string_is_dumped() {
+fn large_dump_does_not_block_other_clients() {
     let (mut rig, client, other) = dumping();
     let (second, watcher) = (rig.client(), rig.client());
     rig.ask(watcher, "WATCH a");
@@ -122,7 +122,7 @@ fn others_go_on_while_a_long_string_is_dumped() {
 }
 
 #[test]
-fn dump_gives_the_value_that_the_key_has_when_it_answers() {
+fn large_dump_of_modified_key_returns_latest_value() {
     for change in ["SETRANGE a 5 changed", "APPEND a more", "SET a 1", "DEL a"] {
         let (mut rig, client, other) = dumping();
         rig.ask(other, change);

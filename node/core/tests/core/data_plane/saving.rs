@@ -1,4 +1,4 @@
-//! `SAVE`, `BGSAVE` and what follows them: the file, the status, refused writes; and errors of the disk at every step.
+//! `SAVE`, `BGSAVE`, save points and saving at shutdown, including disk errors at every step.
 
 use core::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::support::files::{digest, full, info};
 
 const TEMP: &str = "temp-0.rdb";
 
-/// A rig with keys, saved as often as the test says.
+/// Returns a server with 1002 keys, and no save points unless `text` sets some.
 fn rig(text: &str) -> Rig {
     let mut rig = Rig::standalone(&format!("enable-debug-command yes\nsave \"\"\n{text}"));
     let client = rig.client();
@@ -19,14 +19,14 @@ fn rig(text: &str) -> Rig {
     rig
 }
 
-/// The digest of a server that starts with this disk.
+/// Returns the dataset digest of a server that starts from a copy of `disk`.
 fn digest_after_restart(disk: &MemoryDisk) -> String {
     let mut rig = Rig::boot("enable-debug-command yes", disk.clone());
     digest(&mut rig)
 }
 
 #[test]
-fn what_is_saved_is_there_after_a_restart() {
+fn save_persists_dataset_without_blocking_other_clients() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
@@ -43,7 +43,7 @@ fn what_is_saved_is_there_after_a_restart() {
 }
 
 #[test]
-fn a_background_save_shows_the_moment_when_it_began() {
+fn bgsave_writes_point_in_time_snapshot() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
@@ -63,24 +63,24 @@ fn a_background_save_shows_the_moment_when_it_began() {
     assert!(rig.logged("Background saving terminated with success"));
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
-    // What changed meanwhile is still to be saved.
+    // Changes made during the save still count as unsaved.
     assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "2");
     assert_eq!(digest_after_restart(&rig.disk), before);
 }
 
 #[test]
-fn an_error_at_any_step_leaves_the_old_file_and_no_other() {
+fn disk_error_at_any_bgsave_step_keeps_old_rdb_and_no_temp_file() {
     let mut steps = 0;
     loop {
         let (mut rig, [client]) = rig("").with_clients();
         rig.ask(client, "SAVE");
-        rig.settle();
+        rig.run_pending();
         rig.read(client);
         let saved = rig.disk.file("dump.rdb").unwrap().to_vec();
         rig.ask(client, "SET new value");
         rig.disk.fail_after(steps, full());
         rig.ask(client, "BGSAVE");
-        rig.settle();
+        rig.run_pending();
         if info(&mut rig, "rdb_last_bgsave_status") == "ok" {
             break;
         }
@@ -93,33 +93,33 @@ fn an_error_at_any_step_leaves_the_old_file_and_no_other() {
         );
         assert_eq!(rig.disk.file("dump.rdb").unwrap(), saved, "step {steps}");
         assert_eq!(info(&mut rig, "rdb_changes_since_last_save"), "1");
-        // The disk has room again.
+        // The injected error occurs only once, so the retry succeeds.
         rig.ask(client, "BGSAVE");
-        rig.settle();
+        rig.run_pending();
         assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
         assert_ne!(rig.disk.file("dump.rdb").unwrap(), saved);
         steps += 1;
     }
-    // Create, some writes, sync, close, rename.
+    // The steps are create, one or more writes, sync, close and rename.
     assert!(steps >= 5, "{steps}");
 }
 
 #[test]
-fn a_crash_at_any_step_leaves_the_old_file_or_the_new_one() {
+fn crash_at_any_bgsave_step_leaves_old_or_new_rdb() {
     let mut steps = 0;
     loop {
         let (mut rig, [client]) = rig("").with_clients();
         rig.ask(client, "SAVE");
-        rig.settle();
+        rig.run_pending();
         let old = digest(&mut rig);
         rig.ask(client, "SET new value");
         let new = digest(&mut rig);
         rig.disk_stalls = true;
         rig.ask(client, "BGSAVE");
-        rig.settle();
+        rig.run_pending();
         for _ in 0..steps {
             rig.disk_step();
-            rig.settle();
+            rig.run_pending();
         }
         let complete = info(&mut rig, "rdb_bgsave_in_progress") == "0";
         rig.disk.crash();
@@ -134,11 +134,11 @@ fn a_crash_at_any_step_leaves_the_old_file_or_the_new_one() {
 }
 
 #[test]
-fn writes_are_refused_while_saving_fails_and_somebody_relies_on_it() {
+fn failed_bgsave_with_save_points_refuses_writes() {
     let (mut rig, [client]) = rig("save 3600 1").with_clients();
     rig.disk.fail_after(0, full());
     rig.ask(client, "BGSAVE");
-    rig.settle();
+    rig.run_pending();
     for refused in ["SET a b", "PING", "DEL list"] {
         let reply = rig.ask(client, refused);
         assert!(
@@ -151,12 +151,12 @@ fn writes_are_refused_while_saving_fails_and_somebody_relies_on_it() {
     assert_eq!(rig.ask(client, "SET a b"), "+OK\r\n");
     rig.ask(client, "CONFIG SET stop-writes-on-bgsave-error yes");
     rig.ask(client, "BGSAVE");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(rig.ask(client, "SET a b"), "+OK\r\n");
 }
 
 #[test]
-fn a_failed_save_answers_with_an_error() {
+fn failed_save_returns_error() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(1, full());
     rig.disk_stalls = true;
@@ -167,7 +167,7 @@ fn a_failed_save_answers_with_an_error() {
 }
 
 #[test]
-fn save_points_are_looked_at_in_every_turn() {
+fn save_point_triggers_bgsave_after_enough_changes() {
     let (mut rig, [client]) = rig("save 5 2000").with_clients();
     rig.advance(Duration::from_secs(10));
     assert_eq!(info(&mut rig, "rdb_saves"), "0");
@@ -182,7 +182,7 @@ fn save_points_are_looked_at_in_every_turn() {
 }
 
 #[test]
-fn after_a_failure_nothing_is_tried_for_five_seconds() {
+fn failed_automatic_bgsave_is_retried_after_five_seconds() {
     let mut rig = rig("save 1 1\nstop-writes-on-bgsave-error no");
     rig.disk.fail_after(0, full());
     rig.advance_ms(2100);
@@ -195,32 +195,32 @@ fn after_a_failure_nothing_is_tried_for_five_seconds() {
 }
 
 #[test]
-fn flushall_stops_a_background_save_and_empties_the_file() {
+fn flushall_aborts_running_bgsave() {
     let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
     rig.ask(client, "BGSAVE");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "1");
     let processed: u64 = info(&mut rig, "current_save_keys_processed")
         .parse()
         .unwrap();
     assert!(processed < 1000, "{processed}");
     rig.ask(client, "FLUSHALL");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
-    // Without save points nothing is saved, and what changed stays counted.
+    // Without save points, `FLUSHALL` writes no file and the changes remain unsaved.
     assert_eq!(rig.disk.names().count(), 0);
     assert_ne!(info(&mut rig, "rdb_changes_since_last_save"), "0");
 }
 
 #[test]
-fn flushall_empties_the_file_too() {
+fn flushall_with_save_points_writes_empty_rdb() {
     let (mut rig, [client]) = rig("save 3600 1").with_clients();
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let full = rig.disk.file("dump.rdb").unwrap().len();
     rig.ask(client, "FLUSHALL");
-    rig.settle();
+    rig.run_pending();
     assert!(rig.disk.file("dump.rdb").unwrap().len() < full);
     rig.disk.crash();
     let empty = format!("+{}\r\n", "0".repeat(40));
@@ -228,7 +228,7 @@ fn flushall_empties_the_file_too() {
 }
 
 #[test]
-fn a_delay_per_key_is_kept_without_sleeping() {
+fn rdb_key_save_delay_throttles_bgsave_without_blocking() {
     let (mut rig, [client]) = rig("rdb-key-save-delay 1000").with_clients();
     rig.ask(client, "BGSAVE");
     rig.advance_ms(500);
@@ -243,7 +243,7 @@ fn a_delay_per_key_is_kept_without_sleeping() {
 }
 
 #[test]
-fn within_a_transaction_a_background_save_is_scheduled() {
+fn bgsave_in_transaction_is_scheduled() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "BGSAVE"), "+QUEUED\r\n");
@@ -256,25 +256,25 @@ fn within_a_transaction_a_background_save_is_scheduled() {
 }
 
 #[test]
-fn the_last_file_is_written_before_the_end() {
+fn shutdown_save_pauses_clients_and_writes_rdb_before_exit() {
     let (mut rig, [client]) = rig("").with_clients();
     let before = digest(&mut rig);
     rig.disk_stalls = true;
     assert_eq!(rig.ask(client, "SHUTDOWN SAVE"), "");
-    rig.settle();
-    assert!(!ends(&rig));
-    // What is not in the file must not be answered.
+    rig.run_pending();
+    assert!(!has_exited(&rig));
+    // Commands are paused, because a later write would be missing from the file.
     let other = rig.client();
     assert_eq!(rig.ask(other, "SET too late"), "");
     assert_eq!(rig.ask(other, "GET nothing"), "");
     rig.resume_disk();
-    assert!(ends(&rig));
+    assert!(has_exited(&rig));
     rig.disk.crash();
     assert_eq!(digest_after_restart(&rig.disk), before);
 }
 
 #[test]
-fn an_end_without_a_file_is_refused_unless_forced() {
+fn shutdown_with_failed_save_is_refused_unless_forced() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.disk.fail_after(0, full());
     assert_eq!(
@@ -282,60 +282,60 @@ fn an_end_without_a_file_is_refused_unless_forced() {
         "-ERR Errors trying to SHUTDOWN. Check logs.\r\n"
     );
     assert!(rig.logged("Error trying to save the DB, can't exit."));
-    assert!(!ends(&rig));
+    assert!(!has_exited(&rig));
     assert_eq!(rig.ask(client, "SET on we-go"), "+OK\r\n");
     rig.disk.fail_after(0, full());
     rig.ask(client, "SHUTDOWN SAVE FORCE");
-    rig.settle();
-    assert!(ends(&rig));
+    rig.run_pending();
+    assert!(has_exited(&rig));
 }
 
 #[test]
-fn the_end_waits_for_replicas_until_patience_ends() {
+fn shutdown_waits_for_lagging_replica_until_timeout() {
     let (mut rig, [client]) = rig("shutdown-timeout 3").with_clients();
     let replica = rig.client();
     rig.ask(replica, "PSYNC ? -1");
-    rig.settle();
+    rig.run_pending();
     rig.ask(client, "SET a b");
     rig.ask(client, "SHUTDOWN");
     rig.advance(Duration::from_secs(1));
-    assert!(!ends(&rig));
+    assert!(!has_exited(&rig));
     assert_eq!(info(&mut rig, "shutdown_in_milliseconds"), "2000");
     rig.advance(Duration::from_secs(2));
-    assert!(ends(&rig));
+    assert!(has_exited(&rig));
     assert!(rig.logged("0 of 1 replicas are in sync when shutting down."));
 }
 
 #[test]
-fn an_end_saves_if_there_are_save_points() {
+fn shutdown_saves_only_with_save_points() {
     for (text, saves) in [("save 3600 1", true), ("", false)] {
         let (mut rig, [client]) = rig(text).with_clients();
         rig.ask(client, "SHUTDOWN");
-        rig.settle();
-        assert!(ends(&rig));
+        rig.run_pending();
+        assert!(has_exited(&rig));
         assert_eq!(rig.disk.file("dump.rdb").is_some(), saves, "{text}");
         assert!(rig.disk.file(TEMP).is_none());
     }
 }
 
 #[test]
-fn an_end_before_the_file_was_looked_for_leaves_it_alone() {
+fn shutdown_before_loading_starts_keeps_rdb() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "SAVE");
-    rig.settle();
+    rig.run_pending();
     let file = rig.disk.file("dump.rdb").map(<[u8]>::to_vec);
-    // It waits for its first view of the cluster.
+    // A cluster node does not load its data before it receives its first view.
     let text = "cluster-enabled yes\nsave 3600 1";
     let mut rig = Rig::from_disk(text, rig.disk);
     rig.plane
         .request_shutdown(rig.now, ShutdownRequest::default());
-    rig.settle();
-    assert!(ends(&rig));
+    rig.run_pending();
+    assert!(has_exited(&rig));
     assert_eq!(rig.disk.file("dump.rdb").map(<[u8]>::to_vec), file);
 }
 
 #[test]
-fn a_signal_waits_while_cron_is_paused_and_can_be_taken_back() {
+fn shutdown_signal_is_deferred_and_abortable_while_cron_is_paused() {
     let (mut rig, [client]) = rig("").with_clients();
     rig.ask(client, "DEBUG PAUSE-CRON 1");
     let signal = |rig: &mut Rig| {
@@ -344,7 +344,7 @@ fn a_signal_waits_while_cron_is_paused_and_can_be_taken_back() {
     };
     signal(&mut rig);
     rig.advance(Duration::from_secs(1));
-    assert!(rig.plane.is_ending() && !ends(&rig));
+    assert!(rig.plane.is_ending() && !has_exited(&rig));
     assert_eq!(rig.ask(client, "SHUTDOWN ABORT"), "+OK\r\n");
     assert!(!rig.plane.is_ending());
     let nothing = "-ERR No shutdown in progress.\r\n";
@@ -352,16 +352,16 @@ fn a_signal_waits_while_cron_is_paused_and_can_be_taken_back() {
     signal(&mut rig);
     rig.ask(client, "DEBUG PAUSE-CRON 0");
     rig.advance(Duration::from_secs(1));
-    assert!(ends(&rig));
+    assert!(has_exited(&rig));
 }
 
-fn ends(rig: &Rig) -> bool {
-    let end = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
-    rig.has_event(end)
+fn has_exited(rig: &Rig) -> bool {
+    let is_exit = |event: &DataEvent| matches!(event, DataEvent::Shutdown(_));
+    rig.has_event(is_exit)
 }
 
 #[test]
-fn what_a_snapshot_keeps_is_known() {
+fn info_reports_copy_on_write_memory_of_bgsave() {
     let (mut rig, [client]) = rig("databases 2").with_clients();
     let number = |rig: &mut Rig, field: &str| info(rig, field).parse::<u64>().expect(field);
     assert_eq!(number(&mut rig, "current_cow_size"), 0);
@@ -370,7 +370,7 @@ fn what_a_snapshot_keeps_is_known() {
     assert_eq!(number(&mut rig, "current_save_keys_total"), 1002);
     let used = number(&mut rig, "used_memory");
     let overhead = number(&mut rig, "used_memory_overhead");
-    // Old values are written at once; a table that goes is kept as a whole.
+    // Overwritten values are serialized immediately, whereas a flushed table is retained whole.
     for key in 0..500 {
         rig.ask(client, &format!("SET key:{key} new"));
     }
@@ -384,7 +384,7 @@ fn what_a_snapshot_keeps_is_known() {
     assert!(number(&mut rig, "used_memory") > used / 2);
     assert!(number(&mut rig, "used_memory_overhead") > overhead + 500 * 200);
     rig.advance_ms(2000);
-    rig.settle();
+    rig.run_pending();
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(number(&mut rig, "current_cow_size"), 0);
     assert_eq!(number(&mut rig, "current_cow_peak"), 0);
@@ -392,29 +392,29 @@ fn what_a_snapshot_keeps_is_known() {
 }
 
 #[test]
-fn a_background_save_can_be_given_up() {
+fn bgsave_cancel_stops_running_or_scheduled_save() {
     const NOTHING: &str = "-ERR Background saving is currently not in progress or scheduled\r\n";
     let (mut rig, [client]) = rig("").with_clients();
     assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
     rig.ask(client, "CONFIG SET rdb-key-save-delay 1000000");
     rig.ask(client, "BGSAVE");
-    let cancelled = "+Background saving cancelled\r\n";
-    assert_eq!(rig.ask(client, "bgsave cancel"), cancelled);
+    let canceled = "+Background saving cancelled\r\n";
+    assert_eq!(rig.ask(client, "bgsave cancel"), canceled);
     assert_eq!(info(&mut rig, "rdb_bgsave_in_progress"), "0");
     assert_eq!(info(&mut rig, "rdb_last_bgsave_status"), "ok");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(rig.disk.names().count(), 0);
-    // One that waits for its turn does not begin.
+    // A scheduled save can be canceled before it starts.
     rig.ask(client, "BGREWRITEAOF");
-    rig.settle();
+    rig.run_pending();
     let scheduled = "+Background saving scheduled\r\n";
     assert_eq!(rig.ask(client, "BGSAVE SCHEDULE"), scheduled);
-    let cancelled = "+Scheduled background saving cancelled\r\n";
-    assert_eq!(rig.ask(client, "BGSAVE CANCEL"), cancelled);
+    let canceled = "+Scheduled background saving cancelled\r\n";
+    assert_eq!(rig.ask(client, "BGSAVE CANCEL"), canceled);
     assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
 }
 
-/// A hash with so many fields of a hundred bytes each.
+/// Creates a hash with `fields` fields of 100 bytes each.
 fn add_hash(rig: &mut Rig, key: &str, fields: usize) {
     let client = rig.client();
     for first in (0..fields).step_by(1000) {
@@ -424,7 +424,7 @@ fn add_hash(rig: &mut Rig, key: &str, fields: usize) {
 }
 
 #[test]
-fn who_would_change_a_huge_value_waits_until_a_snapshot_has_it() {
+fn write_to_huge_value_waits_until_snapshot_has_saved_it() {
     for in_transaction in [false, true] {
         let mut rig = rig("rdbcompression no");
         add_hash(&mut rig, "huge", 20_000);
@@ -444,7 +444,7 @@ fn who_would_change_a_huge_value_waits_until_a_snapshot_has_it() {
             108,
             "who reads does not wait"
         );
-        rig.settle();
+        rig.run_pending();
         let reply = [":0\r\n", "*1\r\n:0\r\n"][usize::from(in_transaction)];
         assert_eq!(rig.read(writer), reply);
         assert_eq!(rig.ask(other, "HGET huge field:7"), "$3\r\nnew\r\n");
@@ -462,12 +462,12 @@ fn exec_with_select_waits_for_snapshot_of_key_in_selected_database() {
     }
     rig.ask(saver, "BGSAVE");
     assert_eq!(rig.ask(writer, "EXEC"), "");
-    rig.settle();
+    rig.run_pending();
     assert_eq!(rig.read(writer), "*2\r\n+OK\r\n:0\r\n");
 }
 
 #[test]
-fn nobody_waits_long_for_a_snapshot_that_waits_for_the_disk() {
+fn write_to_huge_value_waits_at_most_one_second_for_stalled_snapshot() {
     let mut rig = rig("rdbcompression no");
     add_hash(&mut rig, "huge", 100_000);
     let before = digest(&mut rig);

@@ -1,5 +1,4 @@
-//! Scripts and functions on the data plane: what they answer, what replicas are told of them, and what others are told
-//! while one takes long.
+//! Scripts and functions: replies, propagation to replicas, and busy scripts.
 
 use serde_json::Value;
 use shoal_core::{ClientId, ToControl, ToData};
@@ -8,31 +7,31 @@ use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
 const XREAD_BLOCK: &str = "return redis.call('xread','block',0,'streams','st','$')";
 
-/// The reply to a command of these words.
-fn call(rig: &mut Rig, client: ClientId, words: &[&str]) -> String {
-    rig.send(client, &encode_args(words.iter().copied().map(latin1)))
+/// Sends a command whose arguments are Latin-1 strings, and returns the reply.
+fn call(rig: &mut Rig, client: ClientId, args: &[&str]) -> String {
+    rig.send(client, &encode_args(args.iter().copied().map(latin1)))
 }
 
-/// A server with a replica that has got its (empty) snapshot, and all that came since as one text.
+/// Returns a server, a client, and a replica that has received an empty snapshot.
 fn with_replica() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.replica());
-    rig.settle();
+    rig.run_pending();
     rig.read(replica);
     (rig, client, replica)
 }
 
-/// The words of the stream since the last look, without the framing of RESP.
+/// Consumes the replica's pending stream and returns its arguments, separated by spaces.
 fn stream(rig: &mut Rig, replica: ClientId) -> String {
     let bytes = rig.read(replica);
-    let words = bytes
+    let args = bytes
         .split("\r\n")
         .filter(|line| !line.starts_with(['*', '$']));
-    words.collect::<Vec<_>>().join(" ").trim().to_owned()
+    args.collect::<Vec<_>>().join(" ").trim().to_owned()
 }
 
 #[test]
-fn scripts_answer_as_the_reference_server_did() {
+fn script_replies_match_redis_capture() {
     let text = include_str!("../../data/scripts-7.2.6.json");
     let captured: Vec<Value> = serde_json::from_str(text).expect("the capture is JSON");
     for (version, field) in [("2", "resp2"), ("3", "resp3")] {
@@ -40,8 +39,8 @@ fn scripts_answer_as_the_reference_server_did() {
         call(&mut rig, client, &["HELLO", version]);
         for entry in &captured {
             let script = entry["script"].as_str().expect("a script");
-            let words = ["EVAL", script, "2", "k1", "k2", "a1", "7"];
-            rig.write(client, &encode_args(words.map(latin1)));
+            let args = ["EVAL", script, "2", "k1", "k2", "a1", "7"];
+            rig.write(client, &encode_args(args.map(latin1)));
             let reply: String = rig
                 .read_bytes(client)
                 .iter()
@@ -60,9 +59,9 @@ fn scripts_answer_as_the_reference_server_did() {
 }
 
 #[test]
-fn effects_enter_the_stream_as_one_unit() {
+fn script_effects_propagate_atomically() {
     let (mut rig, client, replica) = with_replica();
-    for (script, told) in [
+    for (script, propagated) in [
         ("return redis.call('get', 'a')", ""),
         ("return redis.call('set', 'a', 1)", "SELECT 0 set a 1"),
         (
@@ -82,7 +81,7 @@ fn effects_enter_the_stream_as_one_unit() {
         ("redis.call('del', 'nokey')", ""),
     ] {
         call(&mut rig, client, &["EVAL", script, "0"]);
-        assert_eq!(stream(&mut rig, replica), told, "{script}");
+        assert_eq!(stream(&mut rig, replica), propagated, "{script}");
     }
     rig.ask(client, "MULTI");
     rig.ask(client, "SET x 1");
@@ -96,7 +95,7 @@ fn effects_enter_the_stream_as_one_unit() {
 }
 
 #[test]
-fn libraries_are_told_to_replicas_and_scripts_are_not() {
+fn function_load_propagates_but_script_load_does_not() {
     let (mut rig, client, replica) = with_replica();
     let library =
         "#!lua name=lib\nredis.register_function('f', function(keys, argv) return argv[1] end)";
@@ -138,13 +137,13 @@ fn libraries_are_told_to_replicas_and_scripts_are_not() {
 }
 
 #[test]
-fn a_library_sees_nothing_but_redis_until_its_functions_are_called() {
+fn library_code_cannot_access_globals_at_load_time() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let mut load = |line: &str| {
         let library = format!("#!lua name=lib\n{line}");
         call(&mut rig, client, &["FUNCTION", "LOAD", &library])
     };
-    // A replica that is a redis-server would refuse what we took.
+    // A Redis replica would reject such a library, so the primary must reject it too.
     for name in ["math", "pairs", "cjson", "getmetatable", "_G", "KEYS"] {
         assert_eq!(
             load(&format!("local x = {name}")),
@@ -167,13 +166,13 @@ fn a_library_sees_nothing_but_redis_until_its_functions_are_called() {
 }
 
 #[test]
-fn a_script_that_takes_long_is_refused_company_and_can_be_killed() {
+fn slow_script_causes_busy_errors_until_script_kill() {
     let (mut rig, [client, other]) = Rig::standalone("busy-reply-threshold 100").with_clients();
     assert_eq!(
         call(&mut rig, client, &["EVAL", "while true do end", "0"]),
         ""
     );
-    // At first others wait.
+    // Other clients wait until `busy-reply-threshold` is reached.
     assert_eq!(rig.ask(other, "PING"), "");
     rig.advance_ms(99);
     assert_eq!(rig.read(other), "");
@@ -196,23 +195,23 @@ fn a_script_that_takes_long_is_refused_company_and_can_be_killed() {
 }
 
 #[test]
-fn a_script_that_wrote_cannot_be_killed() {
+fn script_kill_after_write_returns_unkillable() {
     let (mut rig, [client, other]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let script =
         "redis.call('set', 'a', 1) for _ = 1, 30000000 do end return redis.call('incr', 'a')";
     assert_eq!(call(&mut rig, client, &["EVAL", script, "0"]), "");
     rig.advance_ms(11);
     assert!(rig.ask(other, "SCRIPT KILL").starts_with("-UNKILLABLE "));
-    // Nobody saw the key half-way.
+    // The intermediate value is never visible.
     assert!(rig.ask(other, "GET a").starts_with("-BUSY "));
     rig.advance_ms(200);
     assert_eq!(rig.read(client), ":2\r\n");
     assert_eq!(rig.ask(other, "GET a"), "$1\r\n2\r\n");
 }
 
-/// The clock stands still in a script, so that its commands agree; but some wait for it.
+/// The clock is frozen during a script for consistency, but some scripts poll `TIME` in a loop.
 #[test]
-fn a_script_can_wait_for_the_clock() {
+fn time_in_script_advances_only_if_script_runs_long() {
     let (mut rig, [client]) = Rig::standalone("busy-reply-threshold 10").with_clients();
     let now = "local function now() local t = redis.call('time') return t[1] * 1000000 + t[2] end ";
     let still = format!("{now} local start = now() for _ = 1, 1000 do end return now() - start");
@@ -225,25 +224,25 @@ fn a_script_can_wait_for_the_clock() {
     assert_eq!(rig.read(client), ":1\r\n");
 }
 
-/// The request that the control plane gets, and its answer on the way back.
+/// Asserts that the control plane was sent `request`, and returns `reply` to the data plane.
 fn answer_cluster(rig: &mut Rig, request: &str, reply: &str) {
-    let asked = rig
+    let forwarded = rig
         .messages()
         .into_iter()
         .find_map(|message| match message {
             ToControl::Cluster(call) => Some(call),
             _ => None,
         });
-    let asked = asked.expect("a question");
-    assert_eq!(format!("{:?}", asked.request()), request);
+    let forwarded = forwarded.expect("a question");
+    assert_eq!(format!("{:?}", forwarded.request()), request);
     rig.control(ToData::AdminReply {
-        ticket: asked.ticket(),
+        ticket: forwarded.ticket(),
         reply: reply.into(),
     });
 }
 
 #[test]
-fn scripts_see_the_cluster() {
+fn cluster_query_in_script_waits_for_control_plane_atomically() {
     let (mut rig, [client, other]) = Rig::cluster(whole_cluster(), "").with_clients();
     let script = "local id = redis.call('CLUSTER', 'MYID') redis.call('SET', KEYS[1], id)
         return {id, redis.pcall('CLUSTER', 'SLOTS')}";
@@ -259,7 +258,7 @@ fn scripts_see_the_cluster() {
 }
 
 #[test]
-fn a_transaction_waits_for_a_script_that_asks_the_cluster() {
+fn transaction_waits_for_cluster_query_in_script() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "MULTI");
     call(
@@ -274,7 +273,7 @@ fn a_transaction_waits_for_a_script_that_asks_the_cluster() {
 }
 
 #[test]
-fn scripts_do_not_change_the_cluster() {
+fn cluster_admin_commands_are_rejected_in_scripts() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["'ADDSLOTS', 1", "'RESET'", "'FAILOVER'", "'MEET', 'a', 1"] {
         let script = format!("return redis.call('CLUSTER', {command})");
@@ -283,9 +282,9 @@ fn scripts_do_not_change_the_cluster() {
     }
 }
 
-/// The control plane may have to wait for a disk.
+/// The control plane's reply may be delayed by a slow disk.
 #[test]
-fn a_script_that_waits_for_an_answer_can_be_killed() {
+fn script_waiting_for_control_plane_can_be_killed() {
     let mut rig = Rig::cluster(whole_cluster(), "busy-reply-threshold 100");
     let (client, other) = (rig.client(), rig.client());
     let script = "return redis.call('CLUSTER', 'NODES')";
@@ -348,7 +347,7 @@ fn eval_and_fcall(rig: &mut Rig, client: ClientId, body: &str) -> [String; 2] {
     let library = format!("#!lua name=l\nserver.register_function('f', function() {body} end)");
     let loaded = call(rig, client, &["FUNCTION", "LOAD", "REPLACE", &library]);
     assert_eq!(loaded, "$1\r\nl\r\n");
-    [["EVAL", body, "0"], ["FCALL", "f", "0"]].map(|words| call(rig, client, &words))
+    [["EVAL", body, "0"], ["FCALL", "f", "0"]].map(|args| call(rig, client, &args))
 }
 
 #[test]

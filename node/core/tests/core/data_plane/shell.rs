@@ -1,4 +1,4 @@
-//! What the data plane asks of the shell, and what it does with the answers.
+//! Requests from the data plane to its driver, and miscellaneous server commands.
 
 use core::time::Duration;
 
@@ -6,7 +6,7 @@ use shoal_core::{DataEvent, MemoryFacts, NotApplied, ProcessFacts};
 
 use crate::support::{Rig, encode};
 
-fn facts() -> ProcessFacts {
+fn process_info() -> ProcessFacts {
     ProcessFacts {
         pid: 42,
         config_file: "/etc/shoal.conf".into(),
@@ -15,9 +15,9 @@ fn facts() -> ProcessFacts {
 }
 
 #[test]
-fn process_facts_are_shown() {
+fn info_reports_process_and_memory_data_from_driver() {
     let mut rig = Rig::standalone("");
-    rig.plane.set_process_facts(facts());
+    rig.plane.set_process_facts(process_info());
     rig.plane.set_memory_facts(MemoryFacts {
         rss: 3 << 20,
         ..MemoryFacts::default()
@@ -35,13 +35,13 @@ fn process_facts_are_shown() {
 }
 
 #[test]
-fn config_rewrite_waits_for_the_shell() {
+fn config_rewrite_blocks_until_driver_reports_result() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "CONFIG REWRITE"),
         "-ERR The server is running without a config file\r\n"
     );
-    rig.plane.set_process_facts(facts());
+    rig.plane.set_process_facts(process_info());
     for (result, answer) in [
         (Ok(()), "+OK\r\n+PONG\r\n"),
         (
@@ -70,7 +70,7 @@ fn config_rewrite_waits_for_the_shell() {
 }
 
 #[test]
-fn what_the_shell_cannot_follow_is_taken_back() {
+fn config_set_rejected_by_driver_is_rolled_back() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let both = "CONFIG SET maxclients 77 port 7777";
     rig.options_refused = Some(NotApplied {
@@ -86,8 +86,11 @@ fn what_the_shell_cannot_follow_is_taken_back() {
     assert_eq!(rig.plane.config().port(), 6379);
     assert_eq!(rig.ask(client, both), "+OK\r\n");
     assert_eq!(rig.plane.config().port(), 7777);
-    let told = |event: &DataEvent| matches!(event, DataEvent::OptionsChanged { names, .. } if names.as_slice() == ["maxclients", "port"]);
-    assert_eq!(rig.events.iter().filter(|event| told(event)).count(), 2);
+    let is_change = |event: &DataEvent| matches!(event, DataEvent::OptionsChanged { names, .. } if names.as_slice() == ["maxclients", "port"]);
+    assert_eq!(
+        rig.events.iter().filter(|event| is_change(event)).count(),
+        2
+    );
     rig.events.clear();
     assert_eq!(rig.ask(client, "CONFIG SET maxmemory 1gb"), "+OK\r\n");
     assert!(
@@ -99,7 +102,7 @@ fn what_the_shell_cannot_follow_is_taken_back() {
 }
 
 #[test]
-fn a_shutdown_that_is_aborted_is_answered() {
+fn shutdown_abort_returns_error_to_shutdown_caller() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     assert_eq!(
         rig.ask(client, "SHUTDOWN NOSAVE SAVE"),
@@ -127,7 +130,7 @@ fn a_shutdown_that_is_aborted_is_answered() {
 }
 
 #[test]
-fn debug_sleep_stalls_the_shell_and_the_rest_comes_after_it() {
+fn debug_sleep_emits_stall_event_and_continues_pipeline() {
     let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
     let answer = rig.send(
         client,
@@ -144,8 +147,8 @@ fn debug_sleep_stalls_the_shell_and_the_rest_comes_after_it() {
 }
 
 #[test]
-fn blocked_clients_can_be_released_by_others() {
-    let (mut rig, [blocked, boss]) = Rig::standalone("").with_clients();
+fn client_unblock_ends_wait_command() {
+    let (mut rig, [blocked, admin]) = Rig::standalone("").with_clients();
     for (word, answer) in [
         ("", ":0\r\n"),
         (
@@ -155,18 +158,18 @@ fn blocked_clients_can_be_released_by_others() {
     ] {
         assert_eq!(rig.ask(blocked, "WAIT 1 0"), "");
         assert!(
-            rig.ask(boss, "INFO clients")
+            rig.ask(admin, "INFO clients")
                 .contains("blocked_clients:1\r\n")
         );
-        assert!(rig.ask(boss, "CLIENT LIST").contains("flags=b"));
-        assert_eq!(rig.ask(boss, &format!("CLIENT UNBLOCK 1{word}")), ":1\r\n");
+        assert!(rig.ask(admin, "CLIENT LIST").contains("flags=b"));
+        assert_eq!(rig.ask(admin, &format!("CLIENT UNBLOCK 1{word}")), ":1\r\n");
         assert_eq!(rig.read(blocked), answer);
     }
-    assert_eq!(rig.ask(boss, "CLIENT UNBLOCK 1"), ":0\r\n");
+    assert_eq!(rig.ask(admin, "CLIENT UNBLOCK 1"), ":0\r\n");
 }
 
 #[test]
-fn a_blocked_client_that_leaves_is_forgotten() {
+fn wait_timeout_after_disconnect_is_ignored() {
     let (mut rig, [blocked]) = Rig::standalone("").with_clients();
     rig.ask(blocked, "WAIT 1 100");
     rig.disconnect(blocked);
@@ -176,7 +179,7 @@ fn a_blocked_client_that_leaves_is_forgotten() {
 }
 
 #[test]
-fn commands_describe_themselves() {
+fn command_count_getkeys_and_info_return_metadata() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert!(rig.ask(client, "COMMAND COUNT").starts_with(':'));
     assert_eq!(
@@ -190,7 +193,7 @@ fn commands_describe_themselves() {
 }
 
 #[test]
-fn doubles_are_spelled_by_version() {
+fn double_format_follows_encoding_version() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "ZADD z INCR 0.1 m"), "$3\r\n0.1\r\n");
     assert_eq!(
@@ -207,7 +210,7 @@ fn doubles_are_spelled_by_version() {
 }
 
 #[test]
-fn the_request_that_asks_for_clients_is_still_unread() {
+fn client_list_counts_current_request_in_qbuf() {
     let (mut rig, [client, _other]) = Rig::standalone("").with_clients();
     let list = rig.ask(client, "client list");
     assert_eq!(list.matches(" qbuf=26 ").count(), 1, "{list}");
@@ -215,16 +218,16 @@ fn the_request_that_asks_for_clients_is_still_unread() {
     assert!(rig.ask(client, "client info").contains(" qbuf=26 "));
 }
 
-/// A connection is idle while nothing goes either way. Monitors and subscribers may be for as long as they like.
+/// A connection is idle if no data flows in either direction. Monitors never time out.
 #[test]
-fn what_is_written_to_a_client_renews_its_time() {
+fn writing_output_resets_client_idle_timeout() {
     let mut rig = Rig::standalone("timeout 5");
     let [reader, monitor, idle, waiting, other] = [0; 5].map(|_| rig.client());
     rig.write(reader, &encode("ECHO 0123456789"));
     rig.ask(monitor, "MONITOR");
     rig.write(waiting, &encode("BLPOP k 7"));
     for second in 0..12 {
-        // The reader takes a long reply in small pieces.
+        // The client reads its reply one byte per second.
         rig.advance_ms(1000);
         rig.plane.output_written(reader, 1);
         let list = rig.ask(other, "CLIENT LIST ID 1");
@@ -238,7 +241,7 @@ fn what_is_written_to_a_client_renews_its_time() {
 }
 
 #[test]
-fn recent_buffers_are_remembered_for_some_seconds() {
+fn client_recent_max_buffer_sizes_reset_after_inactivity() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let largest = |rig: &mut Rig| -> Vec<u64> {
         let info = rig.ask(client, "INFO clients");
@@ -254,7 +257,7 @@ fn recent_buffers_are_remembered_for_some_seconds() {
 }
 
 #[test]
-fn what_is_wrong_is_said_as_redis_says_it() {
+fn client_pause_and_slowlog_argument_errors_match_redis() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for (command, error) in [
         (

@@ -1,4 +1,4 @@
-//! A replica that does not keep up: writers wait for it where `repl-lag-patience` says so, and it is cut off where not.
+//! A lagging replica throttles writes if `repl-lag-patience` is set, and is otherwise disconnected.
 
 use crate::support::net::Net;
 
@@ -13,7 +13,8 @@ fn servers(patience: &str) -> Net {
     net
 }
 
-/// Writes a tenth of the limit, over and over. Returns how often it was answered.
+/// Sends up to `times` writes, each a tenth of the replica's output buffer limit. Returns the
+/// number that completed before one blocked.
 fn write(net: &mut Net, times: usize) -> usize {
     let command = format!("SET key {}", "v".repeat(10_000));
     let answered = |_: &usize| net.ask(0, &command) == "+OK\r\n";
@@ -21,7 +22,7 @@ fn write(net: &mut Net, times: usize) -> usize {
 }
 
 #[test]
-fn writers_wait_until_the_replica_has_caught_up() {
+fn writes_pause_until_lagging_replica_catches_up() {
     let mut net = servers("5000");
     net.hold(1, true);
     let answered = write(&mut net, 100);
@@ -32,14 +33,14 @@ fn writers_wait_until_the_replica_has_caught_up() {
     assert_eq!(net.ask_as(0, reader, "EXISTS key"), ":1\r\n");
     net.hold(1, false);
     net.pump();
-    net.rigs[0].settle();
+    net.rigs[0].run_pending();
     assert_eq!(net.read(0), "+OK\r\n");
     assert_eq!(write(&mut net, 100), 100);
     assert_eq!(net.info(0, "sync_full"), "1");
 }
 
 #[test]
-fn nobody_waits_for_a_replica_that_is_not_heard_of() {
+fn silent_replica_is_disconnected_after_repl_lag_patience() {
     let mut net = servers("5000");
     net.hold(1, true);
     let answered = write(&mut net, 100);
@@ -51,7 +52,7 @@ fn nobody_waits_for_a_replica_that_is_not_heard_of() {
 }
 
 #[test]
-fn without_patience_it_is_cut_off() {
+fn lagging_replica_is_disconnected_if_repl_lag_patience_is_zero() {
     let mut net = servers("0");
     net.hold(1, true);
     assert_eq!(write(&mut net, 20), 20);

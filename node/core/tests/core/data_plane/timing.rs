@@ -1,11 +1,12 @@
-//! How long commands take: the slow log, spikes of latency, distributions. The test lends the stopwatch.
+//! The slow log, command log, latency monitor and latency histograms, with a fake stopwatch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::support::{Rig, encode};
 
-/// A node whose stopwatch goes on by so many nanoseconds whenever it is read.
+/// Returns a server whose stopwatch advances by `nanos` on every read, a client, and a handle for
+/// changing that step.
 fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU64>) {
     let mut rig = Rig::standalone(config);
     let step = Arc::new(AtomicU64::new(nanos));
@@ -19,7 +20,7 @@ fn slow_by(nanos: u64, config: &str) -> (Rig, shoal_core::ClientId, Arc<AtomicU6
 }
 
 #[test]
-fn only_what_takes_long_is_kept() {
+fn slowlog_records_only_commands_over_threshold() {
     let (mut rig, client, step) = slow_by(1000, "slowlog-log-slower-than 20000\n");
     rig.ask(client, "CLIENT SETNAME me");
     rig.ask(client, "KEYS a*");
@@ -39,7 +40,7 @@ fn only_what_takes_long_is_kept() {
 }
 
 #[test]
-fn a_threshold_of_zero_keeps_everything_but_secrets() {
+fn slowlog_threshold_zero_records_all_commands_and_redacts_secrets() {
     let (mut rig, client, _) = slow_by(1000, "slowlog-log-slower-than 0\nslowlog-max-len 3\n");
     for command in [
         "GET a",
@@ -62,7 +63,7 @@ fn a_threshold_of_zero_keeps_everything_but_secrets() {
 }
 
 #[test]
-fn a_blocked_command_is_kept_once_when_it_ends() {
+fn slowlog_records_blocked_command_once_on_completion() {
     let (mut rig, client, _) = slow_by(1000, "slowlog-log-slower-than 0\n");
     let waiting = rig.client();
     rig.ask(waiting, "BLPOP list 0");
@@ -72,7 +73,7 @@ fn a_blocked_command_is_kept_once_when_it_ends() {
 }
 
 #[test]
-fn quick_commands_share_what_they_took() {
+fn fast_commands_in_pipeline_share_measured_time_equally() {
     let (mut rig, client, _) = slow_by(8_000, "");
     let pipeline = ["SET a 1", "GET a", "GET a", "GET a"].map(encode).concat();
     rig.send(client, &pipeline);
@@ -95,7 +96,7 @@ fn quick_commands_share_what_they_took() {
 }
 
 #[test]
-fn quick_commands_that_were_slow_are_looked_at_one_by_one() {
+fn slow_batch_enables_per_command_timing_temporarily() {
     let (mut rig, client, step) = slow_by(20_000_000, "slowlog-log-slower-than 10000\n");
     rig.ask(client, "GET a");
     assert_eq!(
@@ -119,7 +120,7 @@ fn quick_commands_that_were_slow_are_looked_at_one_by_one() {
 }
 
 #[test]
-fn spikes_are_remembered_by_kind() {
+fn latency_monitor_records_spikes_by_event() {
     let (mut rig, client, step) = slow_by(300_000_000, "latency-monitor-threshold 100\n");
     rig.ask(client, "KEYS *");
     step.store(1, Ordering::Relaxed);
@@ -146,7 +147,7 @@ fn spikes_are_remembered_by_kind() {
 }
 
 #[test]
-fn failures_of_commands_about_the_node_are_counted() {
+fn commandstats_count_failed_auth_and_reset_with_resetstat() {
     let (mut rig, client, _) = slow_by(1, "");
     rig.ask(client, "AUTH x");
     let stats = rig.ask(client, "INFO commandstats");
@@ -158,7 +159,7 @@ fn failures_of_commands_about_the_node_are_counted() {
 
 /// Sizes and replies are those of Valkey 9.1.2.
 #[test]
-fn large_requests_and_replies_are_kept() {
+fn commandlog_records_large_requests_and_replies() {
     let mut rig = Rig::standalone(
         "commandlog-request-larger-than 200\ncommandlog-reply-larger-than 234\ncommandlog-large-reply-max-len 2\n",
     );
@@ -174,7 +175,7 @@ fn large_requests_and_replies_are_kept() {
     );
     assert!(requests.ends_with("a... (98 more bytes)\r\n$15\r\n127.0.0.1:50000\r\n$2\r\nme\r\n"));
     rig.ask(client, "COMMANDLOG RESET large-reply");
-    // Wherever it stands among others, alone or in a transaction.
+    // A large reply is recorded at any position in a pipeline, and in a transaction.
     let others = ["GET none", "GET almost", "GET big", "GET none", "GET big"];
     rig.send(client, &others.map(encode).concat());
     let replies = rig.ask(client, "COMMANDLOG GET 5 large-reply");
@@ -200,7 +201,7 @@ fn large_requests_and_replies_are_kept() {
 }
 
 #[test]
-fn each_log_is_asked_by_its_name() {
+fn commandlog_selects_log_by_type_and_validates_arguments() {
     let (mut rig, client, _) = slow_by(1000, "commandlog-execution-slower-than 0\n");
     rig.ask(client, "GET a");
     let (slow, old) = ("COMMANDLOG GET 1 slow", "SLOWLOG GET 1");

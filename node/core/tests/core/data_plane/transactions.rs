@@ -1,4 +1,4 @@
-//! `MULTI`, `EXEC` and `DISCARD`: what is queued, what is refused, and what becomes of it.
+//! `MULTI`, `EXEC` and `DISCARD`.
 
 mod routing;
 
@@ -9,7 +9,7 @@ use shoal_core::{ToControl, ToData};
 use crate::support::{Rig, encode, half_a_cluster, whole_cluster};
 
 #[test]
-fn queued_commands_are_answered_together() {
+fn exec_runs_queued_commands_and_returns_their_replies() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     assert_eq!(rig.ask(client, "MULTI"), "+OK\r\n");
     assert_eq!(rig.ask(client, "SET k 5"), "+QUEUED\r\n");
@@ -23,7 +23,7 @@ fn queued_commands_are_answered_together() {
 }
 
 #[test]
-fn a_pipeline_is_one_transaction_too() {
+fn pipelined_transactions_reply_in_order() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let words = [
         "MULTI", "SET a 1", "EXEC", "GET a", "MULTI", "GET a", "EXEC",
@@ -36,7 +36,7 @@ fn a_pipeline_is_one_transaction_too() {
 }
 
 #[test]
-fn nothing_queued_is_an_empty_answer_and_discard_forgets() {
+fn empty_exec_returns_empty_array_and_discard_drops_queue() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(rig.ask(client, "EXEC"), "*0\r\n");
@@ -47,7 +47,7 @@ fn nothing_queued_is_an_empty_answer_and_discard_forgets() {
 }
 
 #[test]
-fn an_error_while_executing_stops_nothing() {
+fn runtime_error_in_transaction_does_not_stop_later_commands() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "SET k text", "INCR k", "SET l 1"] {
         rig.ask(client, command);
@@ -61,7 +61,7 @@ fn an_error_while_executing_stops_nothing() {
 }
 
 #[test]
-fn an_error_while_queueing_fails_the_transaction() {
+fn error_while_queueing_aborts_exec() {
     const ABORTED: &str = "-EXECABORT Transaction discarded because of previous errors.\r\n";
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for wrong in ["NOSUCH x", "GET", "CLIENT NOSUCH", "SHUTDOWN NOW"] {
@@ -83,7 +83,7 @@ fn an_error_while_queueing_fails_the_transaction() {
 }
 
 #[test]
-fn errors_about_the_transaction_itself_do_not_fail_it() {
+fn nested_multi_and_watch_do_not_abort_transaction() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     assert_eq!(
@@ -104,7 +104,7 @@ fn errors_about_the_transaction_itself_do_not_fail_it() {
 }
 
 #[test]
-fn the_protocol_version_may_change_in_the_middle() {
+fn hello_in_transaction_switches_protocol_of_later_replies() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "HGETALL h", "HELLO 3", "HGETALL h", "GET k"] {
         rig.ask(client, command);
@@ -119,7 +119,7 @@ fn the_protocol_version_may_change_in_the_middle() {
 }
 
 #[test]
-fn databases_may_be_selected_inside() {
+fn select_in_transaction_switches_database() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in [
         "MULTI", "SELECT 3", "SET k 3", "SELECT 0", "EXISTS k", "SELECT 3",
@@ -134,7 +134,7 @@ fn databases_may_be_selected_inside() {
 }
 
 #[test]
-fn client_list_shows_transactions() {
+fn client_list_shows_transaction_state() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     let line = |rig: &mut Rig| rig.ask(other, "CLIENT LIST ID 1");
     assert!(line(&mut rig).contains(" multi=-1 "));
@@ -151,7 +151,7 @@ fn client_list_shows_transactions() {
 }
 
 #[test]
-fn reset_ends_a_transaction_and_quit_is_not_queued() {
+fn reset_and_quit_in_transaction_run_immediately() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
     rig.ask(client, "MULTI");
@@ -166,7 +166,7 @@ fn reset_ends_a_transaction_and_quit_is_not_queued() {
 }
 
 #[test]
-fn a_transaction_of_writes_is_refused_on_a_replica() {
+fn transaction_with_write_is_aborted_on_replica() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "GET k", "SET k 1"] {
         rig.ask(client, command);
@@ -187,7 +187,7 @@ fn a_transaction_of_writes_is_refused_on_a_replica() {
 }
 
 #[test]
-fn a_pause_of_writes_holds_the_whole_transaction() {
+fn write_pause_defers_exec_only_if_transaction_may_write() {
     let (mut rig, [client, reader, other]) = Rig::standalone("").with_clients();
     for command in ["MULTI", "SET k 1"] {
         rig.ask(client, command);
@@ -214,7 +214,7 @@ fn a_pause_of_writes_holds_the_whole_transaction() {
 }
 
 #[test]
-fn a_pause_of_writes_lets_pass_what_says_that_it_does_not_write() {
+fn write_pause_allows_transaction_with_no_writes_script() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(other, "CLIENT PAUSE 1000 WRITE");
     rig.ask(client, "MULTI");
@@ -229,7 +229,7 @@ fn a_pause_of_writes_lets_pass_what_says_that_it_does_not_write() {
 }
 
 #[test]
-fn what_is_queued_counts_as_input() {
+fn queued_commands_count_toward_query_buffer_limit() {
     let (mut rig, [client]) = Rig::standalone("client-query-buffer-limit 1mb").with_clients();
     rig.ask(client, "MULTI");
     let command = encode(&format!("SET k {}", "x".repeat(100_000)));
@@ -241,7 +241,7 @@ fn what_is_queued_counts_as_input() {
 }
 
 #[test]
-fn wait_does_not_wait_inside() {
+fn wait_in_transaction_does_not_block() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "MULTI");
     rig.ask(client, "WAIT 1 0");
@@ -249,7 +249,7 @@ fn wait_does_not_wait_inside() {
 }
 
 #[test]
-fn a_command_for_the_control_plane_lets_the_transaction_wait() {
+fn cluster_command_in_transaction_waits_for_control_plane() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.messages();
     for command in ["MULTI", "SET a 1", "CLUSTER MYID", "GET a"] {
@@ -271,9 +271,9 @@ fn a_command_for_the_control_plane_lets_the_transaction_wait() {
 }
 
 #[test]
-fn in_a_cluster_a_transaction_has_one_slot() {
+fn cluster_transaction_requires_single_local_slot() {
     let (mut rig, [client]) = Rig::cluster(half_a_cluster(), "").with_clients();
-    // Slots 5061 (bar), 7716 (b is 3300), and 12182 (foo).
+    // `bar` (slot 5061) and `b` (3300) are local, and `foo` (12182) is not.
     rig.ask(client, "MULTI");
     let moved = "-MOVED 12182 127.0.0.1:21301\r\n";
     assert_eq!(rig.ask(client, "SET foo 1"), moved);
@@ -294,7 +294,7 @@ fn in_a_cluster_a_transaction_has_one_slot() {
 }
 
 #[test]
-fn a_slot_that_goes_away_before_exec_takes_the_transaction_along() {
+fn exec_after_slot_is_lost_returns_moved() {
     let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
     for command in ["MULTI", "SET foo 1"] {
         rig.ask(client, command);
@@ -374,7 +374,7 @@ fn client_list_shows_last_received_command() {
 }
 
 #[test]
-fn killed_clients_are_forgotten_before_the_next_queued_command() {
+fn killed_clients_are_removed_before_next_queued_command() {
     let (mut rig, [client, subscriber, blocked]) = Rig::standalone("").with_clients();
     rig.ask(subscriber, "SUBSCRIBE c");
     rig.block(blocked, "BLPOP list 0");

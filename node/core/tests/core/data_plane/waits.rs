@@ -1,14 +1,14 @@
-//! `WAIT` and `WAITAOF`: who has what a client wrote, and on what.
+//! `WAITAOF` with local and replica fsyncs.
 
 use shoal_core::MemoryDisk;
 
 use crate::support::net::Net;
 use crate::support::{Rig, encode};
 
-const NO_LOG: &str =
+const AOF_DISABLED: &str =
     "-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n";
 
-/// Rig 0 is the primary; both have a log that is synced as they are told.
+/// Returns two independent servers with the AOF enabled and the given `appendfsync` policies.
 fn servers(policies: [&str; 2]) -> Net {
     let rigs = (7000..).zip(policies).map(|(port, policy)| {
         let text = format!(
@@ -26,7 +26,7 @@ fn replicate(net: &mut Net) {
 }
 
 #[test]
-fn our_own_log_counts_when_it_is_synced() {
+fn waitaof_local_blocks_until_fsync() {
     let mut net = servers(["everysec", "no"]);
     assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "*2\r\n:1\r\n:0\r\n");
     net.rigs[0].disk_stalls = true;
@@ -40,7 +40,7 @@ fn our_own_log_counts_when_it_is_synced() {
 }
 
 #[test]
-fn what_follows_a_waitaof_is_executed_with_its_answer() {
+fn pipeline_resumes_as_soon_as_waitaof_completes() {
     let text = "appendonly yes\nappendfsync everysec\nsave \"\"";
     let (mut rig, [client]) = Rig::boot(text, MemoryDisk::default()).with_clients();
     rig.disk_stalls = true;
@@ -48,7 +48,7 @@ fn what_follows_a_waitaof_is_executed_with_its_answer() {
     let commands = [encode("WAITAOF 1 0 0"), encode("PING")].concat();
     assert_eq!(rig.send(client, &commands), "");
     rig.advance_ms(1500);
-    // No time passes any more.
+    // The clock does not advance from here on, so no timer can resume the client.
     while rig.disk_step() {
         rig.drain();
     }
@@ -56,7 +56,7 @@ fn what_follows_a_waitaof_is_executed_with_its_answer() {
 }
 
 #[test]
-fn what_is_never_synced_is_told_when_the_time_is_over() {
+fn waitaof_with_appendfsync_no_times_out_with_zero() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "SET a 1");
     assert_eq!(net.ask(0, "WAITAOF 1 0 100"), "");
@@ -66,7 +66,7 @@ fn what_is_never_synced_is_told_when_the_time_is_over() {
 }
 
 #[test]
-fn replicas_tell_what_is_on_their_disks() {
+fn waitaof_counts_replica_only_after_its_fsync() {
     for (theirs, ours) in [("always", 0), ("everysec", 0)] {
         let mut net = servers(["no", theirs]);
         replicate(&mut net);
@@ -75,7 +75,7 @@ fn replicas_tell_what_is_on_their_disks() {
         net.advance_ms(3000);
         let answer = answer + &net.read(0);
         assert_eq!(answer, format!("*2\r\n:{ours}\r\n:1\r\n"), "{theirs}");
-        // In the data it is, on the disk it is not.
+        // The replica applies the write but cannot sync it.
         net.rigs[1].disk_stalls = true;
         net.ask(0, "SET b 1");
         assert_eq!(net.ask(0, "WAIT 1 0"), ":1\r\n", "{theirs}");
@@ -90,7 +90,7 @@ fn replicas_tell_what_is_on_their_disks() {
 }
 
 #[test]
-fn a_ping_behind_the_last_write_hides_nothing() {
+fn waitaof_succeeds_when_replication_pings_follow_last_write() {
     let mut net = servers(["everysec", "everysec"]);
     net.ask(0, "CONFIG SET repl-ping-replica-period 1");
     replicate(&mut net);
@@ -103,7 +103,7 @@ fn a_ping_behind_the_last_write_hides_nothing() {
 }
 
 #[test]
-fn a_replica_without_a_log_says_nothing_of_it() {
+fn waitaof_does_not_count_replica_without_aof() {
     let mut net = servers(["everysec", "everysec"]);
     net.ask(1, "CONFIG SET appendonly no");
     replicate(&mut net);
@@ -119,18 +119,18 @@ fn a_replica_without_a_log_says_nothing_of_it() {
 }
 
 #[test]
-fn without_a_log_there_is_nothing_to_wait_for() {
+fn waitaof_local_fails_when_aof_is_disabled() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "SET a 1");
     assert_eq!(net.ask(0, "WAITAOF 1 0 0"), "");
     let other = net.rigs[0].client();
     net.ask_as(0, other, "CONFIG SET appendonly no");
-    assert_eq!(net.read(0), NO_LOG);
-    assert_eq!(net.ask_as(0, other, "WAITAOF 1 0 0"), NO_LOG);
+    assert_eq!(net.read(0), AOF_DISABLED);
+    assert_eq!(net.ask_as(0, other, "WAITAOF 1 0 0"), AOF_DISABLED);
 }
 
 #[test]
-fn arguments_are_checked_before_the_role() {
+fn waitaof_on_replica_validates_arguments_before_role() {
     let mut net = servers(["no", "no"]);
     replicate(&mut net);
     for (command, error) in [
@@ -154,7 +154,7 @@ fn arguments_are_checked_before_the_role() {
 }
 
 #[test]
-fn transactions_do_not_wait() {
+fn waitaof_in_transaction_does_not_block() {
     let mut net = servers(["no", "no"]);
     net.ask(0, "MULTI");
     net.ask(0, "SET a 1");

@@ -8,7 +8,7 @@ use crate::support::files::{ask, full, info};
 const HOUR_MICROS: u64 = 3_600_000_000;
 
 #[test]
-fn everysec_keeps_syncing_after_a_step_back() {
+fn everysec_keeps_syncing_after_clock_steps_back() {
     let mut rig = Rig::boot(
         "appendonly yes\nappendfsync everysec",
         MemoryDisk::default(),
@@ -23,7 +23,7 @@ fn everysec_keeps_syncing_after_a_step_back() {
 }
 
 #[test]
-fn save_point_is_reached_after_a_step_back() {
+fn save_point_is_reached_after_clock_steps_back() {
     let (mut rig, [client]) = Rig::boot("save 10 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.now.unix_micros -= HOUR_MICROS;
@@ -32,7 +32,7 @@ fn save_point_is_reached_after_a_step_back() {
 }
 
 #[test]
-fn save_point_is_not_reached_by_a_step_forward() {
+fn save_point_is_not_triggered_when_clock_steps_forward() {
     let (mut rig, [client]) = Rig::boot("save 10 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.now.unix_micros += HOUR_MICROS;
@@ -41,7 +41,7 @@ fn save_point_is_not_reached_by_a_step_forward() {
 }
 
 #[test]
-fn failed_save_is_retried_after_a_step_back() {
+fn failed_save_is_retried_after_clock_steps_back() {
     let (mut rig, [client]) = Rig::boot("save 1 1", MemoryDisk::default()).with_clients();
     rig.ask(client, "SET a 1");
     rig.disk.fail_after(0, full());
@@ -54,7 +54,7 @@ fn failed_save_is_retried_after_a_step_back() {
 }
 
 #[test]
-fn key_stays_recently_used_after_a_step_back() {
+fn key_stays_recently_used_after_clock_steps_back() {
     for (policy, command, expected) in [
         ("allkeys-lru", "OBJECT IDLETIME a", ":0\r\n"),
         ("allkeys-lfu", "OBJECT FREQ a", ":5\r\n"),

@@ -1,10 +1,10 @@
-//! `WATCH`: what touches a key, and what does not.
+//! The changes to a key that abort a transaction under `WATCH`.
 
 use crate::support::net::Net;
 use crate::support::{Rig, whole_cluster};
 
 const DONE: &str = "*1\r\n+PONG\r\n";
-const TOUCHED: &str = "*-1\r\n";
+const ABORTED: &str = "*-1\r\n";
 
 /// Executes a transaction of one `PING`.
 fn exec(rig: &mut Rig, client: shoal_core::ClientId) -> String {
@@ -13,8 +13,7 @@ fn exec(rig: &mut Rig, client: shoal_core::ClientId) -> String {
     rig.ask(client, "EXEC")
 }
 
-/// What becomes of a transaction whose client watches `k`, while another client says `commands`. Before that, `setup`
-/// was said.
+/// Runs `setup`, watches `k`, runs `commands` on another client, and returns the reply to `EXEC`.
 fn outcome(setup: &[&str], commands: &[&str]) -> String {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     for command in setup {
@@ -29,7 +28,7 @@ fn outcome(setup: &[&str], commands: &[&str]) -> String {
 }
 
 #[test]
-fn what_changes_the_key_touches_it() {
+fn modifying_watched_key_aborts_exec() {
     for (setup, command) in [
         ("PING", "SET k 1"),
         ("SET k 1", "SET k 1"),
@@ -51,12 +50,12 @@ fn what_changes_the_key_touches_it() {
         ("SET k 1", "FLUSHALL"),
         ("SET k 1", "SWAPDB 0 1"),
     ] {
-        assert_eq!(outcome(&[setup], &[command]), TOUCHED, "{command}");
+        assert_eq!(outcome(&[setup], &[command]), ABORTED, "{command}");
     }
 }
 
 #[test]
-fn what_changes_nothing_does_not() {
+fn commands_that_leave_watched_key_unchanged_do_not_abort_exec() {
     for (setup, command) in [
         ("SET k 1", "GET k"),
         ("SET k 1", "SET j 1"),
@@ -80,10 +79,10 @@ fn what_changes_nothing_does_not() {
     }
 }
 
-/// What its readers have of a stream is replicated, but the stream is as it was: a transaction that watches one which is
-/// being consumed would never succeed.
+/// Consumer group changes are replicated but do not count as modifications. Otherwise a transaction
+/// that watches an actively consumed stream would never succeed.
 #[test]
-fn who_reads_a_stream_does_not_touch_it() {
+fn consumer_group_commands_on_watched_stream_do_not_abort_exec() {
     let setup = [
         "XADD k 1-1 f v",
         "XADD k 2-1 f v",
@@ -107,40 +106,40 @@ fn who_reads_a_stream_does_not_touch_it() {
         assert_eq!(outcome(&setup, &[command]), DONE, "{command}");
     }
     for command in ["XADD k 3-1 f v", "XDEL k 1-1", "XTRIM k MAXLEN 1"] {
-        assert_eq!(outcome(&setup, &[command]), TOUCHED, "{command}");
+        assert_eq!(outcome(&setup, &[command]), ABORTED, "{command}");
     }
     let made = ["XGROUP CREATE k g 0 MKSTREAM"];
-    assert_eq!(outcome(&[], &made), TOUCHED, "there was no such key");
+    assert_eq!(outcome(&[], &made), ABORTED, "there was no such key");
 }
 
 #[test]
-fn the_destination_of_a_move_is_touched_only_if_it_grows() {
+fn smove_to_watched_set_aborts_exec_only_if_member_is_new() {
     let sets = ["SADD j a b", "SADD k a"];
     assert_eq!(outcome(&sets, &["SMOVE j k a"]), DONE);
-    assert_eq!(outcome(&sets, &["SMOVE j k b"]), TOUCHED);
+    assert_eq!(outcome(&sets, &["SMOVE j k b"]), ABORTED);
 }
 
 #[test]
-fn a_key_is_watched_in_its_database() {
+fn watch_applies_only_to_selected_database() {
     assert_eq!(outcome(&[], &["SELECT 1", "SET k 1"]), DONE);
-    assert_eq!(outcome(&["SELECT 1", "SET k 1"], &["MOVE k 0"]), TOUCHED);
+    assert_eq!(outcome(&["SELECT 1", "SET k 1"], &["MOVE k 0"]), ABORTED);
     assert_eq!(outcome(&["SET j 1"], &["COPY j k DB 1"]), DONE);
     let elsewhere = ["SELECT 1", "SET j 1"];
-    assert_eq!(outcome(&elsewhere, &["COPY j k DB 0"]), TOUCHED);
-    assert_eq!(outcome(&["SELECT 1", "SET k 1"], &["SWAPDB 1 0"]), TOUCHED);
+    assert_eq!(outcome(&elsewhere, &["COPY j k DB 0"]), ABORTED);
+    assert_eq!(outcome(&["SELECT 1", "SET k 1"], &["SWAPDB 1 0"]), ABORTED);
 }
 
 #[test]
-fn the_same_client_touches_as_well() {
+fn own_write_to_watched_key_aborts_exec() {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH j k");
     rig.ask(client, "SET k 1");
-    assert_eq!(exec(&mut rig, client), TOUCHED);
+    assert_eq!(exec(&mut rig, client), ABORTED);
     assert_eq!(exec(&mut rig, client), DONE, "only once");
 }
 
 #[test]
-fn unwatch_discard_and_exec_forget() {
+fn unwatch_discard_and_exec_clear_watched_keys() {
     for forgets in [&["UNWATCH"][..], &["MULTI", "DISCARD"], &["MULTI", "EXEC"]] {
         let (mut rig, [client, other]) = Rig::standalone("").with_clients();
         rig.ask(client, "WATCH k");
@@ -157,7 +156,7 @@ fn unwatch_discard_and_exec_forget() {
 }
 
 #[test]
-fn all_watchers_of_a_key_are_told() {
+fn write_aborts_exec_of_all_watching_clients() {
     let mut rig = Rig::standalone("");
     let clients: Vec<_> = (0..3).map(|_| rig.client()).collect();
     for client in &clients {
@@ -167,12 +166,12 @@ fn all_watchers_of_a_key_are_told() {
     let other = rig.client();
     rig.ask(other, "SET k 1");
     for client in &clients {
-        assert_eq!(exec(&mut rig, *client), TOUCHED);
+        assert_eq!(exec(&mut rig, *client), ABORTED);
     }
 }
 
 #[test]
-fn one_who_left_is_not_missed() {
+fn disconnect_clears_watched_keys() {
     let (mut rig, [client, other]) = Rig::standalone("").with_clients();
     rig.ask(client, "WATCH k");
     rig.disconnect(client);
@@ -182,26 +181,26 @@ fn one_who_left_is_not_missed() {
 }
 
 #[test]
-fn a_watched_key_that_expires_is_touched() {
+fn expiry_of_watched_key_aborts_exec() {
     for active in ["0", "1"] {
         let (mut rig, [client]) = Rig::standalone("enable-debug-command yes").with_clients();
         rig.ask(client, &format!("DEBUG SET-ACTIVE-EXPIRE {active}"));
         rig.ask(client, "SET k 1 PX 50");
         rig.ask(client, "WATCH k");
         rig.advance_ms(2000);
-        assert_eq!(exec(&mut rig, client), TOUCHED);
+        assert_eq!(exec(&mut rig, client), ABORTED);
     }
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(client, "DEBUG SET-ACTIVE-EXPIRE 0");
     rig.ask(client, "SET k 1 PX 50");
     rig.ask(client, "WATCH k");
     rig.advance_ms(2000);
-    // Deleted by who looks at it.
+    // This read deletes the key through lazy expiry.
     assert_eq!(rig.ask(other, "GET k"), "$-1\r\n");
-    assert_eq!(exec(&mut rig, client), TOUCHED);
+    assert_eq!(exec(&mut rig, client), ABORTED);
 }
 
-/// `k` is past its time, and still there, when it is watched.
+/// Like `outcome`, but lets the keys of `setup` expire, without deleting them, before `WATCH`.
 fn stale(setup: &[&str], commands: &[&str]) -> String {
     let (mut rig, [client, other]) = Rig::standalone("enable-debug-command yes").with_clients();
     rig.ask(other, "DEBUG SET-ACTIVE-EXPIRE 0");
@@ -217,7 +216,7 @@ fn stale(setup: &[&str], commands: &[&str]) -> String {
 }
 
 #[test]
-fn a_key_past_its_time_is_as_good_as_missing() {
+fn watch_treats_already_expired_key_as_missing() {
     let gone = "SET k 1 PX 10";
     for commands in [
         &[][..],
@@ -229,39 +228,39 @@ fn a_key_past_its_time_is_as_good_as_missing() {
     ] {
         assert_eq!(stale(&[gone], commands), DONE, "{commands:?}");
     }
-    assert_eq!(stale(&[gone], &["SET k 2"]), TOUCHED);
+    assert_eq!(stale(&[gone], &["SET k 2"]), ABORTED);
     assert_eq!(stale(&[gone, "SELECT 1", gone], &["SWAPDB 0 1"]), DONE);
     assert_eq!(stale(&["SELECT 1", gone], &["SWAPDB 0 1"]), DONE);
     assert_eq!(
         stale(&[gone, "SELECT 1", "SET k 2"], &["SWAPDB 0 1"]),
-        TOUCHED
+        ABORTED
     );
 }
 
 #[test]
-fn made_and_deleted_in_between_is_touched() {
-    assert_eq!(outcome(&[], &["SET k 1", "DEL k"]), TOUCHED);
+fn creating_and_deleting_watched_key_aborts_exec() {
+    assert_eq!(outcome(&[], &["SET k 1", "DEL k"]), ABORTED);
     assert_eq!(
         outcome(&[], &["MULTI", "SET k 1", "DEL k", "EXEC"]),
-        TOUCHED
+        ABORTED
     );
 }
 
 #[test]
-fn lost_slots_touch_their_keys() {
-    let (mut rig, [client, calm]) = Rig::cluster(whole_cluster(), "").with_clients();
+fn losing_slot_of_watched_key_aborts_exec() {
+    let (mut rig, [client, unaffected]) = Rig::cluster(whole_cluster(), "").with_clients();
     rig.ask(client, "SET foo 1");
     rig.ask(client, "WATCH foo");
-    rig.ask(calm, "SET bar 1");
-    rig.ask(calm, "WATCH bar");
+    rig.ask(unaffected, "SET bar 1");
+    rig.ask(unaffected, "WATCH bar");
     let slots: shoal_slots::SlotSet = [shoal_slots::Slot::of_key(b"foo")].into_iter().collect();
     rig.control(shoal_core::ToData::DropSlots(slots.into()));
-    assert_eq!(exec(&mut rig, client), TOUCHED);
-    assert_eq!(exec(&mut rig, calm), DONE);
+    assert_eq!(exec(&mut rig, client), ABORTED);
+    assert_eq!(exec(&mut rig, unaffected), DONE);
 }
 
 #[test]
-fn a_new_dataset_touches_what_was_or_is_there() {
+fn resync_or_replicated_write_to_watched_key_aborts_exec() {
     let replica = Rig::standalone("");
     let mut net = Net::new(vec![Rig::standalone(""), replica]);
     net.ask(0, "SET new 1");
@@ -271,11 +270,11 @@ fn a_new_dataset_touches_what_was_or_is_there() {
     net.ask_as(1, watch_new, "REPLICAOF 127.0.0.1 7000");
     net.advance_ms(6000);
     assert_eq!(net.ask_as(1, watch_new, "GET new"), "$1\r\n1\r\n");
-    assert_eq!(exec(&mut net.rigs[1], watch_new), TOUCHED);
+    assert_eq!(exec(&mut net.rigs[1], watch_new), ABORTED);
     assert_eq!(exec(&mut net.rigs[1], watch_other), DONE);
-    // And so does what comes with the stream.
+    // A write from the replication stream also aborts the transaction.
     net.ask_as(1, watch_other, "WATCH other");
     net.ask(0, "SET other 1");
     net.pump();
-    assert_eq!(exec(&mut net.rigs[1], watch_other), TOUCHED);
+    assert_eq!(exec(&mut net.rigs[1], watch_other), ABORTED);
 }

@@ -1,10 +1,9 @@
-//! Servers with files: what tests of saving, loading and logging ask of them.
+//! Helpers for tests of RDB and AOF persistence.
 
 use shoal_core::{ClientId, DataEvent, DiskError, DiskErrorKind};
 
 use super::{Rig, info_field};
 
-/// The error of a full disk.
 pub fn full() -> DiskError {
     DiskError {
         kind: DiskErrorKind::Full,
@@ -24,12 +23,12 @@ pub fn aof_path(suffix: &str) -> String {
     format!("appendonlydir/appendonly.aof.{suffix}")
 }
 
-/// Whether the server wants to end with a failure.
+/// Returns `true` if the server has reported a fatal error.
 pub fn fatal(rig: &Rig) -> bool {
     rig.has_event(|event| matches!(event, DataEvent::Fatal { .. }))
 }
 
-/// A field of `INFO`.
+/// Returns a field of `INFO`, or an empty string if the field is missing.
 pub fn info(rig: &mut Rig, field: &str) -> String {
     let client = rig.client();
     let text = rig.ask(client, "INFO");
@@ -37,15 +36,15 @@ pub fn info(rig: &mut Rig, field: &str) -> String {
     info_field(&text, field).unwrap_or_default().to_owned()
 }
 
-/// What `DEBUG DIGEST` says of the data.
+/// Returns the reply to `DEBUG DIGEST`.
 pub fn digest(rig: &mut Rig) -> String {
     let client = rig.client();
     rig.ask(client, "DEBUG DIGEST")
 }
 
-/// Asks, and waits for the disk.
+/// Sends a command, runs pending disk operations and returns the reply.
 pub fn ask(rig: &mut Rig, client: ClientId, command: &str) -> String {
     let at_once = rig.ask(client, command);
-    rig.settle();
+    rig.run_pending();
     at_once + &rig.read(client)
 }

@@ -1,4 +1,4 @@
-//! A data plane with nothing around it: time is what the test says, sockets are vectors.
+//! Test harness that drives a data plane with a virtual clock and in-memory I/O.
 #![allow(unreachable_pub, reason = "a module shared by test files")]
 #![allow(dead_code, reason = "every test file uses its own part of the rig")]
 
@@ -17,29 +17,28 @@ use shoal_core::{
 };
 use shoal_slots::{ClusterState, ClusterView, Instant, NodeId, Now, SlotSet, ViewNode};
 
-/// Where every test begins: 2026-01-01.
+/// The time at which every test starts: 2026-01-01.
 pub const START: Now = Now {
     instant: Instant::from_micros(1_000_000),
     unix_micros: 1_767_225_600_000_000,
 };
 
-/// One data plane, its events and its clock.
+/// A data plane with its emitted events, virtual clock and in-memory disk.
 pub struct Rig {
     pub plane: DataPlane,
     pub now: Now,
     pub events: Vec<DataEvent>,
     pub log: Vec<String>,
     pub closed: BTreeSet<ClientId>,
-    /// What the plane's files are on.
     pub disk: MemoryDisk,
-    /// While true the disk does nothing but what is done at once.
+    /// While true, disk operations stay queued, except for the synchronous ones of `Lane::Now`.
     pub disk_stalls: bool,
     /// While true, every write to a file fails.
     pub disk_is_full: bool,
     pub disk_queue: VecDeque<DiskRequest>,
-    /// How long it says that each operation took.
-    pub disk_takes: Duration,
-    /// What the shell says of the next options that it is to follow.
+    /// The duration reported for each disk operation.
+    pub disk_latency: Duration,
+    /// If set, the error with which the driver rejects the next change of options.
     pub options_refused: Option<NotApplied>,
 }
 
@@ -64,7 +63,7 @@ pub fn config(text: &str) -> Config {
 }
 
 impl Rig {
-    /// A standalone server with these lines of redis.conf.
+    /// Creates a standalone server. `text` holds lines of redis.conf.
     pub fn standalone(text: &str) -> Self {
         Self::seeded(text, 1)
     }
@@ -82,11 +81,11 @@ impl Rig {
             disk_is_full: false,
             options_refused: None,
             disk_queue: VecDeque::new(),
-            disk_takes: Duration::from_millis(2),
+            disk_latency: Duration::from_millis(2),
         }
     }
 
-    /// A standalone server that starts with what is on this disk. Whatever it does at once is done.
+    /// Creates a server that starts loading from `disk`, without firing any timers.
     pub fn from_disk(text: &str, disk: MemoryDisk) -> Self {
         let mut rig = Self::standalone(text);
         rig.plane = DataPlane::from_disk(config(text), 2, START);
@@ -98,7 +97,7 @@ impl Rig {
     /// Like [`Self::from_disk`], and lets the server finish loading.
     pub fn boot(text: &str, disk: MemoryDisk) -> Self {
         let mut rig = Self::from_disk(text, disk);
-        rig.settle();
+        rig.run_pending();
         rig
     }
 
@@ -111,32 +110,32 @@ impl Rig {
     /// Ends a stall of the disk and runs everything that was waiting for it.
     pub fn resume_disk(&mut self) {
         self.disk_stalls = false;
-        self.settle();
+        self.run_pending();
     }
 
-    /// The disk carries out the next operation that waits.
+    /// Executes the next queued disk operation. Returns `false` if there is none.
     pub fn disk_step(&mut self) -> bool {
         let Some(request) = self.disk_queue.pop_front() else {
             return false;
         };
-        self.carry_out(request);
+        self.execute_disk_request(request);
         true
     }
 
-    fn carry_out(&mut self, request: DiskRequest) {
+    fn execute_disk_request(&mut self, request: DiskRequest) {
         if self.disk_is_full && matches!(request.operation, DiskOperation::Write { .. }) {
             self.disk.fail_after(0, files::full());
         }
         let answer = DiskAnswer {
             ticket: request.ticket,
             result: self.disk.carry_out(request.operation),
-            took: self.disk_takes,
+            took: self.disk_latency,
         };
         self.plane.disk_answered(self.now, answer);
     }
 
-    /// Lets everything happen that needs no time to pass.
-    pub fn settle(&mut self) {
+    /// Processes all pending events and due timers without advancing the clock.
+    pub fn run_pending(&mut self) {
         self.drain();
         while self
             .plane
@@ -148,7 +147,7 @@ impl Rig {
         }
     }
 
-    /// A cluster node with this view and these further lines of redis.conf.
+    /// Creates a cluster node with the given view. `text` holds further lines of redis.conf.
     pub fn cluster(view: ClusterView, text: &str) -> Self {
         let mut rig = Self::standalone(&format!("cluster-enabled yes\n{text}"));
         rig.control(ToData::View(Arc::new(view)));
@@ -198,14 +197,14 @@ impl Rig {
         self.plane.handle_input(self.now, client, bytes);
     }
 
-    /// Sends bytes and returns what was answered.
+    /// Sends bytes from a client and returns the reply.
     pub fn send(&mut self, client: ClientId, bytes: &[u8]) -> String {
         self.write(client, bytes);
         self.drain();
         self.read(client)
     }
 
-    /// Sends one command, its words separated by single blanks.
+    /// Sends one command, with arguments separated by single spaces, and returns the reply.
     pub fn ask(&mut self, client: ClientId, command: &str) -> String {
         self.send(client, &encode(command))
     }
@@ -232,7 +231,7 @@ impl Rig {
         self.info(client, name).parse().expect(name)
     }
 
-    /// What this client would read now.
+    /// Consumes and returns the client's pending output.
     pub fn read(&mut self, client: ClientId) -> String {
         String::from_utf8_lossy(&self.read_bytes(client)).into_owned()
     }
@@ -249,7 +248,7 @@ impl Rig {
         }
     }
 
-    /// Lets time pass, firing every deadline on the way.
+    /// Advances the clock, firing each timer at its deadline.
     pub fn advance(&mut self, time: Duration) {
         let end = self.now.instant + time;
         while let Some(due) = self.plane.poll_timeout().filter(|due| *due <= end) {
@@ -272,7 +271,7 @@ impl Rig {
         self.now.unix_micros += passed.as_micros() as u64;
     }
 
-    /// Collects events; sessions that were to be closed are remembered.
+    /// Collects all events and, unless the disk is stalled, executes queued disk operations.
     pub fn drain(&mut self) {
         loop {
             self.take_events();
@@ -285,7 +284,9 @@ impl Rig {
     fn take_events(&mut self) {
         while let Some(event) = self.plane.poll_event() {
             match event {
-                DataEvent::Disk(request) if request.lane == Lane::Now => self.carry_out(request),
+                DataEvent::Disk(request) if request.lane == Lane::Now => {
+                    self.execute_disk_request(request)
+                }
                 DataEvent::Disk(request) => self.disk_queue.push_back(request),
                 DataEvent::Log { text, .. } => self.log.push(text),
                 DataEvent::Close(client) => {
@@ -315,7 +316,7 @@ impl Rig {
     }
 }
 
-/// A command as an array of bulk strings.
+/// Encodes a space-separated command as a RESP array of bulk strings.
 pub fn encode(command: &str) -> Vec<u8> {
     encode_args(command.split(' '))
 }
@@ -328,7 +329,7 @@ pub fn encode_args(args: impl IntoIterator<Item: AsRef<[u8]>>) -> Vec<u8> {
     out
 }
 
-/// Decodes a string of the captures, which write bytes above 127 as Latin-1 characters.
+/// Decodes a string from the JSON captures, which store bytes above 127 as Latin-1 characters.
 pub fn latin1(text: &str) -> Vec<u8> {
     text.chars().map(|c| c as u8).collect()
 }
@@ -342,12 +343,12 @@ pub fn node_id(letter: u8) -> NodeId {
     NodeId::parse(&[letter; 40]).expect("a letter")
 }
 
-/// A node of the test clusters: node `n` listens on 21300 + n.
+/// Returns test cluster node `n`, which has port 21300 + `n`.
 pub fn node(n: u8) -> ViewNode {
     ViewNode::new(node_id(b'a' + n), "127.0.0.1", 21300 + u16::from(n))
 }
 
-/// A cluster that is up and in which this node owns every slot.
+/// Returns a cluster that is up and in which this node owns every slot.
 pub fn whole_cluster() -> ClusterView {
     split_cluster(&SlotSet::full(), None)
 }

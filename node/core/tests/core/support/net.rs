@@ -1,4 +1,4 @@
-//! Several rigs whose replication links are pipes in memory. Rig `n` is reached at port 7000 + n.
+//! Several servers connected by in-memory replication links. Rig `n` has port 7000 + `n`.
 
 use shoal_core::{ClientId, DataEvent, PrimaryLinkInput};
 
@@ -8,13 +8,13 @@ pub struct Net {
     pub rigs: Vec<Rig>,
     /// One client of each rig.
     clients: Vec<ClientId>,
-    /// For each rig, where its link to its primary leads.
+    /// For each rig, the index of its primary and its client ID on that primary.
     links: Vec<Option<(usize, ClientId)>>,
-    /// The links that are not read at the moment.
+    /// For each rig, whether reading from its primary is paused.
     paused: Vec<bool>,
-    /// Rigs that nobody can reach.
+    /// Indices of the rigs whose incoming links fail.
     pub unreachable: Vec<usize>,
-    /// How many bytes are delivered at once.
+    /// Maximum number of bytes delivered to a replica in one read.
     pub piece: usize,
 }
 
@@ -39,7 +39,7 @@ impl Net {
         }
     }
 
-    /// One rig more, at the next port.
+    /// Adds a rig at the next port.
     pub fn add(&mut self, mut rig: Rig) {
         self.clients.push(rig.client());
         self.rigs.push(rig);
@@ -47,17 +47,17 @@ impl Net {
         self.paused.push(false);
     }
 
-    /// Nothing of the stream gets to rig `n`.
+    /// Pauses or resumes delivery of the replication stream to rig `n`.
     pub fn hold(&mut self, n: usize, held: bool) {
         self.paused[n] = held;
     }
 
-    /// Whether rig `n` does not read from its primary at the moment.
+    /// Returns `true` if rig `n` is not reading from its primary.
     pub fn is_paused(&self, n: usize) -> bool {
         self.paused[n]
     }
 
-    /// Delivers everything until nothing moves.
+    /// Delivers data on all links until none is pending.
     pub fn pump(&mut self) {
         while (0..self.rigs.len()).fold(false, |moved, n| {
             self.move_events(n) | self.move_stream(n) | moved
@@ -69,7 +69,7 @@ impl Net {
         self.ask_as(n, self.clients[n], command)
     }
 
-    /// Like [`Self::ask`], but nothing moves on the links.
+    /// Like [`Self::ask`], but does not pump the links.
     pub fn ask_locally(&mut self, n: usize, command: &str) -> String {
         self.rigs[n].ask(self.clients[n], command)
     }
@@ -153,9 +153,10 @@ impl Net {
         let Some((primary, session)) = self.links[n] else {
             return false;
         };
-        let bytes = match self.paused[n] {
-            true => Vec::new(),
-            false => self.rigs[primary].read_bytes(session),
+        let bytes = if self.paused[n] {
+            Vec::new()
+        } else {
+            self.rigs[primary].read_bytes(session)
         };
         for piece in bytes.chunks(self.piece) {
             self.rigs[n].primary_link(PrimaryLinkInput::Bytes(piece));

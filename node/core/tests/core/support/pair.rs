@@ -1,17 +1,17 @@
-//! Two servers, and the connections that the first opens to the second. Nothing moves on them unless the test says so.
+//! Two servers for `MIGRATE` tests, with connections on which the test controls delivery.
 
 use shoal_core::{ClientId, DataEvent, DataLinkId, LinkInput};
 
 use super::Rig;
 
-/// The pair. What the source writes is carried by [`Pair::carry`], or by the test itself.
+/// A source and a target. [`Pair::pump`] or the test itself delivers the data between them.
 pub struct Pair {
     pub source: Rig,
     pub target: Rig,
     /// A client of the source.
     pub client: ClientId,
-    /// The other ends of the connections.
-    ends: Vec<(DataLinkId, ClientId)>,
+    /// The target's client ID for each open link of the source.
+    sessions: Vec<(DataLinkId, ClientId)>,
 }
 
 impl Pair {
@@ -21,11 +21,11 @@ impl Pair {
             source,
             target,
             client,
-            ends: Vec::new(),
+            sessions: Vec::new(),
         }
     }
 
-    /// Two servers with these lines of redis.conf.
+    /// Creates two standalone servers, each from its lines of redis.conf.
     pub fn standalone(source: &str, target: &str) -> Self {
         Self::new(Rig::standalone(source), Rig::standalone(target))
     }
@@ -34,7 +34,7 @@ impl Pair {
         self.source.ask(self.client, command)
     }
 
-    /// A command at the other server.
+    /// Sends a command to the target and returns the reply.
     pub fn ask_target(&mut self, command: &str) -> String {
         let client = self.target.client();
         let answer = self.target.ask(client, command);
@@ -42,7 +42,7 @@ impl Pair {
         answer
     }
 
-    /// What the source's plane wants of its connections, in order.
+    /// Removes and returns the source's pending link events, in order.
     pub fn link_events(&mut self) -> Vec<DataEvent> {
         let is_link = |event: &DataEvent| {
             matches!(
@@ -58,70 +58,70 @@ impl Pair {
         links
     }
 
-    /// The connection that the source asks for.
-    pub fn dialled(&mut self) -> DataLinkId {
-        let dialled = |event: &DataEvent| match event {
+    /// Returns the link that the source is trying to connect, and discards its link events.
+    pub fn connecting_link(&mut self) -> DataLinkId {
+        let connecting = |event: &DataEvent| match event {
             DataEvent::LinkConnect { link, .. } => Some(*link),
             _ => None,
         };
         let events = self.link_events();
         events
             .iter()
-            .find_map(dialled)
+            .find_map(connecting)
             .expect("a connection is asked for")
     }
 
-    pub fn tell(&mut self, link: DataLinkId, input: LinkInput<'_>) {
+    pub fn link_input(&mut self, link: DataLinkId, input: LinkInput<'_>) {
         self.source.plane.handle_link(self.source.now, link, input);
         self.source.drain();
     }
 
-    /// Carries everything both ways until nothing moves.
-    pub fn carry(&mut self) {
+    /// Delivers data in both directions until none is pending.
+    pub fn pump(&mut self) {
         loop {
             let events = self.link_events();
             if events.is_empty() {
                 return;
             }
             for event in events {
-                self.act(event);
+                self.handle_event(event);
             }
         }
     }
 
-    fn act(&mut self, event: DataEvent) {
+    fn handle_event(&mut self, event: DataEvent) {
         match event {
             DataEvent::LinkConnect { link, .. } => {
                 let end = self.target.client();
-                self.ends.push((link, end));
-                self.tell(link, LinkInput::Connected);
+                self.sessions.push((link, end));
+                self.link_input(link, LinkInput::Connected);
             }
             DataEvent::LinkWrite { link, bytes } => {
-                self.tell(link, LinkInput::Written(bytes.len()));
+                self.link_input(link, LinkInput::Written(bytes.len()));
                 let end = self.end(link);
                 let answer = self.target.send(end, &bytes);
                 if !answer.is_empty() {
-                    self.tell(link, LinkInput::Bytes(answer.as_bytes()));
+                    self.link_input(link, LinkInput::Bytes(answer.as_bytes()));
                 }
             }
             DataEvent::LinkClose { link } => {
                 let end = self.end(link);
                 self.target.disconnect(end);
-                self.ends.retain(|(other, _)| *other != link);
+                self.sessions.retain(|(other, _)| *other != link);
             }
             _ => unreachable!("only events of connections are kept"),
         }
     }
 
     fn end(&self, link: DataLinkId) -> ClientId {
-        let found = self.ends.iter().find(|(other, _)| *other == link);
+        let found = self.sessions.iter().find(|(other, _)| *other == link);
         found.expect("an open connection").1
     }
 
-    /// The command, carried out to its end.
+    /// Runs a command on the source to completion and returns the reply.
     pub fn migrate(&mut self, command: &str) -> String {
         let early = self.ask(command);
-        self.carry();
+        self.pump();
         early + &self.source.read(self.client)
     }
 }

@@ -13,26 +13,26 @@ const TRYAGAIN: &str = "-TRYAGAIN Multiple keys request during rehashing of slot
 
 /// The relation of the tested node to the other node of the cluster.
 #[derive(Clone, Copy)]
-enum Part {
+enum Relation {
     Source,
     Target,
     Replica,
 }
 
-fn become_part(rig: &mut Rig, part: Part) {
+fn set_relation(rig: &mut Rig, relation: Relation) {
     let mut builder = ClusterView::builder(node(0));
     let (me, other) = (builder.myself(), builder.add(node(1)).expect("room"));
     let slot = Slot::new(0).expect("a slot");
     builder.table_mut().assign(&SlotSet::full(), other);
-    match part {
-        Part::Source => {
+    match relation {
+        Relation::Source => {
             builder.table_mut().assign(&SlotSet::full(), me);
             builder.table_mut().set_migrating(slot, Some(other));
         }
-        Part::Target => {
+        Relation::Target => {
             builder.table_mut().set_importing(slot, Some(other));
         }
-        Part::Replica => {
+        Relation::Replica => {
             let myself = builder.node_mut(me).expect("this node");
             (myself.role, myself.primary) = (Role::Replica, Some(other));
         }
@@ -75,7 +75,7 @@ fn assert_exec(rig: &mut Rig, asking: bool, cases: &[(&str, &str)]) {
 #[test]
 fn exec_on_source_routes_by_selected_database() {
     let mut rig = with_keys();
-    become_part(&mut rig, Part::Source);
+    set_relation(&mut rig, Relation::Source);
     let cases = [
         ("SELECT 1, INCR #a", ASK),
         ("SELECT 1, STRLEN #b", "*2\r\n+OK\r\n:1\r\n"),
@@ -93,7 +93,7 @@ fn exec_on_source_routes_by_selected_database() {
 #[test]
 fn exec_on_target_routes_by_selected_database() {
     let mut rig = with_keys();
-    become_part(&mut rig, Part::Target);
+    set_relation(&mut rig, Relation::Target);
     let cases = [
         ("SELECT 1, EXISTS #b #c", "*2\r\n+OK\r\n:2\r\n"),
         ("INCR #a, SELECT 1, INCR #b", "*3\r\n:2\r\n+OK\r\n:3\r\n"),
@@ -113,7 +113,7 @@ fn exec_on_target_routes_by_selected_database() {
 #[test]
 fn exec_after_invalid_select_routes_by_previous_database() {
     let mut rig = with_keys();
-    become_part(&mut rig, Part::Source);
+    set_relation(&mut rig, Relation::Source);
     for index in ["4", "-1", "x", "00", "4294967296"] {
         let client = rig.client();
         let selects = format!("SELECT 1, SELECT {index}");
@@ -135,7 +135,7 @@ fn exec_after_slot_opens_checks_queued_commands_again() {
     ] {
         let (mut rig, [client]) = with_keys().with_clients();
         queue(&mut rig, client, commands);
-        become_part(&mut rig, Part::Source);
+        set_relation(&mut rig, Relation::Source);
         assert_eq!(rig.ask(client, "EXEC"), expected, "{commands}");
         let reply = rig.ask(client, "GET {06S}a");
         assert_eq!(reply, "$1\r\n1\r\n", "database 0 is still selected");
@@ -145,7 +145,7 @@ fn exec_after_slot_opens_checks_queued_commands_again() {
 #[test]
 fn exec_with_revoked_select_does_not_recreate_migrated_key() {
     let mut rig = with_keys();
-    become_part(&mut rig, Part::Source);
+    set_relation(&mut rig, Relation::Source);
     let (admin, client) = (rig.client(), rig.client());
     rig.ask(admin, "ACL SETUSER app on nopass ~* +@all");
     rig.ask(client, "AUTH app x");
@@ -159,13 +159,13 @@ fn exec_with_revoked_select_does_not_recreate_migrated_key() {
 
 #[test]
 fn exec_with_only_shard_channels_runs_on_replica_and_in_open_slot() {
-    for (part, asking) in [
-        (Part::Replica, false),
-        (Part::Source, false),
-        (Part::Target, true),
+    for (relation, asking) in [
+        (Relation::Replica, false),
+        (Relation::Source, false),
+        (Relation::Target, true),
     ] {
         let mut rig = Rig::cluster(whole_cluster(), "");
-        become_part(&mut rig, part);
+        set_relation(&mut rig, relation);
         let cases = [
             ("SPUBLISH #a x", "*1\r\n:0\r\n"),
             (
@@ -182,7 +182,7 @@ fn exec_with_shard_channel_and_key_is_redirected_by_replica() {
     for command in ["GET #a", "SET #a 1"] {
         let (mut rig, [client]) = Rig::cluster(whole_cluster(), "").with_clients();
         queue(&mut rig, client, &format!("SPUBLISH #a x, {command}"));
-        become_part(&mut rig, Part::Replica);
+        set_relation(&mut rig, Relation::Replica);
         assert_eq!(rig.ask(client, "EXEC"), MOVED, "{command}");
     }
 }
