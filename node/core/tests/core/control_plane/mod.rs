@@ -1,6 +1,6 @@
 //! Tests of a single control plane. Tests that need a cluster are in `shoal-sim`.
 
-mod names;
+mod hostnames;
 mod nodes_conf;
 
 use shoal_core::{Ticket, ToControl};
