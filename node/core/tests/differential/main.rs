@@ -1,5 +1,4 @@
-//! Differential tests that send random commands to a data plane and to Valkey, covering databases,
-//! transactions, scripts and cluster mode.
+//! Compares Shoal with Valkey on random commands, with databases, transactions, scripts and slots.
 //!
 //! The command generators and environment variables are those of the differential tests of
 //! `shoal-keyspace`.

@@ -115,7 +115,6 @@ fn is_unscriptable(words: &[Vec<u8>]) -> bool {
     words.len() < 2 || names.contains(&&words[0][..])
 }
 
-/// Returns `true` if a command has keys in several slots.
 fn is_cross_slot(words: &[Vec<u8>]) -> bool {
     let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
     let args = Args::from_slices(&words);
@@ -234,7 +233,6 @@ fn compare_sessions(
     }
 }
 
-/// The RESP versions to test.
 const VERSIONS: [&[u8]; 2] = [b"2", b"3"];
 
 #[test]

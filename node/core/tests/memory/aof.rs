@@ -38,7 +38,6 @@ fn write_mebibytes(net: &mut Net, count: usize) {
     }
 }
 
-/// Returns a server that starts from a copy of the replica's files.
 fn restarted(net: &Net) -> Rig {
     let mut disk = net.rigs[1].disk.clone();
     disk.close_all();

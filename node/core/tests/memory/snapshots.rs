@@ -40,7 +40,6 @@ fn attach_replica(rig: &mut Rig) -> ClientId {
     replica
 }
 
-/// Reads up to `len` bytes for a replica.
 fn consume(rig: &mut Rig, replica: ClientId, len: usize) {
     let mut left = len;
     while let Some(bytes) = rig.plane.take_output(replica, left) {
@@ -66,7 +65,6 @@ fn count_replies(replies: &str) -> usize {
     replies.matches(":1\r\n").count()
 }
 
-/// Returns a server that starts from a copy of this one's files.
 fn restarted(rig: &Rig, options: &str) -> Rig {
     Rig::boot(&format!("{OPTIONS}{options}"), rig.disk.clone())
 }

@@ -1,5 +1,4 @@
-//! ACL enforcement in commands, transactions, scripts and subscriptions, and the effect of user
-//! changes on connected clients.
+//! ACL enforcement, and the effect of user changes on connected clients.
 
 use crate::support::{Rig, encode};
 
@@ -272,7 +271,6 @@ fn acl_load_restores_users_written_by_acl_save() {
     assert!(rig.ask(admin, "ACL LIST").contains("user alice on nopass"));
 }
 
-/// Replaces the ACL file and loads it.
 #[track_caller]
 fn load_file(rig: &mut Rig, client: shoal_core::ClientId, text: &str) {
     rig.disk.put("users.acl", text.as_bytes());

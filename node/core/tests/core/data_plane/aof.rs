@@ -7,7 +7,6 @@ use shoal_core::{ClientId, DataEvent, DiskOperation, Lane, MemoryDisk};
 use crate::support::Rig;
 use crate::support::files::{aof_path, ask, digest, fatal, full, info};
 
-/// Starts a server with the AOF enabled on `disk`.
 fn start(text: &str, disk: MemoryDisk) -> Rig {
     let text = format!("appendonly yes\nenable-debug-command yes\nsave \"\"\n{text}");
     Rig::boot(&text, disk)

@@ -5,7 +5,6 @@ use shoal_core::{DataPlane, MemoryDisk};
 use crate::support::files::fatal;
 use crate::support::{Rig, config, encode_args};
 
-/// Returns a disk with a single-file AOF that contains `commands`.
 fn log(commands: &[&[&str]]) -> MemoryDisk {
     let bytes: Vec<u8> = commands.iter().copied().flat_map(encode_args).collect();
     let mut disk = MemoryDisk::default();

@@ -1,5 +1,4 @@
-//! AOF rewrites during writes: manual, automatic and on enabling the AOF, with a crash or an error
-//! after each disk operation.
+//! AOF rewrites during writes, including a crash or an error after each disk operation.
 
 use core::time::Duration;
 
@@ -20,7 +19,6 @@ fn manifest(rig: &Rig) -> String {
 
 const STARTED: &str = "+Background append only file rewriting started\r\n";
 
-/// Returns a server with the AOF enabled and some keys.
 fn filled(text: &str) -> Rig {
     let mut rig = start(&format!("appendonly yes\n{text}"), MemoryDisk::default());
     let client = rig.client();
@@ -177,7 +175,6 @@ fn disk_error_at_any_rewrite_step_loses_no_write() {
         let mut restarted = start("appendonly yes", rig.disk.clone());
         assert!(!fatal(&restarted), "step {steps}: {:?}", restarted.events);
         assert_eq!(digest(&mut restarted), before, "step {steps}");
-        // The next rewrite succeeds.
         assert_eq!(
             ask(&mut rig, client, "BGREWRITEAOF"),
             STARTED,

@@ -28,7 +28,6 @@ fn written(text: &str) -> Rig {
     rig
 }
 
-/// Returns a copy of the disk with one file truncated to `len` bytes.
 fn cut(rig: &Rig, path: &str, len: usize) -> MemoryDisk {
     let mut disk = rig.disk.clone();
     let whole = disk.file(path).expect("it is there").to_vec();
@@ -36,7 +35,6 @@ fn cut(rig: &Rig, path: &str, len: usize) -> MemoryDisk {
     disk
 }
 
-/// Returns the path of the only file with this suffix.
 fn path(rig: &Rig, suffix: &str) -> String {
     let mut names = rig.disk.names().filter(|name| name.ends_with(suffix));
     let path = names.next().expect("there is one").to_owned();

@@ -96,7 +96,6 @@ fn rig(locked: bool, clustered: bool) -> Rig {
     }
 }
 
-/// Returns the client's output and whether the client was disconnected.
 fn outcome(rig: &mut Rig, client: ClientId) -> (String, bool) {
     (rig.read(client), rig.closed.contains(&client))
 }

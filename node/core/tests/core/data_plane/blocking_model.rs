@@ -11,20 +11,25 @@ const KEYS: [&str; 3] = ["a", "b", "c"];
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// `BLPOP` on the given keys.
-    Pop { client: usize, keys: Vec<usize> },
-    /// `BLMOVE` from one key to another.
+    Pop {
+        client: usize,
+        keys: Vec<usize>,
+    },
     Move {
         client: usize,
         from: usize,
         to: usize,
     },
-    /// `RPUSH` of `count` elements by another client.
-    Push { key: usize, count: usize },
-    /// `DEL` by another client.
-    Delete { key: usize },
-    /// A client disconnects and reconnects.
-    Reconnect { client: usize },
+    Push {
+        key: usize,
+        count: usize,
+    },
+    Delete {
+        key: usize,
+    },
+    Reconnect {
+        client: usize,
+    },
 }
 
 fn step() -> impl Strategy<Value = Step> {

@@ -2,7 +2,6 @@
 
 use crate::support::{Rig, encode};
 
-/// Returns the client IDs that `CLIENT LIST` reports for `filter`, or the error reply.
 fn listed(rig: &mut Rig, client: shoal_core::ClientId, filter: &str) -> String {
     let reply = rig.ask(client, format!("CLIENT LIST {filter}").trim_end());
     if reply.starts_with('-') {

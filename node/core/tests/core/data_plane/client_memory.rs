@@ -7,7 +7,6 @@ use crate::support::{Rig, encode};
 /// A value size, in bytes, that exceeds any pooled buffer.
 const LARGE: usize = 100_000;
 
-/// Returns a server with a large value, and the client that wrote it.
 fn rig(options: &str) -> (Rig, ClientId) {
     // Disable latency histograms, which allocate memory on the first call of each command.
     let mut rig = Rig::standalone(&format!("latency-tracking no\n{options}"));

@@ -2,7 +2,6 @@
 
 use crate::support::{Rig, whole_cluster};
 
-/// Sends a `CLUSTERSCAN` command and returns the next cursor and the keys.
 fn page(rig: &mut Rig, client: shoal_core::ClientId, command: &str) -> (String, Vec<String>) {
     let reply = rig.ask(client, command);
     let words: Vec<&str> = reply.split("\r\n").collect();

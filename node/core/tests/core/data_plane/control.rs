@@ -1,5 +1,4 @@
-//! Messages between the data and control planes: `CLUSTER` commands, write pauses, role changes and
-//! lost slots.
+//! Messages between the data and control planes: `CLUSTER` commands, pauses, roles and lost slots.
 
 use std::sync::Arc;
 

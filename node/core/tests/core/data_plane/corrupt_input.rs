@@ -1,5 +1,5 @@
-//! Seeded fuzzing with corrupt client requests and corrupt replication streams (row 30 of the bad
-//! input list). The server must not panic and must keep serving other clients.
+//! Seeded fuzzing with corrupt client requests and corrupt replication streams (row 30 of
+//! `fuzz/bad-input.md`). The server must not panic and must keep serving other clients.
 
 use rand_core::{Rng as _, SeedableRng};
 use rand_pcg::Pcg64Mcg;

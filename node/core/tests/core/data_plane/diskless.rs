@@ -6,7 +6,6 @@ use crate::support::net::Net;
 
 const LOADING: &str = "-LOADING Redis is loading the dataset in memory\r\n";
 
-/// Returns two independent servers with the given `repl-diskless-load` mode.
 fn servers(load: &str) -> Net {
     let text = format!(
         "repl-diskless-load {load}\nsave \"\"\nrdbcompression no\n\

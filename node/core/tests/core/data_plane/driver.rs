@@ -252,7 +252,6 @@ fn client_recent_max_buffer_sizes_reset_after_inactivity() {
     rig.ask(client, &format!("ECHO {}", "x".repeat(5000)));
     assert_eq!(largest(&mut rig), [5023, 5009]);
     rig.advance_ms(10_000);
-    // Nothing was read or written for ten seconds.
     assert_eq!(largest(&mut rig), [0, 0]);
 }
 

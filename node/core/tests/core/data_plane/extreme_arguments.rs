@@ -1,5 +1,4 @@
-//! Extreme numbers and nesting depths that have crashed Redis must return errors (row 31 of the bad
-//! input list).
+//! Extreme numbers and nesting depths that have crashed Redis (row 31 of `fuzz/bad-input.md`).
 
 use crate::support::Rig;
 

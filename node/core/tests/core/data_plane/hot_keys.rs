@@ -13,7 +13,6 @@ fn use_keys(rig: &mut Rig, client: ClientId, rounds: usize) {
     }
 }
 
-/// Returns the integer value of the field `name` in a reply.
 fn number(reply: &str, name: &str) -> u64 {
     let (_, rest) = reply.split_once(&format!("\r\n{name}\r\n:")).expect(name);
     let end = rest.find('\r').expect("a line");

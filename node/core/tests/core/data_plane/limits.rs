@@ -1,4 +1,4 @@
-//! Limits on client input and output. A `row_NN` prefix refers to the list of bad inputs.
+//! Limits on client input and output. A `row_NN` prefix refers to `fuzz/bad-input.md`.
 
 use shoal_core::PeerInfo;
 

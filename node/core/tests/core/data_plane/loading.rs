@@ -125,7 +125,6 @@ fn rdb_with_out_of_range_database_is_fatal() {
     assert!(rig.logged("keys of database 9, and there are only 5"));
 }
 
-/// Returns a primary with a replication backlog and one key.
 fn primary_with_backlog() -> (Rig, ClientId) {
     let (mut rig, [client]) = Rig::standalone("").with_clients();
     let replica = rig.client();
@@ -168,7 +167,6 @@ fn restarted_replica_restores_replid_from_rdb_and_connects() {
     );
 }
 
-/// Returns the control plane's initial view, in which this node owns all slots.
 fn first_view() -> ToData {
     ToData::View(Arc::new(whole_cluster()))
 }

@@ -10,7 +10,6 @@ use shoal_resp::{Limits, Progress, RequestParser};
 
 use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
-/// Returns a server, a client, and a replica that has received an empty snapshot.
 fn server() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.replica());
@@ -63,7 +62,6 @@ fn captured_commands(list: &Value) -> Vec<Vec<String>> {
         .collect()
 }
 
-/// Masks the members that `SPOP` chose at random.
 fn without_random_members(requests: &[Vec<String>], mut command: Vec<String>) -> Vec<String> {
     if requests.iter().any(|requests| requests[0] == "SPOP") && command[0] == "SREM" {
         command
@@ -101,7 +99,6 @@ fn with_portable_payload(mut command: Vec<String>) -> Vec<String> {
     command
 }
 
-/// Returns `true` for a blocking command.
 fn is_blocking(command: &[String]) -> bool {
     let spec = lookup(command[0].as_bytes());
     spec.is_some_and(|spec| spec.flags.contains(CommandFlags::BLOCKING))

@@ -1,11 +1,9 @@
-//! Pub/Sub messages that a client publishes to itself follow the command's reply. Messages are
-//! delivered even if replies are turned off.
+//! Delivery of Pub/Sub messages to their own publisher, and to clients with replies turned off.
 
 use crate::support::Rig;
 
 const MESSAGE: &str = ">3\r\n$7\r\nmessage\r\n$1\r\na\r\n$1\r\nx\r\n";
 
-/// Returns a RESP3 client that is subscribed to channel `a`.
 fn subscriber(rig: &mut Rig) -> shoal_core::ClientId {
     let client = rig.client();
     rig.ask(client, "HELLO 3");

@@ -1,5 +1,4 @@
-//! Compares redirections byte for byte with a capture from Redis 7.2.6
-//! (`data/redirects-7.2.6.json`).
+//! Compares redirections byte for byte with those of Redis 7.2.6 in `data/redirects-7.2.6.json`.
 //!
 //! In the capture, node A (port 21300) owns slots 0 to 5460 and has the keys `{06S}0..2` in slot 0.
 //! B (21301) and C (21302) own the other slots, and a fourth node is a replica of A.
@@ -16,7 +15,6 @@ use crate::support::{Rig, encode, encode_args, node, node_id};
 const A: u8 = 0;
 const B: u8 = 1;
 
-/// Deviations of a view from the healthy cluster.
 #[derive(Clone, Copy, Default)]
 struct ViewOptions {
     down: bool,

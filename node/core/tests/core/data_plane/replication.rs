@@ -1,5 +1,4 @@
-//! Replication between data planes over in-memory links: full and partial resyncs, chained
-//! replicas, promotion and `WAIT`.
+//! Full and partial resyncs, chained replicas, promotion and `WAIT`, over in-memory links.
 
 use shoal_core::{ClientId, DataEvent};
 

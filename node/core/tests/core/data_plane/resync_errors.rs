@@ -17,7 +17,6 @@ use crate::support::{Rig, encode, node, node_id};
 
 const ID: &str = "0123456789abcdef0123456789abcdef01234567";
 
-/// Returns an RDB file with the given string keys in database 0.
 fn snapshot(keys: &[(&str, &[u8])]) -> Vec<u8> {
     let mut writer = Writer::new(WriterConfig::default());
     writer.select_db(0);

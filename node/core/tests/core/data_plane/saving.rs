@@ -19,7 +19,6 @@ fn rig(text: &str) -> Rig {
     rig
 }
 
-/// Returns the dataset digest of a server that starts from a copy of `disk`.
 fn digest_after_restart(disk: &MemoryDisk) -> String {
     let mut rig = Rig::boot("enable-debug-command yes", disk.clone());
     digest(&mut rig)
@@ -414,7 +413,6 @@ fn bgsave_cancel_stops_running_or_scheduled_save() {
     assert_eq!(rig.ask(client, "BGSAVE CANCEL"), NOTHING);
 }
 
-/// Creates a hash with `fields` fields of 100 bytes each.
 fn add_hash(rig: &mut Rig, key: &str, fields: usize) {
     let client = rig.client();
     for first in (0..fields).step_by(1000) {

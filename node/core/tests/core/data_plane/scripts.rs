@@ -7,12 +7,10 @@ use crate::support::{Rig, encode_args, latin1, whole_cluster};
 
 const XREAD_BLOCK: &str = "return redis.call('xread','block',0,'streams','st','$')";
 
-/// Sends a command whose arguments are Latin-1 strings, and returns the reply.
 fn call(rig: &mut Rig, client: ClientId, args: &[&str]) -> String {
     rig.send(client, &encode_args(args.iter().copied().map(latin1)))
 }
 
-/// Returns a server, a client, and a replica that has received an empty snapshot.
 fn with_replica() -> (Rig, ClientId, ClientId) {
     let mut rig = Rig::standalone("repl-diskless-sync no");
     let (client, replica) = (rig.client(), rig.replica());

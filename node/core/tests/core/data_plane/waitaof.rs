@@ -8,7 +8,6 @@ use crate::support::{Rig, encode};
 const AOF_DISABLED: &str =
     "-ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.\r\n";
 
-/// Returns two independent servers with the AOF enabled and the given `appendfsync` policies.
 fn servers(policies: [&str; 2]) -> Net {
     let rigs = (7000..).zip(policies).map(|(port, policy)| {
         let text = format!(

@@ -6,7 +6,6 @@ use crate::support::{Rig, whole_cluster};
 const DONE: &str = "*1\r\n+PONG\r\n";
 const ABORTED: &str = "*-1\r\n";
 
-/// Executes a transaction of one `PING`.
 fn exec(rig: &mut Rig, client: shoal_core::ClientId) -> String {
     rig.ask(client, "MULTI");
     rig.ask(client, "PING");

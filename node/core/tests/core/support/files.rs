@@ -18,12 +18,10 @@ pub fn io_error() -> DiskError {
     }
 }
 
-/// Returns the path of the AOF file with this suffix.
 pub fn aof_path(suffix: &str) -> String {
     format!("appendonlydir/appendonly.aof.{suffix}")
 }
 
-/// Returns `true` if the server has reported a fatal error.
 pub fn fatal(rig: &Rig) -> bool {
     rig.has_event(|event| matches!(event, DataEvent::Fatal { .. }))
 }
@@ -36,7 +34,6 @@ pub fn info(rig: &mut Rig, field: &str) -> String {
     info_field(&text, field).unwrap_or_default().to_owned()
 }
 
-/// Returns the reply to `DEBUG DIGEST`.
 pub fn digest(rig: &mut Rig) -> String {
     let client = rig.client();
     rig.ask(client, "DEBUG DIGEST")

@@ -101,7 +101,6 @@ impl Rig {
         rig
     }
 
-    /// Connects `N` clients.
     pub fn with_clients<const N: usize>(mut self) -> (Self, [ClientId; N]) {
         let clients = core::array::from_fn(|_| self.client());
         (self, clients)
@@ -197,7 +196,6 @@ impl Rig {
         self.plane.handle_input(self.now, client, bytes);
     }
 
-    /// Sends bytes from a client and returns the reply.
     pub fn send(&mut self, client: ClientId, bytes: &[u8]) -> String {
         self.write(client, bytes);
         self.drain();
@@ -226,7 +224,6 @@ impl Rig {
         info_field(&info, name).expect(name).to_owned()
     }
 
-    /// Returns a numeric field of `INFO`.
     pub fn stat(&mut self, client: ClientId, name: &str) -> u64 {
         self.info(client, name).parse().expect(name)
     }

@@ -6,7 +6,6 @@ use super::Rig;
 
 pub struct Net {
     pub rigs: Vec<Rig>,
-    /// One client of each rig.
     clients: Vec<ClientId>,
     /// For each rig, the index of its primary and its client ID on that primary.
     links: Vec<Option<(usize, ClientId)>>,
@@ -39,7 +38,6 @@ impl Net {
         }
     }
 
-    /// Adds a rig at the next port.
     pub fn add(&mut self, mut rig: Rig) {
         self.clients.push(rig.client());
         self.rigs.push(rig);
@@ -52,7 +50,6 @@ impl Net {
         self.paused[n] = held;
     }
 
-    /// Returns `true` if rig `n` is not reading from its primary.
     pub fn is_paused(&self, n: usize) -> bool {
         self.paused[n]
     }

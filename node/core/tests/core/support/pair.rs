@@ -8,7 +8,6 @@ use super::Rig;
 pub struct Pair {
     pub source: Rig,
     pub target: Rig,
-    /// A client of the source.
     pub client: ClientId,
     /// The target's client ID for each open link of the source.
     sessions: Vec<(DataLinkId, ClientId)>,
@@ -25,7 +24,6 @@ impl Pair {
         }
     }
 
-    /// Creates two standalone servers, each from its lines of redis.conf.
     pub fn standalone(source: &str, target: &str) -> Self {
         Self::new(Rig::standalone(source), Rig::standalone(target))
     }
@@ -34,7 +32,6 @@ impl Pair {
         self.source.ask(self.client, command)
     }
 
-    /// Sends a command to the target and returns the reply.
     pub fn ask_target(&mut self, command: &str) -> String {
         let client = self.target.client();
         let answer = self.target.ask(client, command);
