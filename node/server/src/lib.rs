@@ -24,7 +24,7 @@ mod log;
 mod logo;
 mod metrics;
 mod names;
-mod neighbours;
+mod neighbors;
 mod node;
 mod options;
 mod outbox;

@@ -9,8 +9,8 @@
 
 mod admin;
 mod barrier;
-mod chronicle;
 mod event;
+mod history;
 mod imports;
 mod names;
 mod options;
@@ -33,8 +33,8 @@ use shoal_slots::{ClusterAuth, ClusterState, Instant, NodeId, Now, SlotSet};
 use crate::data_plane::LogLevel;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
 use barrier::Barrier;
-use chronicle::Chronicle;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
+use history::Chronicle;
 pub use names::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 

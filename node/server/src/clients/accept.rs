@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener};
 use super::ClientStream;
 use crate::context::spawn_local;
 use crate::data::Data;
-use crate::{neighbours, socket};
+use crate::{neighbors, socket};
 
 /// Time after which a TLS handshake can be evicted in favor of a new client. It is long enough that
 /// real clients that connect in a burst do not evict each other.
@@ -124,7 +124,7 @@ pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
         tls,
         outside: stream
             .peer_addr()
-            .is_ok_and(|address| neighbours::is_outside(address.ip())),
+            .is_ok_and(|address| neighbors::is_outside(address.ip())),
     }
 }
 

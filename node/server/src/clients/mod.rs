@@ -7,16 +7,16 @@
 mod accept;
 mod batch;
 mod connections;
+mod data_thread;
 mod ready;
 #[cfg_attr(not(target_os = "linux"), path = "no_ring.rs")]
 mod ring;
 mod stream;
 mod table;
-mod turn;
 
 pub(crate) use accept::{accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_own};
 pub(crate) use batch::Batch;
 pub(crate) use connections::{Close, Connections, Outputs};
+pub(crate) use data_thread::{serve, take_turns, write};
 pub(crate) use stream::ClientStream;
 pub(crate) use table::ClientTable;
-pub(crate) use turn::{serve, take_turns, write};

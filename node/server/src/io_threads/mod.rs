@@ -1,12 +1,12 @@
 //! `io-threads`: threads that read, decrypt, encrypt and write for clients, so that the plane is only asked to execute.
 //!
-//! Each connection belongs to one [worker]. If the plane is free, the worker executes a batch itself ([`visit`]). Otherwise it hands
+//! Each connection belongs to one [worker]. If the plane is free, the worker executes a batch itself ([`inline`](mod@inline)). Otherwise it hands
 //! the batch over: the data thread executes it, and sends the replies back with the empty batch.
 //!
 //! Both queues are bounded by credit. A worker has a few batches, and stops reading while the data thread has them all. A client gets
 //! a [`WINDOW`] of its output ahead at most. If it does not read, the rest waits in the plane, which counts both for its limits.
 //!
-//! Only as many workers serve as the load needs (the [`crew`]). A connection moves to its home in the crew when it is next answered:
+//! Only as many workers serve as the load needs (the [`scaling`]). A connection moves to its home in the crew when it is next answered:
 //! its worker reports that it is astray, the data thread holds its output back and lets it leave, and then gives it to the other.
 //!
 //! Replica connections move to the data thread in the same way. That thread writes the AOF and the
@@ -14,9 +14,9 @@
 //! earlier than it would be without I/O threads.
 
 mod backlog;
-mod crew;
+mod inline;
 mod pool;
-mod visit;
+mod scaling;
 mod worker;
 
 use bytes::Bytes;
@@ -27,8 +27,8 @@ use tokio::runtime::Handle;
 use crate::clients::{Batch, ClientStream, Close};
 use backlog::{Backlog, Progress};
 
+pub(crate) use inline::{Host, Visitor};
 pub(crate) use pool::{IoThreads, serve};
-pub(crate) use visit::{Host, Visitor};
 
 /// How much of a client's output may be on its way to the worker of its connection, or wait there.
 const WINDOW: usize = 1024 * 1024;

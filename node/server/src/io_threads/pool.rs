@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 use super::backlog::{Backlog, Progress};
-use super::crew::{Crew, home_of};
+use super::scaling::{Crew, home_of};
 use super::{Order, Part, Report, Traveller, Visitor, WINDOW, worker};
 use crate::clients::{self, Batch, ClientTable, Close, Connections};
 use crate::data::Data;

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::backlog::{Backlog, Backlogs};
-use super::crew::{LoadMeter, home_of};
+use super::scaling::{LoadMeter, home_of};
 use super::{Order, Part, Report, Traveller, Visitor};
 use crate::clients::{Batch, ClientStream, Connections, Outputs};
 use crate::context::{self, supervise};
