@@ -20,7 +20,7 @@ macro_rules! if_jemalloc {
     };
 }
 
-/// Carries out a request of the data plane.
+/// Executes an allocator request from the data plane.
 #[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, String> {
     match request {
@@ -34,7 +34,7 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
             if_jemalloc!(jemalloc::control(name, value), Err(NOT_SUPPORTED.into()))
                 .map(AllocatorAnswer::Number)
         }
-        // The one name that tests use, and it is about doing something.
+        // This control is an action, not a value. The Redis test suite uses it.
         AllocatorRequest::Text { name, value } if name == b"thread.tcache.flush" => {
             flush_thread_cache();
             value
@@ -48,28 +48,28 @@ pub(crate) fn answer(request: AllocatorRequest) -> Result<AllocatorAnswer, Strin
     }
 }
 
-/// The allocator's name and version: `jemalloc-5.3.0`.
+/// Returns the allocator's name and version, such as `jemalloc-5.3.0`.
 pub(crate) fn name() -> String {
     if_jemalloc!(jemalloc::name(), "libc".into())
 }
 
-/// Gives what this thread freed back to all: until then it counts as allocated.
+/// Flushes this thread's allocator cache, whose contents would otherwise count as allocated.
 pub(crate) fn flush_thread_cache() {
     if_jemalloc!(jemalloc::flush_thread_cache());
 }
 
-/// Lets the allocator give memory back to the system on threads of its own, or not.
+/// Enables or disables the allocator's background threads, which return memory to the OS.
 #[cfg_attr(not(feature = "jemalloc"), allow(unused_variables))]
 pub(crate) fn work_in_background(enabled: bool) {
     if_jemalloc!(jemalloc::work_in_background(enabled));
 }
 
-/// Asks the allocator how much it has given out. Kept, so that the names are looked up once.
+/// A reader of allocator statistics that looks up their names only once.
 #[derive(Default)]
 pub(crate) struct Probe(#[cfg(feature = "jemalloc")] std::cell::OnceCell<jemalloc::Probe>);
 
 impl Probe {
-    /// Everything but the size of the process. What any thread has freed counts as free.
+    /// Returns all statistics except the RSS. Memory in thread caches counts as free.
     pub(crate) fn read(&self) -> MemoryFacts {
         flush_thread_cache();
         if_jemalloc!(self.0.get_or_init(jemalloc::Probe::new).read(), None).unwrap_or_default()
@@ -84,7 +84,7 @@ mod jemalloc {
         version,
     };
 
-    /// What the caches of threads hold, which counts as allocated. Arena 4096 stands for all.
+    /// Bytes in thread caches, which jemalloc counts as allocated. Arena 4096 means all arenas.
     const CACHED: &str = "stats.arenas.4096.tcache_bytes\0";
 
     pub(super) struct Probe(Option<Names>);
@@ -111,7 +111,7 @@ mod jemalloc {
 
         pub(super) fn read(&self) -> Option<MemoryFacts> {
             let names = self.0.as_ref()?;
-            // The numbers are those of the last epoch.
+            // jemalloc refreshes its statistics only when the epoch advances.
             names.epoch.advance().ok()?;
             let cached: usize = CACHED.name().read().unwrap_or(0);
             Some(MemoryFacts {
@@ -129,7 +129,7 @@ mod jemalloc {
         format!("jemalloc-{number}")
     }
 
-    /// Lets all unused pages decay at once, and then as before.
+    /// Releases all unused pages by briefly setting the decay times to zero.
     pub(super) fn purge() -> Result<(), String> {
         let count = arenas::narenas::read().map_err(|error| error.to_string())?;
         for arena in 0..count {
@@ -147,15 +147,14 @@ mod jemalloc {
         Ok(())
     }
 
-    /// A cache that is switched off is emptied first.
+    /// Flushes the thread cache by disabling and re-enabling it.
     pub(super) fn flush_thread_cache() {
         let name = "thread.tcache.enabled\0".name();
-        // Without a cache there is nothing to flush.
         let _ = name.write(false);
         let _ = name.write(true);
     }
 
-    /// Where there are no such threads, memory is given back while more is asked for.
+    /// Ignores failure: without background threads, jemalloc purges during allocation.
     pub(super) fn work_in_background(enabled: bool) {
         let _ = background_thread::write(enabled);
     }
@@ -167,7 +166,7 @@ mod jemalloc {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Numbers of eight or four bytes, and switches. What is a pointer is out of bounds.
+    /// Reads or swaps a 64-bit, 32-bit or boolean control. Rejects names that may hold pointers.
     pub(super) fn control(mut name: Vec<u8>, value: Option<i64>) -> Result<i64, String> {
         const POINTERS: [&[u8]; 4] = [b"hooks", b"experimental", b"prof", b"thread"];
         let has = |part: &[u8]| name.windows(part.len()).any(|window| window == part);
@@ -189,7 +188,7 @@ mod jemalloc {
         swapped.map_err(|error| error.to_string())
     }
 
-    /// Texts of which it is known that they are texts, and that always exist.
+    /// Reads a string control. Allows only names that are known to hold a non-null string.
     pub(super) fn text(mut name: Vec<u8>) -> Result<Vec<u8>, String> {
         const KNOWN: [&[u8]; 7] = [
             b"version",

@@ -37,7 +37,7 @@ impl Builder {
             warnings: Some(Vec::new()),
             ephemeral_ports: false,
             supervisor: Supervisor::None,
-            launch: Launch::note(),
+            launch: Launch::capture(),
             dir: WorkingDir::private(),
             control: ProcessControl::empty(),
         }

@@ -1,7 +1,7 @@
-//! Links of the cluster bus: one task per TCP connection, cutting bytes into packets.
+//! Cluster bus links, with one task per TCP connection that splits its bytes into packets.
 //!
-//! The plane names outbound links; inbound ones are named here as they are accepted. A link that the plane
-//! closes ends without another word about it, since the plane has forgotten it already.
+//! The control plane assigns the IDs of outbound links, and this module those of inbound links. A
+//! link that the plane closes is not reported back to the plane.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -20,32 +20,31 @@ use shoal_platform::tls::{Stream, is_hang_up};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinHandle};
 
-use crate::connection::{Protocol, carry};
+use crate::connection::{Protocol, transfer};
 use crate::context::spawn_local;
 use crate::control::Control;
 use crate::outbox::Outbox;
 use crate::tls::Purpose;
 use crate::{log, socket};
 
-/// What we hold at most for all strangers together: packets that have not come to their end, and answers that are not taken.
-/// The one with most of it goes first.
-const STRANGERS_MAX: usize = 32 << 20;
+/// Maximum total bytes of partial packets and unsent replies buffered for unknown peers. Above it,
+/// the link with the most bytes is closed.
+const UNKNOWN_BYTES_MAX: usize = 32 << 20;
 
 /// Time allowed for an inbound connection to complete TLS and deliver its first valid packet.
 const FIRST_PACKET_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// All links.
 #[derive(Debug)]
 pub(crate) struct Bus {
     /// Bounds the inbound connections that do not belong to a known member.
     gate: Arc<Gate>,
     links: RefCell<BTreeMap<LinkId, Link>>,
     accepted: Cell<u64>,
-    /// The sum of what is held for strangers.
+    /// Total bytes buffered for unknown peers.
     held: Cell<usize>,
-    /// Why TLS kept us apart from the node at an address. Logged once.
+    /// The last TLS error for each peer address, so that each error is logged once.
     failures: RefCell<BTreeMap<(String, u16), String>>,
-    /// One buffer for all reads; a link keeps only the beginning of a packet whose end has not come.
+    /// The read buffer shared by all links.
     buffer: RefCell<Vec<u8>>,
 }
 
@@ -53,9 +52,9 @@ pub(crate) struct Bus {
 struct Link {
     outbox: Rc<Outbox>,
     task: AbortHandle,
-    /// The plane knows that something waits on it.
-    behind: Cell<bool>,
-    /// How many bytes we hold for it as for a stranger.
+    /// Whether the send buffer size last reported to the plane was nonzero.
+    has_backlog: Cell<bool>,
+    /// This link's share of [`Bus::held`].
     held: Cell<usize>,
     /// Present on an inbound link until its peer is identified as a member.
     unknown: RefCell<Option<Unknown>>,
@@ -88,21 +87,21 @@ impl Default for Bus {
 }
 
 impl Bus {
-    /// Dials a peer for the plane.
+    /// Opens an outbound link.
     pub(crate) fn connect(&self, control: &Rc<Control>, link: LinkId, ip: String, port: u16) {
         let session = Session::new(control, link);
         let outbox = session.outbox.clone();
         self.add(link, outbox, spawn_local(session.dial(ip, port)), None);
     }
 
-    /// Begins with a peer that came to us.
-    fn welcome(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr, permit: Permit) {
+    /// Starts the task and the watchdog for an inbound connection.
+    fn accept(&self, control: &Rc<Control>, stream: TcpStream, peer: IpAddr, permit: Permit) {
         let number = self.accepted.get();
         self.accepted.set(number + 1);
         let link = LinkId::inbound(number);
         let session = Session::new(control, link);
         let outbox = session.outbox.clone();
-        let task = spawn_local(session.welcome(stream, peer));
+        let task = spawn_local(session.accept(stream, peer));
         let permit = Rc::new(permit);
         let (control, watched) = (control.clone(), permit.clone());
         let watchdog = spawn_local(async move {
@@ -111,7 +110,7 @@ impl Bus {
                 LogLevel::Verbose,
                 "Closing an idle bus link of an unknown node",
             );
-            control.shell.bus.evict(&control, link);
+            control.io.bus.evict(&control, link);
         });
         let watchdog = watchdog.abort_handle();
         self.add(link, outbox, task, Some(Unknown { permit, watchdog }));
@@ -125,25 +124,24 @@ impl Bus {
         unknown: Option<Unknown>,
     ) {
         let task = task.abort_handle();
-        let (behind, held) = (Cell::new(false), Cell::new(0));
+        let (has_backlog, held) = (Cell::new(false), Cell::new(0));
         let entry = Link {
             outbox,
             task,
-            behind,
+            has_backlog,
             held,
             unknown: RefCell::new(unknown),
         };
         self.links.borrow_mut().insert(link, entry);
     }
 
-    /// Queues a packet.
     pub(crate) fn send(&self, transmit: Transmit) {
         if let Some(link) = self.links.borrow().get(&transmit.link) {
             link.outbox.push(transmit.packet);
         }
     }
 
-    /// Ends a link for the plane.
+    /// Closes a link at the plane's request.
     pub(crate) fn close(&self, link: LinkId) {
         if let Some(link) = self.take(link) {
             link.task.abort();
@@ -188,8 +186,8 @@ impl Bus {
         pool_size() + members.saturating_sub(connected + 1)
     }
 
-    /// TLS keeps us apart from a peer. It is dialled again and again, so only news are worth a line.
-    fn complain(&self, ip: String, port: u16, reason: String) {
+    /// Logs a TLS failure unless it repeats the last one, because the peer is redialed often.
+    fn log_failure(&self, ip: String, port: u16, reason: String) {
         let mut failures = self.failures.borrow_mut();
         if failures.get(&(ip.clone(), port)) != Some(&reason) {
             log::notice(&format!(
@@ -199,17 +197,18 @@ impl Bus {
         }
     }
 
-    /// So much is held for a stranger now. If that is too much for all of them, answers with the link that has to go.
+    /// Sets a link's buffered bytes. Returns a link to close if the total exceeds the limit.
     fn hold(&self, link: LinkId, bytes: usize) -> Option<LinkId> {
         let links = self.links.borrow();
         let before = links.get(&link)?.held.replace(bytes);
         let all = self.held.get() - before + bytes;
         self.held.set(all);
         let largest = || links.iter().max_by_key(|(_, link)| link.held.get());
-        (all > STRANGERS_MAX).then(largest)?.map(|(link, _)| *link)
+        (all > UNKNOWN_BYTES_MAX)
+            .then(largest)?
+            .map(|(link, _)| *link)
     }
 
-    /// Forgets a link, if it is still there.
     fn take(&self, link: LinkId) -> Option<Link> {
         let link = self.links.borrow_mut().remove(&link)?;
         self.held.set(self.held.get() - link.held.get());
@@ -220,13 +219,13 @@ impl Bus {
         self.links.borrow().contains_key(&link)
     }
 
-    /// Tells the plane how much waits on links that are behind, and when nothing does any more.
+    /// Reports to the plane the size of each send buffer that is non-empty or has just drained.
     pub(crate) fn report_queues(&self, control: &Rc<Control>) {
         let links = self.links.borrow();
         let mut sizes = Vec::new();
         for (id, link) in links.iter() {
             let waiting = link.outbox.waiting() as u64;
-            if link.behind.replace(waiting > 0) || waiting > 0 {
+            if link.has_backlog.replace(waiting > 0) || waiting > 0 {
                 sizes.push((*id, waiting));
             }
         }
@@ -238,22 +237,22 @@ impl Bus {
     }
 }
 
-/// Accepts peers for as long as the node lives.
+/// Accepts inbound bus connections until the node stops.
 pub(crate) async fn accept(control: Rc<Control>, listener: TcpListener) {
     loop {
         let (stream, peer) = socket::accept("cluster node", || listener.accept()).await;
-        let bus = &control.shell.bus;
+        let bus = &control.io.bus;
         let permit = bus.gate.admit(bus.unknown_max(&control)).await;
-        bus.welcome(&control, stream, peer.ip(), permit);
+        bus.accept(&control, stream, peer.ip(), permit);
     }
 }
 
-/// What the task of a link works with.
+/// The state of a link's task.
 struct Session {
     control: Rc<Control>,
     link: LinkId,
     outbox: Rc<Outbox>,
-    /// The beginning of a packet whose end has not come.
+    /// Received bytes that do not yet form a complete packet.
     pending: BytesMut,
 }
 
@@ -268,12 +267,12 @@ impl Session {
     }
 
     fn bus(&self) -> &Bus {
-        &self.control.shell.bus
+        &self.control.io.bus
     }
 
-    async fn welcome(self, stream: TcpStream, peer: IpAddr) {
-        let Ok(stream) = self.control.shell.tls.accept_peer(stream).await else {
-            // The plane never heard of it.
+    async fn accept(self, stream: TcpStream, peer: IpAddr) {
+        let Ok(stream) = self.control.io.tls.accept_peer(stream).await else {
+            // The link was never reported to the plane.
             self.bus().take(self.link);
             return;
         };
@@ -285,7 +284,7 @@ impl Session {
     }
 
     async fn dial(self, ip: String, port: u16) {
-        let tls = &self.control.shell.tls;
+        let tls = &self.control.io.tls;
         match tls.dial(&ip, port, Purpose::Cluster).await {
             Ok(stream) => {
                 self.bus().failures.borrow_mut().remove(&(ip, port));
@@ -298,24 +297,24 @@ impl Session {
             }
             Err(error) => {
                 if error.kind() == io::ErrorKind::InvalidData || is_hang_up(&error) {
-                    self.bus().complain(ip, port, error.to_string());
+                    self.bus().log_failure(ip, port, error.to_string());
                 }
                 self.end(LinkChange::ConnectFailed);
             }
         }
     }
 
-    /// Carries packets both ways until the link ends.
+    /// Sends and receives packets until the link closes.
     async fn serve(mut self, mut stream: Stream) {
         let control = self.control.clone();
-        // Our pings watch the links that we open. That the other side of an inbound one is gone only probes can show.
+        // Pings detect dead peers only on outbound links, so inbound links need TCP keepalive.
         let silence = control.plane.lock().gossip().config().node_timeout * 2;
         let inbound = self.link.is_inbound();
         let keepalive = inbound.then(|| silence.max(Duration::from_secs(1)));
         socket::tune(stream.tcp(), keepalive);
         let outbox = self.outbox.clone();
-        // However it ended: the plane decides what that means.
-        let _ = carry(&mut self, &outbox, &mut stream, &control.shell.bus.buffer).await;
+        // The plane treats all causes of a disconnection alike.
+        let _ = transfer(&mut self, &outbox, &mut stream, &control.io.bus.buffer).await;
         self.end(LinkChange::Closed);
     }
 
@@ -323,7 +322,7 @@ impl Session {
         report(&self.control, self.link, change);
     }
 
-    /// Forgets a link that ended by itself and says so; one that the plane closed is gone already.
+    /// Removes the link and reports `change`, unless the plane has already closed the link.
     fn end(&self, change: LinkChange) {
         if self.bus().take(self.link).is_some() {
             self.report(change);
@@ -332,30 +331,30 @@ impl Session {
 }
 
 impl Protocol for Session {
-    /// Several packets of a big cluster.
+    /// Large enough for several packets of a large cluster.
     const READ_LEN: usize = 32 * 1024;
 
     fn is_open(&self) -> bool {
         self.bus().has(self.link)
     }
 
-    /// Bounds what strangers can make us hold.
+    /// Enforces the limits on bytes buffered for unknown peers.
     fn sent(&mut self, _: usize) -> io::Result<()> {
         let (control, link) = (&self.control, self.link);
         let max = control.plane.lock().gossip().packet_max(link);
-        let is_stranger = max < Framer::DEFAULT_MAX;
-        // On connections that we open there is much that we have to say, and short answers.
+        let is_unknown = max < Framer::DEFAULT_MAX;
+        // Output on an outbound link is not caused by the peer, so it does not count.
         let unread = if link.is_inbound() {
             self.outbox.waiting()
         } else {
             0
         };
-        let held = if is_stranger {
+        let held = if is_unknown {
             self.pending.len() + unread
         } else {
             0
         };
-        if is_stranger && unread > max {
+        if is_unknown && unread > max {
             return Err(io::ErrorKind::OutOfMemory.into());
         }
         if let Some(largest) = self.bus().hold(link, held) {
@@ -371,24 +370,24 @@ impl Protocol for Session {
         Ok(())
     }
 
-    /// Hands complete packets to the plane. An error ends the link: after it, nothing can be told apart any more.
+    /// Passes complete packets to the plane. Fails, closing the link, if framing is lost.
     fn received(&mut self, bytes: &[u8]) -> io::Result<()> {
         let (control, link, pending) = (&self.control, self.link, &mut self.pending);
         pending.extend_from_slice(bytes);
         let now = control.clock.now();
         let mut large = false;
         loop {
-            // It may have become a member with its last packet.
+            // The previous packet may have identified the peer, which raises the limit.
             let max = control.plane.lock().gossip().packet_max(link);
             let result = match Framer::with_max(Dialect::default(), max).next(pending) {
                 Ok(Some(packet)) => {
                     large |= packet.len() > Self::READ_LEN;
                     let handled = control.call(|plane| plane.handle_packet(now, link, &packet));
-                    handled.map(|()| control.shell.bus.note_packet(control, link))
+                    handled.map(|()| control.io.bus.note_packet(control, link))
                 }
                 Ok(None) => {
                     if large {
-                        // Else its memory would be kept for the next one.
+                        // Free the allocation of the large packet.
                         *pending = BytesMut::from(&pending[..]);
                     }
                     return Ok(());
@@ -404,7 +403,7 @@ impl Protocol for Session {
                     return Err(io::ErrorKind::InvalidData.into());
                 }
             }
-            if !control.shell.bus.has(link) {
+            if !control.io.bus.has(link) {
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
         }

@@ -1,4 +1,4 @@
-//! The loop over a connection to another server: our primary, a node of the cluster bus, the target of a migration.
+//! The I/O loop for a link to another server: the primary, a bus peer or a migration target.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -12,41 +12,41 @@ use tokio::io::{AsyncRead, ReadBuf};
 use crate::fairness::continue_after_others;
 use crate::outbox::Outbox;
 
-/// How often a connection writes and reads before others get a turn.
-const ROUNDS_PER_TURN: usize = 4;
+/// Number of write-and-read rounds before a connection yields to other tasks.
+const ROUNDS_PER_POLL: usize = 4;
 
-/// What the bytes of a connection mean.
+/// The handler of a link's traffic.
 pub(crate) trait Protocol {
-    /// How much one read takes at most.
+    /// Maximum number of bytes per read.
     const READ_LEN: usize;
 
-    /// Whether the plane still wants the connection. It may have closed it in the middle of a call; then this task is about to
-    /// end, and nothing more is said.
+    /// Returns `false` if the plane has closed the link. The task is then about to be aborted and
+    /// must report nothing more.
     fn is_open(&self) -> bool;
 
-    /// Whether nothing is read at the moment.
+    /// Returns whether reading is suspended.
     fn is_paused(&self) -> bool {
         false
     }
 
-    /// What could be written is written: so many bytes.
+    /// Called after each flush with the number of bytes written.
     fn sent(&mut self, bytes: usize) -> io::Result<()>;
 
-    /// These bytes came.
+    /// Handles received bytes.
     fn received(&mut self, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// Writes what the outbox holds and reads what comes, until the connection or the protocol ends with an error. All connections of
-/// a thread share the buffer.
-pub(crate) async fn carry<P: Protocol>(
+/// Writes `outbox` to `stream` and passes input to `protocol` until either returns an error. All
+/// links of a thread share `buffer`.
+pub(crate) async fn transfer<P: Protocol>(
     protocol: &mut P,
     outbox: &Outbox,
     stream: &mut Stream,
     buffer: &RefCell<Vec<u8>>,
 ) -> io::Result<()> {
     poll_fn(|cx| {
-        outbox.bell.listen(cx.waker());
-        for _ in 0..ROUNDS_PER_TURN {
+        outbox.waker.register(cx.waker());
+        for _ in 0..ROUNDS_PER_POLL {
             if !protocol.is_open() {
                 return Poll::Pending;
             }

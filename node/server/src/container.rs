@@ -1,5 +1,5 @@
-//! What the container (the control group) that we run in allows us to take. Where it is less than what the data may grow to, the
-//! system ends the process one day, and nothing in our log will say why.
+//! Checks against the memory limit of the process's cgroup. A process that exceeds the limit is
+//! killed without a trace in its own log.
 
 use std::fs::read_to_string;
 use std::hint::black_box;
@@ -10,7 +10,7 @@ use shoal_keyspace::KeyspaceConfig;
 
 use crate::{facts, log};
 
-/// Says so at the start if the configuration lets the data outgrow the container.
+/// Logs a warning if `maxmemory` allows the dataset to exceed the cgroup's limit.
 pub(crate) fn compare_memory(config: &Config) {
     if let Some(text) = own_limit().and_then(|limit| advice(limit, config.maxmemory())) {
         log::warning(&text);
@@ -55,9 +55,9 @@ fn own_limit() -> Option<u64> {
     memory_limit(Path::new("/sys/fs/cgroup"), &groups)
 }
 
-/// The lowest limit of our group and of those that it belongs to, in bytes. Both generations of control groups may be there.
+/// Returns the lowest limit in bytes among the cgroup and its ancestors, for cgroup v1 and v2.
 fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
-    /// The first generation says "no limit" with the greatest number of whole pages.
+    /// cgroup v1 represents "no limit" as the largest page-aligned value.
     const NONE: u64 = 1 << 62;
     let limits = groups.lines().flat_map(|line| {
         let mut parts = line.splitn(3, ':').skip(1);
@@ -69,7 +69,7 @@ fn memory_limit(root: &Path, groups: &str) -> Option<u64> {
             }
             _ => return None,
         };
-        // Seen from within a container its own group may be the root, whatever it is called outside.
+        // Inside a container, the process's cgroup may be mounted as the root.
         let limits = Path::new(group).ancestors().filter_map(|group| {
             let group = group.strip_prefix("/").unwrap_or(group);
             let text = read_to_string(root.join(group).join(file)).ok()?;
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lowest_limit_counts() {
+    fn memory_limit_is_lowest_among_cgroup_ancestors() {
         let root = tempfile::tempdir().unwrap();
         let write = |path: &str, text: &str| {
             let path = root.path().join(path);
@@ -123,10 +123,10 @@ mod tests {
     }
 
     #[test]
-    fn data_that_cannot_outgrow_the_container_is_no_matter() {
-        let (gigabyte, said) = (1 << 30, |text: Option<String>| text.unwrap_or_default());
+    fn advice_warns_only_if_maxmemory_can_exceed_limit() {
+        let (gigabyte, message) = (1 << 30, |text: Option<String>| text.unwrap_or_default());
         assert_eq!(advice(gigabyte, gigabyte), None);
-        assert!(said(advice(gigabyte, 0)).contains("to 768 MiB or less"));
-        assert!(said(advice(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MiB"));
+        assert!(message(advice(gigabyte, 0)).contains("to 768 MiB or less"));
+        assert!(message(advice(gigabyte, 2 * gigabyte)).contains("'maxmemory' is 2048 MiB"));
     }
 }

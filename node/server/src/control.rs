@@ -1,7 +1,7 @@
-//! The control thread: owns the [`ControlPlane`], its timers, and the saving of nodes.conf.
+//! The control thread, which drives the [`ControlPlane`] and saves nodes.conf.
 //!
-//! It has a thread and a runtime of its own, so that whatever the data thread is busy with, the node keeps
-//! answering on the bus.
+//! It has its own runtime, so that the node keeps responding on the cluster bus while the data
+//! thread is busy.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -21,12 +21,12 @@ use tokio::sync::mpsc;
 use crate::bus::Bus;
 use crate::context::{self, spawn_local};
 use crate::disk::NodesFile;
-use crate::driver::{Driver, MESSAGES_PER_TURN, Plane, Shared};
+use crate::driver::{Driver, MESSAGES_PER_POLL, Plane, Shared};
 use crate::log;
 use crate::names::Names;
 use crate::tls::Tls;
 
-/// A text on its way to nodes.conf.
+/// A pending write of nodes.conf.
 struct Save {
     generation: Generation,
     text: String,
@@ -36,61 +36,61 @@ struct Save {
 /// The control plane with its driver.
 pub(crate) type Control = Driver<ControlPlane>;
 
-/// What the shell keeps beside the control plane.
-pub(crate) struct ControlShell {
+/// The I/O resources of the control plane.
+pub(crate) struct ControlIo {
     pub(crate) bus: Bus,
     pub(crate) names: Names,
     pub(crate) tls: Tls,
-    pulse: Arc<AtomicU64>,
+    heartbeat: Arc<AtomicU64>,
     to_data: mpsc::UnboundedSender<ToData>,
     saves: mpsc::UnboundedSender<Save>,
-    /// nodes.conf, while no save of it is under way on another thread.
+    /// nodes.conf, or `None` while the blocking pool is saving it.
     file: RefCell<Option<NodesFile>>,
-    /// Saves that wait for that thread or are under way on it. A later one must not overtake them.
+    /// Number of saves queued or running on the blocking pool. Later saves must not overtake them.
     queued: Cell<usize>,
 }
 
-/// How the data thread speaks to the control thread.
+/// The data thread's sender of messages to the control thread.
 pub(crate) struct ToControlThread {
     queue: mpsc::UnboundedSender<ToControl>,
-    pulse: Arc<AtomicU64>,
+    heartbeat: Arc<AtomicU64>,
     clock: Clock,
 }
 
 impl ToControlThread {
-    /// A heartbeat only leaves its time behind, for whenever the control thread wakes. Everything else wakes it.
+    /// Sends a message. A heartbeat only stores its time, to avoid waking the control thread.
     pub(crate) fn send(&self, message: ToControl) {
         if matches!(message, ToControl::Heartbeat) {
             let now = self.clock.now().instant.as_micros();
-            self.pulse.store(now, Ordering::Relaxed);
+            self.heartbeat.store(now, Ordering::Relaxed);
         } else {
-            // The control thread ends only with the node.
+            // The receiver is dropped only when the node stops.
             let _ = self.queue.send(message);
         }
     }
 }
 
-/// The ends of the queues that the control thread holds.
+/// The control thread's ends of the channels between the two threads.
 pub(crate) struct ControlQueues {
-    /// When the loop of the data thread last turned, in microseconds of the clock.
-    pulse: Arc<AtomicU64>,
+    /// Time of the data thread's last heartbeat, in microseconds on the monotonic clock.
+    heartbeat: Arc<AtomicU64>,
     from_data: mpsc::UnboundedReceiver<ToControl>,
     to_data: mpsc::UnboundedSender<ToData>,
 }
 
 impl ControlQueues {
-    /// All queues between the two threads; the last end is where the data thread hears the control thread.
+    /// Creates the channels. Returns the control thread's ends, then the data thread's two ends.
     pub(crate) fn new(clock: Clock) -> (Self, ToControlThread, mpsc::UnboundedReceiver<ToData>) {
         let (queue, from_data) = mpsc::unbounded_channel();
         let (to_data, from_control) = mpsc::unbounded_channel();
-        let pulse = Arc::new(AtomicU64::new(0));
+        let heartbeat = Arc::new(AtomicU64::new(0));
         let to_control = ToControlThread {
             queue,
-            pulse: pulse.clone(),
+            heartbeat: heartbeat.clone(),
             clock,
         };
         let queues = Self {
-            pulse,
+            heartbeat,
             from_data,
             to_data,
         };
@@ -98,7 +98,7 @@ impl ControlQueues {
     }
 }
 
-/// Runs the control plane until the node stops. Called on its own thread, inside its own runtime.
+/// Runs the control plane until the node stops. Must be called on the control thread.
 pub(crate) async fn run(
     plane: ControlPlane,
     clock: Clock,
@@ -108,23 +108,23 @@ pub(crate) async fn run(
     listeners: Vec<tokio::net::TcpListener>,
 ) {
     let (saves, to_save) = mpsc::unbounded_channel();
-    let shell = ControlShell {
+    let io = ControlIo {
         bus: Bus::default(),
         names: Names::default(),
         tls,
-        pulse: queues.pulse,
+        heartbeat: queues.heartbeat,
         to_data: queues.to_data,
         saves,
         file: RefCell::new(Some(file)),
         queued: Cell::new(0),
     };
-    let control = Control::new(Shared::new(plane), clock, shell);
+    let control = Control::new(Shared::new(plane), clock, io);
     spawn_local(save_in_order(control.clone(), to_save));
     for listener in listeners {
         spawn_local(crate::bus::accept(control.clone(), listener));
     }
-    spawn_local(control.clone().keep_time());
-    // What the plane has to say from the start: its first view, and a new nodes.conf.
+    spawn_local(control.clone().run_timer());
+    // Drain the plane's initial output: the first cluster view and a new nodes.conf.
     control.call(|_| ());
     control
         .receive(queues.from_data, ControlPlane::handle_data)
@@ -132,7 +132,7 @@ pub(crate) async fn run(
 }
 
 impl Plane for ControlPlane {
-    type Shell = ControlShell;
+    type Io = ControlIo;
 
     const NEAR: Duration = Duration::ZERO;
 
@@ -140,12 +140,12 @@ impl Plane for ControlPlane {
         self.poll_timeout()
     }
 
-    fn stir(&mut self, shell: &ControlShell) {
-        let pulse = shell.pulse.load(Ordering::Relaxed);
-        self.data_turned(Instant::from_micros(pulse));
+    fn mark_active(&mut self, io: &ControlIo) {
+        let heartbeat = io.heartbeat.load(Ordering::Relaxed);
+        self.data_turned(Instant::from_micros(heartbeat));
     }
 
-    fn settle(&mut self, control: &Rc<Control>) {
+    fn drain(&mut self, control: &Rc<Control>) {
         let mut handler = Handler {
             control,
             plane: self,
@@ -154,22 +154,22 @@ impl Plane for ControlPlane {
             event.dispatch(&mut handler);
         }
         while let Some(transmit) = self.poll_transmit() {
-            control.shell.bus.send(transmit);
+            control.io.bus.send(transmit);
         }
         while let Some(message) = self.poll_to_data() {
-            // The data thread ends only with the node.
-            let _ = control.shell.to_data.send(message);
+            // The receiver is dropped only when the node stops.
+            let _ = control.io.to_data.send(message);
         }
     }
 
     fn wake(control: &Rc<Control>) {
         let now = control.clock.now();
-        control.shell.bus.report_queues(control);
+        control.io.bus.report_queues(control);
         control.call(|plane| plane.handle_timeout(now));
     }
 }
 
-/// What the plane asks for, done while it is being called.
+/// Executes the control plane's events while the plane is locked.
 struct Handler<'a> {
     control: &'a Rc<Control>,
     plane: &'a mut ControlPlane,
@@ -177,34 +177,33 @@ struct Handler<'a> {
 
 impl ControlEventHandler for Handler<'_> {
     fn connect(&mut self, link: LinkId, ip: String, port: u16) {
-        let bus = &self.control.shell.bus;
+        let bus = &self.control.io.bus;
         bus.connect(self.control, link, ip, port);
     }
 
     fn close(&mut self, link: LinkId) {
-        self.control.shell.bus.close(link);
+        self.control.io.bus.close(link);
     }
 
     fn look_up(&mut self, lookup: Lookup) {
         let control = self.control.clone();
-        self.control.shell.names.look_up(control, lookup);
+        self.control.io.names.look_up(control, lookup);
     }
 
-    /// What need not survive a power cut is written at once, before the answers that depend on it go out: a
-    /// process that is killed right after its `OK` must not have forgotten. What has to be on disk takes
-    /// longer, and must not keep the bus waiting.
+    /// Writes a save without fsync immediately, so that a process killed right after its `OK` keeps
+    /// the change. Other saves go to the blocking pool, so that they do not stall the bus.
     fn save(&mut self, generation: Generation, text: String, fsync: bool) {
-        let shell = &self.control.shell;
-        match shell.file.borrow_mut().as_mut() {
-            Some(file) if !fsync && shell.queued.get() == 0 => {
-                let result = file.save(&text, false).map(close_elsewhere);
+        let io = &self.control.io;
+        match io.file.borrow_mut().as_mut() {
+            Some(file) if !fsync && io.queued.get() == 0 => {
+                let result = file.save(&text, false).map(close_in_background);
                 let now = self.control.clock.now();
                 confirm(self.plane, now, generation, &result);
             }
             _ => {
-                shell.queued.set(shell.queued.get() + 1);
-                // The task ends only with the node.
-                let _ = shell.saves.send(Save {
+                io.queued.set(io.queued.get() + 1);
+                // The receiver is dropped only when the node stops.
+                let _ = io.saves.send(Save {
                     generation,
                     text,
                     fsync,
@@ -222,8 +221,8 @@ impl ControlEventHandler for Handler<'_> {
     }
 }
 
-/// The bus does not wait for the end of a replaced file.
-fn close_elsewhere(old: Option<std::fs::File>) {
+/// Closes a replaced file on the blocking pool, because freeing its blocks can be slow.
+fn close_in_background(old: Option<std::fs::File>) {
     if let Some(old) = old {
         tokio::task::spawn_blocking(move || drop(old));
     }
@@ -247,27 +246,27 @@ fn confirm(
     }
 }
 
-/// Writes nodes.conf off this thread, one save at a time. Of several that wait only the last is written: it
-/// contains the others.
+/// Saves nodes.conf on the blocking pool, one save at a time. Only the newest of the queued saves
+/// is written, because it supersedes the others.
 async fn save_in_order(control: Rc<Control>, mut to_save: mpsc::UnboundedReceiver<Save>) {
     let mut waiting = Vec::new();
-    while to_save.recv_many(&mut waiting, MESSAGES_PER_TURN).await > 0 {
+    while to_save.recv_many(&mut waiting, MESSAGES_PER_POLL).await > 0 {
         let fsync = waiting.iter().any(|save: &Save| save.fsync);
         let generations: Vec<Generation> = waiting.iter().map(|save| save.generation).collect();
-        let file = control.shell.file.borrow_mut().take();
+        let file = control.io.file.borrow_mut().take();
         let Some((last, mut file)) = waiting.pop().zip(file) else {
             return;
         };
         waiting.clear();
         let written = tokio::task::spawn_blocking(move || {
-            let result = file.save(&last.text, fsync).map(close_elsewhere);
+            let result = file.save(&last.text, fsync).map(close_in_background);
             (file, result)
         });
         let (file, result) = written
             .await
             .unwrap_or_else(|error| context::crash(error.to_string()));
-        *control.shell.file.borrow_mut() = Some(file);
-        let queued = &control.shell.queued;
+        *control.io.file.borrow_mut() = Some(file);
+        let queued = &control.io.queued;
         queued.set(queued.get().saturating_sub(generations.len()));
         let now = control.clock.now();
         for generation in generations {

@@ -1,4 +1,4 @@
-//! The data thread: owns the [`DataPlane`], and does what it asks for.
+//! The data thread, which drives the [`DataPlane`] and executes its events.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -22,9 +22,9 @@ use crate::clients::{self, Batch, Close, Connections};
 use crate::context::{self, spawn_local};
 use crate::control::ToControlThread;
 use crate::disk::Lanes;
-use crate::driver::{Driver, MESSAGES_PER_TURN, Plane};
-use crate::fairness::others_first;
-use crate::io_threads::{self, Host, IoThreads, Visitor};
+use crate::driver::{Driver, MESSAGES_PER_POLL, Plane};
+use crate::fairness::yield_to_others;
+use crate::io_threads::{self, InlineExecutor, IoThreads, Notifier};
 use crate::lazyfree::Lazyfree;
 use crate::links::{Links, Remote};
 use crate::metrics::Metrics;
@@ -33,51 +33,49 @@ use crate::timer::Timer;
 use crate::tls::Tls;
 use crate::{Exit, allocator, facts, log, metrics, process};
 
-/// How long the node waits at its exit for clients to take their replies.
-const LAST_WORDS_MAX: Duration = Duration::from_millis(100);
+/// Maximum time that an exiting node waits for pending replies to be written.
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The data plane with its driver.
 pub(crate) type Data = Driver<DataPlane>;
 
-/// What the shell keeps beside the data plane.
-pub(crate) struct DataShell {
-    /// The clients that this thread reads and writes for, and what they said in the turn at hand.
+/// The I/O resources of the data plane.
+pub(crate) struct DataIo {
+    /// The connections that the data thread serves itself.
     pub(crate) connections: RefCell<Connections>,
     pub(crate) batch: RefCell<Batch>,
-    /// The other clients.
     pub(crate) io_threads: RefCell<IoThreads>,
     pub(crate) metrics: Metrics,
-    /// What threads tell this one that visit the plane.
-    host: Arc<Host>,
+    notifier: Arc<Notifier>,
     pub(crate) links: Links,
-    /// Rings when clients may come.
+    /// Notified when the data plane is ready to accept clients.
     pub(crate) serve: Notify,
     lazyfree: Lazyfree,
     to_control: Option<ToControlThread>,
     pub(crate) config_file: Option<PathBuf>,
     lanes: Lanes,
     pub(crate) tls: Tls,
-    /// Options that changed and concern the shell.
+    /// Changed options that the driver must apply.
     changed_options: mpsc::UnboundedSender<Changed>,
 }
 
-impl DataShell {
+impl DataIo {
     pub(crate) fn new(
-        visitor: Visitor,
+        executor: InlineExecutor,
         to_control: Option<ToControlThread>,
         config_file: Option<PathBuf>,
         lanes: Lanes,
         tls: Tls,
         changed_options: mpsc::UnboundedSender<Changed>,
     ) -> Self {
-        let host = visitor.host.clone();
-        let lazyfree = Lazyfree::start(visitor.plane.lock().config().bio_cpulist());
+        let notifier = executor.notifier.clone();
+        let lazyfree = Lazyfree::start(executor.plane.lock().config().bio_cpulist());
         Self {
             connections: RefCell::default(),
             batch: RefCell::default(),
-            io_threads: RefCell::new(IoThreads::new(tls.clone(), visitor)),
+            io_threads: RefCell::new(IoThreads::new(tls.clone(), executor)),
             metrics: Metrics::default(),
-            host,
+            notifier,
             links: Links::default(),
             serve: Notify::new(),
             lazyfree,
@@ -91,7 +89,7 @@ impl DataShell {
 }
 
 impl Plane for DataPlane {
-    type Shell = DataShell;
+    type Io = DataIo;
 
     const NEAR: Duration = Duration::from_millis(1);
 
@@ -99,17 +97,17 @@ impl Plane for DataPlane {
         self.poll_timeout()
     }
 
-    fn stir(&mut self, shell: &DataShell) {
-        shell.host.stir();
+    fn mark_active(&mut self, io: &DataIo) {
+        io.notifier.mark_active();
     }
 
-    fn settle(&mut self, data: &Rc<Data>) {
+    fn drain(&mut self, data: &Rc<Data>) {
         let mut handler = Handler { data, plane: self };
         while let Some(event) = handler.plane.poll_event() {
             event.dispatch(&mut handler);
         }
         while let Some(message) = self.poll_to_control() {
-            if let Some(control) = &data.shell.to_control {
+            if let Some(control) = &data.io.to_control {
                 control.send(message);
             }
         }
@@ -122,25 +120,23 @@ impl Plane for DataPlane {
         data.plane.lock().timeout_took(took);
     }
 
-    /// Clients that were heard meanwhile are answered before.
-    fn end_turn(data: &Rc<Data>) {
-        clients::take_turns(data);
+    /// Serves the clients that became ready during the yield, before the timeout is handled.
+    fn after_yield(data: &Rc<Data>) {
+        clients::serve_ready(data);
     }
 }
 
 impl Data {
-    /// Gives the last replies a moment to be written. A client that does not read is not waited for.
+    /// Waits up to [`FINAL_FLUSH_TIMEOUT`] for pending replies to be written.
     pub(crate) async fn finish_output(&self) {
         let written = async {
-            while self.plane.lock().has_output() || self.shell.io_threads.borrow().has_output() {
-                others_first().await;
+            while self.plane.lock().has_output() || self.io.io_threads.borrow().has_output() {
+                yield_to_others().await;
             }
         };
-        // What is not written by then stays unwritten.
-        let _ = tokio::time::timeout(LAST_WORDS_MAX, written).await;
+        let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, written).await;
     }
 
-    /// Executes what clients said.
     pub(crate) fn execute(self: &Rc<Self>, buffer: &[u8], inputs: &[ClientInput]) {
         if !inputs.is_empty() {
             let now = self.clock.now();
@@ -153,53 +149,50 @@ impl Data {
         let mut plane = self.plane.lock();
         if plane.needs_catch_up() {
             plane.catch_up(self.clock.now());
-            self.settle(&mut plane);
+            self.drain(&mut plane);
         }
         let result = take(&mut plane);
         if plane.has_become_due() {
-            self.set_timer_anew();
+            self.rearm_timer();
         }
         result
     }
 
-    /// The connection of a client has ended.
+    /// Reports a closed client connection to the plane.
     pub(crate) fn closed(self: &Rc<Self>, client: ClientId) {
         let now = self.clock.now();
         self.call(|plane| plane.handle_closed(now, client));
     }
 
-    /// Starts the threads that `io-threads` asks for, and tells all threads of `io-uring`.
-    ///
-    /// # Errors
-    /// Why the system has none.
+    /// Applies the `io-threads` and `io-uring` options. Fails if a thread cannot be started.
     pub(crate) fn use_io_threads(&self, config: &Config) -> Result<(), String> {
-        let mut threads = self.shell.io_threads.borrow_mut();
+        let mut threads = self.io.io_threads.borrow_mut();
         let count = threads.follow(config).map_err(|error| {
             let reason = system_text(&error);
             format!("Cannot start the threads of io-threads: {reason}")
         })?;
-        let mut connections = self.shell.connections.borrow_mut();
+        let mut connections = self.io.connections.borrow_mut();
         connections.use_ring(config.io_uring());
         self.plane.lock().set_io_threads(count);
         Ok(())
     }
 
-    /// Tells the plane what the allocator says.
-    pub(crate) fn look_at_memory(self: &Rc<Self>, probe: &Probe) {
-        // With the plane locked: what a visitor stored or freed between the two would be counted twice, or not at all.
+    /// Passes the current allocator statistics to the plane.
+    pub(crate) fn refresh_memory(self: &Rc<Self>, probe: &Probe) {
+        // Read under the lock, or a concurrent inline command would be counted twice or not at all.
         self.call_quietly(|plane| plane.set_memory_facts(facts::memory(probe)));
     }
 
-    /// Does what threads have left that visited the plane, for as long as the node runs.
-    async fn follow_visitors(self: Rc<Self>) {
+    /// Runs the work that inline execution defers to the data thread, until the node stops.
+    async fn run_deferred_work(self: Rc<Self>) {
         loop {
-            self.shell.host.left().await;
+            self.io.notifier.deferred().await;
             let now = self.clock.now();
             self.call_quietly(|plane| plane.catch_up(now));
         }
     }
 
-    /// Starts what goes on in the background of this thread.
+    /// Spawns the data thread's background tasks.
     pub(crate) fn start(
         self: &Rc<Self>,
         from_control: Option<mpsc::UnboundedReceiver<ToData>>,
@@ -213,13 +206,13 @@ impl Data {
             .set_memory_facts(facts::memory(&Probe::default()));
         spawn_local(clients::serve(self.clone()));
         spawn_local(io_threads::serve(self.clone()));
-        spawn_local(metrics::hear(self.clone()));
-        spawn_local(self.clone().follow_visitors());
-        spawn_local(self.clone().keep_time());
-        spawn_local(hear_disk(self.clone(), from_disk));
-        // What the plane wants from the start: files to be read, a primary to be dialled.
+        spawn_local(metrics::serve_pipes(self.clone()));
+        spawn_local(self.clone().run_deferred_work());
+        spawn_local(self.clone().run_timer());
+        spawn_local(receive_disk_results(self.clone(), from_disk));
+        // Drain the plane's initial events, such as loading files and connecting to the primary.
         self.call(|_| ());
-        spawn_local(keep_facts(self.clone(), facts));
+        spawn_local(refresh_stats(self.clone(), facts));
         if let Some(from_control) = from_control {
             spawn_local(
                 self.clone()
@@ -229,7 +222,7 @@ impl Data {
     }
 }
 
-/// What the plane asks for, done while it is being called.
+/// Executes the data plane's events while the plane is locked.
 struct Handler<'a> {
     data: &'a Rc<Data>,
     plane: &'a mut DataPlane,
@@ -237,65 +230,66 @@ struct Handler<'a> {
 
 impl DataEventHandler for Handler<'_> {
     fn output(&mut self, client: ClientId) {
-        let shell = &self.data.shell;
-        let mut connections = shell.connections.borrow_mut();
+        let io = &self.data.io;
+        let mut connections = io.connections.borrow_mut();
         if self.plane.is_replica_client(client) {
             connections.announce_first(client);
         } else {
             connections.announce(client);
         }
-        shell.io_threads.borrow_mut().announce(client);
+        io.io_threads.borrow_mut().announce(client);
     }
 
     fn close(&mut self, client: ClientId) {
-        let close = match self.plane.is_cut_off(client) {
-            true => Close::Now,
-            false => Close::AfterOutput,
+        let close = if self.plane.is_cut_off(client) {
+            Close::Now
+        } else {
+            Close::AfterOutput
         };
-        let shell = &self.data.shell;
-        shell.connections.borrow_mut().close(client, close);
-        shell.io_threads.borrow_mut().close(client, close);
+        let io = &self.data.io;
+        io.connections.borrow_mut().close(client, close);
+        io.io_threads.borrow_mut().close(client, close);
     }
 
     fn merge_writes(&mut self, client: ClientId) {
-        let shell = &self.data.shell;
-        shell.connections.borrow().merge_writes(client);
-        shell.io_threads.borrow_mut().merge_writes(client);
+        let io = &self.data.io;
+        io.connections.borrow().merge_writes(client);
+        io.io_threads.borrow_mut().merge_writes(client);
     }
 
     fn connect_primary(&mut self, host: String, port: u16) {
-        let links = &self.data.shell.links;
+        let links = &self.data.io.links;
         links.connect(self.data, Remote::Primary, host, port);
     }
 
     fn write_primary_link(&mut self, bytes: Bytes) {
-        self.data.shell.links.write(Remote::Primary, bytes);
+        self.data.io.links.write(Remote::Primary, bytes);
     }
 
     fn pause_primary_link(&mut self, paused: bool) {
-        self.data.shell.links.pause(Remote::Primary, paused);
+        self.data.io.links.pause(Remote::Primary, paused);
     }
 
     fn close_primary_link(&mut self) {
-        self.data.shell.links.close(Remote::Primary);
+        self.data.io.links.close(Remote::Primary);
     }
 
     fn role_changed(&mut self, is_replica: bool) {
-        // Why the system refuses what belongs to the role is logged.
+        // A failure has already been logged.
         let _ = process::change_role(self.plane.config(), is_replica);
     }
 
     fn connect_link(&mut self, link: DataLinkId, host: String, port: u16) {
-        let links = &self.data.shell.links;
+        let links = &self.data.io.links;
         links.connect(self.data, Remote::Server(link), host, port);
     }
 
     fn write_link(&mut self, link: DataLinkId, bytes: Bytes) {
-        self.data.shell.links.write(Remote::Server(link), bytes);
+        self.data.io.links.write(Remote::Server(link), bytes);
     }
 
     fn close_link(&mut self, link: DataLinkId) {
-        self.data.shell.links.close(Remote::Server(link));
+        self.data.io.links.close(Remote::Server(link));
     }
 
     fn stall(&mut self, duration: Duration) {
@@ -304,7 +298,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn serve(&mut self) {
-        self.data.shell.serve.notify_one();
+        self.data.io.serve.notify_one();
     }
 
     fn shutdown(&mut self, request: ShutdownRequest) {
@@ -313,8 +307,8 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn rewrite_config(&mut self, ticket: Ticket) {
-        // Rare and small, so it happens at once.
-        let result = match &self.data.shell.config_file {
+        // CONFIG REWRITE is rare and the file is small, so blocking is acceptable.
+        let result = match &self.data.io.config_file {
             None => Err("there is no config file".to_owned()),
             Some(path) => rewrite_file(path, |old| self.plane.rewritten_config(old)),
         };
@@ -323,8 +317,8 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn options_changed(&mut self, ticket: Ticket, options: Vec<ShellOption>) {
-        // The task that follows them ends only with the node.
-        let _ = self.data.shell.changed_options.send((ticket, options));
+        // The receiver is dropped only when the node stops.
+        let _ = self.data.io.changed_options.send((ticket, options));
     }
 
     fn crash(&mut self, reason: String) {
@@ -336,7 +330,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn free(&mut self, garbage: Graveyard) {
-        self.data.shell.lazyfree.free(garbage);
+        self.data.io.lazyfree.free(garbage);
     }
 
     fn allocator(&mut self, ticket: Ticket, request: AllocatorRequest) {
@@ -346,7 +340,7 @@ impl DataEventHandler for Handler<'_> {
     }
 
     fn disk(&mut self, request: DiskRequest) {
-        if let Some(answer) = self.data.shell.lanes.ask(request) {
+        if let Some(answer) = self.data.io.lanes.ask(request) {
             self.plane.disk_answered(self.data.clock.now(), answer);
         }
     }
@@ -360,9 +354,9 @@ impl DataEventHandler for Handler<'_> {
     }
 }
 
-/// Refreshes what is known of the process and its memory: ten times per second while something is done, and once while nothing
-/// is. To ask the allocator takes longer than all else that an idle node does.
-async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
+/// Refreshes memory statistics every 100 ms while the node is active, and otherwise every second,
+/// like CPU statistics. Querying the allocator is the main cost of an idle node.
+async fn refresh_stats(data: Rc<Data>, mut facts: ProcessFacts) {
     const BUSY: Duration = Duration::from_millis(100);
     const IDLE: Duration = Duration::from_secs(1);
     let probe = Probe::default();
@@ -371,11 +365,11 @@ async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
     let pass = |time| timer.wait(Some(data.clock.now().instant + time));
     loop {
         tokio::select! {
-            () = data.shell.host.stirred() => pass(BUSY).await,
+            () = data.io.notifier.active() => pass(BUSY).await,
             () = pass(IDLE) => {}
         }
-        data.shell.host.calm_down();
-        data.look_at_memory(&probe);
+        data.io.notifier.clear_active();
+        data.refresh_memory(&probe);
         let now = data.clock.now().instant;
         if now.since(refreshed) >= IDLE {
             refreshed = now;
@@ -385,10 +379,10 @@ async fn keep_facts(data: Rc<Data>, mut facts: ProcessFacts) {
     }
 }
 
-/// Hands the answers of the disk to the data plane: all that are there at once.
-async fn hear_disk(data: Rc<Data>, mut from_disk: mpsc::UnboundedReceiver<DiskAnswer>) {
-    let mut answers = Vec::with_capacity(MESSAGES_PER_TURN);
-    while from_disk.recv_many(&mut answers, MESSAGES_PER_TURN).await > 0 {
+/// Passes the results of disk operations to the data plane in batches.
+async fn receive_disk_results(data: Rc<Data>, mut from_disk: mpsc::UnboundedReceiver<DiskAnswer>) {
+    let mut answers = Vec::with_capacity(MESSAGES_PER_POLL);
+    while from_disk.recv_many(&mut answers, MESSAGES_PER_POLL).await > 0 {
         let now = data.clock.now();
         data.call(|plane| {
             for answer in answers.drain(..) {
@@ -398,7 +392,7 @@ async fn hear_disk(data: Rc<Data>, mut from_disk: mpsc::UnboundedReceiver<DiskAn
     }
 }
 
-/// Replaces the configuration file by what is made of its text.
+/// Atomically replaces the configuration file with `rewrite` of its contents.
 fn rewrite_file(path: &Path, rewrite: impl FnOnce(&[u8]) -> Vec<u8>) -> Result<(), String> {
     let old = match std::fs::read(path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Vec::new(),

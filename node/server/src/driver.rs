@@ -1,7 +1,7 @@
-//! Drives a plane: each call is followed by carrying out what the plane then asks for, and a timer calls it when its next
-//! deadline comes. Both planes of `shoal-core` are made for that.
+//! The driver for both sans-IO planes of `shoal-core`. It drains a plane's outputs after each call,
+//! and calls the plane again at its next deadline.
 //!
-//! Tasks on a thread share the plane through a lock, since the threads of `io-threads` visit it; none holds it across an await.
+//! A mutex protects the plane, because I/O threads also call it. No task holds it across an await.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -13,37 +13,37 @@ use shoal_slots::{Instant, Now};
 use tokio::sync::{Notify, mpsc};
 
 use crate::context;
-use crate::fairness::others_first;
+use crate::fairness::yield_to_others;
 use crate::timer::Timer;
 
 /// Maximum number of queued messages handled before other tasks run.
-pub(crate) const MESSAGES_PER_TURN: usize = 64;
+pub(crate) const MESSAGES_PER_POLL: usize = 64;
 
-/// A plane, as its driver sees it.
+/// The interface between a plane and its [`Driver`].
 pub(crate) trait Plane: Sized + 'static {
-    /// What the shell keeps beside it.
-    type Shell;
+    /// The sockets, threads and channels that execute the plane's outputs.
+    type Io;
 
-    /// A deadline that is as near as this is awaited without the timer, which would take longer.
+    /// Deadlines within this duration are awaited by yielding, which is faster than the timer.
     const NEAR: Duration;
 
-    /// When it wants to be called next.
+    /// Returns the time of the plane's next timeout.
     fn deadline(&self) -> Option<Instant>;
 
-    /// Something happened that it is about to hear of.
-    fn stir(&mut self, shell: &Self::Shell);
+    /// Records activity. Runs at the start of each [`Driver::call`].
+    fn mark_active(&mut self, io: &Self::Io);
 
-    /// Carries out everything that it asks for.
-    fn settle(&mut self, driver: &Rc<Driver<Self>>);
+    /// Executes all pending events and sends all pending messages.
+    fn drain(&mut self, driver: &Rc<Driver<Self>>);
 
-    /// Its deadline has come.
+    /// Handles an expired deadline.
     fn wake(driver: &Rc<Driver<Self>>);
 
-    /// Other tasks had a turn while a near deadline was awaited: finishes what they began.
-    fn end_turn(_driver: &Rc<Driver<Self>>) {}
+    /// Completes the work that became ready while the driver yielded for a near deadline.
+    fn after_yield(_driver: &Rc<Driver<Self>>) {}
 }
 
-/// A plane that one thread calls at a time.
+/// A plane behind a mutex.
 pub(crate) struct Shared<P>(Arc<Mutex<P>>);
 
 impl<P> Clone for Shared<P> {
@@ -57,68 +57,66 @@ impl<P> Shared<P> {
         Self(Arc::new(Mutex::new(plane)))
     }
 
-    /// Waits until no other thread calls it.
     pub(crate) fn lock(&self) -> MutexGuard<'_, P> {
         // A panic or a fatal error may have left the plane inconsistent. The node is stopping.
         self.0.lock().unwrap_or_else(|_| context::unwind())
     }
 
-    /// The plane, if no other thread calls it at this moment.
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, P>> {
         self.0.try_lock().ok()
     }
 }
 
-/// A plane and what the shell keeps beside it.
+/// A plane with its clock, timer and I/O resources.
 pub(crate) struct Driver<P: Plane> {
     pub(crate) plane: Shared<P>,
     pub(crate) clock: Clock,
-    pub(crate) shell: P::Shell,
-    /// When the timer is set to ring, and how to set it anew.
+    pub(crate) io: P::Io,
+    /// The deadline that the timer is set to.
     armed: Cell<Instant>,
     rearm: Notify,
 }
 
 impl<P: Plane> Driver<P> {
-    pub(crate) fn new(plane: Shared<P>, clock: Clock, shell: P::Shell) -> Rc<Self> {
+    pub(crate) fn new(plane: Shared<P>, clock: Clock, io: P::Io) -> Rc<Self> {
         Rc::new(Self {
             plane,
             clock,
-            shell,
+            io,
             armed: Cell::new(Instant::from_micros(u64::MAX)),
             rearm: Notify::new(),
         })
     }
 
-    /// Calls the plane and carries out what it then asks for.
+    /// Records activity, calls the plane, and drains its outputs.
     pub(crate) fn call<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
         self.call_quietly(|plane| {
-            plane.stir(&self.shell);
+            plane.mark_active(&self.io);
             call(plane)
         })
     }
 
-    /// The same for what recurs on an idle node.
+    /// Like [`Self::call`], but records no activity. For periodic work on an idle node.
     pub(crate) fn call_quietly<R>(self: &Rc<Self>, call: impl FnOnce(&mut P) -> R) -> R {
         let mut plane = self.plane.lock();
         let result = call(&mut plane);
-        self.settle(&mut plane);
+        self.drain(&mut plane);
         result
     }
 
     /// Handles the plane's events, and re-arms the timer if the next deadline is now earlier.
-    pub(crate) fn settle(self: &Rc<Self>, plane: &mut P) {
-        plane.settle(self);
+    pub(crate) fn drain(self: &Rc<Self>, plane: &mut P) {
+        plane.drain(self);
         if plane
             .deadline()
             .is_some_and(|deadline| deadline < self.armed.get())
         {
-            self.set_timer_anew();
+            self.rearm_timer();
         }
     }
 
-    /// The plane wants to be called earlier than it said.
-    pub(crate) fn set_timer_anew(&self) {
+    /// Makes the timer task reread the plane's deadline.
+    pub(crate) fn rearm_timer(&self) {
         self.rearm.notify_one();
     }
 
@@ -128,8 +126,8 @@ impl<P: Plane> Driver<P> {
         mut queue: mpsc::UnboundedReceiver<M>,
         handle: fn(&mut P, Now, M),
     ) {
-        let mut batch = Vec::with_capacity(MESSAGES_PER_TURN);
-        while queue.recv_many(&mut batch, MESSAGES_PER_TURN).await > 0 {
+        let mut batch = Vec::with_capacity(MESSAGES_PER_POLL);
+        while queue.recv_many(&mut batch, MESSAGES_PER_POLL).await > 0 {
             let now = self.clock.now();
             for message in batch.drain(..) {
                 self.call(|plane| handle(plane, now, message));
@@ -137,8 +135,8 @@ impl<P: Plane> Driver<P> {
         }
     }
 
-    /// Calls the plane whenever its next deadline comes.
-    pub(crate) async fn keep_time(self: Rc<Self>) {
+    /// Calls the plane at each of its deadlines.
+    pub(crate) async fn run_timer(self: Rc<Self>) {
         let timer = Timer::new(self.clock);
         loop {
             let deadline = self.plane.lock().deadline();
@@ -146,8 +144,8 @@ impl<P: Plane> Driver<P> {
                 .set(deadline.unwrap_or(Instant::from_micros(u64::MAX)));
             let near = self.clock.now().instant + P::NEAR;
             if let Some(deadline) = deadline.filter(|deadline| *deadline <= near) {
-                others_first().await;
-                P::end_turn(&self);
+                yield_to_others().await;
+                P::after_yield(&self);
                 if deadline <= self.clock.now().instant {
                     P::wake(&self);
                 }

@@ -1,4 +1,4 @@
-//! What only the process can know of itself, for INFO.
+//! Process and memory statistics for INFO.
 
 use shoal_core::{MemoryFacts, ProcessFacts};
 
@@ -6,7 +6,7 @@ use crate::allocator::{self, Probe};
 use crate::process::usage::{self, CpuTime};
 use crate::{ProcessControl, context};
 
-/// What does not change while the process runs.
+/// Returns the properties that are constant for the life of the process.
 pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
     let system = rustix::system::uname();
     let word = |text: &std::ffi::CStr| text.to_string_lossy().into_owned();
@@ -27,7 +27,7 @@ pub(crate) fn fixed(config_file: Option<&str>) -> ProcessFacts {
     }
 }
 
-/// Reads again what changes. Called on the thread that executes commands.
+/// Updates the CPU times. Must be called on the data thread.
 pub(crate) fn refresh(facts: &mut ProcessFacts) {
     if let Some(time) = CpuTime::of_process() {
         (facts.cpu_user, facts.cpu_sys) = (time.user, time.system);
@@ -37,7 +37,7 @@ pub(crate) fn refresh(facts: &mut ProcessFacts) {
     }
 }
 
-/// What is known of the memory at this moment. An allocator that says nothing is taken to have given out all of it.
+/// Returns the current memory statistics. Uses the RSS if the allocator reports nothing.
 pub(crate) fn memory(probe: &Probe) -> MemoryFacts {
     if !context::controls(ProcessControl::ALLOCATOR) {
         // The process has other users of memory, so the plane relies on its own accounting.

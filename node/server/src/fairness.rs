@@ -1,4 +1,4 @@
-//! How those who have much to do leave room for others: connections on a thread, and threads on a processor.
+//! Cooperative yielding between the tasks of a thread, and between threads on a CPU.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use tokio::task::yield_now;
 
-/// Lets the task go on after the system was asked for news of all connections.
+/// Reschedules the task to run after tokio has polled for I/O.
 ///
-/// A task that only woke itself would run again before that, dozens of times: all other connections would wait for as long.
+/// A task that wakes itself runs dozens of times before that poll, delaying other connections.
 pub(crate) fn continue_after_others(cx: &mut Context<'_>) {
-    leave_the_processor();
-    // One poll is all it takes: it leaves the waker with the runtime.
+    yield_cpu();
+    // A single poll registers the waker with the runtime.
     let _ = pin!(yield_now()).poll(cx);
 }
 
-/// As [`continue_after_others`], for an `async` function.
-pub(crate) async fn others_first() {
-    leave_the_processor();
+/// The `async` form of [`continue_after_others`].
+pub(crate) async fn yield_to_others() {
+    yield_cpu();
     yield_now().await;
 }
 
@@ -27,7 +27,7 @@ pub(crate) async fn others_first() {
 ///
 /// A local client that was just answered may have been woken on this CPU. Without a yield it would
 /// read the reply only after this thread's time slice, several milliseconds later.
-fn leave_the_processor() {
+fn yield_cpu() {
     thread_local! {
         static BACKOFF: Cell<YieldBackoff> = const { Cell::new(YieldBackoff { until: None }) };
     }
@@ -68,18 +68,17 @@ impl YieldBackoff {
     }
 }
 
-/// How much this thread steps back, of 19.
+/// The nice value of background threads. The maximum is 19.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 
-/// From now on this thread goes after those that answer clients, where processors are few.
+/// Lowers the scheduling priority of the calling thread below that of client-serving threads.
 #[cfg(target_os = "linux")]
 pub(crate) fn work_in_background() {
-    // It goes on without, too.
     let _ = rustix::process::setpriority_process(None, NICENESS);
 }
 
-/// Elsewhere niceness is that of the whole process.
+/// Does nothing, because on other systems the nice value applies to the whole process.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn work_in_background() {}
 
@@ -125,17 +124,17 @@ mod tests {
     }
 
     #[test]
-    fn who_always_has_more_to_say_lets_others_speak() {
+    fn busy_task_does_not_starve_socket_reads() {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
         let rounds = Rc::new(Cell::new(0));
-        let talker = rounds.clone();
-        let heard = async {
+        let counter = rounds.clone();
+        let read = async {
             let (mut sender, receiver) = std::os::unix::net::UnixStream::pair().unwrap();
             receiver.set_nonblocking(true).unwrap();
             let mut receiver = UnixStream::from_std(receiver).unwrap();
             spawn_local(poll_fn::<(), _>(move |cx| {
-                talker.set(talker.get() + 1);
-                if talker.get() == 3 {
+                counter.set(counter.get() + 1);
+                if counter.get() == 3 {
                     sender.write_all(b"!").unwrap();
                 }
                 continue_after_others(cx);
@@ -144,7 +143,7 @@ mod tests {
             let mut byte = [0];
             receiver.read_exact(&mut byte).await.unwrap();
         };
-        runtime.block_on(LocalSet::new().run_until(heard));
+        runtime.block_on(LocalSet::new().run_until(read));
         assert!(
             rounds.get() < 10,
             "{} rounds before another task",

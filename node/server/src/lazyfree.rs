@@ -1,4 +1,4 @@
-//! The thread that frees what was deleted: large values and whole tables.
+//! The lazy-free thread, which drops large values and whole tables.
 
 use std::sync::mpsc::{Sender, channel};
 
@@ -6,13 +6,13 @@ use shoal_keyspace::Graveyard;
 
 use crate::{allocator, context};
 
-/// Where to send what is to be freed.
+/// The sender to the lazy-free thread.
 pub(crate) struct Lazyfree {
     sender: Option<Sender<Graveyard>>,
 }
 
 impl Lazyfree {
-    /// Starts the thread, on these processors. It ends with the sender.
+    /// Starts the thread on the CPUs of `cpulist`. It exits when this value is dropped.
     pub(crate) fn start(cpulist: Option<String>) -> Self {
         let (sender, receiver) = channel::<Graveyard>();
         let work = move || receiver.into_iter().for_each(free);
@@ -22,10 +22,10 @@ impl Lazyfree {
         }
     }
 
-    /// Frees this, here and now if there is no thread.
+    /// Frees `garbage` on the lazy-free thread, or synchronously if there is none.
     pub(crate) fn free(&self, garbage: Graveyard) {
         if let Some(sender) = &self.sender {
-            // A thread that is gone gives the garbage back, and dropping it frees it.
+            // If the thread has exited, dropping the send error frees the values.
             let _ = sender.send(garbage);
         }
     }

@@ -1,5 +1,5 @@
-//! Connections that the data plane asked for, to our primary and to other servers: dials them, and carries bytes both ways. What they
-//! mean is the plane's affair.
+//! The data plane's outbound links, to the primary and to other servers. This module only connects
+//! and transfers bytes; the plane implements the protocols.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
@@ -14,41 +14,40 @@ use shoal_platform::system_text;
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 
-use crate::connection::{Protocol, carry};
+use crate::connection::{Protocol, transfer};
 use crate::context::spawn_local;
 use crate::data::Data;
 use crate::outbox::Outbox;
 use crate::tls::Purpose;
 use crate::{clients, log, socket};
 
-/// Whom a connection leads to.
+/// The identity of a link.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Remote {
-    /// The server that we replicate.
+    /// This node's primary.
     Primary,
-    /// Any other.
+    /// Another server, such as a migration target.
     Server(DataLinkId),
 }
 
-/// The present connections.
 #[derive(Default)]
 pub(crate) struct Links {
     links: RefCell<BTreeMap<Remote, (Rc<Link>, AbortHandle)>>,
-    /// For all reads.
+    /// The read buffer shared by all links.
     buffer: RefCell<Vec<u8>>,
 }
 
 struct Link {
     remote: Remote,
     outbox: Outbox,
-    /// It is not read at the moment.
+    /// Whether reading is suspended.
     paused: Cell<bool>,
-    /// The connection, once there is one: to end it at once, and not when its task gets a turn.
+    /// A duplicate of the socket, to shut it down without waiting for the task to be aborted.
     socket: OnceCell<std::net::TcpStream>,
 }
 
 impl Links {
-    /// Dials a server. An earlier connection of this name ends.
+    /// Connects to a server, closing any existing link for `remote`.
     pub(crate) fn connect(&self, data: &Rc<Data>, remote: Remote, host: String, port: u16) {
         self.close(remote);
         let link = Rc::new(Link {
@@ -62,27 +61,27 @@ impl Links {
         self.links.borrow_mut().insert(remote, (link, task));
     }
 
-    /// Queues bytes. Without a connection they go nowhere.
+    /// Queues bytes, or discards them if the link does not exist.
     pub(crate) fn write(&self, remote: Remote, bytes: Bytes) {
         if let Some((link, _)) = self.links.borrow().get(&remote) {
             link.outbox.push(bytes);
         }
     }
 
-    /// Stops reading, or goes on with it.
+    /// Suspends or resumes reading.
     pub(crate) fn pause(&self, remote: Remote, paused: bool) {
         if let Some((link, _)) = self.links.borrow().get(&remote) {
             link.paused.set(paused);
-            link.outbox.bell.ring();
+            link.outbox.waker.wake();
         }
     }
 
-    /// Ends a connection without telling the plane.
+    /// Closes a link without reporting that to the plane.
     pub(crate) fn close(&self, remote: Remote) {
         if let Some((link, task)) = self.links.borrow_mut().remove(&remote) {
             task.abort();
             if let Some(socket) = link.socket.get() {
-                // The other side may have been faster.
+                // The peer may have closed the connection already.
                 let _ = socket.shutdown(Shutdown::Both);
             }
         }
@@ -97,16 +96,16 @@ impl Links {
 
 async fn run(data: Rc<Data>, link: Rc<Link>, host: String, port: u16) {
     let mut session = Session { data, link };
-    // However it ended: the plane decides what that means.
+    // The plane treats all causes of a disconnection alike.
     let _ = session.run(&host, port).await;
-    let links = &session.data.shell.links;
+    let links = &session.data.io.links;
     if links.has(&session.link) {
         links.links.borrow_mut().remove(&session.link.remote);
-        session.tell(LinkInput::Closed);
+        session.report(LinkInput::Closed);
     }
 }
 
-/// What the task of a connection works with.
+/// The state of a link's task.
 struct Session {
     data: Rc<Data>,
     link: Rc<Link>,
@@ -117,32 +116,31 @@ impl Session {
         let (data, link) = (self.data.clone(), self.link.clone());
         let mut stream = match link.remote {
             Remote::Server(_) => {
-                let stream = data.shell.tls.dial(host, port, Purpose::Cluster).await?;
+                let stream = data.io.tls.dial(host, port, Purpose::Cluster).await?;
                 socket::tune(stream.tcp(), None);
                 stream
             }
             Remote::Primary => {
-                let dialled = data.shell.tls.dial(host, port, Purpose::Replication);
-                let stream = dialled.await.inspect_err(|error| {
+                let dialed = data.io.tls.dial(host, port, Purpose::Replication);
+                let stream = dialed.await.inspect_err(|error| {
                     let reason = system_text(error);
                     log::warning(&format!("Error condition on socket for SYNC: {reason}"));
                 })?;
                 let keepalive = data.plane.lock().config().tcp_keepalive();
                 socket::tune(stream.tcp(), keepalive);
-                self.tell_addresses(stream.tcp());
+                self.report_addresses(stream.tcp());
                 stream
             }
         };
         if let Ok(socket) = stream.tcp().as_fd().try_clone_to_owned() {
-            // It is set once.
             let _ = link.socket.set(socket.into());
         }
-        self.tell(LinkInput::Connected);
-        let buffer = &data.shell.links.buffer;
-        carry(self, &link.outbox, &mut stream, buffer).await
+        self.report(LinkInput::Connected);
+        let buffer = &data.io.links.buffer;
+        transfer(self, &link.outbox, &mut stream, buffer).await
     }
 
-    fn tell_addresses(&self, stream: &TcpStream) {
+    fn report_addresses(&self, stream: &TcpStream) {
         let ends = clients::peer_info(stream, false);
         let (primary, local) = (&ends.addr, &ends.local_addr);
         let now = self.data.clock.now();
@@ -151,7 +149,7 @@ impl Session {
             .call(|plane| plane.handle_primary_link(now, addresses));
     }
 
-    fn tell(&self, input: LinkInput<'_>) {
+    fn report(&self, input: LinkInput<'_>) {
         let now = self.data.clock.now();
         self.data.call(|plane| match (self.link.remote, input) {
             (Remote::Server(link), input) => plane.handle_link(now, link, input),
@@ -164,7 +162,7 @@ impl Session {
             (Remote::Primary, LinkInput::Closed) => {
                 plane.handle_primary_link(now, PrimaryLinkInput::Closed);
             }
-            // The primary's stream waits for nothing that we say.
+            // Writes to the primary need no flow control.
             (Remote::Primary, LinkInput::Written(_)) => {}
         });
     }
@@ -174,7 +172,7 @@ impl Protocol for Session {
     const READ_LEN: usize = 64 * 1024;
 
     fn is_open(&self) -> bool {
-        self.data.shell.links.has(&self.link)
+        self.data.io.links.has(&self.link)
     }
 
     fn is_paused(&self) -> bool {
@@ -183,13 +181,13 @@ impl Protocol for Session {
 
     fn sent(&mut self, bytes: usize) -> io::Result<()> {
         if bytes > 0 && self.link.remote != Remote::Primary {
-            self.tell(LinkInput::Written(bytes));
+            self.report(LinkInput::Written(bytes));
         }
         Ok(())
     }
 
     fn received(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.tell(LinkInput::Bytes(bytes));
+        self.report(LinkInput::Bytes(bytes));
         Ok(())
     }
 }

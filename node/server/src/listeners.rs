@@ -1,4 +1,4 @@
-//! Where clients and peers come in: the sockets of `bind`, `port`, `tls-port` and `unixsocket`, and the tasks that accept on them.
+//! The listeners for `bind`, `port`, `tls-port` and `unixsocket`, and their accept tasks.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,7 +19,7 @@ use crate::data::Data;
 use crate::working_dir::{WorkingDir, resolve};
 use crate::{Addresses, StartError, StartErrorKind, clients, log};
 
-/// The two kinds of ports.
+/// The kind of a client TCP port.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Kind {
     /// `port`
@@ -94,7 +94,7 @@ pub(crate) fn cannot_listen(port: u16, name: &str, error: io::Error) -> StartErr
     StartErrorKind::Listen.error(message).caused_by(error)
 }
 
-/// Sockets that listen, before a task accepts on them.
+/// Bound client listeners that have no accept task yet.
 pub(crate) struct Listeners {
     plain: Vec<tokio::net::TcpListener>,
     tls: Vec<tokio::net::TcpListener>,
@@ -102,10 +102,7 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    /// Listens wherever the configuration says.
-    ///
-    /// # Errors
-    /// Why that cannot be, for the log.
+    /// Binds all configured client listeners. Fails if one cannot be bound or none is configured.
     pub(crate) fn open(config: &Config, ports: &mut Ports) -> Result<Self, StartError> {
         let listeners = Self {
             plain: listen_on(Kind::Plain, config, ports)?,
@@ -138,7 +135,7 @@ pub(crate) struct Accepting {
 }
 
 impl Accepting {
-    /// Lets clients in.
+    /// Spawns an accept task for each listener.
     pub(crate) fn start(data: &Rc<Data>, listeners: Listeners) -> Self {
         let mut accepting = Self {
             data: data.clone(),
@@ -175,12 +172,9 @@ impl Accepting {
         }
     }
 
-    /// Listens where the configuration says now. After an error the node does not listen on ports of this kind.
-    ///
-    /// # Errors
-    /// Why it cannot listen; it was logged.
+    /// Rebinds the listeners of `kind`. On failure, logs the error and leaves none of that kind.
     pub(crate) async fn move_to(&mut self, kind: Kind, config: &Config) -> Result<(), ()> {
-        // The old listeners must go first: they may hold some of the new addresses.
+        // Close the old listeners first, because they may hold some of the new addresses.
         for task in self.tasks(kind).drain(..) {
             task.abort();
             let _ = task.await;
@@ -226,7 +220,7 @@ fn listen_unix(config: &Config) -> Result<Option<(UnixListener, String)>, StartE
     }
 }
 
-/// The listeners as INFO shows them.
+/// Returns the listener descriptions for INFO.
 pub(crate) fn facts(config: &Config) -> Vec<String> {
     let bind: String = config
         .bind()
@@ -246,12 +240,11 @@ pub(crate) fn facts(config: &Config) -> Vec<String> {
     facts
 }
 
-/// Listens on every address of `bind`; on none, if there is none. An address whose protocol this system does not have is passed
-/// over, and so is one with a leading `-` that this machine does not have. With port 0, all addresses
-/// use the port that the first one is assigned.
+/// Listens on every address of `bind`. Skips addresses whose protocol is unsupported, and
+/// unavailable ones with a leading `-`. With port 0, all use the port assigned to the first.
 ///
 /// # Errors
-/// The first address that must be there and is not, or the last one if all were passed over; it was logged.
+/// Returns the error of the first required address, or the last error if all were skipped.
 fn tcp(config: &Config, mut port: u16) -> io::Result<Vec<TcpListener>> {
     let mut listeners = Vec::new();
     let mut last_error = None;
@@ -269,14 +262,14 @@ fn tcp(config: &Config, mut port: u16) -> io::Result<Vec<TcpListener>> {
             Err(error) => error,
         };
         let is_missing = error.kind() == io::ErrorKind::AddrNotAvailable;
-        let passed_over = lacks_protocol(&error) || (optional && is_missing);
-        if !(optional && passed_over) {
+        let skipped = lacks_protocol(&error) || (optional && is_missing);
+        if !(optional && skipped) {
             let text = system_text(&error);
             log::warning(&format!(
                 "Warning: Could not create server TCP listening socket {address}:{port}: {text}"
             ));
         }
-        if !passed_over {
+        if !skipped {
             return Err(error);
         }
         last_error = Some(error);
@@ -314,12 +307,11 @@ fn listen(address: &str, port: u16, config: &Config) -> io::Result<TcpListener> 
     Ok(socket.into())
 }
 
-/// How many connections may wait to be accepted.
 fn backlog(config: &Config) -> i32 {
     i32::try_from(config.tcp_backlog()).unwrap_or(i32::MAX)
 }
 
-/// Marks a socket for the system's rules of routing; it listens without a mark, too.
+/// Sets `SO_MARK` for routing rules. A failure is only logged.
 #[cfg(target_os = "linux")]
 fn set_mark(socket: &Socket, mark: u32) {
     if let Err(error) = socket.set_mark(mark) {
@@ -328,7 +320,6 @@ fn set_mark(socket: &Socket, mark: u32) {
     }
 }
 
-/// Elsewhere there are no such marks.
 #[cfg(not(target_os = "linux"))]
 fn set_mark(_: &Socket, _: u32) {}
 
@@ -340,7 +331,7 @@ fn look_up(name: &str, port: u16) -> io::Result<IpAddr> {
         .ok_or_else(|| io::Error::from(io::ErrorKind::AddrNotAvailable))
 }
 
-/// Whether the system has no such protocol at all: a kernel without IPv6, most often.
+/// Returns whether the error means an unsupported protocol, as on a kernel without IPv6.
 fn lacks_protocol(error: &io::Error) -> bool {
     matches!(
         Errno::from_io_error(error),
@@ -354,10 +345,7 @@ fn lacks_protocol(error: &io::Error) -> bool {
     )
 }
 
-/// Listens on a Unix socket, taking the place of what a dead process left there.
-///
-/// # Errors
-/// What the system says.
+/// Listens on a Unix socket, replacing any stale file at `path`.
 fn unix(path: &Path, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -369,7 +357,7 @@ fn unix(path: &Path, mode: Option<u32>, backlog: i32) -> io::Result<UnixListener
     UnixListener::from_std(socket.into())
 }
 
-/// A Unix socket that has its mode and does not listen yet: a client that connects before the mode is set would stay connected.
+/// Binds a Unix socket and sets its mode before `listen`, so that no client bypasses the mode.
 fn bind_unix(path: &Path, mode: Option<u32>) -> io::Result<Socket> {
     let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
     socket.bind(&SockAddr::unix(path)?)?;
@@ -386,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_unix_socket_has_its_mode_before_it_listens() {
+    fn unix_socket_mode_is_set_before_listen() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("socket");
         let socket = bind_unix(&path, Some(0o700)).unwrap();

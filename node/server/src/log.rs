@@ -1,7 +1,7 @@
 //! The log, in Redis' format: `PID:ROLE 20 Nov 2026 09:00:00.123 * text`.
 //!
-//! Test suites and operators' tools search for these lines. The file is opened for every line, as Redis does,
-//! so that rotating it needs no signal.
+//! Test suites and operators' tools search for these lines. The file is opened for every line, as
+//! in Redis, so that rotating it needs no signal.
 
 use std::borrow::Cow;
 use std::fs::{File, OpenOptions};
@@ -68,7 +68,7 @@ impl Log {
     }
 }
 
-/// Logs a line if its level is on.
+/// Logs a line if `level` is enabled.
 pub(crate) fn log(level: LogLevel, text: &str) {
     let log = &context::current().log;
     if (level as u8) < log.level.load(Ordering::Relaxed) {
@@ -90,12 +90,12 @@ pub(crate) fn log(level: LogLevel, text: &str) {
         now.millisecond()
     ));
     if let Some(syslog) = &log.syslog {
-        // There may be no daemon.
-        let _ = syslog::send(syslog, Path::new(syslog::DOOR), (level, &now), text);
+        // The syslog daemon may not be running.
+        let _ = syslog::send(syslog, Path::new(syslog::SOCKET_PATH), (level, &now), text);
     }
 }
 
-/// A text without line ends and other control characters: what clients and peers say must not look like lines of ours.
+/// Escapes control characters, so that text from clients and peers cannot forge log lines.
 fn one_line(text: &str) -> Cow<'_, str> {
     let odd = |char: char| char.is_control() && char != '\t';
     let text = text.trim_matches('\n');
@@ -104,30 +104,29 @@ fn one_line(text: &str) -> Cow<'_, str> {
     }
     let mut line = String::with_capacity(text.len());
     for char in text.chars() {
-        match odd(char) {
-            true => line.extend(char.escape_default()),
-            false => line.push(char),
+        if odd(char) {
+            line.extend(char.escape_default());
+        } else {
+            line.push(char);
         }
     }
     line.into()
 }
 
-/// Logs what an operator must see, in as many lines as it has. For texts that are ours alone.
+/// Logs each line of `text` as a warning. The text must not come from a client or peer.
 pub(crate) fn warning_lines(text: &str) {
     text.lines().for_each(warning);
 }
 
-/// Logs what an operator must see.
 pub(crate) fn warning(text: &str) {
     log(LogLevel::Warning, text);
 }
 
-/// Logs what an operator wants to see.
 pub(crate) fn notice(text: &str) {
     log(LogLevel::Notice, text);
 }
 
-/// Appends text as it is.
+/// Appends text to the log without a prefix or escaping.
 pub(crate) fn raw(text: &str) {
     let context = context::current();
     // A log that cannot be written must not stop the node, and the error has nowhere to go.
@@ -143,7 +142,7 @@ fn open(dir: &WorkingDir, path: &str) -> io::Result<File> {
     options.open(dir.base().join(path))
 }
 
-/// The local time.
+/// Returns the local time.
 fn now() -> jiff::Zoned {
     let micros = i64::try_from(clock::unix_micros()).unwrap_or(i64::MAX);
     jiff::Timestamp::from_microsecond(micros)
@@ -156,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_of_a_client_stays_one_line() {
+    fn one_line_escapes_control_characters() {
         for (text, line) in [
             ("plain \t text", "plain \t text"),
             (

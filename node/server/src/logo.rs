@@ -1,10 +1,10 @@
-//! The start-up logo. Test suites read the process id from it, so its words are Redis'.
+//! The startup logo. Test suites parse the process ID from it, so its labels match Redis.
 
 use shoal_config::{Config, REDIS_VERSION};
 
 use crate::log;
 
-/// Draws the logo if the log goes to a terminal or `always-show-logo` says so; otherwise one line.
+/// Logs the logo on a terminal or with `always-show-logo`, and a single line otherwise.
 pub(crate) fn show(config: &Config) {
     let mode = if config.cluster_enabled() {
         "cluster"

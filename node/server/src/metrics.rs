@@ -1,6 +1,6 @@
-//! `metrics-port`: what Prometheus and probes ask a node over HTTP, on a thread of its own.
+//! The HTTP endpoints for Prometheus and health probes (`metrics-port`).
 //!
-//! The thread asks the data thread as a client would, through a pipe instead of a socket, and does the rest itself.
+//! A dedicated thread serves them, and queries the data thread as a client over an in-memory pipe.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -29,41 +29,38 @@ use crate::listeners::{self, Ports};
 use crate::server_thread::ServerThread;
 use crate::{StartError, StartErrorKind, clients, descriptors, log};
 
-/// How long the data thread may take to answer. A probe that waits longer has given up.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// How much of a reply may wait in the pipe.
+/// Timeout for the data thread's replies. A probe would have given up by then.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Capacity of the pipe, in bytes.
 const PIPE: usize = 64 * 1024;
 /// Maximum number of requests queued for the data thread.
 const QUEUE_MAX: usize = 256;
-/// The version of Prometheus' text form.
+/// The content type of the Prometheus text format.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// The other end of a pipe, and whom its questions are for.
+/// The data thread's end of a pipe, and the HTTP client that made the request.
 type Caller = (DuplexStream, PeerInfo);
 
-/// The server of metrics, if there is one.
+/// The metrics server, which runs only if `metrics-port` is set.
 pub(crate) struct Metrics {
     thread: RefCell<Option<ServerThread>>,
     callers: Sender<Caller>,
-    heard: Cell<Option<Receiver<Caller>>>,
+    receiver: Cell<Option<Receiver<Caller>>>,
 }
 
 impl Default for Metrics {
     fn default() -> Self {
-        let (callers, heard) = channel(QUEUE_MAX);
+        let (callers, receiver) = channel(QUEUE_MAX);
         Self {
             thread: RefCell::default(),
             callers,
-            heard: Cell::new(Some(heard)),
+            receiver: Cell::new(Some(receiver)),
         }
     }
 }
 
 impl Metrics {
-    /// Serves where the configuration says now, and nowhere else.
-    ///
-    /// # Errors
-    /// Why it cannot listen.
+    /// Restarts the server on the configured port and returns its addresses. Port 0 stops it.
     pub(crate) fn serve(
         &self,
         config: &Config,
@@ -100,18 +97,18 @@ impl Metrics {
     }
 }
 
-/// Lets the data thread answer what the thread for metrics asks, for as long as the node runs.
-pub(crate) async fn hear(data: Rc<Data>) {
-    let Some(mut heard) = data.shell.metrics.heard.take() else {
+/// Serves the metrics thread's pipes as clients of the data thread until the node stops.
+pub(crate) async fn serve_pipes(data: Rc<Data>) {
+    let Some(mut receiver) = data.io.metrics.receiver.take() else {
         return;
     };
-    while let Some((stream, peer)) = heard.recv().await {
+    while let Some((stream, peer)) = receiver.recv().await {
         clients::serve_own(&data, stream, peer);
     }
 }
 
-/// What the data thread says to these commands, in their order; or why it is not asked.
-async fn ask(
+/// Runs `commands` on the data thread. Returns their replies, or an HTTP error response.
+async fn query(
     callers: &Sender<Caller>,
     peer: SocketAddr,
     commands: &[&[&str]],
@@ -128,8 +125,8 @@ async fn ask(
     let asked = async {
         let mut request = Vec::new();
         for command in commands {
-            let words: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
-            write_command(&mut request, &words);
+            let args: Vec<&[u8]> = command.iter().map(|word| word.as_bytes()).collect();
+            write_command(&mut request, &args);
         }
         stream.write_all(&request).await?;
         let (mut decoder, mut input) = (Decoder::new(Limits::default()), BytesMut::new());
@@ -138,13 +135,13 @@ async fn ask(
             match decoder.decode(&mut input) {
                 Ok(Some(reply)) => replies.push(reply),
                 Ok(None) if stream.read_buf(&mut input).await? > 0 => {}
-                // It was turned away, and told why.
+                // The connection was rejected, and the first reply has the reason.
                 _ => break,
             }
         }
         Ok::<_, std::io::Error>(replies)
     };
-    match timeout(ANSWER_MAX, asked).await {
+    match timeout(REPLY_TIMEOUT, asked).await {
         Ok(Ok(replies)) if replies.len() == commands.len() => Ok(replies),
         Ok(Ok(replies)) => {
             let reason = replies.first().and_then(Frame::as_error);
@@ -164,7 +161,7 @@ async fn metrics(
     State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    match ask(&callers, peer, &QUESTIONS).await {
+    match query(&callers, peer, &QUESTIONS).await {
         Ok(replies) => {
             let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
             let now = now.unwrap_or_default().as_secs();
@@ -174,12 +171,12 @@ async fn metrics(
     }
 }
 
-/// Whether the node answers at all: one that loads its data does.
+/// Returns 200 if the node replies at all, even while it is loading.
 async fn health(
     State(callers): State<Sender<Caller>>,
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
-    match ask(&callers, peer, &[&["PING"]]).await {
+    match query(&callers, peer, &[&["PING"]]).await {
         Ok(_) => answer(StatusCode::OK, "ok"),
         Err(refusal) => refusal,
     }
@@ -191,7 +188,7 @@ async fn ready(
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
 ) -> Response {
     let queries: [&[&str]; 3] = [&["PING"], &["CLUSTER", "INFO"], &["INFO"]];
-    match ask(&callers, peer, &queries).await {
+    match query(&callers, peer, &queries).await {
         Ok(replies) => match check_ready(&replies) {
             Ok(()) => answer(StatusCode::OK, "ok"),
             Err(reason) => answer(StatusCode::SERVICE_UNAVAILABLE, &reason),

@@ -1,5 +1,5 @@
-//! Looks up names of hosts for the control plane. The system needs a thread for each, and up to half a minute where no server answers, so
-//! that only a few are looked up at a time.
+//! DNS lookups for the control plane. Each blocks a thread, for up to 30 seconds if no DNS server
+//! responds, so their concurrency is limited.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -14,42 +14,42 @@ use tokio::sync::Semaphore;
 use crate::context::spawn_local;
 use crate::control::Control;
 
-/// How many names are looked up at a time. nodes.conf is written by threads of the same pool.
+/// Maximum number of concurrent lookups. Saves of nodes.conf share the blocking pool.
 const PARALLEL: usize = 4;
 
 #[derive(Debug)]
 pub(crate) struct Names {
-    turns: Semaphore,
-    /// What is searched already: a slow answer is waited for once.
-    searched: RefCell<BTreeSet<String>>,
+    permits: Semaphore,
+    /// Hostnames with a background lookup in progress, to avoid duplicates.
+    pending: RefCell<BTreeSet<String>>,
 }
 
 impl Default for Names {
     fn default() -> Self {
         Self {
-            turns: Semaphore::new(PARALLEL),
-            searched: RefCell::default(),
+            permits: Semaphore::new(PARALLEL),
+            pending: RefCell::default(),
         }
     }
 }
 
 impl Names {
     pub(crate) fn look_up(&self, control: Rc<Control>, lookup: Lookup) {
-        let mut searched = self.searched.borrow_mut();
-        if lookup.is_awaited() || searched.insert(lookup.host().to_owned()) {
+        let mut pending = self.pending.borrow_mut();
+        if lookup.is_awaited() || pending.insert(lookup.host().to_owned()) {
             spawn_local(find(control, lookup));
         }
     }
 }
 
 async fn find(control: Rc<Control>, lookup: Lookup) {
-    let names = &control.shell.names;
-    // It is never closed.
-    let turn = names.turns.acquire().await;
+    let names = &control.io.names;
+    // The semaphore is never closed.
+    let permit = names.permits.acquire().await;
     let found = lookup_host((lookup.host(), 0)).await;
-    drop(turn);
+    drop(permit);
     if !lookup.is_awaited() {
-        names.searched.borrow_mut().remove(lookup.host());
+        names.pending.borrow_mut().remove(lookup.host());
     }
     let found = found.map(|addresses| {
         let ips = addresses.map(|address| address.ip().to_canonical());

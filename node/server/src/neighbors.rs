@@ -1,22 +1,24 @@
-//! Which clients are in a network that this machine is in, too. Others came through a router, or through published ports of a container,
-//! and may not be able to reach the addresses by which nodes know each other (`cluster-outside-host`).
+//! Detects clients outside this machine's directly connected networks.
+//!
+//! Such clients come through a router or a container's published port, and may be unable to reach
+//! the addresses that nodes use among themselves (`cluster-outside-host`).
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::OnceLock;
 
-/// The networks as they were when the first client came.
+/// The routing table, read when the first IPv4 client connects.
 static ROUTES: OnceLock<Routes> = OnceLock::new();
 
-/// What the kernel's table of routes says of IPv4. Of IPv6 every address is taken for a neighbour: containers that are behind published
-/// ports do not see it.
+/// The kernel's IPv4 routes. All IPv6 clients count as local, because containers behind published
+/// ports do not see IPv6 addresses.
 #[derive(Debug, Default, Eq, PartialEq)]
 struct Routes {
-    /// Address and mask of each network that is reached directly.
+    /// The address and mask of each directly connected network.
     networks: Vec<(u32, u32)>,
     gateways: Vec<Ipv4Addr>,
 }
 
-/// Whether a client with this address came from elsewhere.
+/// Returns whether `client` is a gateway or outside the directly connected networks.
 pub(crate) fn is_outside(client: IpAddr) -> bool {
     let read = || Routes::parse(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
     match client.to_canonical() {
@@ -26,13 +28,13 @@ pub(crate) fn is_outside(client: IpAddr) -> bool {
 }
 
 impl Routes {
-    /// Lines of `interface destination gateway flags . . . mask`, where addresses are hexadecimal as they lie in memory.
+    /// Parses lines of `interface destination gateway flags . . . mask`, in native-endian hex.
     fn parse(text: &str) -> Self {
         let mut routes = Self::default();
         for line in text.lines().skip(1) {
-            let words: Vec<&str> = line.split_whitespace().collect();
+            let fields: Vec<&str> = line.split_whitespace().collect();
             let address = |index: usize| {
-                let digits = words.get(index)?;
+                let digits = fields.get(index)?;
                 let bits = u32::from_str_radix(digits, 16).ok()?;
                 Some(u32::from_be_bytes(bits.to_ne_bytes()))
             };
@@ -50,8 +52,8 @@ impl Routes {
 
     fn is_outside(&self, ip: Ipv4Addr) -> bool {
         let near = |(network, mask): &(u32, u32)| ip.to_bits() & mask == *network;
-        let is_neighbour = ip.is_loopback() || self.networks.iter().any(near);
-        self.gateways.contains(&ip) || !is_neighbour
+        let is_local = ip.is_loopback() || self.networks.iter().any(near);
+        self.gateways.contains(&ip) || !is_local
     }
 }
 
@@ -59,10 +61,10 @@ impl Routes {
 mod tests {
     use super::*;
 
-    /// As in a container. The numbers are those of a machine whose lowest byte comes first.
+    /// The routing table of a container on a little-endian machine.
     #[cfg(target_endian = "little")]
     #[test]
-    fn who_comes_through_the_gateway_is_outside() {
+    fn gateway_and_remote_addresses_are_outside() {
         let routes = Routes::parse(
             "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
              eth0\t00000000\t0100590A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\

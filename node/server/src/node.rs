@@ -14,10 +14,10 @@ use tokio::task::LocalSet;
 use crate::allocator::Probe;
 use crate::context::{self, Context, controls, spawn_local};
 use crate::control::{self, ControlQueues, ToControlThread};
-use crate::data::{Data, DataShell};
+use crate::data::{Data, DataIo};
 use crate::disk::{Lanes, NodesFile};
 use crate::driver::Shared;
-use crate::io_threads::Visitor;
+use crate::io_threads::InlineExecutor;
 use crate::listeners::{self, Accepting, Listeners, Ports};
 use crate::server::Owner;
 use crate::server_thread::ServerThread;
@@ -28,11 +28,10 @@ use crate::{
     logo, options, process, shutdown, startup,
 };
 
-/// What the bus adds to the client port.
+/// The default offset of the cluster bus port from the client port.
 const BUS_PORT_OFFSET: u16 = 10_000;
 
-/// How long to wait for a process that has said goodbye and still has nodes.conf: the system takes
-/// back its memory first.
+/// Maximum wait for an exiting process to unlock nodes.conf. The kernel frees its memory first.
 const PREDECESSOR_MAX: Duration = Duration::from_secs(5);
 
 /// Runs a node on the calling thread until it exits. Logs the error of a failed start.
@@ -105,10 +104,10 @@ impl Node {
         let supervisor = self.builder.supervisor;
         // Clients wait in the listen backlog until the data plane is ready for them.
         let accept_clients = async {
-            data.shell.serve.notified().await;
+            data.io.serve.notified().await;
             let accepting = Accepting::start(&data, listeners);
             // The first `INFO` must include all memory that the start has allocated.
-            data.look_at_memory(&Probe::default());
+            data.refresh_memory(&Probe::default());
             supervisor.ready(data.plane.lock().config().replicaof().is_some());
             spawn_local(options::follow(data.clone(), accepting, changes));
             if let Some(Owner { started, requests }) = owner {
@@ -160,8 +159,8 @@ impl Node {
         startup::write_pidfile(&config);
         self.wrote_pidfile = true;
         log::notice("Server initialized");
-        startup::look_at_directory(&config);
-        startup::look_at_backlog(&config);
+        startup::check_directory(&config);
+        startup::check_backlog(&config);
         container::compare_memory(&config);
         let plane =
             data_plane(&config, clock).map_err(|text| StartErrorKind::Config.error(text))?;
@@ -172,29 +171,29 @@ impl Node {
         fixed.supervised = self.builder.supervisor.name();
         let (lanes, from_disk) = Lanes::start(&config, clock)
             .map_err(|error| StartError::cannot_start("the disk threads", error))?;
-        let visitor = Visitor {
+        let executor = InlineExecutor {
             plane: plane.clone(),
             clock,
-            host: Arc::default(),
+            notifier: Arc::default(),
         };
-        let shell = DataShell::new(
-            visitor,
+        let io = DataIo::new(
+            executor,
             to_control,
             config_file,
             lanes,
             tls,
             changed_options,
         );
-        let data = Data::new(plane, clock, shell);
+        let data = Data::new(plane, clock, io);
         // Threads inherit the affinity of their parent, so this one is pinned after starting them.
         process::pin(config.server_cpulist().as_deref());
         if controls(ProcessControl::SIGNALS) {
-            spawn_local(shutdown::hear_signals(data.clone()));
+            spawn_local(shutdown::handle_signals(data.clone()));
         }
         let options = data.plane.lock().config().clone();
         data.use_io_threads(&options)
             .map_err(|text| StartErrorKind::Resources.error(text))?;
-        self.addresses.metrics = data.shell.metrics.serve(&options, &mut ports)?;
+        self.addresses.metrics = data.io.metrics.serve(&options, &mut ports)?;
         data.start(from_control, from_disk, fixed);
         Ok((data, listeners))
     }
@@ -269,7 +268,7 @@ impl Node {
     }
 }
 
-/// The data plane with the configured users.
+/// Creates the data plane and loads its ACL users.
 fn data_plane(config: &Config, clock: Clock) -> Result<DataPlane, String> {
     let mut plane = DataPlane::from_disk(config.clone(), seed(), clock.now());
     plane.lend_stopwatch(Box::new(move || clock.nanos()));

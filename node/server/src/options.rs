@@ -1,4 +1,4 @@
-//! Makes CONFIG SET of the shell's own options felt. What cannot be is said, and all is as it was before.
+//! Applies `CONFIG SET` to the options that the driver implements, and rolls back on failure.
 
 use std::rc::Rc;
 
@@ -12,10 +12,10 @@ use crate::data::Data;
 use crate::listeners::{Accepting, Kind, Ports};
 use crate::{allocator, context, descriptors, log, process};
 
-/// Changed options, and the ticket under which to say that they are followed.
+/// Changed options, with the ticket for reporting the result.
 pub(crate) type Changed = (Ticket, Vec<ShellOption>);
 
-/// Follows changes for as long as the node runs.
+/// Applies option changes until the node stops.
 pub(crate) async fn follow(
     data: Rc<Data>,
     mut accepting: Accepting,
@@ -27,7 +27,7 @@ pub(crate) async fn follow(
         let now = data.clock.now();
         data.call(|plane| plane.options_applied(now, ticket, result));
         if failed {
-            // The plane has the old values again, and with them nothing was wrong.
+            // The plane has restored the old values, so apply those again.
             let _ = apply_all(&data, &mut accepting, &options).await;
         }
     }
@@ -46,8 +46,8 @@ async fn apply_all(
             reason,
         })?;
     }
-    // It may name ports and addresses.
-    process::show_title(&config, data.shell.config_file.as_deref());
+    // The title may include ports and addresses.
+    process::show_title(&config, data.io.config_file.as_deref());
     Ok(())
 }
 
@@ -101,18 +101,18 @@ async fn apply(
         }
         Concern::Tls => configure_tls(data, config)?,
         Concern::MetricsPort => {
-            let served = data.shell.metrics.serve(config, &mut Ports::default());
+            let served = data.io.metrics.serve(config, &mut Ports::default());
             served.map_err(|error| error.to_string())?;
         }
         Concern::IoThreads => data.use_io_threads(config)?,
-        // It is shown after every change.
+        // `apply_all` updates the title after every change.
         Concern::ProcessTitle => {}
     }
     Ok(())
 }
 
 fn configure_tls(data: &Data, config: &Config) -> Result<(), String> {
-    data.shell.tls.configure(config).map_err(|reason| {
+    data.io.tls.configure(config).map_err(|reason| {
         log::warning(&reason);
         "Unable to update TLS configuration. Check server logs.".to_owned()
     })

@@ -1,4 +1,4 @@
-//! Bytes that wait to be written to a connection, filled by one task and drained by another on the same thread.
+//! The write queue of a link, filled by one task and drained by another on the same thread.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -9,35 +9,32 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Buf, Bytes};
 use tokio::io::AsyncWrite;
 
-/// Wakes the task of a connection. Cheaper than a channel, since both ends live on one thread.
+/// A slot for a task's waker. Cheaper than a channel, because both ends are on one thread.
 #[derive(Debug, Default)]
-pub(crate) struct Bell {
+pub(crate) struct TaskWaker {
     waker: RefCell<Option<Waker>>,
 }
 
-impl Bell {
-    /// Remembers whom to wake.
-    pub(crate) fn listen(&self, waker: &Waker) {
-        let mut place = self.waker.borrow_mut();
-        if !place.as_ref().is_some_and(|known| known.will_wake(waker)) {
-            *place = Some(waker.clone());
+impl TaskWaker {
+    pub(crate) fn register(&self, waker: &Waker) {
+        let mut current = self.waker.borrow_mut();
+        if !current.as_ref().is_some_and(|known| known.will_wake(waker)) {
+            *current = Some(waker.clone());
         }
     }
 
-    /// Wakes the task.
-    pub(crate) fn ring(&self) {
+    pub(crate) fn wake(&self) {
         if let Some(waker) = self.waker.borrow().as_ref() {
             waker.wake_by_ref();
         }
     }
 }
 
-/// The queue.
 #[derive(Debug, Default)]
 pub(crate) struct Outbox {
     queue: RefCell<VecDeque<Bytes>>,
     bytes: Cell<usize>,
-    pub(crate) bell: Bell,
+    pub(crate) waker: TaskWaker,
 }
 
 impl Outbox {
@@ -45,15 +42,15 @@ impl Outbox {
     pub(crate) fn push(&self, bytes: Bytes) {
         self.bytes.set(self.bytes.get() + bytes.len());
         self.queue.borrow_mut().push_back(bytes);
-        self.bell.ring();
+        self.waker.wake();
     }
 
-    /// How many bytes wait.
+    /// Returns the number of queued bytes.
     pub(crate) fn waiting(&self) -> usize {
         self.bytes.get()
     }
 
-    /// Writes until nothing is left (`Ready`) or the connection takes no more.
+    /// Writes the queued bytes. Returns `Pending` if the stream is full.
     pub(crate) fn poll_flush(
         &self,
         cx: &mut Context<'_>,
@@ -73,7 +70,7 @@ impl Outbox {
                 queue.pop_front();
             }
         }
-        // An encrypted connection may have taken bytes that it has not passed on.
+        // A TLS stream may still buffer accepted bytes.
         Pin::new(stream).poll_flush(cx)
     }
 }

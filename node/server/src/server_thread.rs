@@ -1,4 +1,4 @@
-//! A thread that serves on sockets of its own, as the data thread sees it: the bus with the control plane, metrics.
+//! A thread with its own runtime and listeners, used for the cluster bus and for metrics.
 
 use std::future::Future;
 use std::io;
@@ -11,19 +11,20 @@ use tokio::task::LocalSet;
 
 use crate::context;
 
-/// How long it may take to end. That takes no time, unless a disk hangs.
-const END_MAX: Duration = Duration::from_secs(1);
+/// Maximum wait for the thread to exit. It is reached only if a disk hangs.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The thread, which exits when this value is dropped.
 #[derive(Debug)]
 pub(crate) struct ServerThread {
     stop: oneshot::Sender<()>,
-    /// Nothing ever comes; the other end goes with the thread.
+    /// Disconnects when the thread exits. Nothing is ever sent.
     ended: Receiver<()>,
 }
 
 impl ServerThread {
-    /// Runs this on a thread and a runtime of its own, on these processors. Sockets belong to the runtime in which they are used.
+    /// Spawns a thread on the CPUs of `cpulist`, registers `listeners` with its runtime, and calls
+    /// `run` with them.
     pub(crate) fn start<F: Future<Output = ()>>(
         name: &str,
         cpulist: Option<String>,
@@ -52,10 +53,10 @@ impl ServerThread {
         Ok(Self { stop, ended })
     }
 
-    /// Ends it: its sockets and files are free.
+    /// Stops the thread and waits for it to release its sockets and files.
     pub(crate) fn end(self) {
-        // It may have ended by itself.
+        // The thread may have exited already.
         let _ = self.stop.send(());
-        let _ = self.ended.recv_timeout(END_MAX);
+        let _ = self.ended.recv_timeout(EXIT_TIMEOUT);
     }
 }

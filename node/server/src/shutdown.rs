@@ -37,7 +37,7 @@ pub(crate) async fn serve_requests(
     }
 }
 
-/// What `shutdown-on-sigterm` and `shutdown-on-sigint` make of a signal.
+/// Converts the flags of `shutdown-on-sigterm` or `shutdown-on-sigint` into a request.
 fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
     let save = match (flags.save, flags.nosave) {
         (true, _) => Some(true),
@@ -53,7 +53,7 @@ fn request_of(flags: ShutdownFlags) -> ShutdownRequest {
     }
 }
 
-/// What a signal means today: `CONFIG SET` may have changed it.
+/// Returns the current flags for a signal, which `CONFIG SET` may have changed.
 fn flags_of(signal: &str, config: &Config) -> ShutdownFlags {
     match signal {
         "SIGINT" => config.shutdown_on_sigint(),
@@ -61,8 +61,8 @@ fn flags_of(signal: &str, config: &Config) -> ShutdownFlags {
     }
 }
 
-/// Turns signals into requests, and a SIGINT while one is being followed into an immediate exit.
-pub(crate) async fn hear_signals(data: Rc<Data>) {
+/// Turns signals into shutdown requests. A SIGINT during a shutdown exits immediately.
+pub(crate) async fn handle_signals(data: Rc<Data>) {
     let (Ok(mut term), Ok(mut int)) = (
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
@@ -70,7 +70,7 @@ pub(crate) async fn hear_signals(data: Rc<Data>) {
         log::warning("Signals cannot be handled; they will end the process at once");
         return;
     };
-    // A terminal that goes away is no reason to end. The handler lives as long as this value.
+    // Ignore SIGHUP, so that closing the terminal does not stop the node.
     let _hangup = signal(SignalKind::hangup());
     loop {
         let name = tokio::select! {

@@ -24,10 +24,8 @@ pub(crate) async fn accept<T>(peer: &str, accept: impl AsyncFn() -> io::Result<T
     }
 }
 
-/// Connects to a host, from an address of ours if one is given (`bind-source-addr`) and can be used.
-///
-/// # Errors
-/// What the last of the host's addresses answered.
+/// Connects to `host`, from `source` (`bind-source-addr`) if that address can be bound. Tries each
+/// address of the host, and returns the last error if all fail.
 pub(crate) async fn connect(
     host: &str,
     port: u16,
@@ -58,10 +56,10 @@ fn from(source: IpAddr, target: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-/// Small writes at once, and probes of idle connections.
+/// Sets `TCP_NODELAY`, and enables TCP keepalive if `keepalive` is given.
 pub(crate) fn tune(stream: &TcpStream, keepalive: Option<Duration>) {
     let socket = SockRef::from(stream);
-    // A connection that is gone already fails here and, more clearly, at its first read.
+    // This fails only on a dead connection, which the first read will report.
     let _ = socket.set_tcp_nodelay(true);
     if let Some(period) = keepalive {
         let interval = (period / 3).max(Duration::from_secs(1));

@@ -30,7 +30,7 @@ pub(crate) fn announce(warnings: Option<&[String]>) {
     }
 }
 
-/// Lowers `maxclients` to what the system lets us open, as Redis does.
+/// Lowers `maxclients` to fit the limit on open files, as Redis does.
 pub(crate) fn fit_descriptors(config: &mut Config) {
     let wanted = config.maxclients();
     if let Err(shortage) = descriptors::raise_limit(config) {
@@ -51,8 +51,8 @@ pub(crate) fn fit_descriptors(config: &mut Config) {
     }
 }
 
-/// Says that the system lets fewer connections wait than `tcp-backlog` asks for.
-pub(crate) fn look_at_backlog(config: &Config) {
+/// Logs a warning if `somaxconn` is lower than `tcp-backlog`.
+pub(crate) fn check_backlog(config: &Config) {
     let possible = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
     let wanted = config.tcp_backlog();
     let possible = possible.trim().parse::<u32>().ok();
@@ -64,9 +64,9 @@ pub(crate) fn look_at_backlog(config: &Config) {
     }
 }
 
-/// Says at the start that no snapshot can be saved, and not only when the first one is due. Redis serves then, and so do we: a
-/// cache on a read-only file system is in use.
-pub(crate) fn look_at_directory(config: &Config) {
+/// Logs a warning if snapshots are configured but the directory is not writable. The node starts
+/// anyway, as Redis does, because caches are run on read-only file systems.
+pub(crate) fn check_directory(config: &Config) {
     let directory = config.dir();
     let Err(error) = rustix::fs::access(resolve("."), rustix::fs::Access::WRITE_OK) else {
         return;
@@ -87,8 +87,7 @@ pub(crate) fn pidfile(config: &Config) -> Option<PathBuf> {
     config.pidfile().or(default).map(resolve)
 }
 
-/// Writes the process id, once it is sure that we run: a second start by mistake must not take the file of the
-/// first.
+/// Writes the pid file. Called after binding, so that an accidental second start leaves it alone.
 pub(crate) fn write_pidfile(config: &Config) {
     let Some(path) = pidfile(config) else {
         return;

@@ -1,4 +1,4 @@
-//! The system's log, in which lines of ours appear too (`syslog-enabled`): RFC 3164, as the C library writes it.
+//! Log output to syslog (`syslog-enabled`), in the RFC 3164 format that the C library uses.
 
 use std::io;
 use std::os::unix::net::UnixDatagram;
@@ -7,16 +7,13 @@ use std::path::Path;
 use shoal_config::Syslog;
 use shoal_core::LogLevel;
 
-/// Where the system's log listens.
-pub(crate) const DOOR: &str = "/dev/log";
+pub(crate) const SOCKET_PATH: &str = "/dev/log";
 
-/// Sends a line. One that cannot be taken at once is lost: a log must not stop the node.
-///
-/// # Errors
-/// What the system says, for instance that no process listens.
+/// Sends a line without blocking, so that logging cannot stall the node. Fails, losing the line, if
+/// the socket is full or no daemon listens.
 pub(crate) fn send(
     log: &Syslog,
-    door: &Path,
+    path: &Path,
     (level, time): (LogLevel, &jiff::Zoned),
     text: &str,
 ) -> io::Result<()> {
@@ -35,7 +32,7 @@ pub(crate) fn send(
         log.ident,
         std::process::id(),
     );
-    socket.send_to(line.as_bytes(), door).map(drop)
+    socket.send_to(line.as_bytes(), path).map(drop)
 }
 
 #[cfg(test)]
@@ -43,18 +40,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_are_as_the_system_expects_them() {
+    fn send_formats_line_as_rfc_3164() {
         let directory = tempfile::tempdir().unwrap();
-        let door = directory.path().join("log");
+        let path = directory.path().join("log");
         let log = Syslog {
             ident: "redis".into(),
             facility: 16,
         };
         let time: jiff::Zoned = "2026-12-09T01:02:03[UTC]".parse().unwrap();
         let line = (LogLevel::Warning, &time);
-        assert!(send(&log, &door, line, "no daemon listens").is_err());
-        let system = UnixDatagram::bind(&door).unwrap();
-        send(&log, &door, line, "hello").unwrap();
+        assert!(send(&log, &path, line, "no daemon listens").is_err());
+        let system = UnixDatagram::bind(&path).unwrap();
+        send(&log, &path, line, "hello").unwrap();
         let mut buffer = [0; 100];
         let len = system.recv(&mut buffer).unwrap();
         assert_eq!(

@@ -1,7 +1,7 @@
-//! The timer of a plane.
+//! The deadline timer of a plane.
 //!
-//! An idle node does little else than wait for its next deadline. With the runtime's timers each wait wakes the thread twice, and it
-//! writes to itself besides; the kernel's own timer wakes it once. Where there is none the runtime's does.
+//! An idle node mostly waits for deadlines. A tokio timer costs two wake-ups and a write per wait,
+//! and a timerfd costs one wake-up, so tokio's is used only where timerfd is unavailable.
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use shoal_slots::Instant;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
-/// See the module. Made inside of the runtime in which it rings.
+/// A timer, which must be created inside the runtime that awaits it.
 pub(crate) struct Timer {
     clock: Clock,
     fd: Option<AsyncFd<OwnedFd>>,
@@ -20,14 +20,14 @@ pub(crate) struct Timer {
 impl Timer {
     pub(crate) fn new(clock: Clock) -> Self {
         let fd = kernel::open().and_then(|fd| {
-            // SAFETY: an `OwnedFd` is open for as long as it lives, and the `AsyncFd` that owns it here keeps it.
+            // SAFETY: an `OwnedFd` stays open until it is dropped, and the `AsyncFd` owns it.
             unsafe { AsyncFd::register_with_interest(fd, Interest::READABLE) }.ok()
         });
         Self { clock, fd }
     }
 
-    /// Waits for a deadline, or for a day if there is none. It may return early: calls of a plane that nothing is due
-    /// for change nothing.
+    /// Waits until `deadline`, or for a day if there is none. May return early, which is harmless
+    /// because a plane ignores a timeout call when nothing is due.
     pub(crate) async fn wait(&self, deadline: Option<Instant>) {
         let Some(fd) = &self.fd else {
             tokio::time::sleep_until(self.clock.deadline(deadline)).await;
@@ -38,7 +38,7 @@ impl Timer {
         let wait = deadline.map_or(FAR, |deadline| deadline.since(now).min(FAR));
         kernel::set(fd.get_ref(), wait);
         if let Ok(mut ready) = fd.readable().await {
-            // It is not read: what it counts begins anew when it is set.
+            // No read is needed, because setting the timer resets its expiration count.
             ready.clear_ready();
         }
     }
@@ -60,7 +60,7 @@ mod kernel {
     }
 
     pub(super) fn set(fd: &OwnedFd, wait: Duration) {
-        // No time at all would stop it.
+        // A zero duration would disarm the timer.
         let wait = wait.max(Duration::from_nanos(1));
         let once = Itimerspec {
             it_interval: Timespec::default(),
@@ -69,7 +69,7 @@ mod kernel {
                 tv_nsec: wait.subsec_nanos().into(),
             },
         };
-        // Only arguments that make no sense are refused.
+        // This fails only on invalid arguments.
         let _ = timerfd_settime(fd, TimerfdTimerFlags::empty(), &once);
     }
 }
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn it_rings_at_each_deadline_and_not_before() {
+    async fn timer_fires_at_each_deadline_and_not_before() {
         let clock = Clock::start();
         let timer = Timer::new(clock);
         for millis in [3, 0, 5, 1] {
@@ -100,7 +100,7 @@ mod tests {
                 timer.wait(Some(deadline)).await;
             }
         }
-        // Set anew before it rang, it rings for the new deadline only.
+        // A timer that is reset before it expires fires only at the new deadline.
         let late = clock.now().instant + Duration::from_secs(3600);
         tokio::select! {
             () = timer.wait(Some(late)) => unreachable!("an hour has not passed"),

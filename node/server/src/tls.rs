@@ -16,7 +16,7 @@ use tokio_rustls::server::TlsStream;
 
 use crate::{context, log, socket};
 
-/// Which of our connections to other nodes a connection is.
+/// The purpose of an outbound connection, which selects the option that enables TLS.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Purpose {
     /// To the primary: `tls-replication`.
@@ -25,7 +25,7 @@ pub(crate) enum Purpose {
     Cluster,
 }
 
-/// What TLS connections are made of, if there are any.
+/// A shared handle to the TLS configuration.
 #[derive(Clone, Default)]
 pub(crate) struct Tls(Arc<Mutex<State>>);
 
@@ -34,20 +34,18 @@ struct State {
     contexts: Option<Contexts>,
     replication: bool,
     cluster: bool,
-    /// Where connections to other nodes come from.
+    /// The source address of outbound connections (`bind-source-addr`).
     source: Option<IpAddr>,
 }
 
 impl Tls {
-    /// Reads what the options name. Without an option that needs TLS nothing is read. An error changes nothing.
-    ///
-    /// # Errors
-    /// What is wrong, for the log.
+    /// Loads the certificates and keys if any option needs TLS. On error the state is unchanged.
     pub(crate) fn configure(&self, config: &Config) -> Result<(), String> {
         let (replication, cluster) = (config.tls_replication(), config.tls_cluster());
-        let contexts = match replication || cluster || config.tls_port() != 0 {
-            true => Some(Contexts::load(config, &context::current().dir.base())?),
-            false => None,
+        let contexts = if replication || cluster || config.tls_port() != 0 {
+            Some(Contexts::load(config, &context::current().dir.base())?)
+        } else {
+            None
         };
         let state = State {
             contexts,
@@ -63,14 +61,14 @@ impl Tls {
         context::lock(&self.0).clone()
     }
 
-    /// Agrees on keys with a client. `Err` was logged.
+    /// Performs the TLS handshake with a client, and logs a failure.
     pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let contexts = self.state().contexts.ok_or(io::ErrorKind::NotConnected)?;
         handshake(&contexts.clients, stream, "a client").await
     }
 
-    /// Begins with a node that came to our bus port: with `tls-cluster` it has to show a certificate, whatever is asked of
-    /// clients. `Err` was logged.
+    /// Accepts a bus peer. With `tls-cluster`, performs a handshake that always requires a
+    /// certificate, regardless of `tls-auth-clients`, and logs a failure.
     pub(crate) async fn accept_peer(&self, stream: TcpStream) -> io::Result<Stream> {
         let state = self.state();
         if !state.cluster {
@@ -82,10 +80,7 @@ impl Tls {
         Ok(Stream::Server(Box::new(stream)))
     }
 
-    /// Dials another node, and agrees on keys where the options say so.
-    ///
-    /// # Errors
-    /// What the network or TLS says.
+    /// Connects to another node, with TLS if it is enabled for `purpose`.
     pub(crate) async fn dial(&self, host: &str, port: u16, purpose: Purpose) -> io::Result<Stream> {
         let state = self.state();
         let stream = socket::connect(host, port, state.source).await?;

@@ -69,7 +69,7 @@ impl Host for WorkingDir {
     fn read(&mut self, path: &[u8]) -> Result<Vec<u8>, String> {
         let read = |path: &Path| {
             let bytes = std::fs::read(path).map_err(|error| system_text(&error))?;
-            // Each file that a pattern finds may be saved in its own way.
+            // Decode each file separately, because their encodings may differ.
             let text = read_text(&bytes).map_err(|error| format!("{}: {error}", path.display()))?;
             Ok::<_, String>(text.into_owned())
         };
@@ -100,9 +100,9 @@ impl Host for WorkingDir {
         shoal_keyspace::command::lookup(name).is_some()
     }
 
-    fn check_user(&self, words: &[Vec<u8>]) -> Result<(), (usize, String)> {
-        // Behind `user` and the name.
-        let rules: Vec<&[u8]> = words.iter().skip(2).map(Vec::as_slice).collect();
+    fn check_user(&self, args: &[Vec<u8>]) -> Result<(), (usize, String)> {
+        // Skip `user` and the username.
+        let rules: Vec<&[u8]> = args.iter().skip(2).map(Vec::as_slice).collect();
         shoal_acl::Users::check_rules(&rules)
             .map_err(|(index, error)| (index + 2, error.to_string()))
     }

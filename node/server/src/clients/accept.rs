@@ -1,4 +1,4 @@
-//! How clients come in, and which thread gets them.
+//! Accepts client connections and assigns them to threads.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ const HANDSHAKE_GRACE: Duration = Duration::from_secs(2);
 /// The peer in the log line of a failed `accept`.
 const CLIENT: &str = "a client connection";
 
-/// Asks the plane whether a connection is served. If not, the client is told why.
+/// Registers a connection with the data plane, or sends the error reply if it is rejected.
 pub(crate) fn admit<S: AsyncWrite + Unpin + 'static>(
     data: &Rc<Data>,
     stream: S,
@@ -32,7 +32,7 @@ pub(crate) fn admit<S: AsyncWrite + Unpin + 'static>(
     match data.call(|plane| plane.connect(now, peer)) {
         Ok(client) => Some((client, stream)),
         Err(rejected) => {
-            turn_away(stream, rejected);
+            reject(stream, rejected);
             None
         }
     }
@@ -41,30 +41,29 @@ pub(crate) fn admit<S: AsyncWrite + Unpin + 'static>(
 /// Serves a connection on the data thread.
 fn serve(data: &Rc<Data>, stream: impl ClientStream, peer: PeerInfo) {
     if let Some((client, stream)) = admit(data, Box::new(stream), peer) {
-        data.shell.connections.borrow_mut().add(client, stream);
+        data.io.connections.borrow_mut().add(client, stream);
     }
 }
 
-/// Serves questions of this process itself, which `peer` made it ask.
+/// Serves an in-process connection that sends commands on behalf of `peer`.
 pub(crate) fn serve_own(data: &Rc<Data>, stream: DuplexStream, peer: PeerInfo) {
     let (now, stream) = (data.clock.now(), Box::new(stream));
     match data.call(|plane| plane.connect_own(now, peer)) {
-        Ok(client) => data.shell.connections.borrow_mut().add(client, stream),
-        Err(rejected) => turn_away(stream, rejected),
+        Ok(client) => data.io.connections.borrow_mut().add(client, stream),
+        Err(rejected) => reject(stream, rejected),
     }
 }
 
-/// Whether the client reads why it is turned away is its own affair.
-fn turn_away(mut stream: impl AsyncWrite + Unpin + 'static, rejected: Rejected) {
+/// Sends the error reply on a best-effort basis and closes the connection.
+fn reject(mut stream: impl AsyncWrite + Unpin + 'static, rejected: Rejected) {
     spawn_local(async move {
         let _ = stream.write_all(&rejected.reply).await;
         let _ = stream.shutdown().await;
     });
 }
 
-/// Accepts clients over TCP for as long as the listener lives.
 pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
-    let io_threads = &data.shell.io_threads;
+    let io_threads = &data.io.io_threads;
     loop {
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, false);
@@ -79,14 +78,14 @@ pub(crate) async fn accept_tcp(data: Rc<Data>, listener: TcpListener) {
     }
 }
 
-/// Accepts clients over TLS for as long as the listener lives. A handshake takes a while: other clients come in meanwhile.
+/// Accepts TLS clients. Handshakes run concurrently, so a slow one blocks no other client.
 pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
-    let io_threads = &data.shell.io_threads;
-    let under_way = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_MAX);
+    let io_threads = &data.io.io_threads;
+    let handshakes = Gate::new(HANDSHAKE_GRACE, HANDSHAKE_MAX);
     loop {
         let stream = next_client(&data, &listener).await;
         let peer = peer_info(&stream, true);
-        let permit = under_way.admit(pool_size()).await;
+        let permit = handshakes.admit(pool_size()).await;
         if io_threads.borrow().are_on() {
             if let Ok(stream) = stream.into_std() {
                 io_threads.borrow_mut().secure(stream, peer, permit);
@@ -95,8 +94,8 @@ pub(crate) async fn accept_tls(data: Rc<Data>, listener: TcpListener) {
         }
         let data = data.clone();
         spawn_local(async move {
-            // Why it failed was logged, and the client was told by TLS itself.
-            if let Some(Ok(stream)) = permit.run(data.shell.tls.accept(stream)).await {
+            // A failure has already been logged, and reported to the client by a TLS alert.
+            if let Some(Ok(stream)) = permit.run(data.io.tls.accept(stream)).await {
                 serve(&data, stream, peer);
             }
         });
@@ -110,7 +109,7 @@ async fn next_client(data: &Data, listener: &TcpListener) -> TcpStream {
     stream
 }
 
-/// Both ends of a connection, in the words of `CLIENT LIST`.
+/// Returns the addresses of a connection as `CLIENT LIST` formats them.
 pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
     let text = |address: io::Result<SocketAddr>| {
         address
@@ -128,7 +127,6 @@ pub(crate) fn peer_info(stream: &TcpStream, tls: bool) -> PeerInfo {
     }
 }
 
-/// Accepts clients over the Unix socket.
 pub(crate) async fn accept_unix(data: Rc<Data>, listener: UnixListener, path: String) {
     loop {
         let (stream, _) = socket::accept(CLIENT, || listener.accept()).await;

@@ -1,22 +1,22 @@
-//! What clients said in one turn.
+//! The input that one thread reads from its ready clients and executes together.
 
 use std::ops::Range;
 
 use shoal_core::{ClientId, ClientInput};
 
-/// A batch of so many bytes is executed before more is read: enough for deep pipelines, and it stays in the cache.
+/// Bytes at which a batch is full: enough for deep pipelines, yet within the CPU cache.
 const BYTES_MAX: usize = 48 * 1024;
-/// The same for so many reads.
+/// Number of reads at which a batch is full.
 pub(super) const INPUTS_MAX: usize = 128;
 
-/// The reads of a turn in their order, in one buffer. A connection has no buffer of its own.
+/// A sequence of reads in one shared buffer. Connections have no read buffers of their own.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     buffer: Vec<u8>,
-    /// How much of the buffer is given out. Reads that were made together leave gaps.
+    /// Bytes of `buffer` in use, including the gaps that io_uring reads leave.
     used: usize,
     received: usize,
-    /// An empty one is the end of its connection.
+    /// An empty range marks a disconnection.
     inputs: Vec<ClientInput>,
 }
 
@@ -33,12 +33,13 @@ impl Batch {
         self.inputs.is_empty()
     }
 
-    /// Whether a connection has ended.
+    /// Returns whether the batch contains a disconnection.
     pub(crate) fn has_ends(&self) -> bool {
         self.inputs.iter().any(is_end)
     }
 
-    /// The inputs up to each end of a connection, and the client of that: a client that speaks later finds it gone.
+    /// Splits the inputs at each disconnection, and pairs each part with the client that left.
+    /// Later commands must see that client as closed.
     pub(crate) fn runs(&self) -> impl Iterator<Item = (&[ClientInput], Option<ClientId>)> {
         self.inputs.split_inclusive(is_end).map(|run| match run {
             [before @ .., last] if is_end(last) => (before, Some(last.client)),
@@ -51,20 +52,21 @@ impl Batch {
         self.inputs.clear();
     }
 
-    /// A client says nothing more.
+    /// Records that a client has disconnected.
     pub(crate) fn push_end(&mut self, client: ClientId) {
         self.push(client, 0..0);
     }
 
-    /// How many more reads it takes.
+    /// Returns the number of reads that still fit.
     pub(super) const fn reads_left(&self) -> usize {
-        match self.received < BYTES_MAX {
-            true => INPUTS_MAX.saturating_sub(self.inputs.len()),
-            false => 0,
+        if self.received < BYTES_MAX {
+            INPUTS_MAX.saturating_sub(self.inputs.len())
+        } else {
+            0
         }
     }
 
-    /// The next `len` bytes of the buffer, to read into.
+    /// Returns the next `len` unused bytes of the buffer, growing it if necessary.
     pub(super) fn room(&mut self, len: usize) -> &mut [u8] {
         let end = self.used + len;
         if self.buffer.len() < end {
@@ -73,13 +75,13 @@ impl Batch {
         &mut self.buffer[self.used..end]
     }
 
-    /// Takes so much of the [room](Self::room), and returns where that lies.
+    /// Marks `len` bytes of the [spare space](Self::room) as used and returns their range.
     pub(super) const fn advance(&mut self, len: usize) -> Range<usize> {
         self.used += len;
         self.used - len..self.used
     }
 
-    /// This part of the buffer came from a client.
+    /// Records that `range` of the buffer was read from `client`.
     pub(super) fn push(&mut self, client: ClientId, range: Range<usize>) {
         self.received += range.len();
         self.inputs.push(ClientInput { client, range });

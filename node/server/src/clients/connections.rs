@@ -1,7 +1,7 @@
-//! The connections of one thread: which to read, which to write, which to close.
+//! The client connections of one thread, with their read and write queues.
 //!
-//! A client that does not read its replies is still read from, because some send a whole pipeline before they read the first
-//! reply; the output limits of the plane bound what that costs.
+//! A client that does not read its replies is still read from, because some clients send a whole
+//! pipeline first. The data plane's output buffer limits bound the memory that this uses.
 
 use std::collections::VecDeque;
 use std::io;
@@ -21,37 +21,37 @@ use super::{Batch, ClientStream, ClientTable};
 use crate::fairness::continue_after_others;
 use crate::log;
 
-/// How many bytes a connection reads before others get a turn. They are commands, and some take a while.
-const READ_PER_TURN: usize = 16 * 1024;
-/// How many bytes it reads if they all belong to one argument. They go to new pages, which can take 15 µs each in a virtual machine.
-const READ_PER_TURN_MAX: usize = 64 * 1024;
-/// The room of each read where many are made together. Not a power of two, or all would compete for the same lines of the cache.
+/// Bytes read from a connection before the next is served. Small, because commands may be slow.
+const READ_PER_POLL: usize = 16 * 1024;
+/// The limit within one large argument. Each new page can take 15 µs to map in a virtual machine.
+const READ_PER_POLL_MAX: usize = 64 * 1024;
+/// Buffer size of each io_uring read. Not a power of two, to avoid CPU cache set conflicts.
 const SHORT_READ: usize = 1024 + 64;
-/// For fewer sockets the ring is no faster than a system call for each.
-const TOGETHER_MIN: usize = 3;
+/// Minimum number of sockets for which io_uring beats one system call per socket.
+const RING_SOCKETS_MIN: usize = 3;
 
-/// Where the output of clients waits.
+/// A source of pending client output.
 pub(crate) trait Outputs {
-    /// The next bytes for a client; empty if there are none.
+    /// Returns the next bytes to write to a client, or an empty slice.
     fn output(&self, client: ClientId) -> &[u8];
 
-    /// The system has taken so many of them.
+    /// Consumes `len` bytes that were written to the socket.
     fn written(&mut self, client: ClientId, len: usize);
 
-    /// The system takes no more of them now.
+    /// Records that the client's socket is full.
     fn blocked(&mut self, _client: ClientId) {}
 }
 
-/// When a connection is to end.
+/// When to close a connection.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Close {
-    /// When the client has all its output.
+    /// After all pending output is written.
     AfterOutput,
-    /// After one more write, whatever the system takes of it.
+    /// After one more write attempt, even if output remains.
     Now,
 }
 
-/// See the module. A turn is [`Self::read`], the plane, [`Self::write`].
+/// A thread's connections. The caller alternates [`Self::read`], execution and [`Self::write`].
 #[derive(Default)]
 pub(crate) struct Connections {
     table: ClientTable<Connection>,
@@ -60,13 +60,13 @@ pub(crate) struct Connections {
     to_write: Vec<ClientId>,
     closed: Vec<ClientId>,
     ring: Option<Ring>,
-    /// The clients of the ring's operations, and the bytes of each. Kept for their memory.
-    together: Vec<ClientId>,
+    /// Scratch space for the client and byte count of each io_uring operation.
+    ring_clients: Vec<ClientId>,
     lens: Vec<usize>,
 }
 
 impl Connections {
-    /// Follows the option `io-uring`. A ring belongs to the thread that calls this, and has nothing under way between two turns.
+    /// Applies the `io-uring` option. Must be called on the thread that owns the connections.
     pub(crate) fn use_ring(&mut self, io_uring: bool) {
         let refused = |error: &io::Error| {
             let reason = system_text(error);
@@ -99,15 +99,16 @@ impl Connections {
         self.table.insert(client, connection);
     }
 
-    /// Gives a connection away to the thread of another runtime. `None` if it stays: it is about to end, or the system refuses.
-    pub(crate) fn give_away(
+    /// Removes a connection and registers it with `runtime`. Returns `None`, and keeps the
+    /// connection, if it is closing or the registration fails.
+    pub(crate) fn release(
         &mut self,
         client: ClientId,
         runtime: &Handle,
     ) -> Option<Box<dyn ClientStream>> {
         let connection = self.table.get_mut(client).filter(|it| it.is_read())?;
         connection.stream.move_to(runtime).ok()?;
-        // It may come back, and must not be in a queue twice then.
+        // The connection may migrate back, and must not then be queued twice.
         if connection.will_read {
             self.to_read.retain(|queued| *queued != client);
         }
@@ -117,7 +118,7 @@ impl Connections {
         Some(self.table.remove(client)?.stream)
     }
 
-    /// The client has output. As with the two methods that follow, clients of other threads are ignored.
+    /// Queues a write. Like the methods below, ignores clients of other threads.
     pub(crate) fn announce(&mut self, client: ClientId) {
         if let Some(connection) = self.table.get_mut(client) {
             if self.to_write.is_empty() {
@@ -135,7 +136,7 @@ impl Connections {
         }
     }
 
-    /// Nothing more is read from the client. [`Self::next_closed`] tells when its connection has ended.
+    /// Stops reading from a client. [`Self::next_closed`] returns the client once it is closed.
     pub(crate) fn close(&mut self, client: ClientId, close: Close) {
         if let Some(connection) = self.table.get_mut(client) {
             connection.close = connection.close.max(Some(close));
@@ -143,15 +144,15 @@ impl Connections {
         }
     }
 
-    /// The system may wait for more before it sends a little to this client.
+    /// Disables `TCP_NODELAY`, so that the kernel can coalesce small writes.
     pub(crate) fn merge_writes(&self, client: ClientId) {
         if let Some(tcp) = self.table.get(client).and_then(|it| it.stream.tcp()) {
-            // It works without, with more packets.
+            // A failure only costs extra packets.
             let _ = tcp.set_nodelay(false);
         }
     }
 
-    /// Queues the connections that were woken. Those that are woken later wait for the next call.
+    /// Queues the connections that have been woken since the last call.
     pub(crate) fn take_woken(&mut self) {
         self.woken.drain_into(&mut self.to_read, |client| {
             self.table.get_mut(*client).is_some_and(|connection| {
@@ -163,7 +164,7 @@ impl Connections {
         });
     }
 
-    /// The task that takes the turns is to be woken when there is something to do.
+    /// Registers `task` to be woken when a connection is ready or has output.
     pub(crate) fn wait(&self, task: &Waker) {
         self.woken.wait(task);
     }
@@ -176,11 +177,11 @@ impl Connections {
         !self.to_write.is_empty()
     }
 
-    /// Reads from queued connections, in their order, until the batch is full. `missing` tells how many bytes a client has yet to
-    /// send of one argument.
+    /// Reads from the queued connections in order until the batch is full. `missing` returns the
+    /// number of bytes outstanding in a client's current argument.
     pub(crate) fn read(&mut self, batch: &mut Batch, missing: impl Fn(ClientId) -> usize) {
         while batch.reads_left() > 0 {
-            if self.read_together(batch) {
+            if self.read_with_ring(batch) {
                 continue;
             }
             let Some(client) = self.to_read.pop_front() else {
@@ -188,17 +189,19 @@ impl Connections {
             };
             if let Some(connection) = self.table.get_mut(client) {
                 connection.will_read = false;
-                let share = match connection.reads_little {
-                    true => READ_PER_TURN,
-                    false => missing(client).clamp(READ_PER_TURN, READ_PER_TURN_MAX),
+                let share = if connection.reads_little {
+                    READ_PER_POLL
+                } else {
+                    missing(client).clamp(READ_PER_POLL, READ_PER_POLL_MAX)
                 };
                 connection.read(batch, 0, share);
             }
         }
     }
 
-    /// Reads with one system call from the connections at the front of the queue that usually have little. False if they are too few.
-    fn read_together(&mut self, batch: &mut Batch) -> bool {
+    /// Reads the leading run of queued small-read connections with one io_uring call. Returns
+    /// `false` if the run is too short or io_uring is off.
+    fn read_with_ring(&mut self, batch: &mut Batch) -> bool {
         let Some(ring) = &mut self.ring else {
             return false;
         };
@@ -209,7 +212,7 @@ impl Connections {
             connection.socket().filter(|_| fits)
         });
         let count = sockets.clone().count();
-        if count < TOGETHER_MIN {
+        if count < RING_SOCKETS_MIN {
             return false;
         }
         let rooms = batch.room(count * SHORT_READ).chunks_exact_mut(SHORT_READ);
@@ -225,7 +228,7 @@ impl Connections {
             }
             match len {
                 1..SHORT_READ => connection.wait_for_input(),
-                _ if batch.reads_left() > 0 => connection.read(batch, len, READ_PER_TURN),
+                _ if batch.reads_left() > 0 => connection.read(batch, len, READ_PER_POLL),
                 _ => {
                     connection.reads_little = false;
                     connection.waker.wake_by_ref();
@@ -235,11 +238,11 @@ impl Connections {
         true
     }
 
-    /// Writes what was announced, as far as the system takes it, and ends the connections that are done with.
+    /// Writes queued output until each socket is full, and closes finished connections.
     pub(crate) fn write(&mut self, outputs: &mut impl Outputs) {
         let mut to_write = std::mem::take(&mut self.to_write);
         for clients in to_write.chunks(INPUTS_MAX) {
-            self.write_together(clients, outputs);
+            self.write_with_ring(clients, outputs);
             for &client in clients {
                 let Some(connection) = self.table.get_mut(client) else {
                     continue;
@@ -257,7 +260,7 @@ impl Connections {
                 };
                 if is_over {
                     let cx = &mut Context::from_waker(&connection.waker);
-                    connection.stream.say_goodbye(cx);
+                    connection.stream.send_close_notify(cx);
                     self.table.remove(client);
                     self.closed.push(client);
                 }
@@ -267,28 +270,32 @@ impl Connections {
         self.to_write = to_write;
     }
 
-    /// Makes the first write to these clients with one system call. For most that is all.
-    fn write_together(&mut self, clients: &[ClientId], outputs: &mut impl Outputs) {
-        let Some(ring) = self.ring.as_mut().filter(|_| clients.len() >= TOGETHER_MIN) else {
+    /// Makes the first write to each client with one io_uring call. Most need no second write.
+    fn write_with_ring(&mut self, clients: &[ClientId], outputs: &mut impl Outputs) {
+        let Some(ring) = self
+            .ring
+            .as_mut()
+            .filter(|_| clients.len() >= RING_SOCKETS_MIN)
+        else {
             return;
         };
-        self.together.clear();
+        self.ring_clients.clear();
         let writes = clients.iter().filter_map(|&client| {
             let connection = self.table.get(client).filter(|it| !it.is_blocked)?;
             let socket = connection.socket()?;
             let output = Some(outputs.output(client)).filter(|output| !output.is_empty())?;
-            self.together.push(client);
+            self.ring_clients.push(client);
             Some((socket, output))
         });
         ring.write(writes, &mut self.lens);
-        for (&client, &len) in self.together.iter().zip(&self.lens) {
+        for (&client, &len) in self.ring_clients.iter().zip(&self.lens) {
             if len > 0 {
                 outputs.written(client, len);
             }
         }
     }
 
-    /// A client whose connection has ended.
+    /// Removes and returns a client whose connection has been closed.
     pub(crate) fn next_closed(&mut self) -> Option<ClientId> {
         self.closed.pop()
     }
@@ -299,13 +306,13 @@ struct Connection {
     stream: Box<dyn ClientStream>,
     waker: Waker,
     close: Option<Close>,
-    /// The client says nothing more. It may have closed its own direction only, and wait for its last replies.
+    /// A read hit EOF or failed. A half-closed client may still wait for its last replies.
     has_ended: bool,
-    /// What it said last was less than [`SHORT_READ`].
+    /// The last read was shorter than [`SHORT_READ`].
     reads_little: bool,
-    /// The system did not take all of its output.
+    /// The last write left output pending.
     is_blocked: bool,
-    /// It is in the queue of reads, of writes.
+    /// Whether the connection is in the read queue and the write queue, respectively.
     will_read: bool,
     will_write: bool,
 }
@@ -315,7 +322,7 @@ impl Connection {
         !self.has_ended && self.close.is_none()
     }
 
-    /// The socket, if the ring may use it.
+    /// Returns the socket if io_uring can use it, which requires plain TCP.
     fn socket(&self) -> Option<BorrowedFd<'_>> {
         self.stream.plain_tcp().map(AsFd::as_fd)
     }
@@ -326,7 +333,7 @@ impl Connection {
         }
     }
 
-    /// Reads what has come, until it has had its `share` of the turn. So many bytes it has `got` already.
+    /// Reads at most `share` bytes, of which `got` have already been read.
     fn read(&mut self, batch: &mut Batch, got: usize, share: usize) {
         if !self.is_read() {
             return;
@@ -336,7 +343,7 @@ impl Connection {
         while !self.has_ended {
             let left = room.remaining();
             if left == 0 {
-                // It has more to say, but so may others.
+                // More input may be pending, but other connections go first.
                 continue_after_others(cx);
                 break;
             }
@@ -356,14 +363,15 @@ impl Connection {
         }
     }
 
-    /// The ring has emptied the socket, which the runtime cannot know. No event is lost: it collects them on this thread, later.
+    /// Clears tokio's read readiness after io_uring has drained the socket. No event is lost,
+    /// because tokio polls for events later on this same thread.
     fn wait_for_input(&self) {
         let Some(tcp) = self.stream.plain_tcp() else {
             return;
         };
         let drained = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
         let _ = tcp.try_io(Interest::READABLE, drained);
-        // It stays ready if the client has closed its direction.
+        // A half-closed socket stays ready.
         let ready = tcp.poll_read_ready(&mut Context::from_waker(&self.waker));
         if ready.is_ready() {
             self.waker.wake_by_ref();
@@ -375,7 +383,7 @@ impl Connection {
         loop {
             let output = outputs.output(self.client);
             if output.is_empty() {
-                // An encrypted connection may have taken bytes that it has not passed on.
+                // A TLS stream may still buffer accepted bytes.
                 return Pin::new(&mut self.stream).poll_flush(cx);
             }
             match ready!(Pin::new(&mut self.stream).poll_write(cx, output))? {

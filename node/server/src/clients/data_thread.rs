@@ -1,4 +1,4 @@
-//! The turns of the data thread. It writes straight from the output of the plane.
+//! The client loop of the data thread, which writes directly from the data plane's buffers.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -10,21 +10,21 @@ use tokio::task::coop::unconstrained;
 use super::{Close, Outputs};
 use crate::data::Data;
 
-/// Serves the clients of the data thread for as long as the node runs.
+/// Serves the data thread's clients until the node stops.
 pub(crate) async fn serve(data: Rc<Data>) {
-    // The runtime's budget is meant for one connection, not for all.
+    // tokio's cooperative budget suits one connection per task, and this task serves all.
     unconstrained(poll_fn(|cx| {
-        take_turns(&data);
-        data.shell.connections.borrow().wait(cx.waker());
+        serve_ready(&data);
+        data.io.connections.borrow().wait(cx.waker());
         Poll::Pending
     }))
     .await
 }
 
-/// Gives every connection that is ready one turn.
-pub(crate) fn take_turns(data: &Rc<Data>) {
-    let connections = &data.shell.connections;
-    let mut batch = data.shell.batch.borrow_mut();
+/// Reads, executes and replies once for every ready connection.
+pub(crate) fn serve_ready(data: &Rc<Data>) {
+    let connections = &data.io.connections;
+    let mut batch = data.io.batch.borrow_mut();
     connections.borrow_mut().take_woken();
     write(data);
     while connections.borrow().has_reads() {
@@ -44,9 +44,9 @@ pub(crate) fn take_turns(data: &Rc<Data>) {
     }
 }
 
-/// Writes all that is announced. The end of one connection may give other clients more.
+/// Writes all queued output. Loops, because closing a client may produce output for others.
 pub(crate) fn write(data: &Rc<Data>) {
-    let connections = &data.shell.connections;
+    let connections = &data.io.connections;
     while connections.borrow().has_writes() {
         data.take_output(|plane| connections.borrow_mut().write(plane));
         let next_closed = || connections.borrow_mut().next_closed();

@@ -1,8 +1,9 @@
-//! Connections of clients, on the data thread and on I/O threads alike.
+//! Client connections, on both the data thread and the I/O threads.
 //!
-//! A thread serves its clients in turns: it reads from all [`Connections`] that are ready into one [`Batch`], the plane executes the
-//! batch in one call, and only then the replies are written. So the plane can prefetch for all commands at once, the system calls of
-//! a turn can be made together, and a client that a reply wakes on the same processor does not empty the caches between two commands.
+//! A thread reads all ready [`Connections`] into one [`Batch`], executes the batch in one call to
+//! the data plane, and then writes the replies. The plane can thus prefetch keys for all commands,
+//! system calls can be batched, and a local client that a reply wakes does not evict the CPU caches
+//! between two commands.
 
 mod accept;
 mod batch;
@@ -17,6 +18,6 @@ mod table;
 pub(crate) use accept::{accept_tcp, accept_tls, accept_unix, admit, peer_info, serve_own};
 pub(crate) use batch::Batch;
 pub(crate) use connections::{Close, Connections, Outputs};
-pub(crate) use data_thread::{serve, take_turns, write};
+pub(crate) use data_thread::{serve, serve_ready, write};
 pub(crate) use stream::ClientStream;
 pub(crate) use table::ClientTable;

@@ -1,4 +1,4 @@
-//! Only Linux has io_uring: elsewhere a [`Ring`] cannot be made.
+//! A [`Ring`] that cannot be constructed, for systems without io_uring.
 
 use std::io;
 

@@ -1,6 +1,6 @@
-//! Which connections the runtime has woken.
+//! The list of ready connections.
 //!
-//! One task serves all connections of a thread. Each has a waker of its own, which puts it on this list.
+//! One task serves all connections of a thread. Each connection's waker adds it to this list.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,18 +15,17 @@ pub(super) struct ReadyList(Arc<Mutex<State>>);
 #[derive(Debug, Default)]
 struct State {
     clients: Vec<ClientId>,
-    /// The task, while it waits. It does not wake itself: it would run again before the system is asked for news.
+    /// The serving task while it is idle. A self-wake would rerun it before tokio polls for I/O.
     task: Option<Waker>,
 }
 
 impl ReadyList {
-    /// The waker of a client's connection.
     pub(super) fn waker(&self, client: ClientId) -> Waker {
         let list = self.clone();
         Arc::new(ConnectionWaker { list, client }).into()
     }
 
-    /// Moves the clients that were woken to the end of a queue, if `admit` agrees.
+    /// Appends the woken clients that pass `admit` to `queue`, and clears the list.
     pub(super) fn drain_into(
         &self,
         queue: &mut VecDeque<ClientId>,
@@ -35,16 +34,16 @@ impl ReadyList {
         queue.extend(self.lock().clients.drain(..).filter(admit));
     }
 
-    /// The task is to be woken once, as soon as a connection is.
+    /// Wakes `task` once, as soon as any connection is ready.
     pub(super) fn wait(&self, task: &Waker) {
         let mut state = self.lock();
-        match state.clients.is_empty() {
-            true => state.task = Some(task.clone()),
-            false => task.wake_by_ref(),
+        if state.clients.is_empty() {
+            state.task = Some(task.clone());
+        } else {
+            task.wake_by_ref();
         }
     }
 
-    /// Wakes the task, if it waits.
     pub(super) fn wake_task(&self) {
         let task = self.lock().task.take();
         task.into_iter().for_each(Waker::wake);

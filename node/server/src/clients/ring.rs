@@ -1,8 +1,8 @@
-//! Reads or writes of many sockets in one system call, by io_uring.
+//! Batched socket reads and writes through io_uring.
 //!
-//! The ring only saves entries into the kernel. Every operation has `MSG_DONTWAIT`, so it is complete when the call returns, and no
-//! buffer stays lent; readiness remains the runtime's affair. An operation that fails counts as zero bytes: the caller repeats it
-//! the ordinary way, which finds the reason.
+//! The ring only saves system calls; tokio still tracks readiness. Every operation uses
+//! `MSG_DONTWAIT`, so it completes before the call returns and the kernel retains no buffer. A
+//! failed operation reports zero bytes, and the caller retries it normally to get the error.
 
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -16,21 +16,19 @@ use crate::context;
 pub(super) struct Ring(Option<IoUring>);
 
 impl Ring {
-    /// A ring for the calling thread.
-    ///
-    /// # Errors
-    /// Linux is older than 6.1, or forbids io_uring, as it does in most containers.
+    /// Creates a ring for the calling thread. Fails before Linux 6.1, and where io_uring is
+    /// forbidden, as in most containers.
     pub(super) fn new() -> io::Result<Self> {
         let mut builder = IoUring::builder();
         builder.setup_single_issuer().setup_defer_taskrun();
         builder.setup_submit_all();
         let ring = builder.build(INPUTS_MAX as u32)?;
-        // A filter of system calls may allow the one that makes a ring, and not the one that uses it.
+        // A seccomp filter may allow `io_uring_setup` but not `io_uring_enter`.
         ring.submit()?;
         Ok(Self(Some(ring)))
     }
 
-    /// Reads from each socket into its buffer. `lens` gets how much came from each.
+    /// Reads from each socket into its buffer, and stores the byte counts in `lens`.
     pub(super) fn read<'a>(
         &mut self,
         reads: impl Iterator<Item = (BorrowedFd<'a>, &'a mut [u8])>,
@@ -46,7 +44,7 @@ impl Ring {
         unsafe { self.run(entries, lens) }
     }
 
-    /// Writes to each socket. `lens` gets how much each has taken.
+    /// Writes to each socket, and stores the byte counts in `lens`.
     pub(super) fn write<'a>(
         &mut self,
         writes: impl Iterator<Item = (BorrowedFd<'a>, &'a [u8])>,
@@ -62,10 +60,10 @@ impl Ring {
         unsafe { self.run(entries, lens) }
     }
 
-    /// Returns when all operations are complete. Those that the ring has no room for count as failed.
+    /// Submits the entries and waits for them. Entries that do not fit in the ring count as failed.
     ///
     /// # Safety
-    /// What the entries point to is valid until this returns.
+    /// The sockets and buffers that the entries refer to must stay valid until this returns.
     unsafe fn run(&mut self, entries: impl Iterator<Item = squeue::Entry>, lens: &mut Vec<usize>) {
         lens.clear();
         let Some(ring) = &mut self.0 else {

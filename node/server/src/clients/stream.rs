@@ -1,4 +1,4 @@
-//! What a client's connection runs over.
+//! The transports of client connections.
 
 use std::io;
 use std::os::fd::AsFd;
@@ -12,23 +12,20 @@ use tokio_rustls::server::TlsStream;
 
 /// TCP, TLS, a Unix socket, or a pipe within the process.
 pub(crate) trait ClientStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {
-    /// Says that nothing more comes, where the end of the connection itself does not say it.
-    fn say_goodbye(&mut self, _cx: &mut Context<'_>) {}
+    /// Signals the end of output, on transports that need more than closing the socket.
+    fn send_close_notify(&mut self, _cx: &mut Context<'_>) {}
 
-    /// The TCP connection below, if there is one.
+    /// Returns the underlying TCP stream, if any.
     fn tcp(&self) -> Option<&TcpStream> {
         self.plain_tcp()
     }
 
-    /// The TCP connection, if it carries requests and replies as they are.
+    /// Returns the TCP stream if the connection is unencrypted TCP.
     fn plain_tcp(&self) -> Option<&TcpStream> {
         None
     }
 
-    /// From now on another runtime watches it.
-    ///
-    /// # Errors
-    /// What the system says; nothing has changed then.
+    /// Registers the stream with another runtime. On error the stream is unchanged.
     fn move_to(&mut self, _runtime: &Handle) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -40,7 +37,7 @@ impl ClientStream for TcpStream {
     }
 
     fn move_to(&mut self, runtime: &Handle) -> io::Result<()> {
-        // By a second descriptor: TLS only lends its socket, and this one is still good if the system refuses.
+        // Duplicate the descriptor: TLS only lends its socket, and the original survives a failure.
         let socket = self.as_fd().try_clone_to_owned()?;
         let _entered = runtime.enter();
         *self = Self::from_std(socket.into())?;
@@ -53,8 +50,9 @@ impl ClientStream for UnixStream {}
 impl ClientStream for DuplexStream {}
 
 impl ClientStream for TlsStream<TcpStream> {
-    fn say_goodbye(&mut self, cx: &mut Context<'_>) {
-        // Without it the client cannot tell the end from a cut. A client that takes nothing is not waited for.
+    fn send_close_notify(&mut self, cx: &mut Context<'_>) {
+        // `close_notify` distinguishes a clean close from truncation. Do not wait for a full
+        // socket.
         let _ = Pin::new(self).poll_shutdown(cx);
     }
 

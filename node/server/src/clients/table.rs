@@ -1,8 +1,8 @@
-//! A map from clients to what a thread keeps for them.
+//! A map from client IDs to per-thread state.
 
 use shoal_core::ClientId;
 
-/// Indexed by [`ClientId::index`]. A place is used again by later clients, so each remembers its own.
+/// A vector indexed by [`ClientId::index`]. Indices are reused, so entries store the full ID.
 #[derive(Debug)]
 pub(crate) struct ClientTable<T>(Vec<Option<(ClientId, T)>>);
 
@@ -31,8 +31,8 @@ impl<T> ClientTable<T> {
     }
 
     pub(crate) fn remove(&mut self, client: ClientId) -> Option<T> {
-        let place = self.0.get_mut(client.index())?;
-        let (_, value) = place.take_if(|(owner, _)| *owner == client)?;
+        let entry = self.0.get_mut(client.index())?;
+        let (_, value) = entry.take_if(|(owner, _)| *owner == client)?;
         Some(value)
     }
 }

@@ -1,4 +1,4 @@
-//! A thread for each lane: operations of one lane keep their order, those of different lanes go on side by side.
+//! One disk thread per [`Lane`]. Operations are ordered within a lane, but not across lanes.
 
 use std::fs::File;
 use std::io;
@@ -14,7 +14,7 @@ use super::open_files::OpenFiles;
 use crate::context::spawn_thread;
 use crate::fairness::work_in_background;
 
-/// Where to send what the data plane asks for.
+/// The senders to the disk threads.
 #[derive(Debug)]
 pub(crate) struct Lanes {
     log: Sender<Job>,
@@ -25,7 +25,7 @@ pub(crate) struct Lanes {
     clock: Clock,
 }
 
-/// An operation, with its file if that was open when the operation was asked for: another lane may close it meanwhile.
+/// A disk request with its file, resolved at submission because another lane may close it.
 #[derive(Debug)]
 struct Job {
     request: DiskRequest,
@@ -42,9 +42,10 @@ impl Lanes {
         let (answers, answered) = unbounded_channel();
         let files = OpenFiles::default();
         let start = |name, in_background| {
-            let cpulist = match in_background {
-                true => config.snapshot_cpulist(),
-                false => config.bio_cpulist(),
+            let cpulist = if in_background {
+                config.snapshot_cpulist()
+            } else {
+                config.bio_cpulist()
             };
             start(name, in_background, cpulist, files.clone(), answers.clone())
         };
@@ -59,7 +60,7 @@ impl Lanes {
         Ok((lanes, answered))
     }
 
-    /// Queues an operation; or does it at once, and answers.
+    /// Queues a request. For [`Lane::Now`], executes it synchronously and returns the result.
     pub(crate) fn ask(&self, request: DiskRequest) -> Option<DiskAnswer> {
         let file = request.operation.open_file();
         let file = file.and_then(|key| self.files.get(key));
@@ -70,7 +71,7 @@ impl Lanes {
             clock,
         };
         let lane = match job.request.lane {
-            Lane::Now => return Some(job.carry_out(&self.files)),
+            Lane::Now => return Some(job.execute(&self.files)),
             Lane::Log => &self.log,
             Lane::Append => &self.append,
             Lane::Snapshot => &self.snapshot,
@@ -83,9 +84,9 @@ impl Lanes {
 }
 
 impl Job {
-    fn carry_out(self, files: &OpenFiles) -> DiskAnswer {
+    fn execute(self, files: &OpenFiles) -> DiskAnswer {
         let began = self.clock.now().instant;
-        let result = files.carry_out(self.request.operation, self.file);
+        let result = files.execute(self.request.operation, self.file);
         DiskAnswer {
             ticket: self.request.ticket,
             result,
@@ -113,7 +114,7 @@ fn start(
 
 fn work(jobs: Receiver<Job>, files: &OpenFiles, answers: &UnboundedSender<DiskAnswer>) {
     for job in jobs {
-        if answers.send(job.carry_out(files)).is_err() {
+        if answers.send(job.execute(files)).is_err() {
             return;
         }
     }

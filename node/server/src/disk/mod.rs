@@ -1,4 +1,4 @@
-//! Files: those that the data plane asks for, each lane on a thread of its own, and nodes.conf.
+//! File I/O: the data plane's disk threads, and nodes.conf.
 
 mod lanes;
 mod nodes_file;

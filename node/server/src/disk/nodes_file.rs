@@ -1,6 +1,7 @@
-//! nodes.conf is locked, because two nodes on one file would share an identity. Redis' lock stays on the
-//! inode that the first save replaces, and protects nothing after it; ours moves to each new file before that
-//! file becomes visible.
+//! Locking and saving of nodes.conf. Two nodes that used one file would share a node ID.
+//!
+//! Redis keeps its lock on the inode that the first save replaces. Here, each new file is locked
+//! before it is renamed into place.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read};
@@ -16,10 +17,10 @@ use shoal_platform::fs::{FILE_MODE, lock, replace};
 use crate::working_dir::resolve;
 use crate::{StartError, StartErrorKind};
 
-/// How long to leave the lock of another process alone before it is tried again.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// Interval between attempts to lock a file that another process holds.
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// nodes.conf, locked for as long as this lives.
+/// An open nodes.conf, locked until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct NodesFile {
     /// Resolved at each save, because `CONFIG SET dir` moves the file, as in Redis.
@@ -32,25 +33,24 @@ pub(crate) struct NodesFile {
 }
 
 impl NodesFile {
-    /// Opens (or makes) and locks the file; answers its text, `None` if there was no file.
-    ///
-    /// A process that is about to end may still have it: that is waited for so long.
+    /// Opens or creates the file and locks it, waiting up to `timeout` for another process to exit.
+    /// Also returns the contents, or `None` if the file did not exist.
     pub(crate) fn open(
         path: &str,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<(Self, Option<String>), StartError> {
         let existed = resolve(path).exists();
         let mut locked = open_locked(path)?;
         let mut waited = Duration::ZERO;
-        while locked.is_none() && waited < patience {
+        while locked.is_none() && waited < timeout {
             if waited.is_zero() {
                 crate::log::notice(&format!(
                     "{path} is used by another process: waiting up to {} s for its end.",
-                    patience.as_secs()
+                    timeout.as_secs()
                 ));
             }
-            std::thread::sleep(LOOK_AGAIN);
-            waited += LOOK_AGAIN;
+            std::thread::sleep(LOCK_RETRY_INTERVAL);
+            waited += LOCK_RETRY_INTERVAL;
             locked = open_locked(path)?;
         }
         let mut file = locked.ok_or_else(|| {
@@ -129,7 +129,7 @@ fn is_out_of_descriptors(error: &io::Error) -> bool {
     )
 }
 
-/// Opens and locks the file that has this name now; `None` if another process has locked it.
+/// Opens and locks the file at `path`. Returns `None` if another process holds the lock.
 fn open_locked(path: &str) -> Result<Option<File>, StartError> {
     let opened = OpenOptions::new()
         .read(true)
@@ -145,15 +145,15 @@ fn open_locked(path: &str) -> Result<Option<File>, StartError> {
         )
     })?;
     match lock(&file) {
-        // The other process may have put a new file here in between, and has locked that one.
+        // Another process may have replaced the file since it was opened, and locked the new one.
         Ok(()) => Ok((!is_replaced(&file, path)).then_some(file)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
         Err(error) => Err(failed(format!("Impossible to lock {path}"), error)),
     }
 }
 
-/// Whether another file has taken the name of this one. Folders that are shared with another system may give a file a new number
-/// whenever they are asked, or count no names: both must say so.
+/// Returns whether `path` now names a different file. Checks both the link count and the inode,
+/// because shared folders may report either one incorrectly.
 fn is_replaced(file: &File, path: &str) -> bool {
     let (Ok(ours), Ok(named)) = (file.metadata(), resolve(path).metadata()) else {
         return true;
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lock_outlives_a_save() {
+    fn lock_is_still_held_after_save() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory
             .path()
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_means_the_same_however_it_was_saved() {
+    fn open_normalizes_encoding_and_line_endings() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("nodes.conf");
         let text = "vars currentEpoch 0 lastVoteEpoch 0\n";

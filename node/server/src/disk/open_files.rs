@@ -1,4 +1,4 @@
-//! Operations of the file system, one at a time, and the files that are open.
+//! Execution of the data plane's file operations.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -14,13 +14,13 @@ use shoal_platform::system_text;
 
 use crate::context::lock;
 
-/// The files that are open. All lanes share them.
+/// The table of open files, shared by all disk threads.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpenFiles(Arc<Mutex<BTreeMap<FileKey, Arc<File>>>>);
 
 impl OpenFiles {
-    /// Does what is asked for. `file` is what it is about, if that was open when it was asked for.
-    pub(super) fn carry_out(
+    /// Executes an operation. `file` is its target, if that was open at submission.
+    pub(super) fn execute(
         &self,
         operation: DiskOperation,
         file: Option<Arc<File>>,
@@ -35,7 +35,6 @@ impl OpenFiles {
         })
     }
 
-    /// The file of this name, if it is open.
     pub(super) fn get(&self, file: FileKey) -> Option<Arc<File>> {
         lock(&self.0).get(&file).cloned()
     }
@@ -46,7 +45,7 @@ impl OpenFiles {
         key: FileKey,
         file: Option<Arc<File>>,
     ) -> io::Result<DiskDone> {
-        // The plane goes on after an `open` that failed only by its own mistake.
+        // The `open` may have completed after this operation was submitted.
         let file = file.or_else(|| self.get(key));
         let file = file.ok_or_else(|| io::Error::from(ErrorKind::NotFound));
         match operation {
@@ -55,7 +54,7 @@ impl OpenFiles {
             DiskOperation::SetLen { len, .. } => {
                 let file = file?;
                 file.set_len(len)?;
-                // What is written next must not leave a hole.
+                // Seek, so that the next write does not leave a hole.
                 (&*file).seek(SeekFrom::End(0))?;
             }
             DiskOperation::ReadAt { offset, len, .. } => return read(file?.as_ref(), offset, len),
@@ -66,11 +65,11 @@ impl OpenFiles {
     }
 
     fn attempt_on_closed(&self, operation: DiskOperation) -> io::Result<DiskDone> {
-        let mut how = OpenOptions::new();
-        how.mode(FILE_MODE);
+        let mut options = OpenOptions::new();
+        options.mode(FILE_MODE);
         match operation {
             DiskOperation::Create { file, path } => {
-                self.open(file, how.write(true).create(true).truncate(true), &path)?;
+                self.open(file, options.write(true).create(true).truncate(true), &path)?;
                 Ok(DiskDone::Done)
             }
             DiskOperation::CreateToReplace {
@@ -83,22 +82,22 @@ impl OpenFiles {
                 Ok(DiskDone::Done)
             }
             DiskOperation::OpenAppend { file, path } => {
-                self.open(file, how.append(true).create(true), &path)
+                self.open(file, options.append(true).create(true), &path)
             }
-            DiskOperation::OpenRead { file, path } => self.open(file, how.read(true), &path),
+            DiskOperation::OpenRead { file, path } => self.open(file, options.read(true), &path),
             other => on_closed(other),
         }
     }
 
-    fn open(&self, file: FileKey, how: &OpenOptions, path: &str) -> io::Result<DiskDone> {
-        let opened = how.open(path)?;
+    fn open(&self, file: FileKey, options: &OpenOptions, path: &str) -> io::Result<DiskDone> {
+        let opened = options.open(path)?;
         let len = opened.metadata()?.len();
         lock(&self.0).insert(file, Arc::new(opened));
         Ok(DiskDone::Opened { len })
     }
 }
 
-/// Operations that need no open file.
+/// Executes an operation that needs no open file.
 fn on_closed(operation: DiskOperation) -> io::Result<DiskDone> {
     match operation {
         DiskOperation::Rename { from, to } => {
@@ -107,7 +106,7 @@ fn on_closed(operation: DiskOperation) -> io::Result<DiskDone> {
         }
         DiskOperation::Remove { path } => remove(&path)?,
         DiskOperation::Discard { path } => {
-            // What cannot be shortened is removed as it is.
+            // Shrinking is only an optimization.
             let _ = shorten(&path);
             remove(&path)?;
         }
@@ -145,8 +144,8 @@ fn remove(path: &str) -> io::Result<()> {
     }
 }
 
-/// Gives the pages of a large file back in pieces. The kernel gives back a whole file without letting another thread have
-/// the processor, and for a log that grew to gigabytes that takes a while.
+/// Truncates a large file in steps. The kernel does not yield the CPU while it frees a file's
+/// pages, which is slow for an AOF of several gigabytes.
 fn shorten(path: &str) -> io::Result<()> {
     const PIECE: u64 = 4 * 1024 * 1024;
     let file = OpenOptions::new().write(true).open(path)?;
@@ -158,7 +157,7 @@ fn shorten(path: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// Reads until there are `len` bytes, or the file ends.
+/// Reads `len` bytes at `offset`, or fewer at the end of the file.
 fn read(file: &File, offset: u64, len: usize) -> io::Result<DiskDone> {
     let (metadata, mut size) = (file.metadata()?, len as u64);
     if metadata.is_file() {
@@ -198,51 +197,51 @@ mod tests {
         test(&OpenFiles::default(), &path);
     }
 
-    fn carry_out(files: &OpenFiles, operation: DiskOperation) -> Result<DiskDone, DiskError> {
-        files.carry_out(operation, None)
+    fn execute(files: &OpenFiles, operation: DiskOperation) -> Result<DiskDone, DiskError> {
+        files.execute(operation, None)
     }
 
     fn write(files: &OpenFiles, file: FileKey, text: &'static str) {
         let bytes = Bytes::from(text);
-        let done = carry_out(files, DiskOperation::Write { file, bytes });
+        let done = execute(files, DiskOperation::Write { file, bytes });
         assert_eq!(done, Ok(DiskDone::Done));
     }
 
     #[test]
-    fn what_is_read_stays_the_same_file_whatever_takes_its_name() {
+    fn open_reader_keeps_old_file_after_rename() {
         in_directory(|files, path_of| {
             let (old, new, reader) = (FileKey(1), FileKey(2), FileKey(3));
             for (file, name, text) in [(old, "a", "old"), (new, "b", "newer")] {
                 let path = path_of(name);
-                let made = carry_out(files, DiskOperation::Create { file, path });
+                let made = execute(files, DiskOperation::Create { file, path });
                 assert_eq!(made, Ok(DiskDone::Done));
                 write(files, file, text);
             }
             let (file, path) = (reader, path_of("a"));
-            let opened = carry_out(files, DiskOperation::OpenRead { file, path });
+            let opened = execute(files, DiskOperation::OpenRead { file, path });
             assert_eq!(opened, Ok(DiskDone::Opened { len: 3 }));
             let (from, to) = (path_of("b"), path_of("a"));
-            let renamed = carry_out(files, DiskOperation::Rename { from, to });
+            let renamed = execute(files, DiskOperation::Rename { from, to });
             assert_eq!(renamed, Ok(DiskDone::Done));
             let (offset, len) = (1, 10);
-            let read = carry_out(files, DiskOperation::ReadAt { file, offset, len });
+            let read = execute(files, DiskOperation::ReadAt { file, offset, len });
             let bytes = Bytes::from("ld");
             assert_eq!(read, Ok(DiskDone::Read { bytes }));
             let (path, offset, len) = (path_of("a"), 0, 10);
-            let read = carry_out(files, DiskOperation::Read { path, offset, len });
+            let read = execute(files, DiskOperation::Read { path, offset, len });
             let bytes = Bytes::from("newer");
             assert_eq!(read, Ok(DiskDone::Read { bytes }));
         });
     }
 
     #[test]
-    fn a_file_that_is_appended_to_tells_its_length() {
+    fn open_append_returns_file_length() {
         in_directory(|files, path| {
             let open = |file| DiskOperation::OpenAppend {
                 file,
                 path: path("log"),
             };
-            let opened = carry_out(files, open(FileKey(1)));
+            let opened = execute(files, open(FileKey(1)));
             assert_eq!(opened, Ok(DiskDone::Opened { len: 0 }));
             write(files, FileKey(1), "12345");
             let file = FileKey(1);
@@ -251,24 +250,24 @@ mod tests {
                 DiskOperation::SetLen { file, len: 4 },
                 DiskOperation::Close { file },
             ] {
-                assert_eq!(carry_out(files, operation), Ok(DiskDone::Done));
+                assert_eq!(execute(files, operation), Ok(DiskDone::Done));
             }
-            let opened = carry_out(files, open(FileKey(2)));
+            let opened = execute(files, open(FileKey(2)));
             assert_eq!(opened, Ok(DiskDone::Opened { len: 4 }));
         });
     }
 
     #[test]
-    fn a_file_that_is_cut_goes_on_at_its_end() {
+    fn write_after_truncation_continues_at_new_end() {
         in_directory(|files, path| {
             let (file, path) = (FileKey(1), path("log"));
             let create = DiskOperation::Create {
                 file,
                 path: path.clone(),
             };
-            assert_eq!(carry_out(files, create), Ok(DiskDone::Done));
+            assert_eq!(execute(files, create), Ok(DiskDone::Done));
             write(files, file, "1234");
-            let cut = carry_out(files, DiskOperation::SetLen { file, len: 2 });
+            let cut = execute(files, DiskOperation::SetLen { file, len: 2 });
             assert_eq!(cut, Ok(DiskDone::Done));
             write(files, file, "5");
             assert_eq!(fs::read(path).unwrap(), b"125");
@@ -276,48 +275,48 @@ mod tests {
     }
 
     #[test]
-    fn who_knew_a_file_before_it_was_closed_still_writes_it() {
+    fn write_submitted_before_close_succeeds() {
         in_directory(|files, path| {
             let (file, path) = (FileKey(1), path("log"));
             let open = DiskOperation::OpenAppend {
                 file,
                 path: path.clone(),
             };
-            assert_eq!(carry_out(files, open), Ok(DiskDone::Opened { len: 0 }));
+            assert_eq!(execute(files, open), Ok(DiskDone::Opened { len: 0 }));
             let known = files.get(file);
             let close = DiskOperation::Close { file };
-            assert_eq!(carry_out(files, close), Ok(DiskDone::Done));
+            assert_eq!(execute(files, close), Ok(DiskDone::Done));
             let bytes = Bytes::from("late");
-            let late = files.carry_out(DiskOperation::Write { file, bytes }, known);
+            let late = files.execute(DiskOperation::Write { file, bytes }, known);
             assert_eq!(late, Ok(DiskDone::Done));
             assert_eq!(fs::read(path).unwrap(), b"late");
-            let error = carry_out(files, DiskOperation::Sync { file }).unwrap_err();
+            let error = execute(files, DiskOperation::Sync { file }).unwrap_err();
             assert_eq!(error.kind, DiskErrorKind::NotFound);
         });
     }
 
     #[test]
-    fn a_large_file_that_is_discarded_is_gone() {
+    fn discard_removes_large_file() {
         in_directory(|files, path| {
             let path = path("log");
             File::create(&path).unwrap().set_len(10_000_001).unwrap();
             let discard = DiskOperation::Discard { path: path.clone() };
-            assert_eq!(carry_out(files, discard), Ok(DiskDone::Done));
+            assert_eq!(execute(files, discard), Ok(DiskDone::Done));
             assert!(!Path::new(&path).exists());
         });
     }
 
     #[test]
-    fn what_is_missing_is_told_from_other_errors() {
+    fn missing_file_is_not_found_but_removal_succeeds() {
         in_directory(|files, path| {
-            let missing = carry_out(files, DiskOperation::Length { path: path("x") });
+            let missing = execute(files, DiskOperation::Length { path: path("x") });
             let error = missing.unwrap_err();
             assert_eq!(error.kind, DiskErrorKind::NotFound);
             assert_eq!(error.text, "No such file or directory");
             for path in [path("x"), path("y")] {
-                let removed = carry_out(files, DiskOperation::Remove { path: path.clone() });
+                let removed = execute(files, DiskOperation::Remove { path: path.clone() });
                 assert_eq!(removed, Ok(DiskDone::Done));
-                let discarded = carry_out(files, DiskOperation::Discard { path });
+                let discarded = execute(files, DiskOperation::Discard { path });
                 assert_eq!(discarded, Ok(DiskDone::Done));
             }
         });

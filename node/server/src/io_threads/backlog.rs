@@ -1,4 +1,4 @@
-//! Output that has left the plane, and that the system has not taken yet.
+//! Client output that a worker holds until the socket accepts it.
 
 use std::collections::VecDeque;
 
@@ -8,33 +8,33 @@ use shoal_core::ClientId;
 use super::WINDOW;
 use crate::clients::{ClientTable, Outputs};
 
-/// Pieces are joined up to this length, so that a client that has fallen behind does not cost a write for each reply.
+/// Chunks are merged up to this many bytes, so that a slow client needs fewer writes.
 const JOINED_MAX: usize = 16 * 1024;
 
 /// The backlogs of all clients of a worker.
 #[derive(Debug, Default)]
 pub(super) struct Backlogs {
     table: ClientTable<Backlog>,
-    /// What the data thread is to be told, in this order.
-    news: VecDeque<(ClientId, Progress)>,
+    /// Progress reports to send to the data thread, in order.
+    reports: VecDeque<(ClientId, Progress)>,
 }
 
-/// That of one client.
+/// The unsent output of one client.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    pieces: VecDeque<Bytes>,
-    /// How much of the client's window the data thread believes to be in use.
+    chunks: VecDeque<Bytes>,
+    /// Bytes of the client's [`WINDOW`] that the data thread counts as in use.
     owed: usize,
-    /// How much it believes to wait here.
-    told: usize,
+    /// The backlog size last reported to the data thread, in bytes.
+    reported: usize,
 }
 
-/// How far a client is with its output.
+/// A report on the state of a client's output.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Progress {
-    /// The system takes no more of it, and so many bytes wait.
+    /// The socket is full, and this many bytes are pending.
     Blocked(usize),
-    /// Nothing waits, and so many bytes of its window are free again.
+    /// The backlog is empty, and this many bytes of the window are free again.
     Done(usize),
 }
 
@@ -47,18 +47,18 @@ impl Backlogs {
         self.table.remove(client).unwrap_or_default()
     }
 
-    /// Appends output that the worker took from the plane itself.
+    /// Appends output without counting it against the window, as for inline replies.
     pub(super) fn push(&mut self, client: ClientId, bytes: Bytes) {
-        let Some(Backlog { pieces, .. }) = self.table.get_mut(client) else {
+        let Some(Backlog { chunks, .. }) = self.table.get_mut(client) else {
             return;
         };
-        match pieces.back_mut() {
+        match chunks.back_mut() {
             Some(last) if last.len() + bytes.len() <= JOINED_MAX => {
                 let mut joined = BytesMut::from(std::mem::take(last));
                 joined.extend_from_slice(&bytes);
                 *last = joined.freeze();
             }
-            _ => pieces.push_back(bytes),
+            _ => chunks.push_back(bytes),
         }
     }
 
@@ -70,40 +70,48 @@ impl Backlogs {
         }
     }
 
-    /// What the data thread is to be told next.
+    /// Removes and returns the oldest progress report.
     pub(super) fn next_progress(&mut self) -> Option<(ClientId, Progress)> {
-        self.news.pop_front()
+        self.reports.pop_front()
     }
 }
 
 impl Outputs for Backlogs {
     fn output(&self, client: ClientId) -> &[u8] {
-        let front = self.table.get(client).and_then(|it| it.pieces.front());
-        front.map_or(&[], |piece| piece)
+        let front = self.table.get(client).and_then(|it| it.chunks.front());
+        front.map_or(&[], |chunk| chunk)
     }
 
     fn written(&mut self, client: ClientId, len: usize) {
-        let Some(Backlog { pieces, owed, told }) = self.table.get_mut(client) else {
+        let Some(Backlog {
+            chunks,
+            owed,
+            reported,
+        }) = self.table.get_mut(client)
+        else {
             return;
         };
-        pieces.pop_front_if(|piece| {
-            piece.advance(len);
-            piece.is_empty()
+        chunks.pop_front_if(|chunk| {
+            chunk.advance(len);
+            chunk.is_empty()
         });
-        // Each report wakes the data thread, so small ones are saved up.
-        if pieces.is_empty() && (std::mem::take(told) > 0 || *owed >= WINDOW / 4) {
+        // Each report wakes the data thread, so small ones are accumulated.
+        if chunks.is_empty() && (std::mem::take(reported) > 0 || *owed >= WINDOW / 4) {
             let progress = Progress::Done(std::mem::take(owed));
-            self.news.push_back((client, progress));
+            self.reports.push_back((client, progress));
         }
     }
 
     fn blocked(&mut self, client: ClientId) {
-        let Some(Backlog { pieces, told, .. }) = self.table.get_mut(client) else {
+        let Some(Backlog {
+            chunks, reported, ..
+        }) = self.table.get_mut(client)
+        else {
             return;
         };
-        let waiting = pieces.iter().map(Bytes::len).sum();
-        if std::mem::replace(told, waiting) != waiting {
-            self.news.push_back((client, Progress::Blocked(waiting)));
+        let waiting = chunks.iter().map(Bytes::len).sum();
+        if std::mem::replace(reported, waiting) != waiting {
+            self.reports.push_back((client, Progress::Blocked(waiting)));
         }
     }
 }

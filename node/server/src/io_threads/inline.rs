@@ -1,7 +1,7 @@
-//! A visit: an I/O thread executes what its clients said itself, if no other thread calls the plane at that moment.
+//! Inline execution: an I/O thread executes its own batch if the data plane is free.
 //!
-//! To hand a request to a thread that sleeps, and to be woken for the reply, takes longer than most commands do. So the data thread is woken
-//! only for what a visitor cannot do, or when the plane is busy anyway.
+//! Waking the data thread and being woken for the reply takes longer than most commands. The data
+//! thread is therefore used only for deferred work, or when the plane is already busy.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -15,53 +15,52 @@ use super::backlog::Backlogs;
 use crate::clients::{Batch, Outputs};
 use crate::driver::Shared;
 
-/// How often a visitor looks whether the plane is free. Most calls take less time than to wake a thread.
-const KNOCKS: u32 = 100;
+/// Number of `try_lock` attempts. Most calls to the plane are shorter than a thread wake-up.
+const LOCK_SPINS: u32 = 100;
 
-/// What visitors tell the data thread.
+/// Notifications to the data thread about activity and deferred work.
 #[derive(Debug, Default)]
-pub(crate) struct Host {
-    /// Something was done since the memory was last looked at.
-    stirred: AtomicBool,
-    /// Rings when that begins.
-    stir: Notify,
-    /// Rings when a visitor has left something to be done.
-    left: Notify,
+pub(crate) struct Notifier {
+    /// Whether the plane has been active since memory statistics were last read.
+    active: AtomicBool,
+    /// Notified when `active` becomes true.
+    activated: Notify,
+    /// Notified when inline execution defers work to the data thread.
+    deferred: Notify,
 }
 
-impl Host {
-    /// Something is done.
-    pub(crate) fn stir(&self) {
-        if !self.stirred.load(Ordering::Relaxed) && !self.stirred.swap(true, Ordering::Relaxed) {
-            self.stir.notify_one();
+impl Notifier {
+    pub(crate) fn mark_active(&self) {
+        if !self.active.load(Ordering::Relaxed) && !self.active.swap(true, Ordering::Relaxed) {
+            self.activated.notify_one();
         }
     }
 
-    /// Waits until something is done.
-    pub(crate) async fn stirred(&self) {
-        self.stir.notified().await;
+    /// Waits until the plane is marked active.
+    pub(crate) async fn active(&self) {
+        self.activated.notified().await;
     }
 
-    /// From now on [`Self::stirred`] waits again.
-    pub(crate) fn calm_down(&self) {
-        self.stirred.store(false, Ordering::Relaxed);
+    /// Clears the activity flag, so that the next activity notifies again.
+    pub(crate) fn clear_active(&self) {
+        self.active.store(false, Ordering::Relaxed);
     }
 
-    /// Waits until a visitor has left something to be done.
-    pub(crate) async fn left(&self) {
-        self.left.notified().await;
+    /// Waits until inline execution has deferred work.
+    pub(crate) async fn deferred(&self) {
+        self.deferred.notified().await;
     }
 }
 
-/// What an I/O thread needs to visit the plane.
+/// An I/O thread's handle for executing commands inline.
 #[derive(Clone)]
-pub(crate) struct Visitor {
+pub(crate) struct InlineExecutor {
     pub(crate) plane: Shared<DataPlane>,
     pub(crate) clock: Clock,
-    pub(crate) host: Arc<Host>,
+    pub(crate) notifier: Arc<Notifier>,
 }
 
-impl Visitor {
+impl InlineExecutor {
     /// Executes a batch inline and takes the replies, unless they must wait for the AOF or a replica.
     ///
     /// `unanswered` counts the answers in transit from the data thread to this worker, which later
@@ -72,37 +71,37 @@ impl Visitor {
         backlogs: &mut Backlogs,
         unanswered: &AtomicUsize,
     ) -> bool {
-        let knock = |_| {
+        let try_lock = |_| {
             let plane = self.plane.try_lock();
             if plane.is_none() {
                 std::hint::spin_loop();
             }
             plane
         };
-        let Some(mut plane) = (0..KNOCKS).find_map(knock) else {
+        let Some(mut plane) = (0..LOCK_SPINS).find_map(try_lock) else {
             return false;
         };
         if unanswered.load(Ordering::Relaxed) > 0 || !plane.accepts_visitors() {
             return false;
         }
         let now = self.clock.now();
-        let mut is_left = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
+        let mut has_deferred = plane.handle_inputs_as_visitor(now, batch.buffer(), batch.inputs());
         let may_reply = plane.may_reply_inline();
         for client in batch.inputs().iter().map(|input| input.client) {
-            // What a slow client does not take, the data thread sends as its window allows.
+            // The data thread sends the remaining output as the client's window allows.
             if may_reply
                 && backlogs.output(client).is_empty()
                 && let Some(bytes) = plane.take_output(client, WINDOW)
             {
                 backlogs.push(client, bytes);
             }
-            is_left |= plane.announce_output(client);
+            has_deferred |= plane.announce_output(client);
         }
-        is_left |= plane.has_become_due();
+        has_deferred |= plane.has_become_due();
         drop(plane);
-        self.host.stir();
-        if is_left {
-            self.host.left.notify_one();
+        self.notifier.mark_active();
+        if has_deferred {
+            self.notifier.deferred.notify_one();
         }
         true
     }

@@ -1,16 +1,18 @@
-//! `io-threads`: threads that read, decrypt, encrypt and write for clients, so that the plane is only asked to execute.
+//! The I/O threads (`io-threads`), which read, write and encrypt for clients.
 //!
-//! Each connection belongs to one [worker]. If the plane is free, the worker executes a batch itself ([`inline`](mod@inline)). Otherwise it hands
-//! the batch over: the data thread executes it, and sends the replies back with the empty batch.
+//! Each connection belongs to one [worker]. If the data plane is free, the worker executes a batch
+//! [inline](mod@inline). Otherwise the data thread executes it and returns it with the replies.
 //!
-//! Both queues are bounded by credit. A worker has a few batches, and stops reading while the data thread has them all. A client gets
-//! a [`WINDOW`] of its output ahead at most. If it does not read, the rest waits in the plane, which counts both for its limits.
+//! Both queues are bounded by credit. A worker has a few batches, and stops reading while the data
+//! thread holds them all. At most one [`WINDOW`] of a client's output is in transit. The rest stays
+//! in the data plane, which counts both parts toward the output buffer limit.
 //!
-//! Only as many workers serve as the load needs (the [`scaling`]). A connection moves to its home in the crew when it is next answered:
-//! its worker reports that it is astray, the data thread holds its output back and lets it leave, and then gives it to the other.
+//! The number of active workers follows the load ([`scaling`]). A connection migrates to its
+//! assigned worker when it next has output: the old worker reports it, and the data thread pauses
+//! its output, requests the connection, and passes it to the new worker.
 //!
-//! Replica connections move to the data thread in the same way. That thread writes the AOF and the
-//! replication stream before it sends replies to the workers, so a write is never acknowledged
+//! Replica connections migrate to the data thread in the same way. That thread writes the AOF and
+//! the replication stream before it sends replies to the workers, so a write is never acknowledged
 //! earlier than it would be without I/O threads.
 
 mod backlog;
@@ -27,58 +29,57 @@ use tokio::runtime::Handle;
 use crate::clients::{Batch, ClientStream, Close};
 use backlog::{Backlog, Progress};
 
-pub(crate) use inline::{Host, Visitor};
+pub(crate) use inline::{InlineExecutor, Notifier};
 pub(crate) use pool::{IoThreads, serve};
 
-/// How much of a client's output may be on its way to the worker of its connection, or wait there.
+/// Maximum bytes of a client's output that are in transit to its worker or buffered there.
 const WINDOW: usize = 1024 * 1024;
 
-/// What a worker tells the data thread.
+/// A message from a worker to the data thread.
 enum Report {
-    /// What its clients said.
+    /// Client input to execute.
     Batch(Batch),
-    /// How far a client is with its output.
     Progress(ClientId, Progress),
-    /// It has used so many percent of a processor lately.
+    /// The worker's recent CPU usage, in percent.
     Load(usize),
-    /// A client belongs to another worker.
-    Astray(ClientId),
-    /// The answer to [`Part::Leave`]. Without a connection the client stays.
-    Left(ClientId, Option<Traveller>),
-    /// A connection has done its TLS handshake, and wants to be served.
+    /// The client is assigned to another worker and should migrate.
+    Misplaced(ClientId),
+    /// The response to [`Part::Leave`]. `None` means that the connection stays.
+    Left(ClientId, Option<MovedConnection>),
+    /// A connection has completed its TLS handshake and awaits admission.
     Secured(Box<dyn ClientStream>, PeerInfo),
 }
 
-/// What the data thread tells a worker.
+/// A message from the data thread to a worker.
 enum Order {
-    /// The connection of a client that was admitted.
+    /// Serve the connection of an admitted client.
     Serve(ClientId, std::net::TcpStream),
-    /// A connection that needs a TLS handshake first.
+    /// Perform the TLS handshake for a new connection.
     Handshake(std::net::TcpStream, PeerInfo, Permit),
-    /// The client of [`Report::Secured`] was admitted, or that of [`Report::Left`] arrives.
-    Adopt(ClientId, Traveller),
-    /// How many workers serve clients.
-    CrewSize(usize),
+    /// Take over a connection after [`Report::Secured`] or [`Report::Left`].
+    Adopt(ClientId, MovedConnection),
+    /// The number of active workers.
+    ActiveCount(usize),
     /// The value of the option `io-uring`.
     UseRing(bool),
-    /// What clients get, and a batch that was executed.
+    /// Output and instructions for clients, and an executed batch to reuse.
     Answer(Vec<(ClientId, Part)>, Option<Batch>),
 }
 
-/// What one client gets.
+/// Output or an instruction for one client.
 enum Part {
     Output(Bytes),
     Close(Close),
-    /// The system may wait for more before it sends a little to this client.
+    /// Disable `TCP_NODELAY`.
     MergeWrites,
-    /// Its connection is to go to the worker of this runtime.
+    /// Release the connection for migration to the worker with this runtime.
     Leave(Handle),
-    /// Its connection is to go to the data thread, which has no backlog for unwritten output.
+    /// Release the connection to the data thread, but only if it has no unsent output.
     LeaveWithoutBacklog(Handle),
 }
 
-/// A connection on its way to a worker, whose runtime watches it already.
-struct Traveller {
+/// A migrating connection, already registered with the runtime of its destination.
+struct MovedConnection {
     stream: Box<dyn ClientStream>,
     backlog: Backlog,
 }

@@ -1,4 +1,4 @@
-//! The workers as the data thread sees them.
+//! The data thread's side of the I/O thread pool.
 
 use std::future::poll_fn;
 use std::io;
@@ -15,22 +15,22 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::oneshot;
 
 use super::backlog::{Backlog, Progress};
-use super::scaling::{Crew, home_of};
-use super::{Order, Part, Report, Traveller, Visitor, WINDOW, worker};
+use super::scaling::{ActiveWorkers, assigned_worker};
+use super::{InlineExecutor, MovedConnection, Order, Part, Report, WINDOW, worker};
 use crate::clients::{self, Batch, ClientTable, Close, Connections};
 use crate::data::Data;
 use crate::fairness::continue_after_others;
-use crate::outbox::Bell;
+use crate::outbox::TaskWaker;
 use crate::tls::Tls;
 
-/// How many reports are taken before other tasks of the data thread get a turn.
-const REPORTS_PER_TURN: usize = 16;
-/// How much a connection gets for its last write: more than the system takes at once.
+/// Maximum number of worker reports handled before other tasks run.
+const REPORTS_PER_POLL: usize = 16;
+/// Maximum output for the final write to a closing client. Exceeds what a socket accepts at once.
 const LAST_WRITE_MAX: usize = 8 * WINDOW;
 
-/// How many threads `io-threads auto` means on so many processors, the data thread included.
+/// Returns the thread count for `io-threads auto`, including the data thread.
 ///
-/// One processor is left to the kernel, the bus and the disk. A single worker would only move the work of the data thread.
+/// One CPU is left to the kernel, the bus and the disk. A single worker would gain nothing.
 fn count_for(processors: usize) -> usize {
     match processors {
         0..4 => 1,
@@ -38,23 +38,23 @@ fn count_for(processors: usize) -> usize {
     }
 }
 
-/// The workers, and which client belongs to which.
+/// The workers and the assignment of clients to them.
 pub(crate) struct IoThreads {
     threads: Vec<Thread>,
-    crew: Crew,
-    /// How many TLS handshakes were given out.
+    active: ActiveWorkers,
+    /// Number of TLS handshakes dispatched, for round-robin assignment.
     handshakes: usize,
     clients: ClientTable<RemoteClient>,
     /// Clients that may have output.
     announced: Vec<ClientId>,
-    /// Clients that have had their last output, of which the plane is yet to hear.
+    /// Closed clients that have not yet been reported to the plane.
     ended: Vec<ClientId>,
     reporter: UnboundedSender<(usize, Report)>,
     reports: UnboundedReceiver<(usize, Report)>,
     /// Wakes [`serve`].
-    bell: Bell,
+    waker: TaskWaker,
     tls: Tls,
-    visitor: Visitor,
+    executor: InlineExecutor,
 }
 
 struct Thread {
@@ -62,25 +62,25 @@ struct Thread {
     runtime: Handle,
     /// Dropping it stops the worker.
     _stop: oneshot::Sender<()>,
-    /// What its clients get with the next answer.
+    /// The contents of the next [`Order::Answer`].
     parts: Vec<(ClientId, Part)>,
-    /// How many answers with parts it has not taken yet.
+    /// Number of non-empty [`Order::Answer`] messages that the worker has not yet processed.
     unanswered: Arc<AtomicUsize>,
 }
 
 /// A client whose connection belongs to a worker.
 struct RemoteClient {
     thread: usize,
-    /// Bytes of its output that it has not taken yet, as far as the data thread knows.
+    /// Bytes sent to the worker that it has not yet reported as written.
     in_flight: usize,
-    /// The system takes no more of its output.
+    /// The client's socket is full.
     is_blocked: bool,
     /// The thread that the connection is migrating to.
     moves_to: Option<Destination>,
     /// The client is a replica, and its migration to the data thread has been attempted.
     is_replica: bool,
     is_announced: bool,
-    /// What its worker is yet to be told.
+    /// A close request not yet sent to the worker.
     close: Option<Close>,
     merges_writes: bool,
 }
@@ -93,41 +93,39 @@ enum Destination {
 }
 
 impl IoThreads {
-    pub(crate) fn new(tls: Tls, visitor: Visitor) -> Self {
+    pub(crate) fn new(tls: Tls, executor: InlineExecutor) -> Self {
         let (reporter, reports) = unbounded_channel();
         Self {
             threads: Vec::new(),
-            crew: Crew::default(),
+            active: ActiveWorkers::default(),
             handshakes: 0,
             clients: ClientTable::default(),
             announced: Vec::new(),
             ended: Vec::new(),
             reporter,
             reports,
-            bell: Bell::default(),
+            waker: TaskWaker::default(),
             tls,
-            visitor,
+            executor,
         }
     }
 
-    /// Follows `io-threads` and the options that go with it. Returns how many threads that means, the data thread included: with 1
-    /// that serves new clients, with more it only executes.
-    ///
-    /// # Errors
-    /// What the system says.
+    /// Applies `io-threads` and related options. Returns the thread count including the data
+    /// thread, which serves new clients only if the count is 1. Fails if a thread cannot start.
     pub(crate) fn follow(&mut self, config: &Config) -> io::Result<usize> {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         let io_threads = config.io_threads().unwrap_or(count_for(processors));
         let workers = io_threads.saturating_sub(1);
         self.start_workers(workers)?;
-        match config.io_threads_always_active() {
-            true => self.crew.fix(workers),
-            false => self.crew.follow_load(workers, processors),
+        if config.io_threads_always_active() {
+            self.active.fix(workers);
+        } else {
+            self.active.follow_load(workers, processors);
         }
         for thread in &self.threads {
             thread.order(Order::UseRing(config.io_uring()));
         }
-        self.tell_crew_size();
+        self.send_active_count();
         Ok(io_threads)
     }
 
@@ -142,7 +140,7 @@ impl IoThreads {
                 unanswered: unanswered.clone(),
             };
             let (_stop, stopped) = oneshot::channel();
-            let runtime = worker::start(queues, self.tls.clone(), self.visitor.clone(), stopped)?;
+            let runtime = worker::start(queues, self.tls.clone(), self.executor.clone(), stopped)?;
             self.threads.push(Thread {
                 orders,
                 runtime,
@@ -155,41 +153,41 @@ impl IoThreads {
     }
 
     fn note_load(&mut self, thread: usize, percent: usize) {
-        let before = self.crew.size();
-        self.crew
-            .note_load(thread, percent, self.visitor.clock.instant());
-        if self.crew.size() != before {
-            self.tell_crew_size();
+        let before = self.active.size();
+        self.active
+            .note_load(thread, percent, self.executor.clock.instant());
+        if self.active.size() != before {
+            self.send_active_count();
         }
     }
 
-    fn tell_crew_size(&self) {
+    fn send_active_count(&self) {
         for thread in &self.threads {
-            thread.order(Order::CrewSize(self.crew.size()));
+            thread.order(Order::ActiveCount(self.active.size()));
         }
     }
 
-    /// Whether new clients are served by workers.
+    /// Returns whether workers serve new clients.
     pub(crate) const fn are_on(&self) -> bool {
-        self.crew.size() > 0
+        self.active.size() > 0
     }
 
-    /// Whether replies are on their way to a worker.
+    /// Returns whether replies are in transit to a worker.
     pub(crate) fn has_output(&self) -> bool {
         let waits = |thread: &Thread| thread.unanswered.load(Ordering::Relaxed) > 0;
         self.threads.iter().any(waits)
     }
 
-    /// Gives a client that was admitted to its worker. They must [be on](Self::are_on).
+    /// Passes an admitted client to its worker. Requires [`Self::are_on`].
     pub(crate) fn serve(&mut self, client: ClientId, stream: std::net::TcpStream) {
-        let thread = home_of(client, self.crew.size());
+        let thread = assigned_worker(client, self.active.size());
         self.add(client, thread.unwrap_or(0), Order::Serve(client, stream));
     }
 
-    /// Gives a TLS connection to the next worker: it is no client yet, and has no home.
+    /// Dispatches a TLS handshake round-robin, because the connection has no client ID yet.
     pub(crate) fn secure(&mut self, stream: std::net::TcpStream, peer: PeerInfo, permit: Permit) {
         self.handshakes = self.handshakes.wrapping_add(1);
-        self.threads[self.handshakes % self.crew.size()]
+        self.threads[self.handshakes % self.active.size()]
             .order(Order::Handshake(stream, peer, permit));
     }
 
@@ -208,10 +206,10 @@ impl IoThreads {
         self.clients.insert(client, remote);
     }
 
-    /// The client has output. As with the two methods that follow, clients of the data thread are ignored.
+    /// Queues a client that has output. Like the methods below, ignores data-thread clients.
     pub(crate) fn announce(&mut self, client: ClientId) {
         if self.queue(client) && self.announced.len() == 1 {
-            self.bell.ring();
+            self.waker.wake();
         }
     }
 
@@ -229,7 +227,7 @@ impl IoThreads {
         }
     }
 
-    /// Returns whether the client was not in the queue yet.
+    /// Queues a client for output collection. Returns whether it was newly queued.
     fn queue(&mut self, client: ClientId) -> bool {
         let remote = self.clients.get_mut(client);
         let is_new = remote.is_some_and(|it| !std::mem::replace(&mut it.is_announced, true));
@@ -237,7 +235,7 @@ impl IoThreads {
         is_new
     }
 
-    /// Returns how many bytes wait at the worker, if the plane has to hear that.
+    /// Applies a progress report. Returns the worker's backlog size if the plane needs an update.
     fn note_progress(&mut self, client: ClientId, progress: Progress) -> Option<usize> {
         let remote = self.clients.get_mut(client)?;
         match progress {
@@ -254,38 +252,38 @@ impl IoThreads {
         }
     }
 
-    /// Lets a client leave for its home, behind all output that its worker was sent.
-    fn send_home(&mut self, client: ClientId) {
+    /// Starts migrating a client to its assigned worker, after the output already sent.
+    fn start_migration(&mut self, client: ClientId) {
         if let Some(remote) = self.clients.get_mut(client)
-            && let Some(home) = home_of(client, self.crew.size())
-            && home != remote.thread
+            && let Some(target) = assigned_worker(client, self.active.size())
+            && target != remote.thread
             && remote.moves_to.is_none()
         {
-            remote.moves_to = Some(Destination::Worker(home));
-            let runtime = self.threads[home].runtime.clone();
+            remote.moves_to = Some(Destination::Worker(target));
+            let runtime = self.threads[target].runtime.clone();
             self.threads[remote.thread].push(client, Part::Leave(runtime));
         }
     }
 
-    /// Completes a connection migration. Without a `traveller` the client stays with its worker.
+    /// Completes a connection migration. If `moved` is `None`, the client stays with its worker.
     ///
     /// `local` holds the data thread's own connections.
-    fn end_move(
+    fn finish_migration(
         &mut self,
         client: ClientId,
-        traveller: Option<Traveller>,
+        moved: Option<MovedConnection>,
         local: &mut Connections,
     ) {
         let Some(remote) = self.clients.get_mut(client) else {
             return;
         };
-        match remote.moves_to.take().zip(traveller) {
-            Some((Destination::Worker(home), traveller)) => {
-                remote.thread = home;
-                self.threads[home].order(Order::Adopt(client, traveller));
+        match remote.moves_to.take().zip(moved) {
+            Some((Destination::Worker(target), moved)) => {
+                remote.thread = target;
+                self.threads[target].order(Order::Adopt(client, moved));
             }
-            Some((Destination::DataThread, traveller)) => {
-                local.add(client, traveller.stream);
+            Some((Destination::DataThread, moved)) => {
+                local.add(client, moved.stream);
                 local.announce(client);
                 if remote.merges_writes {
                     local.merge_writes(client);
@@ -300,7 +298,7 @@ impl IoThreads {
         self.queue(client);
     }
 
-    /// Takes the output of announced clients from the plane, as far as their windows allow.
+    /// Takes the output of queued clients from the plane, up to each client's window.
     fn collect(&mut self, plane: &mut DataPlane) {
         for client in self.announced.drain(..) {
             let Some(remote) = self.clients.get_mut(client) else {
@@ -338,7 +336,7 @@ impl IoThreads {
             {
                 thread.push(client, Part::Close(close));
             }
-            // As without threads, the next command finds it gone.
+            // The next command must see the client as closed, as it would without I/O threads.
             if is_last {
                 self.clients.remove(client);
                 self.ended.push(client);
@@ -346,16 +344,16 @@ impl IoThreads {
         }
     }
 
-    /// A client says nothing more: it is to get what there is, and to be forgotten.
+    /// Handles a client's EOF: sends the pending output and closes the connection.
     fn end(&mut self, client: ClientId) {
-        // A worker gives no connection away that has ended.
+        // A worker never releases a disconnected client, so cancel any migration.
         if let Some(remote) = self.clients.get_mut(client) {
             remote.moves_to = None;
         }
         self.close(client, Close::Now);
     }
 
-    /// Sends what was collected, and gives a worker its batch back.
+    /// Sends the collected output to the workers, and returns an executed batch to its owner.
     fn answer(&mut self, mut executed: Option<(usize, Batch)>) {
         for (number, thread) in self.threads.iter_mut().enumerate() {
             let batch = executed.take_if(|(owner, _)| *owner == number);
@@ -369,11 +367,12 @@ impl IoThreads {
 
 impl Thread {
     fn order(&self, order: Order) {
-        // It ends with the process only.
+        // A worker exits only when the node stops.
         let _ = self.orders.send(order);
     }
 
-    /// Output is pushed while the plane is locked: so a visitor sees the count before it could take later output of the same client.
+    /// Queues a part. Output is queued under the plane's lock, so inline execution sees
+    /// `unanswered` before it can take later output of the same client.
     fn push(&mut self, client: ClientId, part: Part) {
         if self.parts.is_empty() {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
@@ -382,12 +381,12 @@ impl Thread {
     }
 }
 
-/// Executes what workers hand over and sends them the output of their clients, for as long as the node runs.
+/// Handles worker reports and sends client output to the workers until the node stops.
 pub(crate) async fn serve(data: Rc<Data>) {
-    let pool = &data.shell.io_threads;
+    let pool = &data.io.io_threads;
     poll_fn(|cx| {
-        pool.borrow().bell.listen(cx.waker());
-        for _ in 0..REPORTS_PER_TURN {
+        pool.borrow().waker.register(cx.waker());
+        for _ in 0..REPORTS_PER_POLL {
             let Poll::Ready(Some((thread, report))) = pool.borrow_mut().reports.poll_recv(cx)
             else {
                 answer(&data, None);
@@ -403,15 +402,16 @@ pub(crate) async fn serve(data: Rc<Data>) {
                     }
                 }
                 Report::Load(percent) => pool.borrow_mut().note_load(thread, percent),
-                Report::Astray(client) => pool.borrow_mut().send_home(client),
-                Report::Left(client, traveller) => {
-                    let connections = &mut data.shell.connections.borrow_mut();
-                    pool.borrow_mut().end_move(client, traveller, connections);
+                Report::Misplaced(client) => pool.borrow_mut().start_migration(client),
+                Report::Left(client, moved) => {
+                    let connections = &mut data.io.connections.borrow_mut();
+                    pool.borrow_mut()
+                        .finish_migration(client, moved, connections);
                 }
                 Report::Secured(stream, peer) => {
                     if let Some((client, stream)) = clients::admit(&data, stream, peer) {
                         let backlog = Backlog::default();
-                        let order = Order::Adopt(client, Traveller { stream, backlog });
+                        let order = Order::Adopt(client, MovedConnection { stream, backlog });
                         pool.borrow_mut().add(client, thread, order);
                     }
                 }
@@ -425,7 +425,7 @@ pub(crate) async fn serve(data: Rc<Data>) {
 }
 
 fn execute(data: &Rc<Data>, thread: usize, batch: Batch) {
-    let pool = &data.shell.io_threads;
+    let pool = &data.io.io_threads;
     for (inputs, ended) in batch.runs() {
         for input in inputs {
             pool.borrow_mut().queue(input.client);
@@ -443,12 +443,12 @@ fn answer(data: &Rc<Data>, executed: Option<(usize, Batch)>) {
     collect(data);
     // The collected replies may acknowledge writes, which go to the replicas first.
     clients::write(data);
-    data.shell.io_threads.borrow_mut().answer(executed);
+    data.io.io_threads.borrow_mut().answer(executed);
 }
 
-/// Takes all output that is announced. The end of one connection may give other clients more.
+/// Collects all queued output. Loops, because closing a client may produce output for others.
 fn collect(data: &Rc<Data>) {
-    let pool = &data.shell.io_threads;
+    let pool = &data.io.io_threads;
     while !pool.borrow().announced.is_empty() {
         data.take_output(|plane| pool.borrow_mut().collect(plane));
         let next_ended = || pool.borrow_mut().ended.pop();
@@ -461,7 +461,7 @@ fn collect(data: &Rc<Data>) {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn small_machines_get_no_workers_and_large_ones_a_few() {
+    fn auto_thread_count_is_one_below_four_cpus_and_at_most_eight() {
         let counts = [1, 2, 3, 4, 8, 64].map(super::count_for);
         assert_eq!(counts, [1, 1, 1, 3, 7, 8]);
     }

@@ -1,7 +1,8 @@
-//! How many of the workers serve clients.
+//! Scales the number of active I/O threads with the load.
 //!
-//! A worker with little to do sleeps after each request, and to wake it costs as much as the request does. So clients share as few
-//! workers as can serve them. As long as one can, their commands are also executed in the order of their arrival, as without threads.
+//! A lightly loaded worker sleeps after each request, and waking it costs as much as the request,
+//! so clients share as few workers as possible. One worker also preserves the arrival order of
+//! commands across clients.
 
 use std::time::Duration;
 
@@ -9,65 +10,64 @@ use rustix::time::{ClockId, clock_gettime};
 use shoal_core::ClientId;
 use shoal_slots::Instant;
 
-/// For how long a load is measured, at least.
+/// Minimum duration of a load measurement.
 const PERIOD: Duration = Duration::from_millis(100);
-/// A worker that has not told its load for so long sleeps.
-const ASLEEP_AFTER: Duration = Duration::from_millis(300);
-/// Another worker joins when they are busier than this on average, in percent of a processor.
-const BUSY: usize = 75;
-/// One leaves when the others would be less busy than this without it. The gap keeps clients from going to and fro.
-const CALM: usize = 50;
+/// A worker that has not reported its load for this long counts as idle.
+const IDLE_AFTER: Duration = Duration::from_millis(300);
+/// Average CPU percentage above which another worker is activated.
+const SCALE_UP: usize = 75;
+/// A worker is deactivated if the rest would stay below this percentage. The gap avoids flapping.
+const SCALE_DOWN: usize = 50;
 
-/// The worker of a client in a crew of this size. Clients have consecutive indices, so each worker gets its share.
-pub(super) const fn home_of(client: ClientId, size: usize) -> Option<usize> {
+/// Returns a client's worker among `size` active ones. Client indices are dense, so this is even.
+pub(super) const fn assigned_worker(client: ClientId, size: usize) -> Option<usize> {
     client.index().checked_rem(size)
 }
 
-/// The workers that clients belong to: the first ones.
+/// The number of active workers, which are those with indices below `size`.
 #[derive(Debug, Default)]
-pub(super) struct Crew {
+pub(super) struct ActiveWorkers {
     size: usize,
-    least: usize,
-    most: usize,
-    /// What each worker has said last, and when.
+    min: usize,
+    max: usize,
+    /// Each worker's last reported CPU percentage, and the time of the report.
     loads: Vec<(usize, Instant)>,
 }
 
-impl Crew {
-    /// Zero if the data thread serves new clients itself.
+impl ActiveWorkers {
+    /// Returns the number of active workers, or 0 if the data thread serves new clients.
     pub(super) const fn size(&self) -> usize {
         self.size
     }
 
-    /// There are so many workers, on so many processors. One processor is left to the data thread: more workers would only take
-    /// turns.
+    /// Scales with the load, up to `workers`. One of the CPUs is left to the data thread.
     pub(super) fn follow_load(&mut self, workers: usize, processors: usize) {
-        self.least = workers.min(1);
-        self.most = workers.min(processors.saturating_sub(1)).max(self.least);
-        self.size = self.size.clamp(self.least, self.most);
+        self.min = workers.min(1);
+        self.max = workers.min(processors.saturating_sub(1)).max(self.min);
+        self.size = self.size.clamp(self.min, self.max);
     }
 
-    /// So many workers serve, whatever the load.
+    /// Keeps all `workers` active regardless of the load.
     pub(super) const fn fix(&mut self, workers: usize) {
-        (self.size, self.least, self.most) = (workers, workers, workers);
+        (self.size, self.min, self.max) = (workers, workers, workers);
     }
 
-    /// A worker has used so many percent of a processor lately.
+    /// Records a worker's recent CPU usage and recomputes the number of active workers.
     pub(super) fn note_load(&mut self, worker: usize, percent: usize, now: Instant) {
         if self.loads.len() <= worker {
             self.loads.resize(worker + 1, (0, now));
         }
         self.loads[worker] = (percent, now);
         let loads = self.loads.iter();
-        let awake = loads.filter(|(_, at)| now.since(*at) < ASLEEP_AFTER);
+        let awake = loads.filter(|(_, at)| now.since(*at) < IDLE_AFTER);
         let total: usize = awake.map(|(percent, _)| percent).sum();
-        let (needed, enough) = (total.div_ceil(BUSY), total / CALM + 1);
+        let (needed, enough) = (total.div_ceil(SCALE_UP), total / SCALE_DOWN + 1);
         let size = self.size.min(enough).max(needed);
-        self.size = size.clamp(self.least, self.most);
+        self.size = size.clamp(self.min, self.max);
     }
 }
 
-/// Measures the load of the thread that made it.
+/// Measures the CPU usage of the thread that created it.
 #[derive(Debug)]
 pub(super) struct LoadMeter {
     since: Instant,
@@ -83,7 +83,7 @@ impl LoadMeter {
         }
     }
 
-    /// Percent of a processor since the last reading, if that is long enough ago.
+    /// Returns the CPU percentage since the last reading, or `None` before [`PERIOD`] has passed.
     pub(super) fn read(&mut self, now: Instant) -> Option<usize> {
         let passed = Some(now.since(self.since)).filter(|passed| *passed >= PERIOD)?;
         let before = std::mem::replace(self, Self::new(now));
@@ -96,46 +96,46 @@ impl LoadMeter {
 mod tests {
     use super::*;
 
-    /// The size after each period in which the crew shares so much work, as far as it can do it.
-    fn sizes(crew: &mut Crew, now: &mut Instant, work: usize) -> [usize; 5] {
+    /// Spreads `work` percent of a CPU over the active workers. Returns the size after each period.
+    fn sizes(active: &mut ActiveWorkers, now: &mut Instant, work: usize) -> [usize; 5] {
         std::array::from_fn(|_| {
             *now += PERIOD;
-            let size = crew.size();
+            let size = active.size();
             for worker in 0..size {
-                crew.note_load(worker, (work / size).min(100), *now);
+                active.note_load(worker, (work / size).min(100), *now);
             }
-            crew.size()
+            active.size()
         })
     }
 
     #[test]
-    fn the_crew_grows_with_the_work_and_shrinks_after_it() {
-        let (mut crew, mut now) = (Crew::default(), Instant::ORIGIN);
-        crew.follow_load(7, 16);
-        assert_eq!(sizes(&mut crew, &mut now, 70), [1; 5]);
-        assert_eq!(sizes(&mut crew, &mut now, 360), [2, 3, 4, 5, 5]);
-        assert_eq!(sizes(&mut crew, &mut now, 250), [5; 5]);
-        assert_eq!(sizes(&mut crew, &mut now, 2000), [7; 5]);
-        assert_eq!(sizes(&mut crew, &mut now, 20), [1; 5]);
+    fn active_workers_grow_and_shrink_with_load() {
+        let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
+        active.follow_load(7, 16);
+        assert_eq!(sizes(&mut active, &mut now, 70), [1; 5]);
+        assert_eq!(sizes(&mut active, &mut now, 360), [2, 3, 4, 5, 5]);
+        assert_eq!(sizes(&mut active, &mut now, 250), [5; 5]);
+        assert_eq!(sizes(&mut active, &mut now, 2000), [7; 5]);
+        assert_eq!(sizes(&mut active, &mut now, 20), [1; 5]);
     }
 
     #[test]
-    fn workers_that_sleep_count_as_idle() {
-        let (mut crew, mut now) = (Crew::default(), Instant::ORIGIN);
-        crew.follow_load(3, 8);
-        assert_eq!(sizes(&mut crew, &mut now, 300)[4], 3);
-        crew.note_load(2, 0, now + Duration::from_secs(60));
-        assert_eq!(crew.size(), 1);
+    fn workers_without_recent_report_count_as_idle() {
+        let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
+        active.follow_load(3, 8);
+        assert_eq!(sizes(&mut active, &mut now, 300)[4], 3);
+        active.note_load(2, 0, now + Duration::from_secs(60));
+        assert_eq!(active.size(), 1);
     }
 
     #[test]
-    fn processors_limit_it_unless_it_is_fixed() {
+    fn cpu_count_limits_active_workers_unless_fixed() {
         for (workers, processors, size) in [(3, 1, 1), (3, 2, 1), (3, 3, 2), (3, 9, 3), (0, 9, 0)] {
-            let (mut crew, mut now) = (Crew::default(), Instant::ORIGIN);
-            crew.follow_load(workers, processors);
-            assert_eq!(sizes(&mut crew, &mut now, 1000)[4], size);
-            crew.fix(workers);
-            assert_eq!(sizes(&mut crew, &mut now, 0), [workers; 5]);
+            let (mut active, mut now) = (ActiveWorkers::default(), Instant::ORIGIN);
+            active.follow_load(workers, processors);
+            assert_eq!(sizes(&mut active, &mut now, 1000)[4], size);
+            active.fix(workers);
+            assert_eq!(sizes(&mut active, &mut now, 0), [workers; 5]);
         }
     }
 }

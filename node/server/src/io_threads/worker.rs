@@ -1,4 +1,4 @@
-//! One of the I/O threads.
+//! The event loop of an I/O thread.
 
 use std::future::poll_fn;
 use std::io;
@@ -14,35 +14,32 @@ use tokio::sync::oneshot;
 use tokio::task::coop::unconstrained;
 
 use super::backlog::{Backlog, Backlogs};
-use super::scaling::{LoadMeter, home_of};
-use super::{Order, Part, Report, Traveller, Visitor};
+use super::scaling::{LoadMeter, assigned_worker};
+use super::{InlineExecutor, MovedConnection, Order, Part, Report};
 use crate::clients::{Batch, ClientStream, Connections, Outputs};
 use crate::context::{self, supervise};
 use crate::fairness::continue_after_others;
 use crate::tls::Tls;
 
-/// How many batches a worker has: one is filled while others are executed.
+/// Number of batches per worker, so that one can be filled while others are executed.
 const BATCHES: usize = 4;
-/// How many orders are carried out before connections are read.
-const ORDERS_PER_TURN: usize = 64;
+/// Maximum number of messages from the data thread handled between reads.
+const ORDERS_PER_POLL: usize = 64;
 
-/// What joins a worker with the data thread.
+/// The channels between a worker and the data thread.
 pub(super) struct Queues {
     pub(super) number: usize,
     pub(super) orders: UnboundedReceiver<Order>,
     pub(super) reports: UnboundedSender<(usize, Report)>,
-    /// How many answers with parts are among the orders, or about to be.
+    /// Number of non-empty [`Order::Answer`] messages that are queued or being assembled.
     pub(super) unanswered: Arc<AtomicUsize>,
 }
 
-/// Starts a worker, which runs until `stopped` is closed, and returns its runtime.
-///
-/// # Errors
-/// What the system says.
+/// Starts a worker that runs until `stopped` is closed, and returns its runtime.
 pub(super) fn start(
     queues: Queues,
     tls: Tls,
-    visitor: Visitor,
+    executor: InlineExecutor,
     stopped: oneshot::Receiver<()>,
 ) -> io::Result<Handle> {
     let name = format!("shoal-io-{}", queues.number + 1);
@@ -50,11 +47,11 @@ pub(super) fn start(
     let handle = runtime.handle().clone();
     let run = move || {
         let mut worker = Worker {
-            load: LoadMeter::new(visitor.clock.instant()),
-            crew_size: 0,
+            load: LoadMeter::new(executor.clock.instant()),
+            active_count: 0,
             queues,
             tls,
-            visitor,
+            executor,
             connections: Connections::default(),
             backlogs: Backlogs::default(),
             spare: std::iter::repeat_with(Batch::default)
@@ -62,7 +59,7 @@ pub(super) fn start(
                 .collect(),
             closed: Vec::new(),
         };
-        // The runtime's budget is meant for one connection, not for all.
+        // tokio's cooperative budget suits one connection per task, and this task serves all.
         runtime.spawn(supervise(unconstrained(poll_fn(move |cx| worker.poll(cx)))));
         let _ = runtime.block_on(stopped);
     };
@@ -73,14 +70,14 @@ pub(super) fn start(
 struct Worker {
     queues: Queues,
     tls: Tls,
-    visitor: Visitor,
+    executor: InlineExecutor,
     connections: Connections,
     backlogs: Backlogs,
-    /// The batches that the data thread does not have.
+    /// The batches that are not with the data thread.
     spare: Vec<Batch>,
-    /// Clients whose connections have ended, for the next batch.
+    /// Disconnected clients to report in the next batch.
     closed: Vec<ClientId>,
-    crew_size: usize,
+    active_count: usize,
     load: LoadMeter,
 }
 
@@ -91,28 +88,31 @@ impl Worker {
         while (self.connections.has_reads() || !self.closed.is_empty())
             && let Some(batch) = self.spare.pop()
         {
-            self.take_turn(batch);
+            self.process_batch(batch);
             self.take_orders(cx);
         }
-        if let Some(percent) = self.load.read(self.visitor.clock.instant()) {
+        if let Some(percent) = self.load.read(self.executor.clock.instant()) {
             self.report(Report::Load(percent));
         }
         self.connections.wait(cx.waker());
         Poll::Pending
     }
 
-    /// Reads a batch, and executes it or hands it over.
-    fn take_turn(&mut self, mut batch: Batch) {
+    /// Reads a batch, and executes it inline or sends it to the data thread.
+    fn process_batch(&mut self, mut batch: Batch) {
         for client in self.closed.drain(..) {
             batch.push_end(client);
         }
-        // Only the plane knows of large arguments, and is not locked for that.
+        // Only the plane knows about large arguments, and that hint is not worth taking the lock.
         self.connections.read(&mut batch, |_| 0);
-        // A visit must not overtake what was handed over.
-        let may_visit = self.spare.len() + 1 == BATCHES && !batch.has_ends();
+        // Inline execution must not overtake batches that were sent to the data thread.
+        let may_inline = self.spare.len() + 1 == BATCHES && !batch.has_ends();
         let unanswered = &self.queues.unanswered;
         if batch.is_empty()
-            || may_visit && self.visitor.execute(&batch, &mut self.backlogs, unanswered)
+            || may_inline
+                && self
+                    .executor
+                    .execute(&batch, &mut self.backlogs, unanswered)
         {
             for input in batch.inputs() {
                 self.announce(input.client);
@@ -124,27 +124,27 @@ impl Worker {
         }
     }
 
-    /// Carries out the orders that have come, and writes all output.
+    /// Handles queued messages from the data thread, then writes all output.
     fn take_orders(&mut self, cx: &mut Context<'_>) {
         let mut answers = 0;
-        for left in (0..ORDERS_PER_TURN).rev() {
+        for left in (0..ORDERS_PER_POLL).rev() {
             let Poll::Ready(Some(order)) = self.queues.orders.poll_recv(cx) else {
                 break;
             };
             answers += usize::from(matches!(&order, Order::Answer(parts, _) if !parts.is_empty()));
-            self.carry_out(order);
+            self.execute(order);
             if left == 0 {
                 continue_after_others(cx);
             }
         }
         self.write();
-        // After the write: the end of the process waits for this.
+        // Decrement only after the write, because shutdown waits for this counter.
         if answers > 0 {
             self.queues.unanswered.fetch_sub(answers, Ordering::Relaxed);
         }
     }
 
-    fn carry_out(&mut self, order: Order) {
+    fn execute(&mut self, order: Order) {
         match order {
             Order::Serve(client, stream) => match TcpStream::from_std(stream) {
                 Ok(stream) => self.serve(client, Box::new(stream), Backlog::default()),
@@ -154,7 +154,7 @@ impl Worker {
                 let (tls, reports) = (self.tls.clone(), self.queues.reports.clone());
                 let number = self.queues.number;
                 tokio::spawn(supervise(async move {
-                    // Why it failed was logged, and the client was told by TLS itself.
+                    // A failure has already been logged, and reported to the client by a TLS alert.
                     if let Ok(stream) = TcpStream::from_std(stream)
                         && let Some(Ok(stream)) = permit.run(tls.accept(stream)).await
                     {
@@ -162,11 +162,11 @@ impl Worker {
                     }
                 }));
             }
-            Order::Adopt(client, Traveller { stream, backlog }) => {
+            Order::Adopt(client, MovedConnection { stream, backlog }) => {
                 self.serve(client, stream, backlog);
                 self.connections.announce(client);
             }
-            Order::CrewSize(size) => self.crew_size = size,
+            Order::ActiveCount(size) => self.active_count = size,
             Order::UseRing(io_uring) => self.connections.use_ring(io_uring),
             Order::Answer(parts, batch) => {
                 for (client, part) in parts {
@@ -188,11 +188,11 @@ impl Worker {
             }
             Part::Close(close) => self.connections.close(client, close),
             Part::MergeWrites => self.connections.merge_writes(client),
-            Part::Leave(runtime) => self.give_away(client, &runtime),
+            Part::Leave(runtime) => self.release(client, &runtime),
             Part::LeaveWithoutBacklog(runtime) => {
                 self.write();
                 if self.backlogs.output(client).is_empty() {
-                    self.give_away(client, &runtime);
+                    self.release(client, &runtime);
                 } else {
                     self.report(Report::Left(client, None));
                 }
@@ -200,25 +200,27 @@ impl Worker {
         }
     }
 
-    fn give_away(&mut self, client: ClientId, runtime: &Handle) {
-        let stream = self.connections.give_away(client, runtime);
-        let traveller = stream.map(|stream| Traveller {
+    fn release(&mut self, client: ClientId, runtime: &Handle) {
+        let stream = self.connections.release(client, runtime);
+        let moved = stream.map(|stream| MovedConnection {
             stream,
             backlog: self.backlogs.remove(client),
         });
-        self.report(Report::Left(client, traveller));
+        self.report(Report::Left(client, moved));
     }
 
-    /// A client has output. Only such clients move to other workers: idle ones cost nothing where they are.
+    /// Queues a write, and requests migration if needed. Idle clients cost nothing, so they stay.
     fn announce(&mut self, client: ClientId) {
         self.connections.announce(client);
-        if home_of(client, self.crew_size).is_some_and(|home| home != self.queues.number) {
-            self.report(Report::Astray(client));
+        if assigned_worker(client, self.active_count)
+            .is_some_and(|target| target != self.queues.number)
+        {
+            self.report(Report::Misplaced(client));
         }
     }
 
     fn serve(&mut self, client: ClientId, stream: Box<dyn ClientStream>, backlog: Backlog) {
-        // The client that had this place in the tables may still wait for its last write.
+        // The previous client with this index may still have its final write pending.
         self.write();
         self.backlogs.add(client, backlog);
         self.connections.add(client, stream);

@@ -1,6 +1,6 @@
-//! `server_cpulist` and its like: where threads run.
+//! CPU affinity of threads (`server_cpulist` and related options).
 
-/// From now on this thread, and those that it starts, run on these processors only; `None`: wherever they do now.
+/// Pins this thread, and threads that it starts later, to the CPUs in `list`, if there is one.
 #[cfg(target_os = "linux")]
 pub(crate) fn pin(list: Option<&str>) {
     use rustix::thread::{CpuSet, sched_setaffinity};
@@ -23,6 +23,5 @@ pub(crate) fn pin(list: Option<&str>) {
     }
 }
 
-/// Elsewhere threads run where the system likes.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn pin(_: Option<&str>) {}

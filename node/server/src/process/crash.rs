@@ -1,4 +1,4 @@
-//! How this process ends when something is wrong with it.
+//! Crash reports and abnormal process exit.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -8,21 +8,21 @@ use crate::{Exit, ProcessControl, context, log};
 
 static WITH_CORE: AtomicBool = AtomicBool::new(true);
 
-/// Follows `crash-log-enabled` and `use-exit-on-panic`.
+/// Installs a panic hook that applies `crash-log-enabled` and `use-exit-on-panic`.
 ///
-/// A panic is a bug in us. What the planes hold may be half changed, so the process must not go on: the
-/// cluster knows how to do without a dead node, not with a confused one.
+/// A panic may leave a plane inconsistent, so the process must exit. The cluster tolerates a dead
+/// node, but not a corrupt one.
 pub(crate) fn describe_crashes(config: &Config) {
     if !context::controls(ProcessControl::EXIT) {
         return;
     }
     let node = context::current();
-    let at_length = config.crash_log_enabled();
+    let full_report = config.crash_log_enabled();
     WITH_CORE.store(!config.use_exit_on_panic(), Ordering::Relaxed);
     std::panic::set_hook(Box::new(move |panic| {
         // The panic may be on a thread that does not belong to the node.
         context::enter(node.clone());
-        if at_length {
+        if full_report {
             let trace = std::backtrace::Backtrace::force_capture();
             log::warning_lines(&format!(
                 "=== SHOAL BUG REPORT START: Cut & paste starting from here ===\n{panic}\n{trace}"
@@ -35,7 +35,7 @@ pub(crate) fn describe_crashes(config: &Config) {
     }));
 }
 
-/// Ends or replaces the process without any cleanup.
+/// Exits or re-executes the process without any cleanup.
 pub(crate) fn exit(exit: &Exit) -> ! {
     match exit {
         Exit::Restart(delay) => log::warning(&context::current().launch.exec(*delay)),
@@ -45,10 +45,11 @@ pub(crate) fn exit(exit: &Exit) -> ! {
     abort()
 }
 
-/// Ends the process at once, with a core file if the system keeps them.
+/// Aborts, which may dump core, or exits with status 1 under `use-exit-on-panic`.
 fn abort() -> ! {
-    match WITH_CORE.load(Ordering::Relaxed) {
-        true => std::process::abort(),
-        false => std::process::exit(1),
+    if WITH_CORE.load(Ordering::Relaxed) {
+        std::process::abort()
+    } else {
+        std::process::exit(1)
     }
 }

@@ -1,7 +1,7 @@
-//! `daemonize yes`: the node starts itself again in the background and this process ends.
+//! `daemonize yes`: the process starts a copy of itself in the background and exits.
 //!
-//! A process with threads cannot fork safely, so the child is a fresh one. It finds a variable in its
-//! environment that tells it not to do the same again.
+//! A multithreaded process cannot fork safely, so the child is spawned. An environment variable
+//! keeps it from daemonizing again.
 
 use std::io::Write;
 use std::os::unix::process::CommandExt;
@@ -10,19 +10,19 @@ use std::process::{Command, ExitCode, Stdio};
 use crate::log;
 
 /// Set in the child's environment.
-const MARK: &str = "SHOAL_IN_BACKGROUND";
+const CHILD_ENV: &str = "SHOAL_IN_BACKGROUND";
 
-/// Whether this is the child.
+/// Returns whether this process is the daemonized child.
 pub(crate) fn is_background() -> bool {
-    std::env::var_os(MARK).is_some()
+    std::env::var_os(CHILD_ENV).is_some()
 }
 
-/// Starts the child; `stdin` is what we read from standard input, for the child to read again.
+/// Spawns the child and forwards `stdin`, the configuration read from standard input.
 pub(crate) fn start(directory: &std::path::Path, stdin: &[u8]) -> ExitCode {
     let started = std::env::current_exe().and_then(|program| {
         let mut child = Command::new(program)
             .args(std::env::args_os().skip(1))
-            .env(MARK, "1")
+            .env(CHILD_ENV, "1")
             .current_dir(directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())

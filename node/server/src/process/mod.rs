@@ -62,14 +62,11 @@ pub(crate) fn begin(config: &Config, file: Option<&Path>) {
     title::make_room(config);
     show_title(config, file);
     allocator::work_in_background(config.jemalloc_bg_thread());
-    // Why it cannot be is logged, and no reason not to start.
+    // A failure is logged and does not prevent the start.
     let _ = change_role(config, config.replicaof().is_some());
 }
 
-/// The node is a primary, or a replica, from now on; or the configuration says something else about its kind.
-///
-/// # Errors
-/// What the client is told who changed the configuration.
+/// Sets the log's role letter and the OOM score. The error is the reply for `CONFIG SET`.
 pub(crate) fn change_role(config: &Config, is_replica: bool) -> Result<(), String> {
     context::current()
         .log

@@ -1,4 +1,4 @@
-//! `oom-score-adj`: whom the system ends first when memory is short.
+//! `oom-score-adj`: the process's priority for the kernel's OOM killer.
 
 use std::io;
 use std::sync::{Mutex, PoisonError};
@@ -7,13 +7,11 @@ use shoal_config::OomScores;
 
 const FILE: &str = "/proc/self/oom_score_adj";
 
-/// The score before it was ours, while it is.
+/// The original score, saved while the node overrides it.
 static BEFORE: Mutex<Option<i32>> = Mutex::new(None);
 
-/// Sets the score of a primary or of a replica; or gives back the one from before, and then leaves it alone.
-///
-/// # Errors
-/// What the system says. Lower scores than before are for the privileged.
+/// Sets the score for the role, or restores the original if `scores` is `None`. Lowering the score
+/// requires privileges.
 pub(super) fn set_score(scores: Option<OomScores>, is_replica: bool) -> io::Result<()> {
     let mut before = BEFORE.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(scores) = scores else {
@@ -31,9 +29,10 @@ pub(super) fn set_score(scores: Option<OomScores>, is_replica: bool) -> io::Resu
 }
 
 fn wanted(scores: OomScores, is_replica: bool, base: i32) -> i32 {
-    let own = match is_replica {
-        true => scores.replica,
-        false => scores.primary,
+    let own = if is_replica {
+        scores.replica
+    } else {
+        scores.primary
     };
     let base = if scores.relative { base } else { 0 };
     (base + own).clamp(-1000, 1000)
@@ -44,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scores_stay_within_the_bounds_of_the_system() {
+    fn score_is_clamped_to_kernel_range() {
         let mut scores = OomScores {
             relative: true,
             primary: 10,

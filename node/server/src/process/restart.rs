@@ -1,4 +1,4 @@
-//! Starting the binary again in the place of this process: `DEBUG RESTART`, `DEBUG CRASH-AND-RECOVER`.
+//! Re-executes the binary, for `DEBUG RESTART` and `DEBUG CRASH-AND-RECOVER`.
 
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
@@ -8,21 +8,21 @@ use std::time::Duration;
 
 use shoal_platform::system_text;
 
-/// The binary of this process, even if it has no name any more. Only Linux has this path; elsewhere nothing is there.
-const THIS_VERY_BINARY: &str = "/proc/self/exe";
+/// The running binary, even if it has been unlinked. Exists only on Linux.
+const RUNNING_BINARY: &str = "/proc/self/exe";
 
 /// How this process was started.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Launch {
-    /// The binary by its name, so that an upgrade takes effect. Once the file is replaced the system knows only the old one.
+    /// The binary's path, saved at startup so that a restart picks up an upgraded file.
     program: PathBuf,
-    /// Relative paths of the command line are meant from here.
+    /// The initial working directory, against which command-line paths are resolved.
     pub(crate) directory: PathBuf,
 }
 
 impl Launch {
-    /// Takes down how that was. To be asked before anything changes the working directory.
-    pub(crate) fn note() -> Self {
+    /// Captures the binary's path and the working directory. Call before the directory changes.
+    pub(crate) fn capture() -> Self {
         let directory = std::env::current_dir().unwrap_or_default();
         let called = std::env::args_os().next().unwrap_or_default();
         // A name without a slash was found in PATH.
@@ -35,9 +35,8 @@ impl Launch {
         Self { program, directory }
     }
 
-    /// Starts the binary with the same command line. Sockets and files are closed by the system, locks included.
-    ///
-    /// Returns only if that fails, with the reason.
+    /// Re-executes the binary with the same arguments after `pause`, which closes all sockets and
+    /// releases all file locks. Returns only on failure, with the reason.
     pub(crate) fn exec(&self, pause: Duration) -> String {
         std::thread::sleep(pause);
         let exec = |program: &Path| {
@@ -48,8 +47,8 @@ impl Launch {
                 .exec()
         };
         let error = exec(&self.program);
-        // It was removed, perhaps, and nothing took its place.
-        exec(Path::new(THIS_VERY_BINARY));
+        // The file may have been deleted without a replacement.
+        exec(Path::new(RUNNING_BINARY));
         format!("Can't restart: {}", system_text(&error))
     }
 }

@@ -1,4 +1,4 @@
-//! What the program that started us wants to hear: systemd (`Type=notify`) or upstart, as `supervised` says.
+//! Status notifications to systemd (`Type=notify`) or upstart, as selected by `supervised`.
 
 use std::env;
 use std::io;
@@ -10,11 +10,11 @@ use shoal_platform::system_text;
 
 use crate::log;
 
-/// Where systemd listens; a name that begins with `@` is no file.
+/// The variable that names systemd's socket. A leading `@` denotes an abstract socket.
 const SYSTEMD: &str = "NOTIFY_SOCKET";
 const UPSTART: &str = "UPSTART_JOB";
 
-/// Who watches this process.
+/// The service manager that supervises this process.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Supervisor {
     None,
@@ -23,7 +23,7 @@ pub(crate) enum Supervisor {
 }
 
 impl Supervisor {
-    /// The supervisor that the option names, if the environment knows of it.
+    /// Returns the configured supervisor if its environment variable is set.
     pub(crate) fn find(config: &Config) -> Self {
         let (systemd, upstart) = (
             env::var_os(SYSTEMD).is_some(),
@@ -44,7 +44,7 @@ impl Supervisor {
         }
     }
 
-    /// As INFO calls him.
+    /// Returns the name that INFO reports.
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::None => "no",
@@ -53,17 +53,17 @@ impl Supervisor {
         }
     }
 
-    /// Clients are served from now on.
+    /// Notifies the supervisor that the node accepts clients.
     pub(crate) fn ready(self, is_replica: bool) {
         match self {
             Self::None => {}
-            Self::Systemd if is_replica => tell_systemd(
+            Self::Systemd if is_replica => notify_systemd(
                 "STATUS=Ready to accept connections in read-only mode. Waiting for MASTER <-> REPLICA sync\nREADY=1\n",
             ),
-            Self::Systemd => tell_systemd("STATUS=Ready to accept connections\nREADY=1\n"),
+            Self::Systemd => notify_systemd("STATUS=Ready to accept connections\nREADY=1\n"),
             Self::Upstart => {
                 log::notice("Supervised by upstart, will stop to signal readiness.");
-                // It lets us go on when it has seen that.
+                // upstart resumes the process once it has seen the stop.
                 let _ = rustix::process::kill_process(
                     rustix::process::getpid(),
                     rustix::process::Signal::STOP,
@@ -72,15 +72,15 @@ impl Supervisor {
         }
     }
 
-    /// The end has begun.
+    /// Notifies the supervisor that the node is shutting down.
     pub(crate) fn stopping(self) {
         if self == Self::Systemd {
-            tell_systemd("STOPPING=1\n");
+            notify_systemd("STOPPING=1\n");
         }
     }
 }
 
-fn tell_systemd(text: &str) {
+fn notify_systemd(text: &str) {
     if let Err(error) = send(text) {
         let reason = system_text(&error);
         log::warning(&format!("Cannot tell systemd how we are: {reason}"));

@@ -1,7 +1,7 @@
-//! The title of the process, as `ps` shows it.
+//! The process title that `ps` shows.
 //!
-//! Linux shows the memory between two addresses where it once put the arguments. They are made to point at memory of
-//! ours, so that titles can be longer than the arguments were and no code that reads those is disturbed.
+//! Linux reads the title from the address range of the arguments. This module points that range at
+//! its own buffer, so the title can be longer than the arguments and leaves them intact.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -14,14 +14,14 @@ use shoal_platform::system_text;
 use crate::ProcessControl;
 use crate::context::controls;
 
-/// The longest title, with two bytes for its end.
+/// Size of the title buffer, including two terminating bytes.
 const LEN: usize = 2048;
 
-/// What the system shows: a text that ends with a zero. The last byte is none, which says that it is a title. It lies on the
-/// heap, because memory that belongs to a file, such as a static, is not shown.
+/// The NUL-terminated title. The buffer's last byte is nonzero, which the kernel takes as the sign
+/// of a title. It is on the heap, because the kernel does not show file-backed memory.
 static TITLE: OnceLock<Box<[AtomicU8]>> = OnceLock::new();
 
-/// Lets the system show titles of ours, if there are to be any.
+/// Allocates the title buffer and registers it with the kernel, if titles are enabled.
 pub(super) fn make_room(config: &Config) {
     let Some(title) = title(config, None) else {
         return;
@@ -37,7 +37,7 @@ pub(super) fn make_room(config: &Config) {
     }
 }
 
-/// Shows the title that the configuration asks for.
+/// Updates the title from the configuration.
 pub(crate) fn show_title(config: &Config, file: Option<&Path>) {
     if let Some(title) = title(config, file) {
         write(&title);
@@ -56,8 +56,8 @@ fn title(config: &Config, file: Option<&Path>) -> Option<Vec<u8>> {
 fn write(title: &[u8]) {
     let title = title.iter().copied().chain(std::iter::repeat(0));
     let room = TITLE.get().into_iter().flatten();
-    for (place, byte) in room.zip(title.take(LEN - 2).chain([0, 1])) {
-        place.store(byte, Ordering::Relaxed);
+    for (cell, byte) in room.zip(title.take(LEN - 2).chain([0, 1])) {
+        cell.store(byte, Ordering::Relaxed);
     }
 }
 
@@ -68,10 +68,10 @@ mod system {
 
     use rustix::process::{PrctlMmMap, configure_virtual_memory_map};
 
-    /// Shows this memory instead of the arguments.
+    /// Points the process's argument range at `memory`.
     pub(super) fn show(memory: &'static [AtomicU8]) -> io::Result<()> {
         let stat = std::fs::read_to_string("/proc/self/stat")?;
-        // The name in parentheses may contain blanks; what follows it is regular, and begins with the third field.
+        // The name in parentheses may contain spaces. The text after it starts at field 3.
         let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields: Vec<u64> = fields
             .split_whitespace()
