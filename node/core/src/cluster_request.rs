@@ -1,4 +1,4 @@
-//! What `CLUSTER` asks of the membership: read once, in the data plane, and carried out by the control plane.
+//! `CLUSTER` subcommands that the data plane parses and the control plane executes.
 
 use std::fmt::Display;
 
@@ -14,7 +14,7 @@ use crate::slot_migration::SlotMigration;
 
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 
-/// A subcommand with its arguments. Nodes are named as the operator wrote them, since errors repeat that.
+/// A parsed subcommand. Node IDs are kept as typed, because error replies quote them.
 ///
 /// This enum gets no new variants. A new subcommand is sent as its own variant of
 /// [`ToControl`](crate::ToControl), with a [`Ticket`] for the reply.
@@ -28,36 +28,36 @@ pub enum ClusterRequest {
     FlushSlots,
     /// `SETSLOT`
     SetSlot {
-        /// What follows the two words. It is read where it takes effect, as in the stream of a primary: a replica refuses it
-        /// whatever it says.
+        /// The unparsed arguments after `CLUSTER SETSLOT`. A replica rejects the command before it
+        /// validates them, and the replication stream carries them in this form.
         args: Vec<Bytes>,
-        /// How many keys the slot has here.
+        /// The number of keys that this node has in the slot.
         keys_here: u64,
-        /// No replica has to be told of it any more.
+        /// Whether the change has been sent to the replicas, or does not need to be.
         replicas_know: bool,
     },
-    /// `SLOTIMPORT BEGIN`: a source prepares us for an atomic migration.
+    /// `SLOTIMPORT BEGIN`: the source starts an atomic slot migration to this node.
     BeginImport {
         /// The name of the migration.
         name: String,
-        /// The node that gives the slots.
+        /// The current owner of the slots.
         source: NodeId,
-        /// The slots.
+        /// The slots to import.
         slots: Box<SlotSet>,
     },
-    /// `SLOTIMPORT ALIVE`: the source is still at work.
+    /// `SLOTIMPORT ALIVE`: a keepalive from the source of the named migration.
     KeepImport(String),
-    /// `SLOTIMPORT COMMIT`: the source holds back writes, and everything is here.
+    /// `SLOTIMPORT COMMIT`: the source has paused writes, and all keys have arrived.
     CommitImport(String),
     /// `GETSLOTMIGRATIONS`, with the migrations that this node is or was the source of.
     GetSlotMigrations(Vec<SlotMigration>),
     /// `MEET`
     Meet {
-        /// An address, or a name to be looked up.
+        /// An IP address, or a hostname to resolve.
         host: String,
         /// The client port.
         port: i64,
-        /// The bus port, if it is named.
+        /// The cluster bus port, if given.
         bus_port: Option<i64>,
     },
     /// `FORGET`
@@ -66,7 +66,7 @@ pub enum ClusterRequest {
     Replicate(String),
     /// `RESET`
     Reset {
-        /// Under a new name, with all epochs zero.
+        /// Whether to also generate a new node ID and reset all epochs to 0.
         hard: bool,
     },
     /// `FAILOVER`
@@ -97,33 +97,30 @@ pub enum ClusterRequest {
     Links,
     /// `EVENTS`
     Events {
-        /// The last event that the client knows.
+        /// Only events with a greater ID are returned.
         since: u64,
     },
     /// `HELP`
     Help,
-    /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: packets of this type are not heard.
+    /// `DEBUG DROP-CLUSTER-PACKET-FILTER`: drop incoming packets of this type.
     DropPackets(Option<u16>),
     /// `DEBUG CLUSTERLINK KILL`
     CutLinks {
-        /// Which of the two connections.
+        /// Selects the inbound link, the outbound link or both.
         direction: LinkDirection,
-        /// The node at the other end.
+        /// The ID of the peer.
         node: String,
     },
 }
 
 impl ClusterRequest {
-    /// Reads what follows `DEBUG DROP-CLUSTER-PACKET-FILTER`.
+    /// Parses the arguments of `DEBUG DROP-CLUSTER-PACKET-FILTER`.
     pub(crate) fn drop_packets(args: Args<'_>) -> Self {
         let kind = args.first().and_then(parse_i64);
         Self::DropPackets(kind.and_then(|kind| u16::try_from(kind).ok()))
     }
 
-    /// Reads what follows `DEBUG CLUSTERLINK`.
-    ///
-    /// # Errors
-    /// What the client is answered.
+    /// Parses the arguments of `DEBUG CLUSTERLINK`, or returns the error reply.
     pub(crate) fn cut_links(args: Args<'_>) -> Result<Self, String> {
         let directions = [
             ("from", LinkDirection::From),
@@ -141,31 +138,31 @@ impl ClusterRequest {
     }
 }
 
-/// A [`ClusterRequest`] on its way to the control plane. Its client waits.
+/// A [`ClusterRequest`] with the context that the control plane needs. The client is blocked until
+/// the reply arrives.
 #[derive(Clone, Debug)]
 pub struct ClusterCall {
     pub(crate) ticket: Ticket,
     pub(crate) request: ClusterRequest,
-    /// How to encode the reply.
+    /// The client's protocol version.
     pub(crate) version: Version,
-    /// The client came through TLS: it is shown TLS ports.
+    /// Whether the client uses TLS, and is therefore shown TLS ports.
     pub(crate) tls: bool,
-    /// The client came from another network: it may be shown other hosts.
+    /// Whether the client is on another network, so that `cluster-outside-host` applies.
     pub(crate) outside: bool,
-    /// How many keys this node has.
+    /// The number of keys on this node.
     pub(crate) keys: u64,
-    /// How far replication is at this moment.
     pub(crate) replication: ReplicationStatus,
 }
 
 impl ClusterCall {
-    /// To be echoed in [`ToData::AdminReply`](crate::ToData::AdminReply).
+    /// Returns the ticket to echo in [`ToData::AdminReply`](crate::ToData::AdminReply).
     #[must_use]
     pub const fn ticket(&self) -> Ticket {
         self.ticket
     }
 
-    /// What is asked for.
+    /// Returns the parsed subcommand.
     #[must_use]
     pub const fn request(&self) -> &ClusterRequest {
         &self.request
@@ -301,19 +298,19 @@ fn refusal(text: impl Display) -> String {
     format!("ERR {text}")
 }
 
-/// For counts that only the subcommand itself can check.
+/// Returns the error for an argument count that the command table's arity cannot express.
 fn wrong_arity(subcommand: &str) -> String {
     refusal(format_args!(
         "wrong number of arguments for 'cluster|{subcommand}' command"
     ))
 }
 
-/// What is not UTF-8 names nothing, and is repeated in the error as far as it can be.
+/// Returns an argument as text. Invalid UTF-8 matches no name, so a lossy conversion is safe.
 fn text(args: Args<'_>, index: usize) -> String {
     String::from_utf8_lossy(args.get(index).unwrap_or_default()).into_owned()
 }
 
-/// A slot's number.
+/// Parses a slot number.
 pub(crate) fn slot(number: Option<&[u8]>) -> Result<Slot, String> {
     let number = number.and_then(parse_i64);
     let number = number.and_then(|number| u16::try_from(number).ok());
@@ -325,7 +322,7 @@ fn slots(args: Args<'_>) -> Result<Vec<Slot>, String> {
     args.iter().map(|number| slot(Some(number))).collect()
 }
 
-/// All slots between pairs of first and last ones.
+/// Expands `first last` pairs into a list of slots.
 fn ranges(subcommand: &str, args: Args<'_>) -> Result<Vec<Slot>, String> {
     if !args.len().is_multiple_of(2) {
         return Err(wrong_arity(subcommand));
@@ -343,7 +340,7 @@ fn ranges(subcommand: &str, args: Args<'_>) -> Result<Vec<Slot>, String> {
     Ok(slots)
 }
 
-/// As another node of ours writes them.
+/// Parses the `first last` pairs of `SLOTIMPORT BEGIN`, which another Shoal node generates.
 fn migrated_slots(args: Args<'_>) -> Result<SlotSet, String> {
     let mut slots = SlotSet::new();
     for index in (0..args.len()).step_by(2) {

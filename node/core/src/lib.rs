@@ -27,6 +27,6 @@ pub use link::{DataLinkId, LinkInput};
 #[expect(deprecated, reason = "it still works")]
 pub use messages::AdminRequest;
 pub use messages::{PrimaryLinkStatus, ReplicationStatus, Ticket, ToControl, ToData};
-/// What [`DataEvent::Free`] hands over.
+/// The values that [`DataEvent::Free`] passes to the driver for lazy freeing.
 pub use shoal_keyspace::Graveyard;
 pub use slot_migration::SlotMigration;

@@ -1,22 +1,23 @@
-//! Connections that the data plane opens to other servers, as it sees them: names, bytes, and what became of both.
+//! The data plane's outbound connections to other servers.
 //!
-//! The plane asks for them by [`DataEvent::LinkConnect`](crate::DataEvent::LinkConnect) and its like; the shell (or a
-//! simulation) says what happens by [`DataPlane::handle_link`](crate::DataPlane::handle_link).
+//! The plane requests them with [`DataEvent::LinkConnect`](crate::DataEvent::LinkConnect) and
+//! related events. The driver reports their activity through
+//! [`DataPlane::handle_link`](crate::DataPlane::handle_link).
 
-/// The plane's name for a connection that it asked for. Never reused.
+/// The ID of a link that the data plane requested. IDs are never reused.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct DataLinkId(pub u64);
 
-/// What happened on such a connection.
+/// An event on a link, reported by the driver.
 #[derive(Clone, Copy, Debug)]
 pub enum LinkInput<'a> {
-    /// It is established.
+    /// The connection is established.
     Connected,
-    /// So many of the bytes that the plane gave are with the system. Said so that the plane never gives more than the
-    /// other end takes, and knows whether it goes on at all.
+    /// This many bytes were written to the socket. The plane uses this for flow control and to
+    /// detect a stalled peer.
     Written(usize),
-    /// Bytes arrived.
+    /// Bytes were received.
     Bytes(&'a [u8]),
-    /// It could not be established, or it ended. Not said of a connection that the plane closed.
+    /// The connection failed or was closed. Not reported if the plane closed it.
     Closed,
 }

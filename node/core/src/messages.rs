@@ -1,9 +1,9 @@
-//! What the two planes say to each other, and nothing else passes between them.
+//! The messages between the two planes, which share no other state.
 //!
-//! Both queues keep their order. That is a promise the admin commands build on: when the control plane
-//! changes the slot map for `CLUSTER SETSLOT` it sends the new [`ToData::View`] first and the
-//! [`ToData::AdminReply`] after it, so the client reads `OK` only when the data plane already routes by
-//! the new map. Everything is owned, so that a message can cross threads.
+//! Both queues are FIFO, and admin commands rely on that. For `CLUSTER SETSLOT`, the control plane
+//! sends the new [`ToData::View`] before the [`ToData::AdminReply`], so the client receives `OK`
+//! only when the data plane routes by the new slot map. Messages own their data, so that they can
+//! cross threads.
 
 use std::sync::Arc;
 
@@ -14,40 +14,41 @@ use shoal_slots::{ClusterView, Instant, NodeId, ReplOffset, Role, SlotSet};
 use crate::cluster_request::ClusterCall;
 use crate::slot_migration::SlotMigration;
 
-/// Names one admin command until its answer. Drawn by the data plane, echoed by the control plane.
+/// An ID that matches a request to its response. The data plane allocates it.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Ticket(pub u64);
 
-/// A message of the control plane to the data plane.
+/// A message from the control plane to the data plane.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ToData {
-    /// Who serves which slot, whole and immutable. In force as soon as it is handled.
+    /// An immutable snapshot of the nodes and the slot map, which takes effect immediately.
     View(Arc<ClusterView>),
-    /// This node won an election or was reset: drop the link to the primary, start a history of our own
-    /// (the old replication id stays valid up to here), accept writes.
+    /// Become a primary after an election or reset: close the link to the primary and accept writes
+    /// under a new replication ID. The old ID stays valid up to the current offset.
     BecomePrimary,
-    /// Replicate that node from now on. Sent again when only its address changed.
+    /// Replicate this node. Also sent when only its address has changed.
     BecomeReplicaOf {
         /// The new primary.
         primary: NodeId,
-        /// Its address, as it is to be dialled.
+        /// The host to connect to.
         host: String,
-        /// Its client port.
+        /// The primary's client port.
         port: u16,
     },
-    /// A manual failover began: hold back writes of clients, so that the offset stands still. The data plane
-    /// answers with [`ToControl::PausedAt`] at once: no write is half-way when a message is handled.
+    /// Pause client writes for a manual failover, so that the replication offset stops. The data
+    /// plane replies immediately with [`ToControl::PausedAt`], because no write is in progress
+    /// while it handles a message.
     PauseWrites {
-        /// When to resume without being told.
+        /// The time at which to resume if no [`ToData::ResumeWrites`] arrives.
         until: Instant,
     },
-    /// The manual failover ended: held-back commands go on, in the order in which they came.
+    /// The manual failover has ended. Run the paused commands in their arrival order.
     ResumeWrites,
-    /// A manual failover waits until this replica has applied its primary's stream up to here: say so at once, with
-    /// [`ToControl::Replication`], and not with the next turn of the cron. No client may write meanwhile.
+    /// Send [`ToControl::Replication`] as soon as this replica reaches the offset, without waiting
+    /// for a cron tick. A manual failover is waiting for it, with client writes paused.
     AwaitOffset(ReplOffset),
-    /// These slots belong to another shard now: delete their keys, and tell the replicas.
+    /// Delete the keys of these slots, which belong to another shard, and replicate the deletion.
     DropSlots(Box<SlotSet>),
     /// A `CLUSTER SLOTIMPORT` was refused, committed or undone. The view and the deletions that
     /// result from it precede this message.
@@ -57,39 +58,39 @@ pub enum ToData {
         /// The reason, if the import had begun and was undone.
         failure: Option<String>,
     },
-    /// Say which slots have keys, with [`ToControl::Loaded`]: this node has taken over, and its primary may have been given
-    /// keys of slots that it did not have yet, or have given away slots.
+    /// Report the non-empty slots with [`ToControl::Loaded`]. Sent after a promotion, because the
+    /// old primary may have held keys of slots that it did not own yet, or no longer owned.
     NameSlots,
-    /// The disk may not know yet that the slots on the move leave: before a key of theirs does, ask for that with
-    /// [`ToControl::SaveMoves`].
+    /// The migrating state of some slots may not be durable. Send [`ToControl::SaveMoves`] before
+    /// moving any of their keys.
     MovesUnsaved,
-    /// It knows, of all that were marked before.
+    /// The migrating state is durable for all slots that had it at [`ToControl::SaveMoves`].
     MovesSaved,
     /// Delete every key (`CLUSTER RESET` of a replica).
     FlushAll,
-    /// The answer to [`ToControl::Cluster`] with the same ticket.
+    /// The reply to the [`ToControl::Cluster`] with the same ticket.
     AdminReply {
-        /// Which command.
+        /// The ticket of the request.
         ticket: Ticket,
         /// The reply, encoded in the protocol version of the request.
         reply: Vec<u8>,
     },
-    /// What [`ToData::TellSlotChange`] says, with the whole request.
+    /// Like [`ToData::TellSlotChange`], but with the whole request.
     #[deprecated = "the control plane says `TellSlotChange`"]
     #[expect(deprecated, reason = "it still works")]
     TellReplicas(Box<AdminRequest>),
-    /// This `CLUSTER SETSLOT` is in order, and the replicas are to know of it before it takes effect. When they do, it is asked
-    /// for again.
+    /// Send this valid `CLUSTER SETSLOT` to the replicas before it takes effect, and resubmit it
+    /// once they have it.
     TellSlotChange {
-        /// Of the client that waits.
+        /// The ticket of the blocked client.
         ticket: Ticket,
-        /// What follows the two words.
+        /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// How slots on the move really are, for replicas that cannot know or know something else: what follows
-    /// `CLUSTER SETSLOT`.
+    /// Argument lists of `CLUSTER SETSLOT` commands to replicate, for replicas whose migrating and
+    /// importing state is missing or wrong.
     OpenSlots(Vec<Vec<Bytes>>),
-    /// How many bytes the links of the bus take, with what waits on them.
+    /// The memory used by cluster bus links, including their send buffers, in bytes.
     BusBuffers(u64),
     /// A message published on another node, for the subscribers of this one.
     Published {
@@ -104,25 +105,26 @@ pub enum ToData {
     PrimaryConfirmed(Ticket),
 }
 
-/// A message of the data plane to the control plane.
+/// A message from the data plane to the control plane.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum ToControl {
-    /// How far replication is; sent at changes of role or link, once per cron tick while the stream flows, and once a second
-    /// while nothing changes.
+    /// The replication status. Sent when the role or link changes, on each cron tick while the
+    /// offset advances, and otherwise once per second.
     Replication(ReplicationStatus),
-    /// A `CLUSTER` subcommand that needs the membership. Its client waits.
+    /// A `CLUSTER` subcommand that needs cluster state. The client is blocked until the reply.
     Cluster(ClusterCall),
-    /// The same in the words of the client.
+    /// Like [`ToControl::Cluster`], but with unparsed arguments.
     #[deprecated = "the data plane says `Cluster`"]
     #[expect(deprecated, reason = "it still works")]
     Admin(AdminRequest),
-    /// Writes are held back since [`ToData::PauseWrites`], and the stream ends here.
+    /// Writes are paused in response to [`ToData::PauseWrites`].
     PausedAt {
-        /// The final offset.
+        /// The final replication offset.
         offset: ReplOffset,
     },
-    /// Our primary ends and wants us to take its place. Nothing follows in its stream, and everything before is applied.
+    /// The primary is shutting down and has chosen this replica as its successor. Its whole
+    /// replication stream has been applied.
     Inherit,
     /// `CONFIG SET` of a `cluster-*` option (or an address to announce), already validated.
     Option {
@@ -131,7 +133,7 @@ pub enum ToControl {
         /// The value as `CONFIG GET` would show it.
         value: String,
     },
-    /// A client published: broadcast it (to the shard only for `SPUBLISH`).
+    /// Broadcast a Pub/Sub message to the cluster, or only to the shard for `SPUBLISH`.
     Publish {
         /// The channel.
         channel: Bytes,
@@ -140,28 +142,30 @@ pub enum ToControl {
         /// Whether it is for the shard only.
         shard: bool,
     },
-    /// The dataset is being loaded at start: until [`ToControl::Loaded`] this node must not look alive to others, who
-    /// may have the data.
+    /// The dataset is loading at startup. Until [`ToControl::Loaded`], this node must not appear
+    /// alive to its peers, which may have the data.
     Starting,
-    /// This node has slots and lost their keys (or that is over): it serves no client, and a replica may take over.
+    /// Whether this node has lost the keys of its slots. While it has, it serves no clients and a
+    /// replica may take over.
     DataLost(bool),
-    /// The dataset was loaded at start, or is the one of a node that has taken over: in these slots there are keys.
+    /// The non-empty slots, sent after loading at startup and after [`ToData::NameSlots`].
     Loaded {
         /// Slots with at least one key.
         slots: Box<SlotSet>,
     },
-    /// Our primary is about to carry out a `CLUSTER SETSLOT`, and tells its replicas first.
+    /// The primary has replicated a `CLUSTER SETSLOT` that it is about to execute.
     SlotChange {
-        /// What follows the two words.
+        /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// Some replicas may have heard of a `CLUSTER SETSLOT` that will not take effect.
+    /// Some replicas may have received a `CLUSTER SETSLOT` that will not take effect.
     ToldInVain {
-        /// What follows the two words.
+        /// The arguments after `CLUSTER SETSLOT`.
         args: Vec<Bytes>,
     },
-    /// A key of a slot on the move is about to leave, or to come into being elsewhere, and a client waits for
-    /// [`ToData::MovesSaved`]. A node that forgot with the power where its keys went would deny that they exist.
+    /// Sync nodes.conf and reply with [`ToData::MovesSaved`]. Sent before a key of a migrating slot
+    /// is moved, or created on the target. A node that lost the migrating state in a power failure
+    /// would report such keys as missing.
     SaveMoves,
     /// A `CLUSTER SLOTIMPORT` has lost keys or its connection, and must be undone. Ignored if the
     /// import has already ended.
@@ -171,10 +175,10 @@ pub enum ToControl {
         /// The reason, as `CLUSTER GETSLOTMIGRATIONS` reports it.
         reason: String,
     },
-    /// All data is a new copy of our primary's, which is about to say which slots are on the move.
+    /// A full resync has completed. The primary will send its migrating and importing slots next.
     Copied,
-    /// The loop of the data plane turned. Sent once per cron tick; a control plane that misses it for a
-    /// whole node timeout stops answering on the bus.
+    /// The data plane is responsive. Sent on each cron tick. If none arrives for a whole node
+    /// timeout, the control plane stops responding on the cluster bus.
     Heartbeat,
     /// Asks for proof that the replication link leads to this replica's primary. The control plane
     /// pings the primary on the bus and replies with [`ToData::PrimaryConfirmed`] if it answers.
@@ -186,14 +190,14 @@ pub enum ToControl {
     },
 }
 
-/// What the control plane must know of replication: it goes into bus headers and decides elections.
+/// The replication state that the control plane needs for bus packet headers and elections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ReplicationStatus {
-    /// Bytes of the stream produced (as a primary) or applied (as a replica); 0 before the first sync.
+    /// Bytes of the replication stream produced or applied. 0 before a replica's first sync.
     pub offset: ReplOffset,
-    /// What the data plane believes to be.
+    /// The data plane's current role.
     pub role: Role,
-    /// Whom the data plane replicates; `None` if the control plane has not told it to replicate any node.
+    /// The node that the control plane has instructed the data plane to replicate, if any.
     pub primary: Option<NodeId>,
     /// The link to the primary.
     pub link: PrimaryLinkStatus,
@@ -203,51 +207,51 @@ pub struct ReplicationStatus {
     pub replicas_online: u32,
 }
 
-/// The link to the primary, as the control plane sees it.
+/// The state of the replication link to the primary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum PrimaryLinkStatus {
     /// This node is a primary.
     None,
-    /// The stream flows.
+    /// The link is receiving the replication stream.
     Up {
-        /// When the last byte came.
+        /// The time at which data was last received.
         last_io: Instant,
     },
     /// Not connected, in the handshake, or loading.
     Down {
-        /// Since when, if it ever was up since this node became a replica.
+        /// The time at which the link went down, or `None` if it has never been up in this role.
         since: Option<Instant>,
-        /// Whether there is data that may be our primary's: not before the first synchronisation, nor while another copy
-        /// takes its place.
+        /// Whether the dataset may be a copy of the primary's. False before the first sync and
+        /// while a full resync replaces the data.
         has_data: bool,
     },
 }
 
-/// A `CLUSTER` subcommand in the words of the client, with the facts of the keyspace it may need.
+/// An unparsed `CLUSTER` subcommand, with the keyspace statistics that it may need.
 #[derive(Clone, Debug)]
 #[deprecated = "the data plane reads the words: see `ClusterCall`"]
 pub struct AdminRequest {
-    /// To be echoed in [`ToData::AdminReply`].
+    /// The ticket to echo in [`ToData::AdminReply`].
     pub ticket: Ticket,
-    /// The subcommand's canonical name in lower case: `nodes`, `setslot`, … The arity was already checked. What `DEBUG`
-    /// asks for has names of its own.
+    /// The lowercase name of the subcommand, such as `nodes`. Its arity has been checked. `DEBUG`
+    /// requests use `debug drop-packets` and `debug cut-links`.
     pub subcommand: &'static str,
-    /// The arguments after `CLUSTER <subcommand>`, as they came.
+    /// The arguments after `CLUSTER <subcommand>`.
     pub args: Vec<Bytes>,
-    /// How to encode the reply.
+    /// The client's protocol version.
     pub version: Version,
-    /// Whether the client came through TLS (it is shown TLS ports then).
+    /// Whether the client uses TLS, and is therefore shown TLS ports.
     pub tls: bool,
-    /// Whether it came from another network (it may be shown other hosts then).
+    /// Whether the client is on another network, so that `cluster-outside-host` applies.
     pub outside: bool,
-    /// How many keys this node holds.
+    /// The number of keys on this node.
     pub keys_total: u64,
-    /// How many keys the slot named by the first argument holds, if that is a slot number.
+    /// The number of keys in the slot given by the first argument, if that is a slot number.
     pub slot_keys: Option<u64>,
-    /// For `setslot`: no replica has to be told of it any more.
+    /// For `setslot`: whether the change has been sent to the replicas, or does not need to be.
     pub replicas_know: bool,
-    /// How far replication is at this moment.
+    /// The current replication status.
     pub replication: ReplicationStatus,
-    /// The slots that this node gives or gave to others, if that is what is asked for.
+    /// For `getslotmigrations`: the migrations that this node is or was the source of.
     pub exports: Vec<SlotMigration>,
 }

@@ -1,33 +1,33 @@
-//! What both planes say of an atomic slot migration: the rows of `CLUSTER GETSLOTMIGRATIONS`.
+//! The entries of `CLUSTER GETSLOTMIGRATIONS`, which both planes produce.
 
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, SlotSet, UnixMillis};
 
-/// How many migrations that have ended are remembered.
+/// Maximum number of finished migrations to keep.
 pub(crate) const ENDED_MAX: usize = 1000;
 
-/// A migration as an operator sees it.
+/// The status of an atomic slot migration.
 #[derive(Clone, Debug)]
 pub struct SlotMigration {
-    /// Its name: 40 hex digits, the same on both sides.
+    /// The migration's name: 40 hex digits, the same on the source and the target.
     pub name: String,
-    /// Whether this node gives the slots (`EXPORT`) or takes them (`IMPORT`).
+    /// Whether this node is the source (`EXPORT`) rather than the target (`IMPORT`).
     pub exports: bool,
-    /// The slots.
+    /// The slots being migrated.
     pub slots: SlotSet,
-    /// Who gives them.
+    /// The node that exports the slots.
     pub source: NodeId,
-    /// Who takes them.
+    /// The node that imports the slots.
     pub target: NodeId,
-    /// When it began.
+    /// The start time.
     pub created: UnixMillis,
-    /// When its state changed last.
+    /// The time of the last state change.
     pub updated: UnixMillis,
-    /// When the other side was heard last.
+    /// The time of the last message from the other node.
     pub heard: UnixMillis,
-    /// One of Valkey's words; `success`, `failed` and `cancelled` are the last.
+    /// The state, as Valkey names it. `success`, `failed` and `cancelled` are final.
     pub state: &'static str,
-    /// Why it failed; empty otherwise.
+    /// The reason for a failure, or an empty string.
     pub message: String,
 }
 
@@ -51,7 +51,7 @@ impl SlotMigration {
         }
         text(out, b"state", self.state.as_bytes());
         text(out, b"message", self.message.as_bytes());
-        // There is no child whose memory could be copied.
+        // Migrations do not fork, so there is no copy-on-write memory.
         out.bulk(b"cow_size");
         out.integer(0);
     }
@@ -62,7 +62,7 @@ fn text(out: &mut ReplyWriter<'_>, name: &[u8], value: &[u8]) {
     out.bulk(value);
 }
 
-/// `0-9 20-20`: single slots are ranges too.
+/// Formats slots as `0-9 20-20`, where a single slot is also a range.
 pub(crate) fn ranges(slots: &SlotSet) -> String {
     let range = |range: core::ops::RangeInclusive<shoal_slots::Slot>| {
         format!("{}-{}", range.start().get(), range.end().get())

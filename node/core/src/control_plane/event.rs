@@ -1,4 +1,4 @@
-//! What the control plane asks of the shell.
+//! Requests from the control plane to its driver.
 
 use shoal_gossip::LinkId;
 use shoal_gossip::nodes_conf::NodesConfText;
@@ -6,52 +6,54 @@ use shoal_gossip::nodes_conf::NodesConfText;
 use super::names::Lookup;
 use crate::data_plane::LogLevel;
 
-/// The number of a save. Saves are carried out in order, so a confirmed one confirms those before it.
+/// The sequence number of a save. Saves run in order, so confirming one confirms all before it.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct Generation(pub u64);
 
-/// Something for the shell to do.
+/// An action that the driver must perform.
 #[derive(Clone, Debug, Eq, PartialEq)]
 #[non_exhaustive]
 pub enum ControlEvent {
-    /// Open a connection of the bus, and report [`shoal_gossip::LinkChange::Connected`] or `ConnectFailed`.
+    /// Open a cluster bus link, and report [`shoal_gossip::LinkChange::Connected`] or
+    /// `ConnectFailed`.
     Connect {
-        /// The id it will have.
+        /// The ID of the new link.
         link: LinkId,
-        /// The address.
+        /// The peer's IP address.
         ip: String,
         /// The bus port.
         port: u16,
     },
-    /// Close a connection of the bus, or stop dialling. Need not be reported.
+    /// Close a bus link or cancel its connection attempt. No report is needed.
     Close {
-        /// Which.
+        /// The link to close.
         link: LinkId,
     },
-    /// Look up a name, however long that takes, and call [`super::ControlPlane::looked_up`].
+    /// Resolve a hostname and call [`super::ControlPlane::looked_up`]. There is no time limit.
     LookUp(Lookup),
-    /// Replace nodes.conf by this text: write beside it, rename, and with `fsync` bring file and directory to
-    /// disk. Then call [`super::ControlPlane::saved`], or [`super::ControlPlane::save_failed`].
+    /// Replace nodes.conf: write a temporary file, rename it, and with `fsync` sync the file and
+    /// its directory. Then call [`super::ControlPlane::saved`] or
+    /// [`super::ControlPlane::save_failed`].
     Save {
-        /// To be echoed.
+        /// The value to pass back with the result.
         generation: Generation,
-        /// The whole file.
+        /// The complete contents of the file.
         text: String,
-        /// Whether others may learn of it only once it is on disk.
+        /// Whether the save must be durable before it is confirmed.
         fsync: bool,
     },
-    /// A line for the log.
+    /// Write a line to the server log.
     Log {
-        /// How much it matters.
+        /// The severity.
         level: LogLevel,
-        /// The line, without time and newline.
+        /// The message, without a timestamp or newline.
         text: String,
     },
-    /// Log this and end the process.
+    /// Log this message and stop the node.
     Fatal(String),
 }
 
-/// A method for each [`ControlEvent`], so that a shell cannot pass over a new one by mistake.
+/// A handler with one method per [`ControlEvent`], so that a driver cannot miss a new event.
 pub trait ControlEventHandler {
     /// [`ControlEvent::Connect`]
     fn connect(&mut self, link: LinkId, ip: String, port: u16);
@@ -68,7 +70,7 @@ pub trait ControlEventHandler {
 }
 
 impl ControlEvent {
-    /// Calls the method that this event has.
+    /// Calls the handler's method for this event.
     pub fn dispatch(self, handler: &mut impl ControlEventHandler) {
         match self {
             Self::Connect { link, ip, port } => handler.connect(link, ip, port),
@@ -85,15 +87,15 @@ impl ControlEvent {
     }
 }
 
-/// A [`ControlEvent::Save`] whose text is still in parts.
+/// A [`ControlEvent::Save`] whose text has not been concatenated.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Save {
-    /// To be echoed.
+    /// The value to pass back with the result.
     pub generation: Generation,
-    /// The whole file.
+    /// The complete contents of the file.
     pub text: NodesConfText,
-    /// Whether others may learn of it only once it is on disk.
+    /// Whether the save must be durable before it is confirmed.
     pub fsync: bool,
 }
 

@@ -1,7 +1,7 @@
-//! What this node saw and did when others failed: `CLUSTER EVENTS`.
+//! The history of failure and failover events for `CLUSTER EVENTS`.
 //!
-//! The log says the same in sentences. This is for programs that put the words of all nodes together, so that a failover can be read
-//! from the first doubt to the new primary.
+//! The server log has the same events as text. This structured form lets tools merge the events of
+//! all nodes into a timeline, from the first PFAIL to the promotion.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -10,76 +10,75 @@ use shoal_gossip::Gossip;
 use shoal_resp::ReplyWriter;
 use shoal_slots::{NodeId, Now, UnixMillis};
 
-/// So many events are remembered.
 const EVENTS_MAX: usize = 200;
 
-/// See the module.
+/// The most recent events, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Chronicle {
+pub(super) struct EventHistory {
     events: VecDeque<Event>,
-    /// Whom this node misses.
-    doubted: BTreeSet<NodeId>,
+    /// The nodes that were flagged PFAIL at the last check.
+    suspected: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
 struct Event {
-    /// Ids grow, also from one start of the process to the next.
+    /// A strictly increasing ID, based on Unix microseconds so that it also grows across restarts.
     id: u64,
     at: UnixMillis,
-    what: What,
+    kind: Kind,
 }
 
 #[derive(Debug)]
-enum What {
-    /// This node misses another.
+enum Kind {
+    /// The node was flagged PFAIL.
     Suspected(NodeId),
-    /// It does not any more.
+    /// The node's PFAIL flag was cleared.
     Trusted(NodeId),
     Notice(Notice),
 }
 
-impl Chronicle {
-    /// Something that is worth a line in the log may be worth remembering.
-    pub(super) fn note(&mut self, now: Now, notice: &Notice) {
+impl EventHistory {
+    /// Records a notice if it is relevant to failures or failovers.
+    pub(super) fn record(&mut self, now: Now, notice: &Notice) {
         let remembered = match notice {
             Notice::Membership(_) | Notice::OwnIdSeen { .. } | Notice::ElectionScheduled => false,
-            // That it was elected is said when it has the slots.
+            // `TookOver` follows and records the promotion.
             Notice::Elected { .. } => false,
             _ => true,
         };
         if remembered {
-            self.push(now, What::Notice(notice.clone()));
+            self.push(now, Kind::Notice(notice.clone()));
         }
     }
 
-    /// Looks whom this node misses now.
-    pub(super) fn look(&mut self, now: Now, gossip: &Gossip) {
-        let doubted: BTreeSet<NodeId> = gossip.suspected_ids().copied().collect();
-        let before = core::mem::replace(&mut self.doubted, doubted.clone());
-        for node in doubted.difference(&before) {
-            self.push(now, What::Suspected(*node));
+    /// Records the changes of PFAIL flags since the last call.
+    pub(super) fn record_suspects(&mut self, now: Now, gossip: &Gossip) {
+        let suspected: BTreeSet<NodeId> = gossip.suspected_ids().copied().collect();
+        let before = core::mem::replace(&mut self.suspected, suspected.clone());
+        for node in suspected.difference(&before) {
+            self.push(now, Kind::Suspected(*node));
         }
-        for node in before.difference(&doubted) {
-            // A majority may have confirmed it: then that was told.
+        for node in before.difference(&suspected) {
+            // A node that went from PFAIL to FAIL has its own event.
             if gossip.node(node).is_some_and(|peer| peer.is_alive()) {
-                self.push(now, What::Trusted(*node));
+                self.push(now, Kind::Trusted(*node));
             }
         }
     }
 
-    fn push(&mut self, now: Now, what: What) {
+    fn push(&mut self, now: Now, kind: Kind) {
         let last = self.events.back().map_or(0, |event| event.id);
         self.events.push_back(Event {
             id: now.unix_micros.max(last + 1),
             at: now.unix(),
-            what,
+            kind,
         });
         if self.events.len() > EVENTS_MAX {
             self.events.pop_front();
         }
     }
 
-    /// Writes what came after an event: `[[id, milliseconds, name, [node, …], text], …]`.
+    /// Writes the events after ID `since` as `[[id, milliseconds, name, [node, …], text], …]`.
     pub(super) fn show(&self, since: u64, out: &mut ReplyWriter<'_>) {
         let first = self.events.partition_point(|event| event.id <= since);
         out.array(self.events.len() - first);
@@ -92,10 +91,10 @@ impl Chronicle {
 impl Event {
     fn write(&self, out: &mut ReplyWriter<'_>) {
         let text = |notice: &Notice| notice.to_string();
-        let (name, node, text) = match &self.what {
-            What::Suspected(node) => ("suspected", Some(node), String::new()),
-            What::Trusted(node) => ("trusted", Some(node), String::new()),
-            What::Notice(notice) => match notice {
+        let (name, node, text) = match &self.kind {
+            Kind::Suspected(node) => ("suspected", Some(node), String::new()),
+            Kind::Trusted(node) => ("trusted", Some(node), String::new()),
+            Kind::Notice(notice) => match notice {
                 Notice::NodeFailed(node) => ("failed", Some(node), String::new()),
                 Notice::NodeRecovered(node) => ("recovered", Some(node), String::new()),
                 Notice::VotesRequested { .. } => ("stands", None, text(notice)),
@@ -131,26 +130,26 @@ mod tests {
         }
     }
 
-    /// How many events there are after this one.
-    fn count(chronicle: &Chronicle, since: u64) -> usize {
+    /// Returns the number of events after ID `since`.
+    fn count(history: &EventHistory, since: u64) -> usize {
         let mut reply = Vec::new();
-        chronicle.show(since, &mut ReplyWriter::new(&mut reply, Version::Resp2));
+        history.show(since, &mut ReplyWriter::new(&mut reply, Version::Resp2));
         let text = String::from_utf8(reply).unwrap();
         let count = text.strip_prefix('*').unwrap().split('\r').next().unwrap();
         count.parse().unwrap()
     }
 
     #[test]
-    fn events_are_told_once_and_not_kept_for_ever() {
-        let mut chronicle = Chronicle::default();
+    fn events_are_filtered_by_id_and_capped() {
+        let mut history = EventHistory::default();
         let notice = Notice::StateChanged(ClusterState::Fail);
-        chronicle.note(at(5_000), &notice);
-        chronicle.note(at(5_000), &notice);
-        assert_eq!([0, 5_000, 5_001].map(|id| count(&chronicle, id)), [2, 1, 0]);
+        history.record(at(5_000), &notice);
+        history.record(at(5_000), &notice);
+        assert_eq!([0, 5_000, 5_001].map(|id| count(&history, id)), [2, 1, 0]);
         for later in 0..1_000 {
-            chronicle.note(at(6_000 + later), &notice);
+            history.record(at(6_000 + later), &notice);
         }
-        assert_eq!(count(&chronicle, 0), EVENTS_MAX);
-        assert_eq!(count(&chronicle, 6_998), 1);
+        assert_eq!(count(&history, 0), EVENTS_MAX);
+        assert_eq!(count(&history, 6_998), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Atomic migration on the side that takes the slots.
+//! The target side of an atomic slot migration.
 //!
 //! The source sends `BEGIN`, then the keys, and then `COMMIT` once it has paused writes and every
 //! key is acknowledged. Before the commit, the import is undone if the data plane aborts it, the
@@ -16,18 +16,18 @@ use crate::data_plane::LogLevel;
 use crate::messages::ToData;
 use crate::slot_migration::{ENDED_MAX, SlotMigration};
 
-/// A source says at least every second that it is there.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Time without an `ALIVE` after which an import fails. A source sends one every second.
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A healthy source sends `COMMIT` within this time after its last `ALIVE`.
 const COMMIT_DELAY_MAX: Duration = Duration::from_secs(2);
 
-/// Why an import cannot go on.
+/// The reason why an import step is rejected.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub(super) enum ImportRefusal {
-    /// The slots cannot be taken.
+    /// The coordinator rejected the import.
     #[error("{0}")]
     Slots(#[from] shoal_coordinator::Refusal),
-    /// Another import wants some of them.
+    /// Some of the slots are part of an import from another source.
     #[error("Slots are already being imported by a different migration")]
     Busy,
     /// A slot is in the importing state of a key-by-key move.
@@ -36,7 +36,7 @@ pub(super) enum ImportRefusal {
     /// The source may have stopped waiting for the commit and resumed writes.
     #[error("The commit arrived too late")]
     Late,
-    /// There is no such import (any more).
+    /// The import does not exist or has ended.
     #[error("No such slot migration")]
     Unknown,
 }
@@ -47,7 +47,7 @@ struct Import {
     heard: Instant,
 }
 
-/// The imports that are under way, and those that have ended.
+/// The running imports and the history of finished ones.
 #[derive(Debug, Default)]
 pub(super) struct Imports {
     running: BTreeMap<String, Import>,
@@ -66,10 +66,10 @@ impl Imports {
         running.any(|import| import.row.slots.contains(slot))
     }
 
-    /// When the next one has waited too long.
+    /// Returns the time at which the next import times out.
     pub(super) fn deadline(&self) -> Option<Instant> {
         let heard = self.running.values().map(|import| import.heard).min();
-        heard.map(|heard| heard + PATIENCE)
+        heard.map(|heard| heard + IMPORT_TIMEOUT)
     }
 }
 
@@ -84,7 +84,7 @@ impl ControlPlane {
         self.prepare_import(name.clone(), source, slots)
             .inspect_err(|_| {
                 let failure = None;
-                self.tell(ToData::ImportEnded { name, failure });
+                self.send_to_data(ToData::ImportEnded { name, failure });
             })
     }
 
@@ -114,9 +114,9 @@ impl ControlPlane {
             source,
         };
         self.coordinator.execute(self.now, order)?;
-        self.settle();
+        self.finish_call();
         self.barrier
-            .tell(ToData::DropSlots(Box::new(slots.clone())));
+            .send_to_data(ToData::DropSlots(Box::new(slots.clone())));
         let now = self.now.unix();
         let row = SlotMigration {
             name: name.clone(),
@@ -136,8 +136,8 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// `ALIVE`: the source is still at work.
-    pub(super) fn hear_import(&mut self, name: &str) -> Result<(), ImportRefusal> {
+    /// Handles `ALIVE`, which resets the import's timeout.
+    pub(super) fn keep_import_alive(&mut self, name: &str) -> Result<(), ImportRefusal> {
         let import = self.imports.running.get_mut(name);
         let import = import.ok_or(ImportRefusal::Unknown)?;
         import.heard = self.now.instant;
@@ -145,7 +145,7 @@ impl ControlPlane {
         Ok(())
     }
 
-    /// `COMMIT`: the source holds back writes, and everything is here.
+    /// Handles `COMMIT`, which the source sends once it has paused writes and sent all keys.
     pub(super) fn commit_import(&mut self, name: &str) -> Result<(), ImportRefusal> {
         let import = self.imports.running.get(name);
         let import = import.ok_or(ImportRefusal::Unknown)?;
@@ -167,7 +167,7 @@ impl ControlPlane {
                 self.notice(format!(
                     "Slot import {name} from {source} is complete. configEpoch set to {epoch}"
                 ));
-                self.settle();
+                self.finish_call();
                 self.close_import(name, None);
                 Ok(())
             }
@@ -178,12 +178,12 @@ impl ControlPlane {
         }
     }
 
-    /// Ends imports whose source is silent, or whose slots are not its any more.
+    /// Undoes imports whose source has timed out, or whose slots can no longer be imported.
     pub(super) fn tick_imports(&mut self) {
         let now = self.now.instant;
         let verdict = |import: &Import| {
             let row = &import.row;
-            if now.since(import.heard) >= PATIENCE {
+            if now.since(import.heard) >= IMPORT_TIMEOUT {
                 Some("The source fell silent")
             } else if !self.gossip().can_import(&row.slots, &row.source) {
                 Some("The slots or this node changed their role")
@@ -212,13 +212,13 @@ impl ControlPlane {
             LogLevel::Warning,
             format!("Slot import {name} is given up: {why}"),
         );
-        // Giving up is never refused.
+        // `EndImport` cannot fail.
         let _ = self.coordinator.execute(self.now, Order::EndImport(&slots));
-        self.settle();
-        // What became ours by other ways stays; a replica has what its primary has.
+        self.finish_call();
+        // Keep slots that this node acquired by other means. A replica follows its primary's data.
         let foreign = slots.difference(&self.gossip().slots_of(&self.gossip().my_id()));
         if self.gossip().myself().is_primary() {
-            self.tell(ToData::DropSlots(Box::new(foreign)));
+            self.send_to_data(ToData::DropSlots(Box::new(foreign)));
         }
         self.close_import(name, Some(why));
     }
@@ -230,7 +230,7 @@ impl ControlPlane {
             row.updated = self.now.unix();
             self.imports.ended.push_front(row);
             self.imports.ended.truncate(ENDED_MAX);
-            self.tell(ToData::ImportEnded {
+            self.send_to_data(ToData::ImportEnded {
                 name: name.to_owned(),
                 failure: failure.map(str::to_owned),
             });

@@ -1,11 +1,12 @@
-//! The control plane: membership, failure, elections, slot ownership, nodes.conf.
+//! The control plane: membership, failure detection, elections, slot ownership and nodes.conf.
 //!
-//! The [`Coordinator`] decides; here its outputs wait for the disk ([`ControlEvent::Save`]), and `CLUSTER` commands are answered.
-//! It runs on a thread of its own, so that a slow command never makes a healthy node look dead.
+//! The [`Coordinator`] makes the decisions. This module orders its outputs after the saves that
+//! they depend on, and executes `CLUSTER` commands. The plane runs on its own thread, so that a
+//! slow command cannot make a healthy node appear to have failed.
 //!
-//! The contract: *one call in, drain every poll, wait, repeat*. [`ControlEvent::Save`] has to be carried out
-//! in order and confirmed by [`ControlPlane::saved`]; until then everything that must not be known before
-//! it is on disk (a vote, an epoch, the answer to a command) is held back.
+//! After each call, the driver must drain all `poll_*` methods. It must perform each
+//! [`ControlEvent::Save`] in order and confirm it with [`ControlPlane::saved`]. Outputs that depend
+//! on the save, such as votes, epochs and command replies, are withheld until then.
 
 mod admin;
 mod barrier;
@@ -34,51 +35,53 @@ use crate::data_plane::LogLevel;
 use crate::messages::{PrimaryLinkStatus, ReplicationStatus, ToControl, ToData};
 use barrier::Barrier;
 pub use event::{ControlEvent, ControlEventHandler, Generation, Save};
-use history::Chronicle;
+use history::EventHistory;
 pub use names::Lookup;
 use primary_probe::{PrimaryProbe, Progress};
 
-/// Few lines of the log are longer.
+/// Initial capacity for a log line, in bytes. Few lines are longer.
 const USUAL_LINE_LEN: usize = 192;
 
-/// Why a node cannot start from its nodes.conf.
+/// The reason why a node cannot start from its nodes.conf.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The file is not one.
+    /// The file cannot be parsed.
     #[error("{0}")]
     Unreadable(#[from] NodesConfError),
-    /// It describes no node that could be this one.
+    /// The file parses, but the node's state cannot be restored from it.
     #[error("{0}")]
     Unusable(#[from] RestoreError),
 }
 
-/// One node's part in the cluster. See the module.
+/// The sans-IO state machine for a node's cluster state. See the [module documentation](self).
 #[derive(Debug)]
 pub struct ControlPlane {
     config: Config,
     coordinator: Coordinator,
-    /// What the data plane knows of the links' output buffers.
-    buffers_told: u64,
+    /// The size of the bus buffers last reported to the data plane, in bytes.
+    reported_buffers: u64,
     imports: imports::Imports,
-    /// How many replicas the data plane said to be online.
+    /// The number of online replicas that the data plane last reported.
     replicas_online: u32,
     primary_probe: PrimaryProbe,
     barrier: Barrier,
     views: views::ViewPacer,
-    chronicle: Chronicle,
+    history: EventHistory,
     events: VecDeque<ControlEvent>,
-    /// The time of the running call.
+    /// The time passed to the current call.
     now: Now,
 }
 
 impl ControlPlane {
-    /// Starts a node: from the text of its nodes.conf, or as a new one if there is none (a file of no bytes is
-    /// none: a first start that was interrupted leaves one). The same seed and inputs give the same outputs.
+    /// Creates the plane from the contents of nodes.conf, or as a new node if there is no file.
+    ///
+    /// An empty file, as left by an interrupted first start, counts as missing. The same seed and
+    /// inputs always produce the same outputs.
     ///
     /// # Errors
-    /// [`StartError`] if there is a text that cannot be lived with. The node must not start then: with a new
-    /// identity it would be another node, and its data would belong to none.
+    /// Returns an error if nodes.conf is invalid. The node must not start in that case, because a
+    /// new node ID would orphan its data.
     pub fn new(
         config: Config,
         nodes_conf: Option<&str>,
@@ -94,14 +97,14 @@ impl ControlPlane {
         let options = options::coordinator(&config);
         let mut plane = Self {
             coordinator: Coordinator::new(gossip, options, seed.rotate_left(17), now),
-            buffers_told: 0,
+            reported_buffers: 0,
             imports: imports::Imports::default(),
             config,
             replicas_online: 0,
             primary_probe: PrimaryProbe::default(),
             barrier: Barrier::default(),
             views: views::ViewPacer::default(),
-            chronicle: Chronicle::default(),
+            history: EventHistory::default(),
             events: VecDeque::new(),
             now,
         };
@@ -116,40 +119,40 @@ impl ControlPlane {
         }
         plane.warn_of_short_secrets();
         if plane.gossip().migrating().next().is_some() {
-            // The process that wrote the file may have ended before a sync.
-            plane.barrier.tell(ToData::MovesUnsaved);
+            // The previous process may have exited before it synced the file.
+            plane.barrier.send_to_data(ToData::MovesUnsaved);
         }
-        plane.settle();
+        plane.finish_call();
         Ok(plane)
     }
 
-    /// This node's id.
+    /// Returns this node's ID.
     #[must_use]
     pub fn my_id(&self) -> NodeId {
         self.gossip().my_id()
     }
 
-    /// Does nothing: all rules hold.
+    /// Does nothing, because safety rules are always enabled.
     #[deprecated = "rules cannot be switched off any more"]
     pub const fn set_rules(&mut self, _: shoal_slots::Rules) {}
 
-    /// The membership, to look at (checkers of simulations, metrics).
+    /// Returns the membership state, for inspection by simulators and metrics.
     #[must_use]
     pub const fn gossip(&self) -> &Gossip {
         self.coordinator.gossip()
     }
 
-    /// What the cluster state is, as this node sees it.
+    /// Returns the cluster state as this node sees it.
     #[must_use]
     pub fn state(&self) -> ClusterState {
         self.gossip().state()
     }
 
-    /// A whole packet arrived on a link.
+    /// Handles a complete packet received on `link`.
     ///
     /// # Errors
-    /// [`PacketError`]: if it is fatal, close the connection and report [`LinkChange::Closed`]; otherwise the packet was
-    /// skipped.
+    /// Returns an error for an invalid packet. If the error is fatal, the driver must close the
+    /// link and report [`LinkChange::Closed`]. Otherwise the packet was skipped.
     pub fn handle_packet(
         &mut self,
         now: Now,
@@ -158,25 +161,25 @@ impl ControlPlane {
     ) -> Result<(), PacketError> {
         self.now = now;
         let result = self.coordinator.handle(now, Input::Packet { link, packet });
-        self.settle();
+        self.finish_call();
         result
     }
 
-    /// Something happened to a connection of the bus.
+    /// Handles a state change of a cluster bus link.
     pub fn handle_link(&mut self, now: Now, link: LinkId, change: LinkChange) {
         self.now = now;
         self.report(Input::Link { link, change });
-        self.settle();
+        self.finish_call();
     }
 
-    /// The data plane says something.
+    /// Handles a message from the data plane.
     pub fn handle_data(&mut self, now: Now, message: ToControl) {
         self.now = now;
         match message {
-            ToControl::Replication(status) => self.take_status(status),
-            ToControl::Cluster(call) => self.take_call(&call),
+            ToControl::Replication(status) => self.handle_status(status),
+            ToControl::Cluster(call) => self.handle_call(&call),
             #[expect(deprecated, reason = "it still works")]
-            ToControl::Admin(request) => self.take_words(request),
+            ToControl::Admin(request) => self.handle_admin_request(request),
             ToControl::PausedAt { offset } => self.report(Input::WritesPaused(offset)),
             ToControl::Inherit => self.report(Input::PrimaryEnds),
             ToControl::Option { name, value } => self.set_option(name, &value),
@@ -193,10 +196,10 @@ impl ControlPlane {
             ToControl::DataLost(lost) => self.report(Input::DataLost(lost)),
             ToControl::Loaded { slots } => self.adopt_slots(&slots),
             ToControl::SlotChange { args } => self.follow_set_slot(&args),
-            ToControl::ToldInVain { args } => self.tell_truth_about_slot(&args),
+            ToControl::ToldInVain { args } => self.resend_slot_state(&args),
             ToControl::SaveMoves => {
-                self.barrier.ask(true);
-                self.tell(ToData::MovesSaved);
+                self.barrier.request_save(true);
+                self.send_to_data(ToData::MovesSaved);
             }
             ToControl::AbortImport { name, reason } => self.undo_import(&name, &reason),
             ToControl::Copied => self.report(Input::Copied),
@@ -205,50 +208,51 @@ impl ControlPlane {
                 self.primary_probe.start(ticket, primary);
             }
         }
-        self.settle();
+        self.finish_call();
     }
 
-    /// As [`ToControl::Heartbeat`], for a shell that need not wake this plane to say when the loop of the data plane last turned.
+    /// Records the time of the data plane's last heartbeat. Drivers can call this instead of waking
+    /// the control thread for each [`ToControl::Heartbeat`].
     pub fn data_turned(&mut self, at: Instant) {
-        // The time is that of the last call, so that nothing else changes.
+        // Leave `self.now` unchanged, so that this call has no other effect.
         self.report(Input::DataTurned(at));
     }
 
-    /// What came of [`ControlEvent::LookUp`]: addresses, or the reason why there are none.
+    /// Handles the result of a [`ControlEvent::LookUp`]: the addresses, or an error message.
     pub fn looked_up(&mut self, now: Now, lookup: &Lookup, found: Result<&[IpAddr], &str>) {
         self.now = now;
         match &lookup.meeting {
-            Some(meeting) => self.meet_found(lookup.host(), meeting, found),
+            Some(meeting) => self.finish_meet(lookup.host(), meeting, found),
             None => {
                 let ips = found.unwrap_or_default();
                 let place = &lookup.place;
                 self.report(Input::LookedUp { place, ips });
             }
         }
-        self.settle();
+        self.finish_call();
     }
 
-    /// The time of [`Self::poll_timeout`] has come. Early or repeated calls change nothing.
+    /// Handles the deadline from [`Self::poll_timeout`]. Early or repeated calls are harmless.
     pub fn handle_timeout(&mut self, now: Now) {
         self.now = now;
         self.report(Input::Timeout);
         self.tick_imports();
         self.report_buffers();
-        self.settle();
+        self.finish_call();
         if self.views.deadline().is_some_and(|due| due <= now.instant) {
-            self.tell_view();
+            self.send_view();
         }
     }
 
-    /// A [`ControlEvent::Save`] was carried out (with its fsync, if it asked for one).
+    /// Confirms that a [`ControlEvent::Save`] has completed, including any requested fsync.
     pub fn saved(&mut self, now: Now, generation: Generation) {
         self.now = now;
         self.barrier.saved(generation);
-        self.settle();
+        self.finish_call();
     }
 
-    /// A [`ControlEvent::Save`] failed. The node cannot promise anything any more and has to end, unless it was
-    /// only `CLUSTER SAVECONFIG` that wanted it.
+    /// Reports that a [`ControlEvent::Save`] failed. This causes [`ControlEvent::Fatal`], unless
+    /// only `CLUSTER SAVECONFIG` needed the save.
     pub fn save_failed(&mut self, now: Now, generation: Generation, reason: &str) {
         self.now = now;
         if !self.answer_failed_save(generation, reason) {
@@ -256,10 +260,10 @@ impl ControlPlane {
                 "Fatal: can't update cluster config file. {reason}"
             )));
         }
-        self.settle();
+        self.finish_call();
     }
 
-    /// When to call [`Self::handle_timeout`] next.
+    /// Returns the time at which to call [`Self::handle_timeout`].
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
         let timeouts = [
@@ -271,38 +275,38 @@ impl ControlPlane {
         timeouts.into_iter().flatten().min()
     }
 
-    /// The next packet to write. `None` also while a save is outstanding that has to come first.
+    /// Returns the next packet to send, or `None` if there is none or it is waiting for a save.
     #[must_use]
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.barrier.poll_transmit()
     }
 
-    /// The next message for the data plane. `None` also while a save is outstanding that has to come first.
+    /// Returns the next message for the data plane, unless that message is waiting for a save.
     #[must_use]
     pub fn poll_to_data(&mut self) -> Option<ToData> {
         self.barrier.poll_to_data()
     }
 
-    /// Whether [`Self::poll_to_data`] has something to say.
+    /// Returns whether [`Self::poll_to_data`] would return a message.
     #[must_use]
     pub fn has_news_for_data(&self) -> bool {
         self.barrier.has_news_for_data()
     }
 
-    /// The next thing for the shell to do.
+    /// Returns the next action for the driver to perform.
     #[must_use]
     pub fn poll_event(&mut self) -> Option<ControlEvent> {
         let save = self.poll_save().map(ControlEvent::from);
         save.or_else(|| self.events.pop_front())
     }
 
-    /// Takes the save that is due, which [`Self::poll_event`] would else give as [`ControlEvent::Save`]. For a shell that does not
-    /// need the text in one piece.
+    /// Returns the save that [`Self::poll_event`] would otherwise return, without concatenating its
+    /// text.
     #[must_use]
     pub fn poll_save(&mut self) -> Option<Save> {
         let nodes = self.gossip().nodes().len();
         let (generation, fsync) = self.barrier.take_request(self.now.instant, nodes)?;
-        // The text is made here and not when the change happened, so that a burst of changes is one text.
+        // Serialize now rather than at each change, so that a burst of changes is serialized once.
         let text = self.coordinator.parts_to_save(options::DIALECT);
         Some(Save {
             generation,
@@ -311,7 +315,7 @@ impl ControlPlane {
         })
     }
 
-    fn take_status(&mut self, status: ReplicationStatus) {
+    fn handle_status(&mut self, status: ReplicationStatus) {
         let before = core::mem::replace(&mut self.replicas_online, status.replicas_online);
         self.report(Input::Data(DataStatus {
             primary: status.primary,
@@ -326,11 +330,12 @@ impl ControlPlane {
             },
         }));
         if status.replicas_online > before {
-            self.tell_open_slots();
+            self.send_open_slots();
         }
     }
 
-    /// There are keys in these slots. What that changes is said: an operator may have taken the wrong file.
+    /// Reconciles slot ownership with the slots that have loaded keys. Logs any change, because an
+    /// operator may have restored the wrong file.
     fn adopt_slots(&mut self, loaded: &SlotSet) {
         let me = self.gossip().my_id();
         let before = self.gossip().slots_of(&me);
@@ -370,14 +375,14 @@ impl ControlPlane {
         }
     }
 
-    /// What redis.conf says is in force.
+    /// Passes the current configuration to the coordinator.
     fn apply_options(&mut self) {
         let membership = options::membership(&self.config);
         let options = options::coordinator(&self.config);
         self.report(Input::Options(Box::new(membership), options));
     }
 
-    /// Each packet is sealed with the secret, so that a machine which overhears one can try all secrets that are short.
+    /// Warns about short secrets, which can be brute-forced from the MAC of one captured packet.
     fn warn_of_short_secrets(&mut self) {
         const ENOUGH: usize = 16;
         let secrets = &self.gossip().config().auth.secrets;
@@ -389,28 +394,28 @@ impl ControlPlane {
         }
     }
 
-    /// Tells the coordinator something that is no packet, and therefore cannot be refused.
+    /// Passes an input to the coordinator. Only packets can be rejected, so this cannot fail.
     fn report(&mut self, input: Input<'_>) {
         let taken = self.coordinator.handle(self.now, input);
         debug_assert!(taken.is_ok(), "{taken:?}");
     }
 
-    /// For `INFO memory`.
+    /// Reports changes in the size of the bus buffers, for `INFO memory`.
     fn report_buffers(&mut self) {
         let bytes = self.gossip().links_memory();
-        if core::mem::replace(&mut self.buffers_told, bytes) != bytes {
-            self.barrier.tell(ToData::BusBuffers(bytes));
+        if core::mem::replace(&mut self.reported_buffers, bytes) != bytes {
+            self.barrier.send_to_data(ToData::BusBuffers(bytes));
         }
     }
 
     /// Finishes a call: drains the coordinator and advances the probe of the primary.
-    fn settle(&mut self) {
+    fn finish_call(&mut self) {
         // First, so that a change of the primary's address precedes the confirmation.
         self.drain_coordinator();
         match self.primary_probe.advance(self.now, &mut self.coordinator) {
             Progress::Idle => {}
             Progress::Pinged => self.drain_coordinator(),
-            Progress::Confirmed(ticket) => self.tell(ToData::PrimaryConfirmed(ticket)),
+            Progress::Confirmed(ticket) => self.send_to_data(ToData::PrimaryConfirmed(ticket)),
         }
     }
 
@@ -424,48 +429,49 @@ impl ControlPlane {
                 }
                 Output::Close { link } => self.events.push_back(ControlEvent::Close { link }),
                 Output::LookUp(place) => {
-                    let lookup = Lookup::searched(place);
+                    let lookup = Lookup::background(place);
                     self.events.push_back(ControlEvent::LookUp(lookup));
                 }
                 Output::Save { fsync } => {
-                    self.barrier.ask(fsync);
+                    self.barrier.request_save(fsync);
                 }
                 Output::View => {
                     if self
                         .views
                         .changed(self.now.instant, self.coordinator.gossip())
                     {
-                        self.tell_view();
+                        self.send_view();
                     }
                 }
                 Output::Replicate {
                     primary,
                     host,
                     port,
-                } => self.tell(ToData::BecomeReplicaOf {
+                } => self.send_to_data(ToData::BecomeReplicaOf {
                     primary,
                     host,
                     port,
                 }),
-                Output::StopReplicating => self.tell(ToData::BecomePrimary),
-                Output::DropAll => self.tell(ToData::FlushAll),
-                Output::DropSlots(slots) => self.tell(ToData::DropSlots(slots)),
-                Output::NameSlots => self.tell(ToData::NameSlots),
-                Output::PauseWrites { until } => self.tell(ToData::PauseWrites { until }),
-                Output::ResumeWrites => self.tell(ToData::ResumeWrites),
-                Output::AwaitOffset(offset) => self.tell(ToData::AwaitOffset(offset)),
+                Output::StopReplicating => self.send_to_data(ToData::BecomePrimary),
+                Output::DropAll => self.send_to_data(ToData::FlushAll),
+                Output::DropSlots(slots) => self.send_to_data(ToData::DropSlots(slots)),
+                Output::NameSlots => self.send_to_data(ToData::NameSlots),
+                Output::PauseWrites { until } => self.send_to_data(ToData::PauseWrites { until }),
+                Output::ResumeWrites => self.send_to_data(ToData::ResumeWrites),
+                Output::AwaitOffset(offset) => self.send_to_data(ToData::AwaitOffset(offset)),
                 Output::Deliver {
                     channel,
                     message,
                     shard,
-                } => self.tell(ToData::Published {
+                } => self.send_to_data(ToData::Published {
                     channel,
                     message,
                     shard,
                 }),
                 Output::Notice(notice) => {
-                    self.chronicle.note(self.now, &notice);
-                    // Hundreds of nodes that fail are as many lines, each of which would grow five times.
+                    self.history.record(self.now, &notice);
+                    // Preallocate, because a mass failure logs hundreds of lines that would each
+                    // regrow.
                     let mut text = String::with_capacity(USUAL_LINE_LEN);
                     let _ = write!(text, "{notice}");
                     self.log(level(&notice), text);
@@ -474,18 +480,19 @@ impl ControlPlane {
         }
     }
 
-    /// Tells the data plane something, behind the view that goes with it.
-    fn tell(&mut self, message: ToData) {
-        self.tell_view();
-        self.barrier.tell(message);
+    /// Sends a message to the data plane, preceded by any pending view.
+    fn send_to_data(&mut self, message: ToData) {
+        self.send_view();
+        self.barrier.send_to_data(message);
     }
 
-    /// Gives the data plane a new view, if the cluster has changed since the last one.
-    fn tell_view(&mut self) {
+    /// Sends a new view to the data plane if the cluster has changed since the last one.
+    fn send_view(&mut self) {
         let gossip = self.coordinator.gossip();
         if self.views.take(self.now.instant, gossip) {
-            self.chronicle.look(self.now, gossip);
-            self.barrier.tell(ToData::View(Arc::new(gossip.view())));
+            self.history.record_suspects(self.now, gossip);
+            self.barrier
+                .send_to_data(ToData::View(Arc::new(gossip.view())));
         }
     }
 
@@ -498,11 +505,11 @@ impl ControlPlane {
     }
 }
 
-/// How much it matters to an operator.
+/// Returns the log level of a notice.
 fn level(notice: &Notice) -> LogLevel {
     use shoal_gossip::Notice as Membership;
     match notice {
-        // A reshard moves one slot at a time, and would write a line for each on every node.
+        // Resharding moves one slot at a time, and every node would log each move.
         Notice::Membership(
             Membership::HandshakeTimedOut { .. }
             | Membership::Reported { .. }

@@ -1,4 +1,4 @@
-//! Names of hosts. The shell looks them up, which may take long, and this plane goes on meanwhile.
+//! Hostname lookups, which the driver performs asynchronously.
 
 use shoal_gossip::NamedPlace;
 use shoal_resp::Version;
@@ -6,14 +6,14 @@ use shoal_resp::Version;
 use crate::cluster_request::ClusterCall;
 use crate::messages::Ticket;
 
-/// A name to be looked up.
+/// A request to resolve a hostname.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Lookup {
     pub(super) place: NamedPlace,
     pub(super) meeting: Option<Meeting>,
 }
 
-/// A `CLUSTER MEET` that waits for it.
+/// A `CLUSTER MEET` that is waiting for a lookup.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(super) struct Meeting {
     pub(super) ticket: Ticket,
@@ -23,15 +23,15 @@ pub(super) struct Meeting {
 }
 
 impl Lookup {
-    /// Of a place where the coordinator looks for a member.
-    pub(super) const fn searched(place: NamedPlace) -> Self {
+    /// Creates a background lookup for an address at which the coordinator expects a member.
+    pub(super) const fn background(place: NamedPlace) -> Self {
         Self {
             place,
             meeting: None,
         }
     }
 
-    /// Of the host of a `CLUSTER MEET`.
+    /// Creates a lookup for the host of a `CLUSTER MEET`.
     pub(super) fn for_client(
         call: &ClusterCall,
         host: &str,
@@ -51,20 +51,20 @@ impl Lookup {
         Self { place, meeting }
     }
 
-    /// The name.
+    /// Returns the hostname to resolve.
     #[must_use]
     pub fn host(&self) -> &str {
         &self.place.host
     }
 
-    /// Whether a client waits for it. What is only searched will be asked for again.
+    /// Returns whether a client is waiting for the result. Other lookups are repeated later.
     #[must_use]
     pub const fn is_awaited(&self) -> bool {
         self.meeting.is_some()
     }
 }
 
-/// Whether this could be the name of a host, and is no address, nor a mistaken one: the last part of a name is no number.
+/// Returns whether `text` can be a hostname. A numeric last label means a valid or mistyped IP.
 pub(super) fn is_name(text: &str) -> bool {
     let known = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
     let last = text.trim_end_matches('.').rsplit('.').next().unwrap_or("");
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistaken_address_is_no_name() {
+    fn is_name_rejects_valid_and_mistyped_addresses() {
         for name in ["db1", "db1.example.", "shoal_1", "a.b-c", "localhost"] {
             assert!(is_name(name), "{name}");
         }

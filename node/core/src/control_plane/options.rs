@@ -1,4 +1,4 @@
-//! redis.conf's words, translated for the machines of the control plane.
+//! Converts redis.conf options into the settings of the control plane's state machines.
 
 use core::time::Duration;
 
@@ -9,10 +9,10 @@ use shoal_gossip::wire::{ClusterTag, Dialect};
 use shoal_replication::Timing;
 use shoal_slots::RouteOptions;
 
-/// How nodes.conf is written, and what is spoken on the bus: as Redis 7.2, which we report to be.
+/// The format of nodes.conf and the bus protocol, matching the Redis version that Shoal reports.
 pub(super) const DIALECT: Dialect = Dialect::Redis72;
 
-/// The membership's settings.
+/// Returns the gossip settings.
 pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     let port = config
         .cluster_announce_port()
@@ -46,7 +46,7 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip.allow_replica_migration = config.cluster_allow_replica_migration();
     gossip.replica_no_failover = config.cluster_replica_no_failover();
     gossip.link_sendbuf_limit = config.cluster_link_sendbuf_limit().unwrap_or(0);
-    // The data plane says when the first key leaves.
+    // Defer syncing the migrating state until the data plane is about to move the first key.
     gossip.late_marks = true;
     gossip.route = RouteOptions {
         allow_reads_when_down: config.cluster_allow_reads_when_down(),
@@ -57,22 +57,23 @@ pub(super) fn membership(config: &Config) -> shoal_gossip::Config {
     gossip
 }
 
-/// The settings of everything that decides about roles.
+/// Returns the settings for failover and replica migration.
 pub(super) fn coordinator(config: &Config) -> Options {
     let mut options = Options::new(timing(config));
     options.migration_barrier = config.cluster_migration_barrier() as usize;
     options.tls_replication = config.tls_replication();
-    // The data plane is heard once per turn of its cron.
+    // The data plane sends one heartbeat per cron tick.
     options.data_turn = Duration::from_secs(1) / config.hz().clamp(1, 500);
     options
 }
 
-/// The durations of failover.
+/// Returns the failover timeouts and delays.
 fn timing(config: &Config) -> Timing {
     let node_timeout = config.cluster_node_timeout();
-    let mut timing = match config.cluster_election_early_start() {
-        true => Timing::shoal(node_timeout),
-        false => Timing::redis(node_timeout),
+    let mut timing = if config.cluster_election_early_start() {
+        Timing::shoal(node_timeout)
+    } else {
+        Timing::redis(node_timeout)
     };
     let over = |value: &mut _, option: Option<_>| *value = option.unwrap_or(*value);
     over(&mut timing.election_delay, config.cluster_election_delay());

@@ -52,7 +52,7 @@ impl PrimaryProbe {
             self.0 = None;
             return Progress::Idle;
         };
-        // Only a PONG from the node itself, on our outbound link, clears `ping_sent`.
+        // Only a PONG from the node itself, on the outbound link, clears `ping_sent`.
         if primary.ping_sent.is_some() {
             return Progress::Idle;
         }

@@ -1,32 +1,32 @@
-//! When the data plane gets a new view.
+//! Rate limiting of the cluster views sent to the data plane.
 //!
-//! A view describes every node, and where hundreds fail or come back each of them is a change. So in a large cluster news of other
-//! shards share a view: until it comes, clients are redirected as if the packet had been a little later. What decides whether this
-//! node serves a slot never waits.
+//! A view describes every node, so building one per change is costly when hundreds of nodes fail or
+//! recover. In a large cluster, changes to other shards are therefore batched, which delays
+//! redirections as a slower packet would. Changes to the slots that this node serves never wait.
 
 use core::time::Duration;
 
 use shoal_gossip::Gossip;
 use shoal_slots::{ClusterState, Instant, NodeId, Role};
 
-/// With fewer nodes every change makes a view.
+/// The node count from which changes are batched.
 const LARGE_CLUSTER: usize = 64;
-/// How long news of other shards wait at most.
+/// Maximum delay of a change to another shard.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The same while the cluster is down: clients get an error then, and hardly a redirection.
+/// Maximum delay while the cluster is down, when clients mostly get errors, not redirections.
 const PAUSE_WHILE_DOWN: Duration = Duration::from_millis(500);
 
-/// See the module.
+/// Decides when to send the next view.
 #[derive(Debug, Default)]
 pub(super) struct ViewPacer {
-    /// What the last view said of this node.
-    told: Option<OwnPart>,
+    /// This node's state in the last view.
+    sent: Option<OwnState>,
     next: Instant,
     is_stale: bool,
 }
 
 #[derive(Debug, Eq, PartialEq)]
-struct OwnPart {
+struct OwnState {
     state: ClusterState,
     role: Role,
     primary: NodeId,
@@ -34,8 +34,8 @@ struct OwnPart {
     slots: u64,
 }
 
-impl OwnPart {
-    /// `None` where no news may wait.
+impl OwnState {
+    /// Returns `None` if nothing may be delayed: in a small cluster, or while a slot is open.
     fn of(gossip: &Gossip) -> Option<Self> {
         let me = gossip.myself();
         let primary = me.primary.unwrap_or(me.id);
@@ -54,25 +54,25 @@ impl OwnPart {
 }
 
 impl ViewPacer {
-    /// The cluster has changed. Returns whether a view is to be made at once.
+    /// Records a cluster change. Returns whether a view must be sent immediately.
     pub(super) fn changed(&mut self, now: Instant, gossip: &Gossip) -> bool {
         self.is_stale = true;
-        self.next <= now || self.told.is_none() || self.told != OwnPart::of(gossip)
+        self.next <= now || self.sent.is_none() || self.sent != OwnState::of(gossip)
     }
 
-    /// Returns whether there are news, which count as told from now on.
+    /// Returns whether a view is pending, and marks it as sent.
     pub(super) fn take(&mut self, now: Instant, gossip: &Gossip) -> bool {
         if self.is_stale {
             let pause = match gossip.state() {
                 ClusterState::Ok => PAUSE,
                 ClusterState::Fail => PAUSE_WHILE_DOWN,
             };
-            (self.told, self.next) = (OwnPart::of(gossip), now + pause);
+            (self.sent, self.next) = (OwnState::of(gossip), now + pause);
         }
         core::mem::take(&mut self.is_stale)
     }
 
-    /// When news that wait have to be told.
+    /// Returns the time at which the pending view is due.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.is_stale.then_some(self.next)
     }
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn only_news_of_other_shards_in_a_large_cluster_wait() {
+    fn only_changes_to_other_shards_in_large_cluster_are_delayed() {
         let now = Instant::ORIGIN;
         for (nodes, slots, waits) in [(64, "0-9", true), (64, "0-8", false), (63, "0-9", false)] {
             let (mut pacer, before) = (ViewPacer::default(), cluster(nodes, "0-9"));

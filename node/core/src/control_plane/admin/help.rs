@@ -4,7 +4,7 @@ use shoal_resp::ReplyWriter;
 
 use super::Answer;
 
-/// Each subcommand and what it does.
+/// The usage and description of each subcommand.
 const LINES: &[(&str, &str)] = &[
     (
         "ADDSLOTS <slot> [<slot> ...]",
@@ -99,7 +99,7 @@ const LINES: &[(&str, &str)] = &[
     ("HELP", "Show this."),
 ];
 
-/// Answers with simple strings, as every HELP does.
+/// Writes the help text as an array of simple strings.
 pub(super) fn show(out: &mut ReplyWriter<'_>) -> Answer {
     let lines = LINES.iter().flat_map(|(usage, text)| {
         let usage = Some((*usage).to_owned()).filter(|usage| !usage.is_empty());

@@ -8,14 +8,13 @@ use shoal_slots::ClusterState;
 
 use super::Answer;
 
-/// `CLUSTER INFO`. The refusal is why this node was not elected last time.
+/// Writes `CLUSTER INFO`. `last_refusal` is the reason why this node's last failover failed.
 pub(super) fn write_info(
     gossip: &Gossip,
     last_refusal: Option<impl Display>,
     out: &mut ReplyWriter<'_>,
 ) -> Answer {
     let mut text = String::new();
-    // Writing into a string does not fail.
     let _ = write_fields(gossip, last_refusal, &mut text);
     out.verbatim(b"txt", text.as_bytes());
     Ok(())
@@ -62,8 +61,8 @@ fn write_fields(
         "total_cluster_links_buffer_limit_exceeded:{}\r\n",
         stats.links_over_limit
     )?;
-    // Not one of Redis' fields, and only there while an operator may look for the reason; at the end, where clients
-    // that know only theirs do not look.
+    // This field is not in Redis. It comes last, so that it does not disturb existing parsers, and
+    // appears only while the primary is flagged FAIL.
     let wanted = gossip
         .my_primary()
         .is_some_and(|primary| primary.is_failed());
@@ -73,7 +72,7 @@ fn write_fields(
     }
 }
 
-/// A line for each type of packet that occurred, and their sum.
+/// Writes a line for each packet type with a nonzero count, and one for the total.
 fn write_packets(
     text: &mut String,
     direction: &str,
@@ -107,7 +106,7 @@ pub(super) fn write_links(gossip: &Gossip, out: &mut ReplyWriter<'_>) -> Answer 
         out.bulk(b"create-time");
         out.integer(integer(link.created));
         out.bulk(b"events");
-        // A link is always read; it is written to when something waits.
+        // A link is always polled for reads, and for writes only while output is pending.
         out.bulk(if link.send_buffer > 0 { b"rw" } else { b"r" });
         out.bulk(b"send-buffer-allocated");
         out.integer(integer(link.send_buffer));

@@ -1,5 +1,7 @@
-//! The `CLUSTER` subcommands that need the membership. Each is answered after what it changed is on disk and in
-//! force: the reply goes through the same barrier as everything else, behind the new view.
+//! The `CLUSTER` subcommands that need cluster state.
+//!
+//! Replies pass through the save barrier after the new view, so a client receives its reply only
+//! when the change is saved and in effect.
 
 mod help;
 mod info;
@@ -22,7 +24,7 @@ use crate::data_plane::LogLevel;
 use crate::messages::{Ticket, ToData};
 use topology::Topology;
 
-/// Why a command is refused, as the client reads it.
+/// The error reply of a rejected command.
 #[derive(Debug)]
 pub(super) struct Refusal(String);
 
@@ -32,7 +34,7 @@ impl Refusal {
     }
 }
 
-/// The errors of the crates below have the text that the client is to read.
+/// The errors of lower-level crates already display as the text of the reply.
 impl<E: std::error::Error> From<E> for Refusal {
     fn from(error: E) -> Self {
         Self::new(error)
@@ -42,9 +44,9 @@ impl<E: std::error::Error> From<E> for Refusal {
 type Answer = Result<(), Refusal>;
 
 impl ControlPlane {
-    /// Carries out a command and answers it, unless it has to come again.
-    pub(super) fn take_call(&mut self, call: &ClusterCall) {
-        self.take_status(call.replication);
+    /// Executes a command and replies, unless the reply is deferred.
+    pub(super) fn handle_call(&mut self, call: &ClusterCall) {
+        self.handle_status(call.replication);
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, call.version);
         // A slot must not be reassigned while it still holds the copies of a dead import.
@@ -53,26 +55,26 @@ impl ControlPlane {
             reply.clear();
             ReplyWriter::new(&mut reply, call.version).error(&text);
         }
-        // What the command changed goes first.
-        self.settle();
+        // Queue the command's effects before its reply.
+        self.finish_call();
         self.tick_imports();
         if reply.is_empty() {
             return;
         }
         let ticket = call.ticket;
-        self.tell(ToData::AdminReply { ticket, reply });
+        self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
-    /// The same for a command that comes in the words of its client.
+    /// Parses and executes a deprecated [`AdminRequest`](crate::AdminRequest).
     #[expect(deprecated, reason = "it still works")]
-    pub(super) fn take_words(&mut self, request: crate::AdminRequest) {
+    pub(super) fn handle_admin_request(&mut self, request: crate::AdminRequest) {
         let (ticket, version) = (request.ticket, request.version);
         match request.read() {
-            Ok(call) => self.take_call(&call),
+            Ok(call) => self.handle_call(&call),
             Err(text) => {
                 let mut reply = Vec::new();
                 ReplyWriter::new(&mut reply, version).error(&text);
-                self.tell(ToData::AdminReply { ticket, reply });
+                self.send_to_data(ToData::AdminReply { ticket, reply });
             }
         }
     }
@@ -92,7 +94,7 @@ impl ControlPlane {
                     Done::Now => out.ok(),
                     Done::Later => {}
                     Done::Before => {
-                        self.tell_view();
+                        self.send_view();
                         self.barrier.confirm(call.ticket);
                     }
                 }
@@ -103,7 +105,7 @@ impl ControlPlane {
                 source,
                 slots,
             } => self.begin_import(name.clone(), *source, (**slots).clone())?,
-            ClusterRequest::KeepImport(name) => self.hear_import(name)?,
+            ClusterRequest::KeepImport(name) => self.keep_import_alive(name)?,
             ClusterRequest::CommitImport(name) => self.commit_import(name)?,
             ClusterRequest::GetSlotMigrations(exports) => {
                 let rows: Vec<_> = exports.iter().chain(self.imports.rows()).collect();
@@ -120,7 +122,7 @@ impl ControlPlane {
             } => {
                 let (port, bus_port) = (*port, *bus_port);
                 if is_name(host) {
-                    // It has to be looked up first, and the client waits.
+                    // The reply is deferred until the hostname is resolved.
                     let lookup = Lookup::for_client(call, host, port, bus_port);
                     self.events.push_back(ControlEvent::LookUp(lookup));
                     return Ok(());
@@ -151,8 +153,10 @@ impl ControlPlane {
                 }
                 return Ok(());
             }
-            // The answer waits for the save, and a failure is the answer.
-            ClusterRequest::SaveConfig => self.barrier.ask_for(call.ticket, call.version),
+            // The reply is withheld until the save completes, and replaced if the save fails.
+            ClusterRequest::SaveConfig => self
+                .barrier
+                .request_save_for_client(call.ticket, call.version),
             ClusterRequest::CountFailureReports(node) => {
                 let count = self.coordinator.count_failure_reports(self.now, node)?;
                 out.integer(i64::try_from(count).unwrap_or(i64::MAX));
@@ -175,7 +179,7 @@ impl ControlPlane {
             ClusterRequest::Shards => return self.topology(call).write_shards(out),
             ClusterRequest::Links => return info::write_links(self.gossip(), out),
             ClusterRequest::Events { since } => {
-                self.chronicle.show(*since, out);
+                self.history.show(*since, out);
                 return Ok(());
             }
             ClusterRequest::Help => return help::show(out),
@@ -193,13 +197,13 @@ impl ControlPlane {
         Topology::new(self.gossip(), &self.config, call)
     }
 
-    /// Has the coordinator carry out what an operator orders.
     fn execute(&mut self, order: Order<'_>) -> Answer {
         self.coordinator.execute(self.now, order)?;
         Ok(())
     }
 
-    /// `CLUSTER SETSLOT`. If there are replicas that have to know first, the data plane tells them, and asks again when they do.
+    /// Executes `CLUSTER SETSLOT`. If replicas must receive the change first, asks the data plane
+    /// to replicate it and then resubmit the command.
     fn set_slot(
         &mut self,
         ticket: Ticket,
@@ -207,44 +211,44 @@ impl ControlPlane {
         keys_here: u64,
         replicas_know: bool,
     ) -> Result<Done, Refusal> {
-        // Before the arguments are looked at, as redis-cli --cluster expects: it tolerates this error.
+        // Check the role before the arguments, because `redis-cli --cluster` tolerates this error.
         if self.gossip().myself().is_replica() {
             return Err(SetSlotError::OnReplica.into());
         }
         let id = String::from_utf8_lossy(args.get(2).map_or(&[], |id| id));
-        let (slot, action) = set_slot_words(args, &id, keys_here)?;
+        let (slot, action) = parse_set_slot(args, &id, keys_here)?;
         if self.imports.contains(slot) {
             if replicas_know {
-                self.tell_truth_about_slot(args);
+                self.resend_slot_state(args);
             }
             return Err(Refusal::new("Slot import in progress."));
         }
         let is_elsewhere = self.is_elsewhere(slot, &action);
         let owner = self.gossip().slot_owner(slot);
-        let is_marked = self.gossip().migrating().any(|(other, _)| other == slot);
-        if is_elsewhere && !is_marked && owner.is_some_and(|owner| owner.as_str() == id) {
+        let is_migrating = self.gossip().migrating().any(|(other, _)| other == slot);
+        if is_elsewhere && !is_migrating && owner.is_some_and(|owner| owner.as_str() == id) {
             self.execute(Order::SetSlot { slot, action })?;
             return Ok(Done::Before);
         }
         if replicas_know || is_elsewhere {
             let leaves = matches!(action, SetSlot::Migrating(_));
             if let Err(refusal) = self.execute(Order::SetSlot { slot, action }) {
-                self.tell_truth_about_slot(args);
+                self.resend_slot_state(args);
                 return Err(refusal);
             }
             if leaves {
-                self.tell(ToData::MovesUnsaved);
+                self.send_to_data(ToData::MovesUnsaved);
             }
             return Ok(Done::Now);
         }
         self.gossip().may_set_slot(slot, action)?;
         let args = args.to_vec();
-        self.tell(ToData::TellSlotChange { ticket, args });
+        self.send_to_data(ToData::TellSlotChange { ticket, args });
         Ok(Done::Later)
     }
 
-    /// Whether a slot goes from one node to another, and neither is this one: that is no news for its heirs. An operator
-    /// tells every primary of every slot that has moved.
+    /// Returns whether `action` moves a slot between two other nodes. Tools send such changes to
+    /// every primary, and this node's replicas do not need them.
     fn is_elsewhere(&self, slot: Slot, action: &SetSlot<'_>) -> bool {
         let me = self.gossip().my_id();
         let SetSlot::Node { id, .. } = action else {
@@ -255,33 +259,34 @@ impl ControlPlane {
             && !self.gossip().importing().any(|(other, _)| other == slot)
     }
 
-    /// A `CLUSTER SETSLOT` that our primary is about to carry out.
+    /// Applies a `CLUSTER SETSLOT` that this replica's primary is about to execute.
     pub(super) fn follow_set_slot(&mut self, args: &[Bytes]) {
         let id = String::from_utf8_lossy(args.get(2).map_or(&[], |id| id));
-        if let Ok((slot, action)) = set_slot_words(args, &id, 0) {
+        if let Ok((slot, action)) = parse_set_slot(args, &id, 0) {
             self.report(Input::PrimarySetsSlot { slot, action });
         }
     }
 
-    /// Replicas that have just copied our data do not know which slots are on the move.
-    pub(super) fn tell_open_slots(&mut self) {
+    /// Sends the migrating and importing slots to the replicas, because a full resync omits them.
+    pub(super) fn send_open_slots(&mut self) {
         let open = open_slots(self.gossip());
         if !open.is_empty() {
-            self.tell(ToData::OpenSlots(open));
+            self.send_to_data(ToData::OpenSlots(open));
         }
     }
 
-    /// Replicas may have heard of a change that did not happen: one that takes over must not act upon it.
-    pub(super) fn tell_truth_about_slot(&mut self, args: &[Bytes]) {
+    /// Resends a slot's actual state after a rejected `CLUSTER SETSLOT`. Replicas may have applied
+    /// the change already, and must not act on it after a failover.
+    pub(super) fn resend_slot_state(&mut self, args: &[Bytes]) {
         let Some(slot) = args.first() else { return };
-        let mut truth = vec![vec![slot.clone(), Bytes::from_static(b"STABLE")]];
-        let marks = open_slots(self.gossip()).into_iter();
-        truth.extend(marks.filter(|words| words.first() == Some(slot)));
-        self.tell(ToData::OpenSlots(truth));
+        let mut commands = vec![vec![slot.clone(), Bytes::from_static(b"STABLE")]];
+        let open = open_slots(self.gossip()).into_iter();
+        commands.extend(open.filter(|args| args.first() == Some(slot)));
+        self.send_to_data(ToData::OpenSlots(commands));
     }
 
-    /// A name may stand for several nodes, and all are wanted.
-    pub(super) fn meet_found(
+    /// Completes a `CLUSTER MEET` by meeting every address that its hostname resolved to.
+    pub(super) fn finish_meet(
         &mut self,
         host: &str,
         meeting: &Meeting,
@@ -304,8 +309,8 @@ impl ControlPlane {
                 met.map(drop).map_err(|refusal| refusal.to_string())
             }),
         };
-        // What has changed goes first.
-        self.settle();
+        // Queue the command's effects before its reply.
+        self.finish_call();
         let mut reply = Vec::new();
         let mut writer = ReplyWriter::new(&mut reply, meeting.version);
         match met {
@@ -313,49 +318,51 @@ impl ControlPlane {
             Err(reason) => writer.error(&format!("ERR {reason}")),
         }
         let ticket = meeting.ticket;
-        self.tell(ToData::AdminReply { ticket, reply });
+        self.send_to_data(ToData::AdminReply { ticket, reply });
     }
 
-    /// Whether a failed save was wanted by `CLUSTER SAVECONFIG` only; its client is told then.
+    /// Replies with an error if only `CLUSTER SAVECONFIG` needed the failed save. Returns whether
+    /// that was the case.
     pub(super) fn answer_failed_save(&mut self, generation: Generation, reason: &str) -> bool {
-        let askers = self.barrier.take_askers(generation);
-        for (_, ticket, version) in &askers {
+        let clients = self.barrier.take_clients(generation);
+        for (_, ticket, version) in &clients {
             let mut reply = Vec::new();
             let text = format!("ERR error saving the cluster node config: {reason}");
             ReplyWriter::new(&mut reply, *version).error(&text);
-            self.barrier.change_answer(*ticket, &reply);
+            self.barrier.replace_reply(*ticket, &reply);
         }
-        if !askers.is_empty() {
-            // Nothing waits for it any more.
+        if !clients.is_empty() {
+            // Release the outputs that were waiting for this save.
             self.barrier.saved(generation);
         }
-        !askers.is_empty()
+        !clients.is_empty()
     }
 }
 
-/// What `CLUSTER SETSLOT` would say of each slot on the move.
+/// Returns the `CLUSTER SETSLOT` arguments for each migrating or importing slot.
 fn open_slots(gossip: &Gossip) -> Vec<Vec<Bytes>> {
-    let words = |slot: Slot, word: &'static [u8], id: NodeId| {
+    let args = |slot: Slot, word: &'static [u8], id: NodeId| {
         let (slot, id) = (slot.to_string(), id.as_bytes().to_vec());
         vec![Bytes::from(slot), Bytes::from_static(word), Bytes::from(id)]
     };
     let migrating = gossip.migrating();
-    let migrating = migrating.map(|(slot, id)| words(slot, b"MIGRATING", id));
+    let migrating = migrating.map(|(slot, id)| args(slot, b"MIGRATING", id));
     let importing = gossip.importing();
-    let importing = importing.map(|(slot, id)| words(slot, b"IMPORTING", id));
+    let importing = importing.map(|(slot, id)| args(slot, b"IMPORTING", id));
     migrating.chain(importing).collect()
 }
 
-/// Whether a command is answered.
+/// When a `CLUSTER SETSLOT` takes effect.
 enum Done {
-    /// The bus has told the same already.
+    /// Gossip has already made the same change.
     Before,
     Now,
     Later,
 }
 
-/// What follows `CLUSTER SETSLOT`; `id` is its third word. What Valkey adds (`TIMEOUT ms`) is no matter of the membership.
-fn set_slot_words<'a>(
+/// Parses the arguments of `CLUSTER SETSLOT`, of which `id` is the third. Ignores Valkey's
+/// `TIMEOUT ms`, which the data plane handles.
+fn parse_set_slot<'a>(
     args: &[Bytes],
     id: &'a str,
     keys_here: u64,

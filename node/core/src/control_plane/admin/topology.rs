@@ -1,4 +1,4 @@
-//! `CLUSTER NODES`, `REPLICAS`, `SLOTS` and `SHARDS`: what clients build their maps from.
+//! `CLUSTER NODES`, `REPLICAS`, `SLOTS` and `SHARDS`, from which clients build their slot maps.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,40 +13,40 @@ use shoal_slots::{EndpointType, NodeId, ReplOffset, ShardId, Slot};
 use super::Answer;
 use crate::cluster_request::ClusterCall;
 
-/// How addresses are shown to the client that asks.
+/// The settings that select the addresses shown to a client.
 #[derive(Clone, Copy)]
-struct Shown<'a> {
+struct AddressOptions<'a> {
     endpoint: EndpointType,
-    /// The host at which the client reaches every node, if it came from another network.
+    /// `cluster-outside-host`, which replaces every node's host for a client on another network.
     host: Option<&'a str>,
-    /// The client came through TLS.
+    /// Whether the client uses TLS.
     tls: bool,
-    /// The ports in the table are TLS ports.
+    /// Whether the main port of each node in the node table is a TLS port.
     tls_cluster: bool,
 }
 
-/// The nodes that this one knows, as a client is told of them.
+/// The known nodes, as presented to one client.
 pub(super) struct Topology<'a> {
     gossip: &'a Gossip,
-    shown: Shown<'a>,
+    options: AddressOptions<'a>,
 }
 
 impl<'a> Topology<'a> {
     pub(super) fn new(gossip: &'a Gossip, config: &'a Config, call: &ClusterCall) -> Self {
         let outside = config.read_bytes(options::CLUSTER_OUTSIDE_HOST);
         let outside = outside.and_then(|host| core::str::from_utf8(host).ok());
-        let shown = Shown {
+        let options = AddressOptions {
             host: outside.filter(|_| call.outside),
             endpoint: gossip.config().route.endpoint,
             tls: call.tls,
             tls_cluster: gossip.config().tls_cluster,
         };
-        Self { gossip, shown }
+        Self { gossip, options }
     }
 
     /// `CLUSTER NODES`
     pub(super) fn write_nodes(&self, out: &mut ReplyWriter<'_>) -> Answer {
-        let line = |node| self.line_about(node) + "\n";
+        let line = |node| self.node_line(node) + "\n";
         let text: String = self.gossip.nodes().map(line).collect();
         out.verbatim(b"txt", text.as_bytes());
         Ok(())
@@ -58,7 +58,7 @@ impl<'a> Topology<'a> {
         replicas.sort_unstable_by_key(|replica| replica.id);
         out.array(replicas.len());
         for replica in replicas {
-            out.bulk(self.line_about(replica).as_bytes());
+            out.bulk(self.node_line(replica).as_bytes());
         }
         Ok(())
     }
@@ -76,7 +76,7 @@ impl<'a> Topology<'a> {
             out.integer(i64::from(range.start().get()));
             out.integer(i64::from(range.end().get()));
             for node in std::iter::once(owner).chain(replicas) {
-                write_slots_node(out, node, self.shown);
+                write_slots_node(out, node, self.options);
             }
         }
         Ok(())
@@ -108,17 +108,17 @@ impl<'a> Topology<'a> {
             out.bulk(b"nodes");
             out.array(nodes.len());
             for node in nodes {
-                write_shards_node(out, node, self.shown);
+                write_shards_node(out, node, self.options);
             }
         }
         Ok(())
     }
 
-    /// A node as `CLUSTER NODES` tells it to this client.
-    fn line_about(&self, node: &Peer) -> String {
+    /// Returns a node's line of `CLUSTER NODES`, with the addresses for this client.
+    fn node_line(&self, node: &Peer) -> String {
         let mut line = self.gossip.node_line(node);
-        line.port = client_port(node, self.shown);
-        if let Some(host) = self.shown.host.and_then(IpText::new) {
+        line.port = client_port(node, self.options);
+        if let Some(host) = self.options.host.and_then(IpText::new) {
             line.ip = host;
         }
         line.display(LineForm::ClusterNodes).to_string()
@@ -148,7 +148,7 @@ impl<'a> Topology<'a> {
         ids.into_iter().filter_map(|id| self.gossip.node(&id))
     }
 
-    /// First and last slots, flat.
+    /// Writes the shard's slot ranges as a flat array of first and last slots.
     fn write_shard_slots(&self, out: &mut ReplyWriter<'_>, nodes: &[&Peer]) {
         let ranges: Vec<_> = nodes
             .iter()
@@ -165,37 +165,37 @@ impl<'a> Topology<'a> {
     }
 }
 
-/// Clients are not sent to replicas that have failed, have no address, or have no data yet.
+/// Returns whether `CLUSTER SLOTS` lists a replica: not failed, with an address and with data.
 fn is_listed(replica: &Peer) -> bool {
     !replica.is_failed() && !replica.noaddr && replica.repl_offset > ReplOffset(0)
 }
 
-fn client_port(node: &Peer, shown: Shown<'_>) -> u16 {
+fn client_port(node: &Peer, options: AddressOptions<'_>) -> u16 {
     let (plain, tls) = (
-        node.plain_port(shown.tls_cluster),
-        node.tls_port(shown.tls_cluster),
+        node.plain_port(options.tls_cluster),
+        node.tls_port(options.tls_cluster),
     );
-    match shown.tls {
+    match options.tls {
         true if tls != 0 => tls,
         _ => plain,
     }
 }
 
-/// Endpoint, port, id, and the other endpoints as a map.
-fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, shown: Shown<'_>) {
+/// Writes a node's endpoint, port, ID, and a map of its other endpoints.
+fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOptions<'_>) {
     let (ip, hostname) = (node.address.ip.as_bytes(), node.hostname.as_bytes());
     out.array(4);
-    match (shown.host, shown.endpoint) {
+    match (options.host, options.endpoint) {
         (Some(host), _) => out.bulk(host.as_bytes()),
         (None, EndpointType::Ip) => out.bulk(ip),
         (None, EndpointType::Hostname) if hostname.is_empty() => out.bulk(b"?"),
         (None, EndpointType::Hostname) => out.bulk(hostname),
         (None, EndpointType::Unknown) => out.null(),
     }
-    out.integer(i64::from(client_port(node, shown)));
+    out.integer(i64::from(client_port(node, options)));
     out.bulk(node.id.as_bytes());
-    let with_ip = shown.endpoint != EndpointType::Ip;
-    let with_hostname = shown.endpoint != EndpointType::Hostname && !hostname.is_empty();
+    let with_ip = options.endpoint != EndpointType::Ip;
+    let with_hostname = options.endpoint != EndpointType::Hostname && !hostname.is_empty();
     out.map(usize::from(with_ip) + usize::from(with_hostname));
     if with_ip {
         out.bulk(b"ip");
@@ -207,10 +207,10 @@ fn write_slots_node(out: &mut ReplyWriter<'_>, node: &Peer, shown: Shown<'_>) {
     }
 }
 
-fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, shown: Shown<'_>) {
+fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, options: AddressOptions<'_>) {
     let ports = [
-        ("port", node.plain_port(shown.tls_cluster)),
-        ("tls-port", node.tls_port(shown.tls_cluster)),
+        ("port", node.plain_port(options.tls_cluster)),
+        ("tls-port", node.tls_port(options.tls_cluster)),
     ];
     let ports = ports.iter().filter(|(_, port)| *port != 0);
     let hostname = Some(node.hostname.as_str()).filter(|hostname| !hostname.is_empty());
@@ -225,7 +225,7 @@ fn write_shards_node(out: &mut ReplyWriter<'_>, node: &Peer, shown: Shown<'_>) {
         out.integer(i64::from(*port));
     }
     text(out, "ip", node.address.ip.as_bytes());
-    let endpoint = match (shown.host, shown.endpoint) {
+    let endpoint = match (options.host, options.endpoint) {
         (Some(host), _) => host,
         (None, EndpointType::Ip) => node.address.ip.as_str(),
         (None, EndpointType::Hostname) => hostname.unwrap_or("?"),

@@ -1,4 +1,4 @@
-//! `CLIENT …`: names, identity, and what a connection wants of its replies.
+//! `CLIENT` subcommands for names, identity and reply modes.
 
 use shoal_keyspace::command::CommandSpec;
 
@@ -131,7 +131,7 @@ fn on_off(clients: &mut Clients, call: &Call<'_>, flag: Flags) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// `CLIENT REPLY ON|OFF|SKIP`: only `ON` is answered.
+/// `CLIENT REPLY ON|OFF|SKIP`. Only `ON` gets a reply.
 pub(crate) fn reply(clients: &mut Clients, call: &Call<'_>) -> Flow {
     let Some(flags) = clients.get_mut(call.client).map(|it| &mut it.flags) else {
         return Flow::Next;

@@ -1,4 +1,4 @@
-//! `CLIENT KILL`, `PAUSE`, `UNPAUSE`, `UNBLOCK`: one client's power over the others.
+//! `CLIENT KILL`, `PAUSE`, `UNPAUSE` and `UNBLOCK`, which act on other clients.
 
 use core::time::Duration;
 
@@ -21,14 +21,14 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         ClientFilter::parse(call, plane.access.users(), plane.settings.databases)?
     };
     let spare_me = filter.skips_me(!old_form);
-    let doomed: Vec<_> = plane
+    let victims: Vec<_> = plane
         .clients
         .iter()
         .filter(|session| filter.includes(session, now) && !session.is_closing())
         .map(|session| session.id)
         .filter(|id| !(spare_me && *id == call.client))
         .collect();
-    for id in doomed.iter().filter(|id| **id != call.client) {
+    for id in victims.iter().filter(|id| **id != call.client) {
         plane.clients.close_now(*id, &mut plane.outbox);
     }
     let upstream = plane.upstream.as_deref();
@@ -36,18 +36,19 @@ pub(crate) fn kill(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     if primary {
         plane.close_primary_link();
     }
-    let reply = match doomed.len() + usize::from(primary) {
+    let reply = match victims.len() + usize::from(primary) {
         0 if old_form => return Err("ERR No such client".into()),
         _ if old_form => Reply::Ok,
         count => Reply::count(count),
     };
-    if doomed.contains(&call.client) {
+    if victims.contains(&call.client) {
         return plane.clients.respond_and_close(call.client, reply).into();
     }
     Ok(reply)
 }
 
-/// Our primary is a client as others are. Besides, it may be named as it was in `REPLICAOF`.
+/// Returns whether `filter` matches the link to the primary, which counts as a client. The address
+/// given to `REPLICAOF` also matches.
 fn includes_primary(filter: &ClientFilter, primary: &PrimaryLink, now: Instant) -> bool {
     let Some(mut session) = primary.session() else {
         return false;

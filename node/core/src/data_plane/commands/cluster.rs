@@ -1,8 +1,7 @@
-//! `CLUSTER …`, `ASKING`, `READONLY`, `READWRITE`.
+//! `CLUSTER`, `ASKING`, `READONLY` and `READWRITE`.
 //!
-//! What concerns keys of this node is answered here; everything else is the control plane's. Its client
-//! waits meanwhile, and because the two queues keep their order, it is answered only after the view that its
-//! command made is in force.
+//! Subcommands about this node's keys run here. The others are forwarded to the control plane while
+//! the client is blocked. The queues are FIFO, so the reply follows any resulting view.
 
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ use crate::data_plane::replication::slot_changes::{SlotReplicator, keys_in_named
 use crate::data_plane::settings::Settings;
 use crate::messages::ToControl;
 
-/// `CLUSTER FLUSHSLOT` deletes so many keys at once.
+/// Maximum number of keys in each deletion command of `CLUSTER FLUSHSLOT`.
 const KEYS_PER_COMMAND: usize = 1000;
 
 context! {
@@ -72,8 +71,8 @@ pub(crate) fn flushslot(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         let keys = plane.keyspace.keys_of(db, slot, usize::MAX);
         for keys in keys.chunks(KEYS_PER_COMMAND) {
             let keys = keys.iter().map(Vec::as_slice);
-            let words: Vec<&[u8]> = core::iter::once(name).chain(keys).collect();
-            let request = OwnedRequest::new(spec, Args::from_slices(&words));
+            let args: Vec<&[u8]> = core::iter::once(name).chain(keys).collect();
+            let request = OwnedRequest::new(spec, Args::from_slices(&args));
             plane.run_unanswered(call.client, db, spec, run, request.request());
         }
     }
@@ -168,7 +167,7 @@ fn slot_to_set(request: &ClusterRequest) -> Option<Slot> {
     cluster_request::slot(args.first().map(|slot| &slot[..])).ok()
 }
 
-/// The client waits for the answer.
+/// Sends a request to the control plane and blocks the client until the reply.
 pub(crate) fn ask_control(plane: &mut DataPlane, call: &Call<'_>, request: ClusterRequest) -> Flow {
     let Some(session) = plane.clients.get(call.client) else {
         return Flow::Stop;
@@ -198,21 +197,21 @@ pub(crate) fn asking(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     set_flag(cx, call, Flags::ASKING, true)
 }
 
-/// `READONLY`: reads of this client may be answered by a replica.
+/// `READONLY`: lets a replica serve this client's reads.
 pub(crate) fn readonly(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     set_flag(cx, call, Flags::READONLY, true)
 }
 
-/// `READWRITE`: no longer.
+/// `READWRITE`: reverts `READONLY`.
 pub(crate) fn readwrite(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     set_flag(cx, call, Flags::READONLY, false)
 }
 
-/// What every cluster command answers outside of a cluster.
+/// The error reply of cluster commands in standalone mode.
 pub(crate) const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 
 fn set_flag(cx: SlotContext<'_>, call: &Call<'_>, flag: Flags, on: bool) -> Outcome {
-    // Outside of a cluster it keeps a client with a replica that would send it to the primary.
+    // In standalone mode, `READONLY` stops a replica from redirecting a `CAPA REDIRECT` client.
     let follows = cx.clients.flags_of(call.client).contains(Flags::FOLLOWS);
     if !cx.settings.cluster_enabled && !follows {
         return Err(NO_CLUSTER.into());

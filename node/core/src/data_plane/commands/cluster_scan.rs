@@ -1,7 +1,8 @@
-//! `CLUSTERSCAN`: all keys of a cluster, slot by slot, as in Valkey 9.1.
+//! `CLUSTERSCAN`, which iterates over all keys of a cluster slot by slot, as in Valkey 9.1.
 //!
-//! A cursor is `order-{tag}-position`. The tag belongs to the slot that comes next, so that clients find its node as they do for a
-//! key. The order says whose position it is: another node has its keys in another order, and begins the slot anew.
+//! A cursor has the form `order-{tag}-position`. The hash tag maps to the next slot, so clients
+//! route the cursor like a key. `order` is a fingerprint of the node's key order. A node with a
+//! different fingerprint ignores the position and restarts the slot.
 
 use shoal_keyspace::{Keyspace, glob_matches};
 use shoal_slots::Slot;
@@ -12,12 +13,11 @@ use crate::data_plane::execution::call::{
 };
 use crate::data_plane::execution::reply::{Outcome, ReplyWriterExt};
 
-/// How many keys are looked at unless the client says otherwise.
+/// The default of `COUNT`.
 const COUNT: usize = 10;
 
 const KINDS: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
 
-/// What follows the cursor.
 struct Options<'a> {
     count: usize,
     pattern: Option<&'a [u8]>,
@@ -92,7 +92,7 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
                 return Err("ERR Cursor slot mismatch with SLOT argument".into());
             }
             Some(_) if nothing_fits => (None, Vec::new()),
-            // The pattern is about one slot, which comes later or has been.
+            // The pattern selects one slot. Skip ahead to it, or finish if it has been passed.
             Some((slot, _)) if only.is_some_and(|only| only != slot) => {
                 let next = only.filter(|only| *only > slot);
                 (next.map(|slot| (slot, 0)), Vec::new())
@@ -114,8 +114,8 @@ pub(crate) fn clusterscan(cx: SlotContext<'_>, call: &Call<'_>) -> Outcome {
     Flow::Next.into()
 }
 
-/// Looks at about as many keys as were asked for, from a position in a slot on, as long as slots follow each other here. Returns where
-/// to go on.
+/// Examines about `COUNT` keys from `position` in `slot`, continuing into later slots of the same
+/// owner. Returns the next slot and position, if any, and the matching keys.
 fn scan(
     cx: &SlotContext<'_>,
     call: &Call<'_>,
@@ -154,23 +154,24 @@ fn scan(
     }
 }
 
-/// Tells in which order this node has its keys. Never 0.
+/// Returns a nonzero fingerprint of the hash seed, which determines this node's key order.
 fn order(keyspace: &Keyspace) -> u16 {
     keyspace.know(b"").hash() as u16 | 1
 }
 
-/// The slot that a cursor is about, and the position in it.
+/// Returns a cursor's slot and position. The position is 0 if the fingerprint differs.
 fn parse_cursor(cursor: &[u8], order: u16) -> Option<(Slot, u64)> {
     let text = core::str::from_utf8(cursor).ok()?;
-    let (whose, rest) = text.split_once('-')?;
+    let (fingerprint, rest) = text.split_once('-')?;
     let (tag, position) = rest.rsplit_once('-')?;
     tag.strip_prefix('{')?.strip_suffix('}')?;
     let position: u64 = position.parse().ok()?;
-    let is_ours = whose.parse::<u64>().ok()? == u64::from(order);
+    let is_ours = fingerprint.parse::<u64>().ok()? == u64::from(order);
     Some((Slot::of_key(cursor), if is_ours { position } else { 0 }))
 }
 
-/// Four letters whose slot this is. The hash is linear: each bit of a slot is changed by changing certain bits of the letters.
+/// Returns a four-character hash tag that maps to `slot`. CRC16 is linear, so each bit of the slot
+/// is flipped by a fixed set of bits in the tag.
 fn tag_of(slot: Slot) -> String {
     const OF_ZEROS: u16 = 13881;
     const CHANGES: [u16; 14] = [
@@ -190,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_slot_has_a_tag() {
+    fn tag_of_hashes_to_its_slot() {
         for slot in Slot::all() {
             assert_eq!(Slot::of_key(tag_of(slot).as_bytes()), slot);
         }

@@ -1,4 +1,4 @@
-//! `CONFIG GET`, `SET`, `REWRITE`, `RESETSTAT`: the table is `shoal-config`'s, its effects are here.
+//! `CONFIG GET`, `SET`, `REWRITE` and `RESETSTAT`. The options are defined in `shoal-config`.
 
 use shoal_config::options::Id;
 use shoal_config::{Allowed, Config, SetContext, SetError, Update, Value};
@@ -107,10 +107,10 @@ pub(super) fn is_allowed(allowed: Allowed, clients: &Clients, call: &Call<'_>) -
 }
 
 impl DataPlane {
-    /// What `CONFIG REWRITE` makes of the old text of the configuration file.
+    /// Returns the contents that `CONFIG REWRITE` writes, given the file's `old` contents.
     #[must_use]
     pub fn rewritten_config(&self, old: &[u8]) -> Vec<u8> {
-        // With a file of their own, users are not in the configuration.
+        // With an `aclfile`, users are not stored in the configuration file.
         let users = match self.acl_path() {
             Some(_) => Vec::new(),
             None => self.access.lines(),
@@ -118,7 +118,7 @@ impl DataPlane {
         self.config.rewrite(old, Some(&users))
     }
 
-    /// The shell wrote the configuration file, or could not.
+    /// Handles the result of a [`DataEvent::RewriteConfig`] and replies to the client.
     pub fn config_rewritten(
         &mut self,
         now: shoal_slots::Now,
@@ -147,7 +147,7 @@ impl DataPlane {
         });
     }
 
-    /// Makes changed options felt.
+    /// Applies changed options to the components of the plane.
     pub(crate) fn options_changed(&mut self, changes: &[Update]) {
         if changes.is_empty() {
             return;
@@ -214,7 +214,7 @@ fn resolve_dir(config: &mut Config, changes: &[Update]) {
     }
 }
 
-/// The control plane announces our ports and keeps every `cluster-*` option.
+/// Returns whether the control plane uses this option.
 fn concerns_control(id: Id, name: &str) -> bool {
     name.starts_with("cluster-") || matches!(id, Id::PORT | Id::TLS_PORT | Id::HZ)
 }

@@ -1,4 +1,4 @@
-//! Commands about the connection itself: greeting, password, database, protocol.
+//! Connection commands, such as `HELLO`, `AUTH`, `SELECT` and `PING`.
 
 use shoal_acl::UserFlags;
 use shoal_resp::Version;
@@ -89,7 +89,6 @@ pub(crate) fn auth(cx: ConnectionContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// What `HELLO` asks for beyond the protocol version.
 #[derive(Default)]
 struct HelloOptions<'a> {
     auth: Option<(&'a [u8], &'a [u8])>,

@@ -1,4 +1,4 @@
-//! `MIGRATE`, and `CLUSTER MIGRATESLOTS` and its like.
+//! `MIGRATE`, `CLUSTER MIGRATESLOTS` and `CLUSTER CANCELSLOTMIGRATIONS`.
 
 use rand_core::Rng;
 use rand_pcg::Pcg64Mcg;
@@ -14,7 +14,8 @@ use crate::data_plane::replication::slot_changes::SlotChanges;
 use crate::data_plane::{Clients, DataPlane, Outbox, PrimaryLink};
 use crate::slot_migration::SlotMigration;
 
-/// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password] [KEYS key …]`
+/// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password]
+/// [KEYS key …]`
 pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let request = match Request::parse(call.args) {
         Ok(request) => request,
@@ -39,9 +40,10 @@ pub(crate) fn migrate(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let is_open = plane.view.migrating(Slot::of_key(&keys[0])).is_some();
     let has_user = (request.credentials.as_ref()).is_some_and(|it| it.user.is_some());
     let manner = Manner {
-        command: match plane.settings.cluster_enabled {
-            true => b"RESTORE-ASKING",
-            false => b"RESTORE",
+        command: if plane.settings.cluster_enabled {
+            b"RESTORE-ASKING"
+        } else {
+            b"RESTORE"
         },
         replace: request.replace,
         divides: plane.settings.cluster_enabled && is_open && !request.copy && !has_user,
@@ -131,7 +133,7 @@ fn draw_name(rng: &mut impl Rng) -> String {
     (0..5).map(|_| format!("{:08x}", rng.next_u32())).collect()
 }
 
-/// `CLUSTER CANCELSLOTMIGRATIONS`. What the target may already have taken is not called back.
+/// `CLUSTER CANCELSLOTMIGRATIONS`. Does not undo a migration that the target may have committed.
 pub(crate) fn cancelslotmigrations(cx: SlotMigrationContext<'_>, call: &Call<'_>) -> Flow {
     cx.migrations.call_off_slots("cancelled", "", cx.outbox);
     cx.clients.ok(call.client)

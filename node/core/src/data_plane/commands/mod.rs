@@ -50,7 +50,7 @@ pub(crate) fn run(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
 
 type NodeHandler = fn(&mut DataPlane, &Call<'_>) -> Flow;
 
-/// Expands to the entry of one row. `into` borrows the context that the handler asks for. A node
+/// Expands to the entry of one row. `into` borrows the context that the handler takes. A node
 /// command without a handler matches no rule.
 macro_rules! handler {
     (fn) => { None };

@@ -1,4 +1,4 @@
-//! `MODULE …`: there are no modules here, and none can be loaded.
+//! `MODULE` subcommands. Shoal does not support modules.
 
 use shoal_config::Config;
 

@@ -11,7 +11,7 @@ const IN_PROGRESS: &str = "ERR Background save already in progress";
 const OTHER_JOB: &str = "ERR Another child process is active (AOF?): can't BGSAVE right now. Use BGSAVE SCHEDULE in \
      order to schedule a BGSAVE whenever possible.";
 
-/// `SAVE`: this client waits until the file is there; others do not.
+/// `SAVE`: blocks only the calling client until the RDB file is written.
 pub(crate) fn save(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     if cx.snapshots.is_saving_in_background() {
         return cx.clients.error(call.client, IN_PROGRESS);
@@ -23,7 +23,7 @@ pub(crate) fn save(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     Flow::Stop
 }
 
-/// `BGSAVE [SCHEDULE | CANCEL]`; the second is Valkey's, since 8.1.
+/// `BGSAVE [SCHEDULE | CANCEL]`. `CANCEL` comes from Valkey 8.1.
 pub(crate) fn bgsave(mut cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     let schedule = match call.args.len() {
         1 => false,
@@ -95,7 +95,7 @@ pub(crate) fn bgrewriteaof(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `LASTSAVE`: seconds of the Unix epoch.
+/// `LASTSAVE`: returns the Unix time of the last successful save, in seconds.
 pub(crate) fn lastsave(cx: Scheduler<'_>, call: &Call<'_>) -> Flow {
     let when = i64::try_from(cx.snapshots.status().last_save).unwrap_or(i64::MAX);
     cx.clients.reply(call.client).integer(when);

@@ -48,8 +48,8 @@ pub(crate) fn replicaof(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     if call.arg_is(1, "no") && call.arg_is(2, "one") {
         if plane.is_replica() {
             plane.become_primary();
-            let who = plane.clients.peer_of(call.client);
-            let text = format!("MASTER MODE enabled (user request from '{who}')");
+            let peer = plane.clients.peer_of(call.client);
+            let text = format!("MASTER MODE enabled (user request from '{peer}')");
             plane.outbox.log(LogLevel::Notice, text);
         }
         plane.clients.reply(call.client).ok();
@@ -162,10 +162,10 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         format!("Replica {name} asks for synchronization"),
     );
     let (primary, now) = (&mut plane.primary, call.now.instant);
-    let heir = plane
+    let successor = plane
         .lost_data
         .hear_claim(key_of(call.client), &name, request, primary, now);
-    let source = match heir {
+    let source = match successor {
         Some(_) => Upstream::None,
         None => source_of(&plane.into()),
     };
@@ -180,8 +180,8 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
         let text = format!("Failover request received for replid {replid}.");
         plane.outbox.log(LogLevel::Notice, text);
         plane.become_primary();
-        let who = plane.clients.peer_of(call.client);
-        let text = format!("MASTER MODE enabled (failover request from '{who}')");
+        let peer = plane.clients.peer_of(call.client);
+        let text = format!("MASTER MODE enabled (failover request from '{peer}')");
         plane.outbox.log(LogLevel::Notice, text);
         let request = PsyncRequest {
             failover: false,
@@ -194,7 +194,7 @@ pub(crate) fn psync(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     }
     plane.stats.sync_partial_err += plane.primary.stats().partial_refused - refused;
     let flow = attach(plane.into(), call, answer);
-    if let Some(id) = heir {
+    if let Some(id) = successor {
         let (stream, primary) = (&mut plane.stream, &mut plane.primary);
         appoint(id, &name, stream, primary, &mut plane.outbox);
     }
@@ -213,11 +213,11 @@ pub(crate) fn sync(cx: ReplicationContext<'_>, call: &Call<'_>) -> Flow {
     attach(cx, call, answer)
 }
 
-/// Where our data comes from, as `PSYNC` must know.
+/// Returns the state of this node's own data source, which determines whether it can serve a sync.
 fn source_of(cx: &ReplicationContext<'_>) -> Upstream {
     match &cx.upstream {
         _ if cx.handover.is_active() => Upstream::FailingOver,
-        // There is nothing to copy.
+        // A primary that has lost its data must not overwrite its replicas.
         None if cx.lost_data.is_lost() => Upstream::Down,
         None => Upstream::None,
         Some(link) if link.is_up() => Upstream::Up,
@@ -271,10 +271,10 @@ fn attach(cx: ReplicationContext<'_>, call: &Call<'_>, answer: PsyncAnswer) -> F
     Flow::Next
 }
 
-/// The words behind `FAILOVER`.
+/// The parsed arguments of `FAILOVER`.
 #[derive(Debug, Default)]
 struct FailoverRequest {
-    /// The replica. Any number is a port here; that there is none is found out later.
+    /// The target's host and port. An out-of-range port is accepted here and matches no replica.
     to: Option<(String, i64)>,
     timeout: Option<Duration>,
     force: bool,
@@ -283,20 +283,20 @@ struct FailoverRequest {
 impl FailoverRequest {
     fn parse(call: &Call<'_>) -> Result<Self, &'static str> {
         let mut request = Self::default();
-        let mut words = call.args.iter().skip(1).peekable();
-        while let Some(word) = words.next() {
-            if is_word(word, "timeout") && request.timeout.is_none() && words.peek().is_some() {
-                let millis = words.next().and_then(parse_i64).ok_or(NOT_A_NUMBER)?;
+        let mut args = call.args.iter().skip(1).peekable();
+        while let Some(arg) = args.next() {
+            if is_word(arg, "timeout") && request.timeout.is_none() && args.peek().is_some() {
+                let millis = args.next().and_then(parse_i64).ok_or(NOT_A_NUMBER)?;
                 let millis = u64::try_from(millis).ok().filter(|millis| *millis > 0);
                 let millis = millis.ok_or("ERR FAILOVER timeout must be greater than 0")?;
                 request.timeout = Some(Duration::from_millis(millis));
-            } else if is_word(word, "to") && request.to.is_none() {
-                let (Some(host), Some(port)) = (words.next(), words.next()) else {
+            } else if is_word(arg, "to") && request.to.is_none() {
+                let (Some(host), Some(port)) = (args.next(), args.next()) else {
                     return Err(SYNTAX);
                 };
                 let port = parse_i64(port).ok_or(NOT_A_NUMBER)?;
                 request.to = Some((String::from_utf8_lossy(host).into_owned(), port));
-            } else if is_word(word, "force") && !request.force {
+            } else if is_word(arg, "force") && !request.force {
                 request.force = true;
             } else {
                 return Err(SYNTAX);
@@ -344,7 +344,7 @@ fn begin_failover(cx: ReplicationContext<'_>, call: &Call<'_>) -> Result<(), &'s
     Ok(())
 }
 
-/// Whether it is possible here and now; to whom, if a replica was named.
+/// Checks that a failover can start, and returns the target replica if one was specified.
 fn failover_target(
     cx: &ReplicationContext<'_>,
     request: &FailoverRequest,

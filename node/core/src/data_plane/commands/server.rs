@@ -28,7 +28,7 @@ pub(crate) fn time(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// `SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]`. Without an error there is no reply: the connection ends.
+/// `SHUTDOWN [NOSAVE|SAVE] [NOW] [FORCE] [FAILOVER] [ABORT]`. A successful shutdown has no reply.
 pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     let mut request = ShutdownRequest::default();
     let mut abort = false;
@@ -64,7 +64,7 @@ pub(crate) fn shutdown(plane: &mut DataPlane, call: &Call<'_>) -> Flow {
     plane.clients.ok(call.client)
 }
 
-/// Ends the process. The client who asked waits for that.
+/// Starts a shutdown and blocks the client until it completes or fails.
 pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: ShutdownRequest) -> Flow {
     if request.save != Some(false)
         && let Some(text) = plane.scripts.busy_text()
@@ -76,7 +76,7 @@ pub(crate) fn shut_down(plane: &mut DataPlane, client: ClientId, request: Shutdo
     Flow::Stop
 }
 
-/// `LOLWUT [VERSION n ...]`: a shoal, drawn anew each time from the seed, and our name and version.
+/// `LOLWUT [VERSION n ...]`: draws a random shoal of fish, followed by the server version.
 pub(crate) fn lolwut(cx: ServerContext<'_>, call: &Call<'_>) -> Flow {
     const COLUMNS: usize = 64;
     const FISH: [&str; 6] = ["><>", "<><", "><(('>", "<'))><", "><>", "~"];

@@ -1,4 +1,4 @@
-//! Counters for `INFO`. Plain integers: a command on the hot path touches two or three of them.
+//! Counters for `INFO`. They are plain integers, because the hot path updates several per command.
 
 pub(crate) mod hot_keys;
 pub(crate) mod slot_stats;
@@ -8,13 +8,13 @@ use core::time::Duration;
 use shoal_slots::Instant;
 use timing::Turns;
 
-/// Everything counted since the start or `CONFIG RESETSTAT`.
+/// The counters since startup or the last `CONFIG RESETSTAT`.
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) connections_received: u64,
     pub(crate) connections_rejected: u64,
     pub(crate) commands: u64,
-    /// Those among them that had to wait for something.
+    /// The number of `commands` whose execution was delayed.
     pub(crate) delayed_commands: u64,
     pub(crate) net_input: u64,
     pub(crate) net_output: u64,
@@ -30,7 +30,7 @@ pub(crate) struct Stats {
 }
 
 impl Stats {
-    /// Time passed: the rates are what the counters have grown by.
+    /// Updates the moving averages from the current counters.
     pub(crate) fn sample(&mut self, now: Instant, turns: &Turns) {
         let rates = &mut self.rates;
         rates.turns.sample(now, turns.count);
@@ -42,7 +42,7 @@ impl Stats {
         rates.repl_output.sample(now, self.repl_output);
     }
 
-    /// The commands that were executed when their turn came.
+    /// Returns the number of commands that were executed without delay.
     pub(crate) const fn executed_at_once(&self) -> u64 {
         self.commands - self.delayed_commands
     }
@@ -75,7 +75,6 @@ pub(crate) struct Rate {
 }
 
 impl Rate {
-    /// Takes a sample of the counter.
     pub(crate) fn sample(&mut self, now: Instant, count: u64) {
         let elapsed = now.since(self.last_time);
         if elapsed < Duration::from_millis(1) {
@@ -91,7 +90,6 @@ impl Rate {
         self.last_time = now;
     }
 
-    /// The average per second.
     pub(crate) fn per_second(&self) -> u64 {
         self.samples
             .iter()
@@ -99,13 +97,13 @@ impl Rate {
             / self.samples.len() as u64
     }
 
-    /// The average in kilobytes per second, as `instantaneous_input_kbps` shows it.
+    /// Returns the average in KiB per second, for `instantaneous_input_kbps` and similar fields.
     pub(crate) fn kilobytes(&self) -> f64 {
         self.per_second() as f64 / 1024.0
     }
 }
 
-/// How much one counter grows while another grows by one, averaged over the last 16 samples.
+/// The ratio between the increments of two counters, averaged over the last 16 samples.
 #[derive(Debug, Default)]
 pub(crate) struct Quotient {
     samples: [u64; 16],
@@ -114,7 +112,6 @@ pub(crate) struct Quotient {
 }
 
 impl Quotient {
-    /// Takes a sample of the counters.
     pub(crate) fn sample(&mut self, sum: u64, count: u64) {
         let grown = (
             sum.saturating_sub(self.last.0),
@@ -141,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_steady_counter_gives_its_rate() {
+    fn steadily_growing_counter_reports_its_rate() {
         let mut rate = Rate::default();
         for tick in 1..=20u64 {
             rate.sample(Instant::from_micros(tick * 100_000), tick * 50);

@@ -1,4 +1,4 @@
-//! `DEBUG` on the cluster bus, which is the control plane's.
+//! `DEBUG` subcommands for the cluster bus, which are forwarded to the control plane.
 
 use crate::cluster_request::ClusterRequest;
 use crate::data_plane::DataPlane;

@@ -1,12 +1,12 @@
-//! `DEBUG CLIENT-EVICTION`: how many clients hold how much.
+//! `DEBUG CLIENT-EVICTION`: a histogram of client memory usage.
 
 use crate::data_plane::clients::Clients;
 use crate::data_plane::execution::reply::{Outcome, Reply};
 use crate::data_plane::settings::Settings;
 
-/// Clients with less than this are counted together; each further class begins at twice as much.
+/// Log2 of the first bucket's upper bound, in bytes. Each later bucket doubles the bound.
 const SMALLEST_LOG: u32 = 15;
-/// Clients with more than this are counted together.
+/// Log2 of the last bucket's nominal upper bound. That bucket also holds all larger clients.
 const LARGEST_LOG: u32 = 33;
 const CLASSES: usize = (LARGEST_LOG - SMALLEST_LOG + 1) as usize;
 
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_size_has_its_class() {
+    fn memory_sizes_map_to_power_of_two_buckets() {
         for (memory, class) in [
             (0, 0),
             (32_767, 0),

@@ -1,4 +1,4 @@
-//! `DEBUG` on the whole dataset: `RELOAD`, `DIGEST`, `POPULATE`, and what is told to replicas.
+//! `DEBUG` subcommands for the whole dataset and for replication.
 
 use shoal_keyspace::Keyspace;
 use shoal_replication::Primary;
@@ -42,7 +42,7 @@ pub(super) fn reload(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     Flow::Stop.into()
 }
 
-/// `DEBUG LOADAOF`: what is in the log takes the place of what is in memory.
+/// `DEBUG LOADAOF`: replaces the dataset with the contents of the AOF.
 pub(super) fn loadaof(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
     plane.end_migrations_for_reload();
     let ticket = plane.outbox.draw_ticket();
@@ -90,7 +90,7 @@ fn unsigned<T: TryFrom<i64>>(call: &Call<'_>, index: usize) -> Result<T, &'stati
     T::try_from(number.unwrap_or(0)).map_err(|_| NOT_POSITIVE)
 }
 
-/// `DEBUG CHANGE-REPL-ID`: draws a new replication ID and clears the secondary one.
+/// `DEBUG CHANGE-REPL-ID`: generates a new replication ID and clears the secondary one.
 pub(super) fn change_repl_id(primary: &mut Primary, outbox: &mut Outbox) -> Outcome {
     let text = "Changing replication IDs after receiving DEBUG change-repl-id";
     outbox.log(LogLevel::Notice, text);

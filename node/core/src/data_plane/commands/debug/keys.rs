@@ -1,4 +1,4 @@
-//! `DEBUG` on single keys and their tables: `OBJECT`, `LISTPACK`, `QUICKLIST`, `HTSTATS`, `STRUCTSIZE`.
+//! `DEBUG` subcommands that inspect keys and hash tables.
 
 use shoal_keyspace::{KeyFacts, Keyspace};
 
@@ -80,7 +80,7 @@ pub(super) fn htstats_key(keyspace: &Keyspace, db: usize, call: &Call<'_>) -> Ou
     Ok(Reply::Text(text.ok_or(NO_SUCH_KEY)?.ok_or(NO_TABLE)?))
 }
 
-/// `DEBUG STRUCTSIZE`: a key costs a pointer in its table and one allocation with a header of eight bytes.
+/// `DEBUG STRUCTSIZE`. Each key costs one table pointer and an 8-byte allocation header.
 pub(super) fn structsize() -> Outcome {
     let text = format!("bits:{} robj:8 dictentry:8 ", usize::BITS);
     Ok(Reply::Bulk(text.into()))

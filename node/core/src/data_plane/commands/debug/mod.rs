@@ -1,4 +1,4 @@
-//! `DEBUG`: what test tools lean on, if `enable-debug-command` opens it.
+//! `DEBUG`, which test suites use. It requires `enable-debug-command`.
 
 mod bus;
 mod clients;

@@ -1,4 +1,4 @@
-//! `DEBUG` on the process: sleeping, logging, ending, and the allocator.
+//! `DEBUG` subcommands that sleep, log, crash, restart or control the allocator.
 
 use core::time::Duration;
 
@@ -42,7 +42,7 @@ pub(super) fn restart(plane: &mut DataPlane, call: &Call<'_>) -> Outcome {
         restart: Some(pause_before_start(call)?),
         ..ShutdownRequest::default()
     };
-    // Without a configuration file there is nothing to be written.
+    // The rewrite fails harmlessly if there is no configuration file.
     let ticket = plane.outbox.draw_ticket();
     plane.outbox.push(DataEvent::RewriteConfig { ticket });
     shut_down(plane, call.client, request).into()

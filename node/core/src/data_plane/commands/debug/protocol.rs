@@ -1,4 +1,4 @@
-//! `DEBUG PROTOCOL` and `DEBUG ERROR`: replies of every kind, for those who test clients.
+//! `DEBUG PROTOCOL` and `DEBUG ERROR`, which produce each reply type for testing clients.
 
 use shoal_resp::{ReplyWriter, Version};
 
@@ -53,7 +53,7 @@ fn map(reply: &mut ReplyWriter<'_>) {
     }
 }
 
-/// An attribute is no reply of its own: one follows.
+/// Writes an attribute and then a reply, because an attribute alone is not a reply.
 fn attribute(reply: &mut ReplyWriter<'_>) {
     if reply.attribute(1) {
         reply.bulk(b"key-popularity");
@@ -64,7 +64,7 @@ fn attribute(reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"Some real reply following the attribute");
 }
 
-/// Nor is a push.
+/// Writes a push and then a reply, because a push alone is not a reply.
 fn push(reply: &mut ReplyWriter<'_>) {
     if reply.version() == Version::Resp2 {
         return reply.error("ERR RESP2 is not supported by this command");
@@ -75,7 +75,7 @@ fn push(reply: &mut ReplyWriter<'_>) {
     reply.bulk(b"Some real reply following the push reply");
 }
 
-/// `DEBUG ERROR text`: an error as given, code and all.
+/// `DEBUG ERROR text`: replies with `text` as an error, without adding an error code.
 pub(super) fn error(clients: &mut Clients, call: &Call<'_>) -> Outcome {
     let text = call.arg(2).unwrap_or_default();
     clients.reply(call.client).error_bytes(text);

@@ -15,7 +15,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
 
     let share = |a: u64, b: u64| format!("{:.2}", ratio(a, b));
     let more = |a: u64, b: u64| i128::from(a) - i128::from(b);
-    let graveyard = plane.keyspace.graveyard();
+    let lazyfree = plane.keyspace.graveyard();
     lines! {
         "used_memory": overhead.used,
         "used_memory_human": human(overhead.used),
@@ -66,7 +66,7 @@ pub(super) fn memory(plane: &DataPlane) -> Lines {
         "mem_aof_buffer": plane.aof.buffered(),
         "mem_allocator": plane.process.allocator,
         "active_defrag_running": 0,
-        "lazyfree_pending_objects": graveyard.pending_objects(),
-        "lazyfreed_objects": graveyard.freed_objects(),
+        "lazyfree_pending_objects": lazyfree.pending_objects(),
+        "lazyfreed_objects": lazyfree.freed_objects(),
     }
 }

@@ -1,7 +1,7 @@
-//! `INFO`: which sections, in which order. What stands in them is in the files beside this one.
+//! `INFO`: selects and orders the sections, which the submodules produce.
 //!
-//! The field names are the reference server's, because tools look for them. What does not exist here
-//! (forks, defragmentation) is shown as the idle value where a tool is known to read it.
+//! Field names match Redis, because tools parse them. Fields for features that Shoal lacks, such as
+//! forks and defragmentation, report an idle value if a tool is known to read them.
 
 mod memory;
 mod persistence;
@@ -97,7 +97,7 @@ fn seconds(duration: Option<Duration>) -> i128 {
     duration.map_or(-1, |duration| duration.as_secs().into())
 }
 
-/// Bytes with a unit, as `used_memory_human` shows them: `1.50M`.
+/// Formats a byte count as `used_memory_human` does, such as `1.50M`.
 pub(crate) fn human(bytes: u64) -> String {
     let mut value = bytes as f64;
     if bytes < 1024 {

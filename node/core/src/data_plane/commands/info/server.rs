@@ -29,7 +29,7 @@ pub(super) fn server(plane: &DataPlane) -> Lines {
         "monotonic_clock": "POSIX clock_gettime",
         "multiplexing_api": "epoll",
         "atomicvar_api": "none",
-        // What a redis-server says that no GCC has compiled.
+        // Redis reports this value when it was not compiled with GCC.
         "gcc_version": "0.0.0",
         "process_id": facts.pid,
         "process_supervised": facts.supervised,

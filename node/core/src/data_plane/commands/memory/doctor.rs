@@ -1,15 +1,15 @@
-//! `MEMORY DOCTOR`: what looks wrong, by the thresholds of the reference server, in our own words.
+//! `MEMORY DOCTOR`, with the thresholds of Redis but different messages.
 
 use super::{Overhead, ratio};
 use crate::data_plane::DataPlane;
 use crate::data_plane::execution::call::Call;
 use crate::data_plane::execution::reply::{Outcome, Reply};
 
-/// With less than this nothing can be said.
+/// Minimum used memory for a diagnosis, in bytes.
 const LITTLE: u64 = 5 << 20;
-/// Overheads below this many bytes are never complained about.
+/// Overheads below this many bytes are never reported.
 const NEGLIGIBLE: u64 = 10 << 20;
-/// Output buffers of clients and replicas, on average.
+/// Average memory per client, in bytes, above which it is reported. Likewise for replicas below.
 const CLIENT_BUFFER: u64 = 200 << 10;
 const REPLICA_BUFFER: u64 = 10 << 20;
 

@@ -1,4 +1,4 @@
-//! `MEMORY`, but for `MEMORY USAGE`, which is about a key.
+//! `MEMORY` subcommands, except `MEMORY USAGE`, which the keyspace executes.
 
 mod doctor;
 mod overhead;
@@ -38,7 +38,7 @@ pub(crate) fn ask_allocator(
 }
 
 impl DataPlane {
-    /// The allocator did what [`DataEvent::Allocator`] asked of it, or could not.
+    /// Handles the result of a [`DataEvent::Allocator`] request and replies to the client.
     pub fn allocator_answered(
         &mut self,
         now: shoal_slots::Now,

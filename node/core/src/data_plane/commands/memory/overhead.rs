@@ -1,32 +1,32 @@
-//! What the memory is used for: the numbers behind `INFO memory`, `MEMORY STATS` and `MEMORY DOCTOR`.
+//! The memory breakdown for `INFO memory`, `MEMORY STATS` and `MEMORY DOCTOR`.
 
 use crate::data_plane::DataPlane;
 use crate::data_plane::dataset::MemoryUsers;
 
-/// Memory by its use, in bytes.
+/// Memory usage by category, in bytes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Overhead {
     pub(crate) used: u64,
     pub(crate) peak: u64,
-    /// Before there was any data.
+    /// Memory in use before any data was loaded.
     pub(crate) startup: u64,
-    /// The stream as far as the backlog keeps it.
+    /// The replication backlog.
     pub(crate) backlog: u64,
-    /// The stream beyond that, for slow replicas.
+    /// Replication stream retained beyond the backlog for slow replicas.
     pub(crate) replicas: u64,
     pub(crate) clients: u64,
-    /// What waits to be written to the append-only log.
+    /// The AOF write buffer.
     pub(crate) log: u64,
     pub(crate) keys: u64,
-    /// Everything that is not data.
+    /// All memory other than the dataset.
     pub(crate) total: u64,
 }
 
 impl Overhead {
     pub(crate) fn of(plane: &DataPlane) -> Self {
         let keyspace = &plane.keyspace;
-        let books = MemoryUsers::of(plane).books();
-        let used = plane.memory.used(&books);
+        let usage = MemoryUsers::of(plane).books();
+        let used = plane.memory.used(&usage);
         let clients = plane
             .clients
             .iter()
@@ -38,13 +38,13 @@ impl Overhead {
             .map(|db| keyspace.table_memory(db) as u64)
             .sum();
         let log = plane.aof.buffered() as u64;
-        let known = startup + books.stream + clients + log + tables + books.snapshot;
+        let known = startup + usage.stream + clients + log + tables + usage.snapshot;
         Self {
             used,
             peak: plane.memory.peak().max(used),
             startup,
-            backlog: books.stream - books.replicas,
-            replicas: books.replicas,
+            backlog: usage.stream - usage.replicas,
+            replicas: usage.replicas,
             clients,
             log,
             keys: keyspace.total_keys() as u64,
@@ -52,12 +52,11 @@ impl Overhead {
         }
     }
 
-    /// What is data.
     pub(crate) const fn dataset(&self) -> u64 {
         self.used - self.total
     }
 
-    /// What came after the start.
+    /// Returns the memory allocated since startup, or 1 if that is 0.
     const fn net(&self) -> u64 {
         let net = self.used - self.startup;
         if net == 0 { 1 } else { net }
@@ -76,7 +75,7 @@ impl Overhead {
     }
 }
 
-/// `a / b`; one if there is no `b`.
+/// Returns `a / b`, or 1 if `b` is 0.
 pub(crate) fn ratio(a: u64, b: u64) -> f64 {
     if b == 0 { 1.0 } else { a as f64 / b as f64 }
 }

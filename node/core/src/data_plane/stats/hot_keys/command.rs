@@ -17,7 +17,7 @@ use crate::data_plane::stats::Stats;
 use crate::data_plane::stats::timing::Timing;
 use crate::data_plane::{DataPlane, ProcessFacts};
 
-/// How many keys `HOTKEYS START` wants to know of if it does not say so, and how many at most.
+/// The default of `COUNT` in `HOTKEYS START`.
 const COUNT: usize = 10;
 const COUNT_MAX: i64 = 64;
 
@@ -36,7 +36,7 @@ context! {
 }
 
 impl HotKeysContext<'_> {
-    /// Ends the window or session whose time is up, and returns the current totals.
+    /// Closes an expired window or session, and returns the current totals.
     fn catch_up(&mut self, call: &Call<'_>) -> Totals {
         let totals = Totals::of(self.timing, self.stats, self.process);
         self.hot_keys.pass_time(call.now.instant, totals);
@@ -82,7 +82,8 @@ pub(crate) fn reset(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Outcome {
     Ok(Reply::Ok)
 }
 
-/// Reads `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count slot...]`.
+/// Parses `METRICS count [CPU] [NET] [COUNT k] [DURATION seconds] [SAMPLE ratio] [SLOTS count
+/// slot...]`.
 fn session(
     cx: &HotKeysContext<'_>,
     call: &Call<'_>,
@@ -161,7 +162,7 @@ fn session(
     })
 }
 
-/// The slots that these arguments name.
+/// Parses the slots in `args`, which must be distinct and belong to this node's shard.
 fn selected(view: &ClusterView, call: &Call<'_>, args: Range<usize>) -> Result<SlotSet, String> {
     let mut slots = SlotSet::new();
     for at in args {
@@ -177,7 +178,7 @@ fn selected(view: &ClusterView, call: &Call<'_>, args: Range<usize>) -> Result<S
     Ok(slots)
 }
 
-/// `HOTKEYS GET`: what a session found, or else the last window.
+/// `HOTKEYS GET`: returns the session's results, or those of the last window if there is none.
 pub(crate) fn get(mut cx: HotKeysContext<'_>, call: &Call<'_>) -> Flow {
     let totals = cx.catch_up(call);
     let all_slots = if cx.settings.cluster_enabled {
@@ -276,7 +277,7 @@ fn write_session(
     }
 }
 
-/// Each range as its ends, a single slot as itself.
+/// Writes each range as `[first, last]`, or as `[slot]` for a single slot.
 fn write_slots(reply: &mut ReplyWriter<'_>, slots: &SlotSet) {
     reply.array(slots.ranges().count());
     for range in slots.ranges() {

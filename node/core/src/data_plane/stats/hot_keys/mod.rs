@@ -1,11 +1,12 @@
-//! Which keys are used the most: `HOTKEYS`.
+//! Hot key detection (`HOTKEYS`).
 //!
-//! Redis 8.6 and Valkey 9.2 have one command each of this name. Redis looks for a while at what keys cost in time and traffic, when it is
-//! told to (`HOTKEYS START`). Valkey always knows which keys were used the most lately (`hotkey-top-k`). Both can be asked here: `HOTKEYS
-//! GET` answers as Redis while there is a session or what is left of it, and as Valkey otherwise.
+//! Redis 8.6 and Valkey 9.2 define this command differently. Redis measures the CPU time and
+//! traffic of keys during a session (`HOTKEYS START`), while Valkey continuously counts accesses
+//! (`hotkey-top-k`). `HOTKEYS GET` uses the Redis format while a session or its results exist, and
+//! the Valkey format otherwise.
 //!
-//! Only samples are looked at. The loop over an input asks once, for all requests that it found together, whether the next
-//! sample is among them; so the others cost what they always do.
+//! Commands are sampled. The execution loop checks once per group of parsed requests whether the
+//! next sample is among them, so unsampled commands have no overhead.
 
 pub(crate) mod command;
 mod top;
@@ -22,17 +23,17 @@ use super::timing::Timing;
 use crate::data_plane::ProcessFacts;
 use top::Top;
 
-/// How many counters there are for each key that is to be shown: the more, the better those at the end are known.
+/// Counters per reported key. More counters make the lowest-ranked results more accurate.
 const COUNTERS_PER_KEY: usize = 8;
 
-/// `hotkey-*`.
+/// The `hotkey-*` options.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Wanted {
-    /// How many keys are to be known; 0: nothing is counted.
+    /// The number of keys to report. 0 disables continuous tracking.
     keys: usize,
-    /// One command in so many is looked at.
+    /// The mean number of commands per sample.
     every: u64,
-    /// For how long it is counted before it is shown.
+    /// The duration of each counting window.
     window: Duration,
 }
 
@@ -47,17 +48,17 @@ impl Wanted {
     }
 }
 
-/// A command that was looked at.
+/// The keys and cost of a sampled command.
 #[derive(Debug, Default)]
 pub(crate) struct Sample {
     /// The keys of the command, each with its database.
     pub(crate) keys: Vec<(usize, Vec<u8>)>,
     pub(crate) nanos: u64,
-    /// Its request and its reply.
+    /// The combined size of the request and the reply.
     pub(crate) bytes: u64,
 }
 
-/// What all commands cost since the start.
+/// The cumulative cost of all commands.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
     pub(crate) command_nanos: u64,
@@ -77,11 +78,11 @@ impl Totals {
     }
 }
 
-/// Which commands are looked at. The gaps are random, or it could always be the same one of a program that repeats itself.
+/// Selects commands to sample. Gaps are random, to avoid aliasing with a periodic workload.
 #[derive(Debug)]
 struct Sampler {
     every: u64,
-    /// How many commands there will have been before the next one.
+    /// The value of the executed-commands counter at which the next sample is due.
     next: u64,
 }
 
@@ -90,7 +91,8 @@ impl Sampler {
         Self { every, next: 0 }
     }
 
-    /// A command was looked at, and now there have been so many. Whether it was for this sampler; if so, it wants another one.
+    /// Returns whether the command that brought the count to `executed` was due for this sampler.
+    /// If so, schedules the next sample.
     fn takes(&mut self, executed: u64, rng: &mut impl Rng) -> bool {
         let taken = self.next < executed;
         if taken {
@@ -100,14 +102,14 @@ impl Sampler {
     }
 }
 
-/// The keys that were used the most, window by window.
+/// Continuous hot key tracking over fixed time windows.
 #[derive(Debug)]
 struct Window {
     wanted: Wanted,
     sampler: Sampler,
     since: Instant,
     top: Top,
-    /// What the last whole window found.
+    /// The results of the last complete window.
     last: Vec<HotKey>,
 }
 
@@ -129,7 +131,7 @@ impl Window {
         }
     }
 
-    /// Begins the next window if it is time.
+    /// Starts the next window if the current one has expired.
     fn pass_time(&mut self, now: Instant) {
         let length = now.since(self.since);
         if length < self.wanted.window {
@@ -154,35 +156,35 @@ impl Window {
     }
 }
 
-/// What `HOTKEYS START` asked for, and what was found.
+/// The parameters and results of a `HOTKEYS START` session.
 #[derive(Debug)]
 struct HotKeySession {
     began: Now,
-    /// When it ends by itself.
+    /// The deadline set by `DURATION`.
     until: Option<Instant>,
-    /// When it ended, and what all commands had cost by then.
+    /// The time and totals at which the session ended.
     end: Option<(Instant, Totals)>,
     sampler: Sampler,
-    /// How many keys are shown.
+    /// The number of keys to report.
     count: usize,
-    /// The only slots that are looked at.
+    /// The slots to track, or `None` for all.
     slots: Option<SlotSet>,
     by_nanos: Option<Top>,
     by_bytes: Option<Top>,
-    /// What all commands had cost when it began.
+    /// The totals at the start of the session.
     before: Totals,
-    /// What samples in the slots cost.
+    /// The cost of the sampled commands in the tracked slots.
     sampled: Totals,
 }
 
 impl HotKeySession {
     fn add(&mut self, sample: &Sample, keyspace: &Keyspace) {
         let slots = &self.slots;
-        let looked_at = |(_, key): &&(usize, Vec<u8>)| {
+        let is_tracked = |(_, key): &&(usize, Vec<u8>)| {
             let slots = slots.as_ref();
             slots.is_none_or(|slots| slots.contains(Slot::of_key(key)))
         };
-        let keys: Vec<_> = sample.keys.iter().filter(looked_at).collect();
+        let keys: Vec<_> = sample.keys.iter().filter(is_tracked).collect();
         if keys.is_empty() {
             return;
         }
@@ -201,10 +203,10 @@ impl HotKeySession {
     }
 }
 
-/// Everything about keys that are used the most.
+/// The state of both tracking modes.
 #[derive(Debug)]
 pub(crate) struct HotKeys {
-    /// How many commands there will have been before one is looked at.
+    /// The value of the executed-commands counter at which the next sample is due.
     next: u64,
     window: Option<Box<Window>>,
     session: Option<Box<HotKeySession>>,
@@ -221,7 +223,7 @@ impl HotKeys {
         hot_keys
     }
 
-    /// The options may have changed.
+    /// Applies the options, and restarts the window if they have changed.
     pub(crate) fn follow(&mut self, wanted: Wanted, now: Instant) {
         let known = self.window.as_ref().map(|window| window.wanted);
         if known != Some(wanted) {
@@ -231,18 +233,18 @@ impl HotKeys {
         }
     }
 
-    /// Whether the next of so many commands is to be looked at.
+    /// Returns whether the next command must be sampled, after `executed` commands.
     #[inline]
     pub(crate) const fn wants(&self, executed: u64) -> bool {
         self.next <= executed
     }
 
-    /// How many of the next commands are executed before one is to be looked at.
+    /// Returns the number of commands that can run before the next sample.
     pub(crate) const fn distance(&self, executed: u64) -> u64 {
         self.next.saturating_sub(executed)
     }
 
-    /// A command was looked at; now there have been so many.
+    /// Records a sample. `executed` is the command count including the sampled command.
     pub(crate) fn add(
         &mut self,
         sample: &Sample,
@@ -266,7 +268,7 @@ impl HotKeys {
         self.draw_next();
     }
 
-    /// The commands are counted from the beginning.
+    /// Restarts the sampling schedule after the command counter has been reset.
     pub(crate) fn count_anew(&mut self) {
         if let Some(window) = &mut self.window {
             window.sampler.next = 0;
@@ -277,7 +279,7 @@ impl HotKeys {
         self.draw_next();
     }
 
-    /// Ends what is over. Called by the cron, and before anything is shown.
+    /// Closes an expired window or session. Called on each cron tick and before reporting.
     pub(crate) fn pass_time(&mut self, now: Instant, totals: Totals) {
         if let Some(window) = &mut self.window {
             window.pass_time(now);
@@ -299,7 +301,7 @@ impl HotKeys {
     }
 }
 
-/// Tells a key in a database from all others.
+/// Returns a hash that identifies a key together with its database.
 fn hash(keyspace: &Keyspace, db: usize, key: &[u8]) -> u64 {
     keyspace.know(key).hash() ^ db as u64
 }

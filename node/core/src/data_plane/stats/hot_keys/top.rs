@@ -1,40 +1,40 @@
-//! The heaviest of many names, with few counters: Space-Saving (Metwally, Agrawal and El Abbadi, 2005).
+//! Top-k estimation with the Space-Saving algorithm (Metwally, Agrawal and El Abbadi, 2005).
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A longer key is not counted, or a few of them would fill the memory.
+/// Maximum length of a tracked key in bytes, which bounds memory usage.
 const KEY_LEN_MAX: usize = 4096;
 
-/// A key and what it gathered.
+/// A key and its accumulated weight.
 #[derive(Debug)]
 pub(super) struct Counter {
     pub(super) db: usize,
     pub(super) key: Vec<u8>,
     weight: u64,
-    /// By how much the weight may be too high.
+    /// The maximum overestimate in `weight`.
     error: u64,
 }
 
 impl Counter {
-    /// The middle between what it has gathered at least and at most.
+    /// Returns the midpoint between the lower and upper bounds of the true weight.
     pub(super) const fn weight(&self) -> u64 {
         self.weight - self.error / 2
     }
 }
 
-/// The keys that gathered the most. One that is not among them takes over the lightest counter, with its weight: so none that is heavy
-/// enough is ever missing.
+/// The heaviest keys. A new key replaces the lightest counter and inherits its weight, so a
+/// sufficiently heavy key is never missed.
 #[derive(Debug)]
 pub(super) struct Top {
-    /// By the hash of the key.
+    /// The counters by key hash.
     counters: BTreeMap<u64, Counter>,
-    /// Weights with hashes.
+    /// `(weight, hash)` of each counter.
     order: BTreeSet<(u64, u64)>,
     len_max: usize,
 }
 
 impl Top {
-    /// So many counters.
+    /// Creates a table of at most `len_max` counters.
     pub(super) const fn new(len_max: usize) -> Self {
         Self {
             counters: BTreeMap::new(),
@@ -43,7 +43,7 @@ impl Top {
         }
     }
 
-    /// A key gathers weight. `hash` is that of the key in its database.
+    /// Adds `more` to a key's weight. `hash` identifies the key and its database.
     pub(super) fn add(&mut self, hash: u64, db: usize, key: &[u8], more: u64) {
         let weight = if let Some(counter) = self.counters.get_mut(&hash) {
             self.order.remove(&(counter.weight, hash));
@@ -71,7 +71,7 @@ impl Top {
         self.order.insert((weight, hash));
     }
 
-    /// All of them, the heaviest first.
+    /// Returns the counters, heaviest first.
     pub(super) fn iter(&self) -> impl Iterator<Item = &Counter> {
         let hashes = self.order.iter().rev().map(|(_, hash)| hash);
         hashes.filter_map(|hash| self.counters.get(hash))
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_heavy_is_found_among_many() {
+    fn heavy_keys_are_found_among_many_light_keys() {
         let mut top = Top::new(8);
         let add = |top: &mut Top, key: u64| top.add(key, 0, &key.to_le_bytes(), 1);
         for light in 100..2000 {
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_key_is_not_kept() {
+    fn oversized_key_is_not_tracked() {
         let mut top = Top::new(8);
         top.add(1, 0, &[0; KEY_LEN_MAX + 1], 1);
         assert_eq!(top.iter().count(), 0);

@@ -1,4 +1,4 @@
-//! `CLUSTER SLOT-STATS SLOTSRANGE first last`, `CLUSTER SLOT-STATS ORDERBY metric [LIMIT count] [ASC|DESC]`.
+//! `CLUSTER SLOT-STATS`, with `SLOTSRANGE first last` or `ORDERBY metric [LIMIT n] [ASC|DESC]`.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::data_plane::settings::Settings;
 const LIMIT: &str = "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).";
 const TWICE: &str = "ERR Multiple filters of the same type are disallowed.";
 
-/// What is known of a slot, by the name that it has in the reply.
+/// A slot's metrics, with their names in the reply.
 type Metrics = [(&'static str, u64); 4];
 
 context! {
@@ -27,7 +27,7 @@ context! {
     }
 }
 
-/// `CLUSTER SLOT-STATS`: for the slots of this node's shard.
+/// `CLUSTER SLOT-STATS`: reports the slots of this node's shard.
 pub(crate) fn slot_stats(cx: SlotStatsContext<'_>, call: &Call<'_>) -> Outcome {
     // Only the key count is available without `cluster-slot-stats-enabled`.
     let known = if cx.settings.slot_stats { 4 } else { 1 };
@@ -77,7 +77,7 @@ fn ordered(
     let metric = metric.ok_or("ERR Unrecognized sort metric for ORDERBY.")?;
     let (limit, ascending) = filters(call)?;
     let mut slots: Vec<_> = all.collect();
-    // Stable: equals stay in the order of their slots.
+    // The sort is stable, so ties stay in slot order.
     if ascending {
         slots.sort_by_key(|(_, metrics)| metrics[metric].1);
     } else {
@@ -87,7 +87,7 @@ fn ordered(
     Ok(slots)
 }
 
-/// How many slots are wanted, and whether the least come first.
+/// Parses the `LIMIT` and the sort direction, which is `true` for ascending.
 fn filters(call: &Call<'_>) -> Result<(usize, bool), &'static str> {
     let (mut limit, mut ascending) = (None, None);
     let mut index = 4;

@@ -1,8 +1,8 @@
-//! What each slot costs: `CLUSTER SLOT-STATS` and `cluster-slot-stats-enabled`, as in Valkey 8.
+//! Per-slot usage for `CLUSTER SLOT-STATS` (`cluster-slot-stats-enabled`), as in Valkey 8.
 //!
-//! While it is switched on, every command takes the careful way and is timed by itself; its time, and the bytes of its
-//! request, of its reply and of what it puts into the stream, go to the account of the slot of its keys. While it is off
-//! nothing of this runs, and the bit that says so stands among others that each command looks at anyway.
+//! When enabled, every command takes the slow path and is timed individually. Its duration and the
+//! bytes of its request, reply and replication output are charged to the slot of its keys. When
+//! disabled it costs nothing, because its flag is among those that every command already checks.
 
 mod command;
 
@@ -13,10 +13,10 @@ use crate::data_plane::clients::transactions::Transaction;
 use crate::data_plane::execution::Request;
 pub(crate) use command::slot_stats;
 
-/// How long `MULTI` is as a request. It counts with the `EXEC` that tells for which slot it was.
+/// The size of a `MULTI` request in bytes. It is charged at `EXEC`, when the slot is known.
 const MULTI_LEN: u64 = 15;
 
-/// The account of one slot.
+/// The accumulated usage of one slot.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct Usage {
     cpu_micros: u64,
@@ -24,40 +24,39 @@ pub(crate) struct Usage {
     bytes_out: u64,
 }
 
-/// All accounts, and whose turn it is.
+/// The usage of all slots.
 #[derive(Debug, Default)]
 pub(crate) struct SlotStats {
-    /// By slot; empty while no operator wants to know.
+    /// Indexed by slot, or empty if statistics are disabled.
     accounts: Vec<Usage>,
     /// The slot of the command that is being executed.
-    at_work: Option<Slot>,
+    current_slot: Option<Slot>,
 }
 
-/// A command that is being counted.
+/// The state captured at the start of a command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Counted {
     bytes_in: u64,
-    /// What its client had not taken of earlier replies.
+    /// Bytes of earlier replies that were still pending.
     unsent: u64,
 }
 
 impl SlotStats {
-    /// Begins anew (`CONFIG RESETSTAT`).
+    /// Clears all usage, for `CONFIG RESETSTAT`.
     pub(crate) fn reset(&mut self) {
         self.accounts.fill(Usage::default());
     }
 
-    /// `cluster-slot-stats-enabled` may have changed.
+    /// Applies `cluster-slot-stats-enabled`.
     pub(crate) fn switch(&mut self, on: bool) {
-        match on {
-            true => self
-                .accounts
-                .resize(usize::from(SLOT_COUNT), Usage::default()),
-            false => *self = Self::default(),
+        if on {
+            self.accounts
+                .resize(usize::from(SLOT_COUNT), Usage::default())
+        } else {
+            *self = Self::default()
         }
     }
 
-    /// Whether it is counted at all.
     pub(crate) const fn is_on(&self) -> bool {
         !self.accounts.is_empty()
     }
@@ -76,23 +75,23 @@ impl SlotStats {
         }
     }
 
-    /// A command is about to be executed for this slot, whose client has not taken `unsent` bytes of earlier replies.
+    /// Starts measuring a command. `unsent` is the client's pending output in bytes.
     pub(crate) fn begin(
         &mut self,
         slot: Option<Slot>,
         request: Request<'_>,
         unsent: usize,
     ) -> Counted {
-        self.at_work = slot;
+        self.current_slot = slot;
         Counted {
             bytes_in: request_len(request),
             unsent: unsent as u64,
         }
     }
 
-    /// It was executed, took so long and left so much output.
+    /// Charges a finished command. `unsent` is the client's pending output, including the reply.
     pub(crate) fn end(&mut self, spec: &CommandSpec, begun: Counted, nanos: u64, unsent: usize) {
-        let slot = self.at_work.take();
+        let slot = self.current_slot.take();
         let multi = if Transaction::is_exec(spec) {
             MULTI_LEN
         } else {
@@ -106,12 +105,12 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// It waits for something: it counts when it is executed again.
+    /// Cancels the measurement of a command that blocked. It is charged when it runs again.
     pub(crate) const fn put_off(&mut self) {
-        self.at_work = None;
+        self.current_slot = None;
     }
 
-    /// A transaction keeps a command: only its way here has cost something yet.
+    /// Charges the request bytes of a command that was queued in a transaction.
     pub(crate) fn count_queued(&mut self, slot: Option<Slot>, request: Request<'_>) {
         let usage = Usage {
             bytes_in: request_len(request),
@@ -120,14 +119,14 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// A script has ended. One that may use keys of several slots belongs to none.
+    /// Sets the slot to charge for a finished script. `None` is for cross-slot scripts.
     pub(crate) const fn count_script_for(&mut self, slot: Option<Slot>) {
-        self.at_work = slot;
+        self.current_slot = slot;
     }
 
-    /// So much was sent to one or several others for this slot, or for that of the command at work.
+    /// Charges `len` bytes sent to other connections to `slot`, or to the current command's slot.
     pub(crate) fn count_sent(&mut self, slot: Option<Slot>, len: u64) {
-        let slot = slot.or(self.at_work);
+        let slot = slot.or(self.current_slot);
         let usage = Usage {
             bytes_out: len,
             ..Usage::default()
@@ -135,7 +134,7 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// A command of our primary was applied.
+    /// Charges a command from the replication stream.
     pub(crate) fn count_applied(&mut self, slot: Option<Slot>, len: usize, nanos: u64) {
         let usage = Usage {
             cpu_micros: nanos.div_ceil(1000),
@@ -145,7 +144,7 @@ impl SlotStats {
         self.add(slot, usage);
     }
 
-    /// Slots that this node's shard has lost begin anew, should they come back.
+    /// Clears the usage of slots that this node's shard no longer owns.
     pub(crate) fn forget_lost(&mut self, view: &ClusterView) {
         for (slot, account) in Slot::all().zip(&mut self.accounts) {
             if !view.is_mine(slot) && !view.is_my_primarys(slot) {
@@ -155,18 +154,11 @@ impl SlotStats {
     }
 }
 
-/// How long a request was on its way. An inline one is known by its words only.
+/// Returns a request's size in bytes. For an inline command, estimates it from the arguments.
 fn request_len(request: Request<'_>) -> u64 {
     let len = match request.raw {
         Some(raw) => raw.len(),
-        None => {
-            request
-                .args
-                .iter()
-                .map(|word| word.len() + 1)
-                .sum::<usize>()
-                + 1
-        }
+        None => request.args.iter().map(|arg| arg.len() + 1).sum::<usize>() + 1,
     };
     len as u64
 }

@@ -1,4 +1,4 @@
-//! The commands that stood out: `COMMANDLOG` as in Valkey 8.1, and `SLOWLOG` for those among them that took long.
+//! `SLOWLOG`, and `COMMANDLOG` as in Valkey 8.1, which also logs large requests and replies.
 
 use std::collections::VecDeque;
 
@@ -6,21 +6,18 @@ use super::{Timing, TimingContext};
 use crate::data_plane::execution::call::{Call, Flow};
 use crate::data_plane::execution::reply::{Outcome, Reply, ReplyWriterExt};
 
-/// So many arguments of a command are kept.
+/// Maximum number of arguments stored per entry.
 const ARGS_MAX: usize = 32;
-/// So much of an argument is kept.
+/// Maximum number of bytes stored per argument.
 const ARG_LEN_MAX: usize = 128;
-/// What `SLOWLOG GET` shows if the client does not say how much.
-const SHOWN: i64 = 10;
+/// The default count of `SLOWLOG GET`.
+const DEFAULT_COUNT: i64 = 10;
 
-/// Why a command stood out. Each kind has a log of its own.
+/// The reason for logging a command. Each kind has its own log.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum LogKind {
-    /// It took long.
     Slow,
-    /// Its request was large.
     LargeRequest,
-    /// Its reply was large.
     LargeReply,
 }
 
@@ -40,21 +37,21 @@ impl LogKind {
     }
 }
 
-/// A command that stood out.
+/// A logged command.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) unix_seconds: i64,
-    /// By how much: microseconds, or bytes.
+    /// The duration in microseconds, or the size in bytes.
     pub(super) amount: u64,
     pub(super) args: Vec<Vec<u8>>,
     pub(super) address: String,
     pub(super) client_name: Vec<u8>,
 }
 
-/// The newest of them, for one reason.
+/// The most recent entries of one [`LogKind`].
 #[derive(Debug, Default)]
 pub(super) struct CommandLog {
-    /// With their numbers, newest first.
+    /// The entries with their IDs, newest first.
     entries: VecDeque<(i64, Entry)>,
     next_id: i64,
 }
@@ -66,13 +63,13 @@ impl CommandLog {
         self.entries.truncate(len_max);
     }
 
-    /// The log may be so long from now on.
+    /// Drops the oldest entries beyond `len_max`.
     pub(super) fn shorten(&mut self, len_max: usize) {
         self.entries.truncate(len_max);
     }
 }
 
-/// Arguments as they are kept: not too many, none too long.
+/// Copies the arguments, truncated to [`ARGS_MAX`] and [`ARG_LEN_MAX`].
 pub(super) fn shortened<'a>(args: impl ExactSizeIterator<Item = &'a [u8]>) -> Vec<Vec<u8>> {
     let count = args.len();
     let whole = if count > ARGS_MAX {
@@ -116,7 +113,10 @@ pub(crate) fn get(cx: TimingContext<'_>, call: &Call<'_>) -> Outcome {
         return cx.clients.wrong_arity(call).into();
     }
     let log = cx.timing.log(LogKind::parse(call, 3)?);
-    let count = match call.optional_i64(2).map(|count| count.unwrap_or(SHOWN)) {
+    let count = match call
+        .optional_i64(2)
+        .map(|count| count.unwrap_or(DEFAULT_COUNT))
+    {
         Ok(count @ -1..) => usize::try_from(count).unwrap_or(usize::MAX),
         _ => return Err("ERR count should be greater than or equal to -1".into()),
     };

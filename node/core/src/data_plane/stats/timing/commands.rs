@@ -1,4 +1,4 @@
-//! How often each command was called, and how long that took.
+//! Per-command call counts and durations.
 
 use std::collections::BTreeMap;
 
@@ -6,22 +6,22 @@ use shoal_keyspace::command::CommandSpec;
 
 use super::histogram::Durations;
 
-/// How often one command was called, and how long that took.
+/// The statistics of one command.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandStat {
     pub(crate) calls: u64,
     pub(crate) rejected: u64,
     pub(crate) failed: u64,
     pub(crate) nanos: u64,
-    /// Calls whose time is not known yet.
+    /// The number of calls that have not been assigned a duration yet.
     undivided: u64,
-    /// How often its time was guessed since it was last measured.
+    /// The number of estimated calls since the last measured one.
     guesses: u8,
     pub(crate) durations: Option<Box<Durations>>,
 }
 
 impl CommandStat {
-    /// So many calls took so long each. Returns how many bytes of memory that needed.
+    /// Records `calls` calls of `nanos` each. Returns the bytes allocated for a new histogram.
     fn took(&mut self, nanos: u64, calls: u64, distributions: bool) -> u64 {
         self.nanos = self.nanos.saturating_add(nanos.saturating_mul(calls));
         if !distributions {
@@ -39,29 +39,29 @@ impl CommandStat {
     }
 }
 
-/// After so many calls the mean time of a command stands for most of its calls from scripts.
-const WELL_KNOWN: u64 = 100;
-/// One in so many of them is still timed. A prime, so that it is not always the same one of a script's calls.
+/// Number of calls after which a command's mean duration is used for most calls from scripts.
+const ESTIMATE_AFTER: u64 = 100;
+/// One in this many calls is still timed. It is prime, to avoid aliasing with a script's loop.
 const TIMED_ONE_IN: u8 = 7;
 
-/// Places in the table; a power of two, several times the number of commands and subcommands.
-const PLACES: usize = 2048;
+/// Size of the hash table: a power of two, several times the number of commands and subcommands.
+const TABLE_LEN: usize = 2048;
 
-/// Calls per command. The address of a command's row is hashed; it decides only where a counter lies, never what is
-/// shown in which order.
+/// A hash table of statistics, keyed by the address of the command's spec. Output is sorted by
+/// name, so addresses do not affect it.
 #[derive(Debug)]
 pub(crate) struct CommandStats {
-    places: Vec<Option<(&'static CommandSpec, CommandStat)>>,
-    /// Places with calls whose time is not known yet.
+    table: Vec<Option<(&'static CommandSpec, CommandStat)>>,
+    /// The indices of entries with calls that have not been assigned a duration yet.
     undivided: Vec<usize>,
-    /// What the distributions take, in bytes: a command's first call makes one.
+    /// Bytes used by histograms, which are allocated on a command's first call.
     memory: u64,
 }
 
 impl Default for CommandStats {
     fn default() -> Self {
         Self {
-            places: vec![None; PLACES],
+            table: vec![None; TABLE_LEN],
             undivided: Vec::new(),
             memory: 0,
         }
@@ -69,7 +69,7 @@ impl Default for CommandStats {
 }
 
 impl CommandStats {
-    /// Counts a call that took so long.
+    /// Records a timed call.
     pub(crate) fn count(
         &mut self,
         spec: &'static CommandSpec,
@@ -85,23 +85,23 @@ impl CommandStats {
         }
     }
 
-    /// The mean time of a command that is well known; `None` now and then, so that it stays so.
+    /// Returns a command's mean duration in nanoseconds, or `None` if this call must be timed.
     pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
         let stat = self.stat(spec)?;
         stat.guesses = (stat.guesses + 1) % TIMED_ONE_IN;
-        (stat.calls >= WELL_KNOWN && stat.guesses > 0).then(|| stat.nanos / stat.calls)
+        (stat.calls >= ESTIMATE_AFTER && stat.guesses > 0).then(|| stat.nanos / stat.calls)
     }
 
-    /// What the distributions take, in bytes.
+    /// Returns the bytes used by histograms.
     pub(crate) const fn memory(&self) -> u64 {
         self.memory
     }
 
-    /// Counts a call; how long it took is said later, by `divide`.
+    /// Records an untimed call. [`Self::divide`] assigns its duration later.
     #[inline]
     pub(crate) fn count_quick(&mut self, spec: &'static CommandSpec, failed: bool) {
-        let place = self.place(spec);
-        let Some(entry) = self.places.get_mut(place) else {
+        let index = self.index(spec);
+        let Some(entry) = self.table.get_mut(index) else {
             return;
         };
         let (_, stat) = entry.get_or_insert_with(|| (spec, CommandStat::default()));
@@ -109,27 +109,27 @@ impl CommandStats {
         stat.failed += u64::from(failed);
         stat.undivided += 1;
         if stat.undivided == 1 {
-            self.undivided.push(place);
+            self.undivided.push(index);
         }
     }
 
-    /// Whether the time of some calls is not known yet.
+    /// Returns whether any call has not been assigned a duration yet.
     #[inline]
     pub(crate) const fn has_undivided(&self) -> bool {
         !self.undivided.is_empty()
     }
 
-    /// All calls whose time was not known took so long together.
+    /// Divides `nanos` equally among the calls that have no duration yet.
     pub(crate) fn divide(&mut self, nanos: u64, distributions: bool) {
-        let places = &self.places;
-        let undivided = |place: &usize| {
-            let entry = places.get(*place).and_then(Option::as_ref);
+        let table = &self.table;
+        let undivided = |index: &usize| {
+            let entry = table.get(*index).and_then(Option::as_ref);
             entry.map_or(0, |(_, stat)| stat.undivided)
         };
         let calls: u64 = self.undivided.iter().map(undivided).sum();
         let each = nanos / calls.max(1);
-        for place in self.undivided.drain(..) {
-            if let Some(Some((_, stat))) = self.places.get_mut(place) {
+        for index in self.undivided.drain(..) {
+            if let Some(Some((_, stat))) = self.table.get_mut(index) {
                 let calls = core::mem::take(&mut stat.undivided);
                 self.memory += stat.took(each, calls, distributions);
             }
@@ -143,31 +143,31 @@ impl CommandStats {
     }
 
     fn stat(&mut self, spec: &'static CommandSpec) -> Option<&mut CommandStat> {
-        let place = self.place(spec);
-        let entry = self.places.get_mut(place)?;
+        let index = self.index(spec);
+        let entry = self.table.get_mut(index)?;
         let (_, stat) = entry.get_or_insert_with(|| (spec, CommandStat::default()));
         Some(stat)
     }
 
-    /// Where a command's counters are, or are to be.
+    /// Returns the index of a command's entry, or of the free entry to use for it.
     #[inline]
-    fn place(&self, spec: &'static CommandSpec) -> usize {
+    fn index(&self, spec: &'static CommandSpec) -> usize {
         let address = core::ptr::from_ref(spec) as usize;
-        let mut place = (address / align_of::<CommandSpec>()).wrapping_mul(0x9e37_79b9) >> 8;
-        // Far more places than commands: a free one is always near.
-        for _ in 0..PLACES {
-            place %= PLACES;
-            match self.places.get(place) {
-                Some(Some((known, _))) if !core::ptr::eq(*known, spec) => place += 1,
+        let mut index = (address / align_of::<CommandSpec>()).wrapping_mul(0x9e37_79b9) >> 8;
+        // Linear probing is short, because the table is mostly empty.
+        for _ in 0..TABLE_LEN {
+            index %= TABLE_LEN;
+            match self.table.get(index) {
+                Some(Some((known, _))) if !core::ptr::eq(*known, spec) => index += 1,
                 _ => break,
             }
         }
-        place
+        index
     }
 
-    /// Every command that was called or rejected, by name.
+    /// Returns the statistics of every command that was called or rejected, by name.
     pub(crate) fn by_name(&self) -> BTreeMap<&'static str, &CommandStat> {
-        self.places
+        self.table
             .iter()
             .flatten()
             .map(|(spec, stat)| (spec.name, stat))
@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn calls_share_what_they_took_together() {
+    fn untimed_calls_share_elapsed_time_equally() {
         let mut stats = CommandStats::default();
         let [get, set] = ["get", "set"]
             .map(|name| shoal_keyspace::command::lookup(name.as_bytes()).expect("a command"));
@@ -206,10 +206,10 @@ mod tests {
     }
 
     #[test]
-    fn most_calls_of_a_well_known_command_are_guessed() {
+    fn frequent_command_duration_is_mostly_estimated() {
         let get = shoal_keyspace::command::lookup(b"get").unwrap();
         let mut stats = CommandStats::default();
-        for _ in 0..WELL_KNOWN {
+        for _ in 0..ESTIMATE_AFTER {
             assert_eq!(stats.guess(get), None);
             stats.count(get, false, 300, false);
         }

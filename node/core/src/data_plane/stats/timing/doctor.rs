@@ -1,4 +1,4 @@
-//! `LATENCY DOCTOR`: what the spikes look like, and what an operator may do about them.
+//! `LATENCY DOCTOR`: a summary of latency spikes, with advice.
 
 use std::fmt::Write as _;
 

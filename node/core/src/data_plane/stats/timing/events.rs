@@ -1,29 +1,28 @@
-//! Spikes of latency, by what caused them: what `LATENCY LATEST`, `HISTORY`, `GRAPH` and `DOCTOR` speak of.
+//! Latency spikes by event type, for `LATENCY LATEST`, `HISTORY`, `GRAPH` and `DOCTOR`.
 //!
-//! Of each kind the last 160 are kept, at most one for each second: the worst of it.
+//! Each event type keeps its last 160 samples, and each sample is the worst spike of one second.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// How many spikes of a kind are kept.
 const SAMPLES_MAX: usize = 160;
 
-/// A second with a spike.
+/// The worst spike within one second.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Sample {
     pub(super) unix_seconds: i64,
     pub(super) millis: u64,
 }
 
-/// The spikes of one kind.
+/// The history of one event type.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Series {
     /// Oldest first.
     pub(super) samples: VecDeque<Sample>,
-    /// The worst ever.
+    /// The all-time maximum, in milliseconds.
     pub(super) worst: u64,
 }
 
-/// What a series looks like as a whole; in milliseconds, the period in seconds.
+/// Statistics of a series. `period` is in seconds, and the other fields are in milliseconds.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(super) struct Summary {
     pub(super) average: u64,
@@ -64,7 +63,7 @@ impl Series {
     }
 }
 
-/// All kinds.
+/// The histories of all event types.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     by_kind: BTreeMap<&'static str, Series>,
@@ -88,7 +87,7 @@ impl Events {
         self.by_kind.iter().map(|(kind, series)| (*kind, series))
     }
 
-    /// Forgets kinds, or all of them if none is named. Returns how many.
+    /// Deletes the named event types, or all of them if `all` is set. Returns the number deleted.
     pub(super) fn reset<'a>(
         &mut self,
         kinds: impl Iterator<Item = &'a [u8]> + Clone,
@@ -110,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_worst_of_a_second_is_kept() {
+    fn spikes_in_same_second_keep_maximum() {
         let mut events = Events::default();
         for (second, millis) in [(1, 300), (1, 200), (2, 400)] {
             events.add("command", second, millis);
@@ -126,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn old_spikes_go() {
+    fn full_series_drops_oldest_samples() {
         let mut series = Series::default();
         for second in 0..1000 {
             series.add(Sample {

@@ -1,12 +1,10 @@
-//! `LATENCY GRAPH`: the spikes of one kind, drawn with letters, and how long ago each was.
+//! `LATENCY GRAPH`: an ASCII chart of one event type's spikes, labeled with their ages.
 
 use super::events::Series;
 
-/// What one line holds.
 const COLUMNS: usize = 80;
-/// How high the graph is.
 const ROWS: usize = 4;
-/// Steps within a row.
+/// The characters for increasing heights within one row.
 const LETTERS: [char; 3] = ['_', 'o', '#'];
 
 pub(super) fn graph(kind: &str, series: &Series, now: i64) -> String {
@@ -80,7 +78,7 @@ mod tests {
     use crate::data_plane::stats::timing::events::{Sample, Series};
 
     #[test]
-    fn a_graph_shows_what_was_worst() {
+    fn graph_scales_spikes_and_labels_their_ages() {
         let mut series = Series::default();
         for (unix_seconds, millis) in [(0, 100), (50, 400), (55, 250)] {
             series.samples.push_back(Sample {

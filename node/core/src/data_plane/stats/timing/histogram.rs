@@ -1,12 +1,12 @@
-//! How long a command takes, as a distribution: `LATENCY HISTOGRAM` and the percentiles of `INFO latencystats`.
+//! Command latency histograms, for `LATENCY HISTOGRAM` and `INFO latencystats`.
 
 use hdrhistogram::Histogram;
 
-/// What takes longer is counted as this, in nanoseconds.
+/// Longer durations are clamped to this value.
 const NANOS_MAX: u64 = 1_000_000_000;
 /// Significant digits.
 const DIGITS: u8 = 2;
-/// The first bound of a histogram, in nanoseconds; each further one is twice as high.
+/// The upper bound of the first bucket, in nanoseconds. Each later bucket doubles it.
 const FIRST_BOUND: u64 = 1024;
 
 /// Durations of the calls of one command.
@@ -20,12 +20,12 @@ impl Durations {
             .map(Self)
     }
 
-    /// Counts calls that took so long each.
+    /// Records `calls` calls of `nanos` each.
     pub(crate) fn add(&mut self, nanos: u64, calls: u64) {
         self.0.saturating_record_n(nanos.max(1), calls);
     }
 
-    /// How much memory the counts take, in bytes. It never changes.
+    /// Returns the size of the histogram in bytes, which is constant.
     pub(crate) fn memory(&self) -> u64 {
         (self.0.distinct_values() * size_of::<u64>()) as u64
     }
@@ -34,13 +34,12 @@ impl Durations {
         self.0.len()
     }
 
-    /// So many percent of the calls took no longer than this, in microseconds.
+    /// Returns the duration at a percentile, in microseconds.
     pub(crate) fn percentile(&self, percent: f64) -> f64 {
         self.0.value_at_percentile(percent) as f64 / 1000.0
     }
 
-    /// Bounds in microseconds, each about twice the one before, and how many calls took no longer. Bounds that add
-    /// no call are left out.
+    /// Returns `(upper bound in microseconds, cumulative calls)` for each non-empty bucket.
     pub(crate) fn cumulative(&self) -> Vec<(u64, u64)> {
         let mut rows: Vec<(u64, u64)> = Vec::new();
         let mut bound = FIRST_BOUND;

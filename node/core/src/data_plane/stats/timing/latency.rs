@@ -89,7 +89,7 @@ pub(crate) fn histogram(cx: TimingContext<'_>, call: &Call<'_>) -> Flow {
     Flow::Next
 }
 
-/// The percentiles that the configuration names, as `INFO latencystats` shows them: `p50=1.003,p99=2.007`.
+/// Formats the `wanted` percentiles for `INFO latencystats`, such as `p50=1.003,p99=2.007`.
 pub(crate) fn percentiles(durations: &Durations, wanted: &[f64]) -> String {
     let one = |percent: &f64| format!("p{percent}={:.3}", durations.percentile(*percent));
     wanted.iter().map(one).collect::<Vec<_>>().join(",")

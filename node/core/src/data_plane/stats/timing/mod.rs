@@ -1,9 +1,9 @@
-//! How long things take.
+//! Timing of commands and event-loop iterations.
 //!
-//! This plane has no clock; the shell lends it a stopwatch. Reading one costs as much as a tenth of a GET, so commands
-//! that are known to be quick share a reading: what all of them took since the last one is divided among them. Each
-//! command is timed by itself if it is not quick, if it comes with much data, if an operator wants to see commands that
-//! are about as fast as that, or if quick ones have just been slow together.
+//! The data plane has no clock, so the driver supplies a [`Stopwatch`]. Reading it costs a tenth of
+//! a GET, so consecutive fast commands share one measurement, divided equally among them. A command
+//! is timed individually if it is not fast, its request is large, the slow log threshold is low, or
+//! a group of fast commands has recently been slow.
 
 pub(crate) mod command_log;
 mod commands;
@@ -39,36 +39,36 @@ context! {
     }
 }
 
-/// Nanoseconds since some moment: what the shell lends.
+/// A monotonic clock that the driver supplies. Returns nanoseconds since an arbitrary origin.
 pub type Stopwatch = Box<dyn FnMut() -> u64 + Send>;
 
-/// Who logs commands that take less than this wants each of them timed.
-const FINE: u64 = 1_000_000;
-/// A request with more data is timed by itself.
-const LARGE: usize = 16 * 1024;
-/// So long every command is timed after quick ones were slow.
-const SUSPICION: Duration = Duration::from_secs(1);
+/// A slow log threshold below this many nanoseconds makes every command be timed individually.
+const FINE_THRESHOLD: u64 = 1_000_000;
+/// Requests of at least this many bytes are timed individually.
+const LARGE_REQUEST: usize = 16 * 1024;
+/// The duration for which all commands are timed after a group of fast commands was slow.
+const DETAILED_TIMING_PERIOD: Duration = Duration::from_secs(1);
 
-/// What was measured, and how to measure.
+/// The stopwatch, thresholds and collected timing statistics.
 #[derive(Default)]
 pub(crate) struct Timing {
     stopwatch: Option<Stopwatch>,
     thresholds: Thresholds,
-    /// Every command is timed by itself.
-    each: bool,
-    /// What the last one took that was.
+    /// Whether every command is timed individually.
+    time_each: bool,
+    /// The duration of the last individually timed command.
     last_nanos: u64,
-    /// How long the command at hand slept.
+    /// The pending `DEBUG SLEEP` time, which is added to stopwatch readings.
     slept: Duration,
-    /// When this turn began, and how many commands had been executed before.
+    /// The stopwatch reading and the command count at the start of the current iteration.
     turn: Option<(u64, u64)>,
-    /// When the quick commands began that are not accounted for.
+    /// The stopwatch reading at the start of the current group of fast commands.
     quick_since: Option<u64>,
-    /// Since when some of them took suspiciously long.
-    suspicious: Option<Instant>,
+    /// The time at which a group of fast commands last exceeded the slow log threshold.
+    slow_group_at: Option<Instant>,
     commands: CommandStats,
     turns: Turns,
-    /// By [`LogKind`].
+    /// Indexed by [`LogKind`].
     logs: [CommandLog; 3],
     events: events::Events,
 }
@@ -76,12 +76,12 @@ pub(crate) struct Timing {
 impl core::fmt::Debug for Timing {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.debug_struct("Timing")
-            .field("each", &self.each)
+            .field("each", &self.time_each)
             .finish_non_exhaustive()
     }
 }
 
-/// Turns of the loop, as far as they are spent here. Times in nanoseconds.
+/// Statistics of event-loop iterations, covering only time in the data plane, in nanoseconds.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
     pub(crate) count: u64,
@@ -93,7 +93,7 @@ pub(crate) struct Turns {
 }
 
 impl Turns {
-    /// A turn that took so long and executed so many commands.
+    /// Records an iteration.
     fn add(&mut self, nanos: u64, commands: u64) {
         self.count += 1;
         self.nanos = self.nanos.saturating_add(nanos);
@@ -102,15 +102,15 @@ impl Turns {
     }
 }
 
-/// When a command began, if it is timed by itself.
+/// The stopwatch reading at the start of a command, if the command is timed individually.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Began(Option<u64>);
 
-/// What a command took that belongs into the slow log, in nanoseconds.
+/// The duration in nanoseconds of a command that belongs in the slow log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Slow(u64);
 
-/// What is to be measured.
+/// The options that control timing and command logs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Thresholds {
     /// `slowlog-log-slower-than`, in nanoseconds.
@@ -119,7 +119,7 @@ pub(crate) struct Thresholds {
     large_request: usize,
     /// `commandlog-reply-larger-than`, in bytes.
     large_reply: usize,
-    /// How long the logs may be, by [`LogKind`].
+    /// The maximum length of each log, indexed by [`LogKind`].
     log_lens: [usize; 3],
     /// `latency-monitor-threshold`, in milliseconds.
     spike: Option<u64>,
@@ -131,7 +131,7 @@ impl Thresholds {
     pub(crate) fn of(config: &shoal_config::Config) -> Self {
         use shoal_config::options;
         let micros = u64::try_from(config.read(options::SLOWLOG_LOG_SLOWER_THAN)).ok();
-        // -1 is never.
+        // -1 disables the log.
         let bytes =
             |key: options::Key<i64>| usize::try_from(config.read(key)).unwrap_or(usize::MAX);
         let logs = [
@@ -151,57 +151,58 @@ impl Thresholds {
 }
 
 impl Timing {
-    /// Without a stopwatch every command takes no time.
+    /// Sets the stopwatch. Without one, all durations are 0.
     pub(crate) fn lend_stopwatch(&mut self, stopwatch: Stopwatch) {
         self.stopwatch = Some(stopwatch);
     }
 
-    /// The options have changed.
+    /// Applies the current settings.
     pub(crate) fn follow(&mut self, settings: &Settings) {
         self.thresholds = settings.thresholds;
         let slow = self.thresholds.slow;
-        self.each = settings.slot_stats || slow.is_some_and(|nanos| nanos < FINE);
+        self.time_each = settings.slot_stats || slow.is_some_and(|nanos| nanos < FINE_THRESHOLD);
         for (log, len) in self.logs.iter_mut().zip(self.thresholds.log_lens) {
             log.shorten(len);
         }
     }
 
-    /// A turn begins, so many commands after the start: what passed since the last one was no command's fault.
+    /// Starts an event-loop iteration, so that the preceding idle time is charged to no command.
+    /// `commands` is the total number of commands executed so far.
     pub(crate) fn begin_turn(&mut self, commands: u64) {
         let now = self.read();
         self.quick_since = now;
         self.turn = Some((now.unwrap_or(0), commands));
     }
 
-    /// A turn ends.
+    /// Finishes an event-loop iteration.
     pub(crate) fn end_turn(&mut self, at: Instant, commands: u64) {
         let Some((began, commands_before)) = self.turn.take() else {
             return;
         };
         let now = self.read();
-        self.end_quick_ones(at, now);
+        self.end_fast_group(at, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.turns
             .add(nanos, commands.saturating_sub(commands_before));
     }
 
-    /// A command is about to be executed.
+    /// Starts timing a command, or adds it to the current group of fast commands.
     #[inline]
     pub(crate) fn begin(&mut self, at: Instant, spec: &CommandSpec, request_len: usize) -> Began {
-        if !self.each && is_quick(spec) && request_len < LARGE {
+        if !self.time_each && is_quick(spec) && request_len < LARGE_REQUEST {
             return Began(None);
         }
         self.begin_alone(at)
     }
 
-    /// As `begin`, for a command that is timed in any case.
+    /// Like [`Self::begin`], but always times the command individually.
     pub(crate) fn begin_alone(&mut self, at: Instant) -> Began {
         let now = self.read();
-        self.end_quick_ones(at, now);
+        self.end_fast_group(at, now);
         Began(now.or(Some(0)))
     }
 
-    /// A command was executed. If it took so long that it belongs into the slow log, that is returned.
+    /// Records a finished command. Returns its duration if it belongs in the slow log.
     #[inline(always)]
     pub(crate) fn end(
         &mut self,
@@ -225,13 +226,13 @@ impl Timing {
         failed: bool,
     ) -> Option<Slow> {
         let now = self.read();
-        // Those that it executed, if it is EXEC.
-        self.end_quick_ones(at.instant, now);
+        // Account for the fast commands that ran inside this one, as with EXEC.
+        self.end_fast_group(at.instant, now);
         let nanos = now.unwrap_or(began).saturating_sub(began);
         self.count(at, spec, nanos, failed)
     }
 
-    /// Counts a command that took so long.
+    /// Records a command that took `nanos`. Returns the duration if it belongs in the slow log.
     pub(crate) fn count(
         &mut self,
         at: Now,
@@ -243,22 +244,23 @@ impl Timing {
         self.turns.command_nanos += nanos;
         self.commands
             .count(spec, failed, nanos, self.thresholds.distributions);
-        let kind = match spec.flags.contains(CommandFlags::FAST) {
-            true => "fast-command",
-            false => "command",
+        let kind = if spec.flags.contains(CommandFlags::FAST) {
+            "fast-command"
+        } else {
+            "command"
         };
         self.note_spike(at, kind, nanos);
         let logged = !spec.flags.contains(CommandFlags::SKIP_SLOWLOG);
         (self.is_slow(nanos) && logged).then_some(Slow(nanos))
     }
 
-    /// What a command of a script is taken to need, in nanoseconds, if it need not be timed this time. Quick ones cannot share a
-    /// reading there, since Lua runs between them.
+    /// Returns an estimate in nanoseconds for a script's command, or `None` if it must be timed.
+    /// Fast commands in a script cannot share a measurement, because Lua runs between them.
     pub(crate) fn guess(&mut self, spec: &'static CommandSpec) -> Option<u64> {
-        (!self.each && is_quick(spec)).then(|| self.commands.guess(spec))?
+        (!self.time_each && is_quick(spec)).then(|| self.commands.guess(spec))?
     }
 
-    /// Counts a command with what [`Self::guess`] has said.
+    /// Records a command with the duration that [`Self::guess`] returned.
     pub(crate) fn count_guessed(&mut self, spec: &'static CommandSpec, nanos: u64, failed: bool) {
         self.turns.command_nanos += nanos;
         self.commands
@@ -275,13 +277,13 @@ impl Timing {
         self.commands.reject(spec);
     }
 
-    /// Requests that are as long as this are logged.
+    /// Returns `commandlog-request-larger-than`, in bytes.
     #[inline]
     pub(crate) const fn large_request(&self) -> usize {
         self.thresholds.large_request
     }
 
-    /// Replies that are as long as this are logged.
+    /// Returns `commandlog-reply-larger-than`, in bytes.
     #[inline]
     pub(crate) const fn large_reply(&self) -> usize {
         self.thresholds.large_reply
@@ -300,7 +302,7 @@ impl Timing {
         self.log_command(at, session, spec, args, LogKind::Slow, slow.0 / 1000);
     }
 
-    /// Adds a command to the log of those that stood out for this reason, by so many microseconds or bytes.
+    /// Adds a command to the log of `kind`. `amount` is in microseconds or bytes.
     #[cold]
     pub(crate) fn log_command(
         &mut self,
@@ -329,38 +331,38 @@ impl Timing {
         &mut self.logs[kind as usize]
     }
 
-    /// The cron began then, and is over.
+    /// Records a cron tick that started at the stopwatch reading `began`.
     pub(crate) fn end_cron(&mut self, began: Option<u64>) {
         self.turns.cron_nanos += self.since(began);
     }
 
-    /// What has passed since then, in nanoseconds.
+    /// Returns the nanoseconds elapsed since the stopwatch reading `began`.
     pub(crate) fn since(&mut self, began: Option<u64>) -> u64 {
         let now = self.read();
         now.zip(began)
             .map_or(0, |(now, began)| now.saturating_sub(began))
     }
 
-    /// What the stopwatch says. What the command at hand is yet to sleep counts as if it were over.
+    /// Reads the stopwatch and adds the pending `DEBUG SLEEP` time.
     pub(crate) fn read(&mut self) -> Option<u64> {
         let slept = u64::try_from(self.slept.as_nanos()).unwrap_or(u64::MAX);
         let now = self.stopwatch.as_mut().map(|read| read());
         now.map(|now| now.saturating_add(slept))
     }
 
-    /// The command at hand is to take longer (`DEBUG SLEEP`).
+    /// Adds `pause` to the duration of the current command, for `DEBUG SLEEP`.
     pub(crate) const fn sleep(&mut self, pause: Duration) {
         self.slept = self.slept.saturating_add(pause);
     }
 
-    /// How long it slept. The next one begins.
+    /// Returns and clears the pending `DEBUG SLEEP` time.
     pub(crate) const fn wake_up(&mut self) -> Duration {
         core::mem::replace(&mut self.slept, Duration::ZERO)
     }
 
-    /// Divides what quick commands took since the last reading among them. If that was much, either there were many of
-    /// them or one was not quick: the next ones are looked at more closely.
-    fn end_quick_ones(&mut self, at: Instant, now: Option<u64>) {
+    /// Divides the time since the last reading among the untimed commands. If it exceeds the slow
+    /// log threshold, one of them may have been slow, so later commands are timed individually.
+    fn end_fast_group(&mut self, at: Instant, now: Option<u64>) {
         let since = core::mem::replace(&mut self.quick_since, now);
         if !self.commands.has_undivided() {
             return;
@@ -371,21 +373,21 @@ impl Timing {
         self.turns.command_nanos += nanos;
         self.commands.divide(nanos, self.thresholds.distributions);
         if self.is_slow(nanos) {
-            self.suspicious = Some(at);
-            self.each = true;
+            self.slow_group_at = Some(at);
+            self.time_each = true;
         }
     }
 
-    /// Called by the cron: no command is suspected for ever.
+    /// Resumes shared measurements after [`DETAILED_TIMING_PERIOD`]. Called on each cron tick.
     pub(crate) fn calm_down(&mut self, at: Instant, settings: &Settings) {
-        let calm = |since: Instant| at.since(since) >= SUSPICION;
-        if self.suspicious.is_some_and(calm) {
-            self.suspicious = None;
+        let has_expired = |since: Instant| at.since(since) >= DETAILED_TIMING_PERIOD;
+        if self.slow_group_at.is_some_and(has_expired) {
+            self.slow_group_at = None;
             self.follow(settings);
         }
     }
 
-    /// Something took long that is no command, or a command did.
+    /// Records a latency event if `nanos` reaches `latency-monitor-threshold`.
     pub(crate) fn note_spike(&mut self, at: Now, kind: &'static str, nanos: u64) {
         let millis = nanos / 1_000_000;
         if self.thresholds.spike.is_some_and(|least| millis >= least) {
@@ -399,12 +401,11 @@ impl Timing {
         self.turns = Turns::default();
     }
 
-    /// How long the command took that ended last, if it was timed by itself.
+    /// Returns the duration of the last individually timed command.
     pub(crate) const fn last_nanos(&self) -> u64 {
         self.last_nanos
     }
 
-    /// The calls of each command.
     pub(crate) const fn commands(&self) -> &CommandStats {
         &self.commands
     }
@@ -418,7 +419,7 @@ impl Timing {
     }
 }
 
-/// Whether a command takes about as long as any other of this kind: then it need not be timed by itself.
+/// Returns whether a command is reliably fast enough to share a measurement.
 #[inline]
 fn is_quick(spec: &CommandSpec) -> bool {
     spec.flags.contains(CommandFlags::FAST) && !spec.flags.contains(CommandFlags::BLOCKING)

@@ -1,4 +1,4 @@
-//! Arguments that no other client may see: passwords, and what could be one.
+//! Redaction of passwords and other secrets in arguments that are shown to other clients.
 
 use shoal_config::is_sensitive;
 use shoal_keyspace::command::{Attributes, CommandSpec, attributes, find};
@@ -8,11 +8,11 @@ use crate::data_plane::execution::call::is_word;
 
 const HIDDEN: &[u8] = b"(redacted)";
 
-/// An option, how many arguments it takes, and whether these are secret.
-type Taking = (&'static str, usize, bool);
+/// An option's name, its number of arguments, and whether they are secret.
+type OptionSpec = (&'static str, usize, bool);
 
-const OF_HELLO: &[Taking] = &[("AUTH", 2, true), ("SETNAME", 1, false)];
-const OF_MIGRATE: &[Taking] = &[
+const HELLO_OPTIONS: &[OptionSpec] = &[("AUTH", 2, true), ("SETNAME", 1, false)];
+const MIGRATE_OPTIONS: &[OptionSpec] = &[
     ("AUTH", 1, true),
     ("AUTH2", 2, true),
     ("COPY", 0, false),
@@ -20,11 +20,11 @@ const OF_MIGRATE: &[Taking] = &[
     ("KEYS", usize::MAX, false),
 ];
 
-/// The arguments of a command, those that are secret hidden.
+/// Returns a command's arguments with the secrets replaced by `(redacted)`.
 pub(crate) fn redacted<'a>(spec: &CommandSpec, args: Args<'a>) -> Vec<&'a [u8]> {
     let mut all: Vec<&[u8]> = args.iter().collect();
     let (mut spec, mut from) = (spec, 0);
-    // Some commands are about another one, whose words are their last arguments.
+    // Some commands, such as `ACL DRYRUN`, take another command as their trailing arguments.
     while attributes(spec).contains(Attributes::WRAPS_COMMAND) {
         let inner = usize::from(spec.arity.unsigned_abs()) - 1;
         let Some(found) = find(args.slice(from + inner..)) else {
@@ -38,7 +38,7 @@ pub(crate) fn redacted<'a>(spec: &CommandSpec, args: Args<'a>) -> Vec<&'a [u8]> 
     all
 }
 
-/// Hides what is secret in the words of a command, which are `shown`.
+/// Redacts the secrets of one command in `shown`, which is a copy of `args`.
 fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
     let attributes = attributes(spec);
     if attributes.contains(Attributes::SECRET_ARGS) {
@@ -50,14 +50,14 @@ fn hide_secrets(spec: &CommandSpec, args: Args<'_>, shown: &mut [&[u8]]) {
     } else if attributes.contains(Attributes::SECRET_CONFIG_VALUES) {
         hide_values(shown);
     } else if attributes.contains(Attributes::SECRET_HELLO_OPTIONS) {
-        hide_credentials(args, 2, OF_HELLO, shown);
+        hide_credentials(args, 2, HELLO_OPTIONS, shown);
     } else if attributes.contains(Attributes::SECRET_MIGRATE_OPTIONS) {
-        hide_credentials(args, 6, OF_MIGRATE, shown);
+        hide_credentials(args, 6, MIGRATE_OPTIONS, shown);
     }
 }
 
-/// `CONFIG SET name value …`: the values of options that are secret. With a value missing it is not known which words are
-/// names.
+/// Redacts the values of sensitive options in `CONFIG SET`. If a value is missing, any argument may
+/// be an option name.
 fn hide_values(args: &mut [&[u8]]) {
     let from = 2;
     let step = if args.len().is_multiple_of(2) { 2 } else { 1 };
@@ -70,9 +70,9 @@ fn hide_values(args: &mut [&[u8]]) {
     }
 }
 
-/// What options that begin at `from` say of users and passwords. They are read as the command reads them: a name may look
-/// like an option. Where that fails the client mistyped something, and whatever follows a word for credentials is hidden.
-fn hide_credentials(args: Args<'_>, from: usize, options: &[Taking], shown: &mut [&[u8]]) {
+/// Redacts credentials in the options that start at index `from`. Parses them as the command does,
+/// because a name may equal an option. On a syntax error, redacts after every credential keyword.
+fn hide_credentials(args: Args<'_>, from: usize, options: &[OptionSpec], shown: &mut [&[u8]]) {
     let option = |at| {
         let word = args.get(at)?;
         options.iter().find(|(option, ..)| is_word(word, option))
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_hidden_and_nothing_else() {
+    fn only_secrets_are_redacted() {
         for (line, hidden) in [
             ("AUTH secret", "AUTH (redacted)"),
             ("AUTH alice secret", "AUTH (redacted) (redacted)"),
@@ -149,7 +149,7 @@ mod tests {
                 "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH secret",
                 "COMMAND GETKEYS MIGRATE h 1 k 0 5 AUTH (redacted)",
             ),
-            // Names may look like options.
+            // A name may equal an option keyword.
             (
                 "HELLO 2 SETNAME auth AUTH bob secret",
                 "HELLO 2 SETNAME auth AUTH (redacted) (redacted)",
@@ -162,7 +162,7 @@ mod tests {
                 "MIGRATE h 1 k 0 5 AUTH auth2 COPY AUTH2 auth secret KEYS auth b",
                 "MIGRATE h 1 k 0 5 AUTH (redacted) COPY AUTH2 (redacted) (redacted) KEYS auth b",
             ),
-            // Something was left out, and the secret stands where none is expected.
+            // A missing argument shifts the secret to an unexpected position.
             (
                 "HELLO 2 SETNAME AUTH bob secret",
                 "HELLO 2 SETNAME AUTH (redacted) (redacted)",
